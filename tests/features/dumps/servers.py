@@ -155,7 +155,7 @@ def postgresql(privileges: Mapping[str, str]) -> Iterator[Server]:
         (data / "pg_hba.conf").write_text(f"local all {ADMIN} trust\nlocal all all peer\n")
         options = {
             "listen_addresses": "", "unix_socket_directories": str(folder), "port": "5432",
-            "fsync": "off", "max_connections": "30",
+            "fsync": "off", "max_connections": "30", "wal_level": "logical",
         }  # fmt: skip
         command = [str(programs / "postgres"), "-D", str(data)]
         command += [text for name, value in options.items() for text in ("-c", f"{name}={value}")]

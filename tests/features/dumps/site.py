@@ -119,14 +119,16 @@ def now() -> datetime:
 def pair(
     start: Callable[..., contextlib.AbstractContextManager[Server]], home: Path
 ) -> Iterator[Pair]:
-    """Run two guests with a server of one kind. The source prefers programs in its ``~/bin``."""
+    """Run two guests with a server of one kind. Each prefers programs in its ``~/bin``."""
     for name in ("source", "test"):
         (home / name).mkdir()
-    path = f"{home}/source/home/bin:/usr/bin:/bin"
+    path = "home/bin:/usr/bin:/bin"
     with (
         start(servers.READ_ONLY) as source,
         start(servers.ALL) as test,
-        sshd.guest(home / "source", {"PATH": path, **source.environment}) as first,
-        sshd.guest(home / "test", test.environment) as second,
+        sshd.guest(
+            home / "source", {"PATH": f"{home}/source/{path}", **source.environment}
+        ) as first,
+        sshd.guest(home / "test", {"PATH": f"{home}/test/{path}", **test.environment}) as second,
     ):
         yield Pair(source=Guest(node=first, server=source), test=Guest(node=second, server=test))

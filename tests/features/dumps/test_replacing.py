@@ -8,6 +8,7 @@ import re
 import shutil
 import signal
 import subprocess
+import tempfile
 import threading
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, replace
@@ -20,6 +21,7 @@ from qlop.features.dumps.run import by_hand, process, swap
 from qlop.features.dumps.run.failure import DumpError
 from qlop.features.dumps.run.job import Access, Job, JobResult, Restore
 from qlop.features.dumps.run.load_record import LoadRecord
+from qlop.features.dumps.run.postgresql.postgresql_scripts import own_name
 from qlop.features.dumps.run.postgresql.server import database_options
 from qlop.model.desired.features.dumps import LocalFolder
 from qlop.model.dump_status import RestoreRequest
@@ -758,3 +760,159 @@ def test_commands_in_the_folder_create_the_role_that_dumped(dumped: Ward, tmp_pa
         new.sql("DROP DATABASE lab; ALTER ROLE report NOLOGIN")
         assert "already exists" in run().stderr
         assert new.sql("SELECT rolcanlogin FROM pg_roles WHERE rolname = 'report'") == "f"
+
+
+def taken(ward: Ward, root: Path, script: str, *others: str) -> Ward:
+    """Change the database in use, and dump it."""
+    ward.live.sql(script, "ward")
+    dump = Pair(source=ward.pair.test, test=ward.pair.test).take(root, *others, "ward")
+    return Ward(ward.pair, root, replace(dump, test=ward.dump.test))
+
+
+class TestUnusualServers:
+    @pytest.mark.parametrize("dumped", ["postgresql"], indirect=True)
+    def test_replication_slot_is_named_with_its_remedy(self, ward: Ward) -> None:
+        ward.live.sql("SELECT pg_create_logical_replication_slot('s', 'pgoutput')", "ward")
+        with pytest.raises(DumpError, match="no database was changed") as refusal:
+            ward.restore()
+        ward.live.sql(str(refusal.value).rpartition(": ")[2])
+        assert ward.live.sql("TABLE pg_replication_slots") == ""
+
+    @pytest.mark.parametrize("dumped", ["postgresql"], indirect=True)
+    def test_client_of_the_loaded_database_is_no_obstacle(self, ward: Ward) -> None:
+        with subprocess.Popen(
+            ["psql", "-XAtqU", "admin", "postgres"], env=os.environ | dict(ward.live.environment),
+            text=True, stdin=subprocess.PIPE, stdout=subprocess.PIPE,
+        ) as client:  # fmt: skip
+
+            def connect(text: str) -> None:
+                if text.startswith("putting"):
+                    print(f"\\c {beside(ward.live)[0]}\nSELECT 1;", file=client.stdin, flush=True)
+                    assert client.stdout.readline() == "1\n"
+
+            ward.restore(report=connect)
+        assert numbers(ward.live) == {1}
+
+    @pytest.mark.parametrize("dumped", ["postgresql"], indirect=True)
+    def test_read_only_server_gives_the_name_back_after_a_crash(self, named: Ward) -> None:
+        live = named.live
+        waiting = "SELECT pid FROM pg_stat_activity WHERE wait_event = 'PgSleep'"
+
+        def crash() -> None:
+            found = []
+            wait_until(lambda: found.extend(live.sql(waiting).split()) or found)
+            os.kill(int(found[0]), signal.SIGKILL)
+
+        live.sql(f'ALTER ROLE "{USER}" SET default_transaction_read_only = on')
+        live.sql("INSERT INTO reg VALUES (3); CREATE ROLE unrelated CREATEDB", "ward")
+        threading.Thread(target=crash, daemon=True).start()
+        down = named.root / "down"
+        slow_start = f"""[[ $* = *pg_advisory* ]] && {{ rmdir {down} || mkdir {down}; }}
+        [ -d {down} ] && exit 2; exec $real "$@" """
+        try:
+            with (
+                steps.program(named.pair.test, "psql", slow_start),
+                pytest.raises(DumpError, match=r"no database was changed: pg_restore"),
+            ):
+                named.restore()
+        finally:
+            live.sql(f'ALTER ROLE "{USER}" RESET default_transaction_read_only')
+        assert (numbers(live), beside(live)) == ({2, 3}, [])
+
+    @pytest.mark.parametrize("dumped", ["postgresql"], indirect=True)
+    def test_view_without_its_source_stops_no_table(self, ward: Ward, tmp_path: Path) -> None:
+        script = (
+            "CREATE ROLE gone; CREATE MATERIALIZED VIEW m AS SELECT pg_has_role('gone', 'USAGE')"
+        )
+        own = taken(ward, tmp_path, script)
+        ward.live.sql("DROP ROLE gone; DELETE FROM reg", "ward")
+        with pytest.raises(DumpError, match=r"run in it: REFRESH MATERIALIZED VIEW public\.m;"):
+            own.restore()
+        assert numbers(ward.live) == {2}
+
+    def test_pg_cron_needs_the_name_of_its_database(self) -> None:
+        line = b"CREATE EXTENSION IF NOT EXISTS pg_cron WITH SCHEMA public;"
+        assert not subprocess.run(
+            ["grep", "-qE", own_name("a")], input=line, check=False
+        ).returncode
+
+    def test_script_restores_archives_and_shared_sequences(
+        self, ward: Ward, tmp_path: Path
+    ) -> None:
+        live, key = ward.live, tmp_path / "offline.key"
+        key.write_text(OFFLINE_KEY)
+        script = {
+            "postgresql": "ALTER DATABASE ward SET default_transaction_read_only = on",
+            "mariadb": "CREATE SEQUENCE s; CREATE TABLE bills.b (a int DEFAULT nextval(ward.s))",
+        }[live.engine]
+        taken(ward, tmp_path, f"CREATE DATABASE bills; {script}", "bills")
+        live.sql("DROP DATABASE bills; DROP DATABASE ward")
+        command = ["bash", *tmp_path.rglob(by_hand.FILE), key]
+        subprocess.run(command, env=os.environ | dict(live.environment), check=True)
+        assert numbers(live) == {2}
+
+    @pytest.mark.parametrize("dumped", ["mariadb"], indirect=True)
+    @pytest.mark.parametrize("index", ["KEY", "UNIQUE KEY"])
+    def test_kept_table_does_not_follow_a_restored_parent(self, ward: Ward, index: str) -> None:
+        ward.live.sql(
+            f"SET foreign_key_checks = 0; CREATE TABLE visit (no int, {index} k (no),"
+            " CONSTRAINT k FOREIGN KEY (no) REFERENCES reg (no) ON DELETE CASCADE);"
+            "INSERT visit VALUES (1); DROP TABLE reg",
+            "ward",
+        )
+        ward.restore()
+        ward.live.sql("DELETE FROM ward.reg")
+        assert numbers(ward.live, *beside(ward.live), "visit") == {1}
+
+    @pytest.mark.parametrize("dumped", ["mariadb"], indirect=True)
+    def test_unfinished_tables_and_views_refuse_clients(self, ward: Ward) -> None:
+        script = """[[ $1 = --force ]] || exec $real "$@"
+        sed 's/TRIGGER noted/invalid/; /^-- Final view/,$d' | $real "$@" """
+        with steps.program(ward.pair.test, "mariadb", script), pytest.raises(DumpError):
+            ward.restore()
+        with pytest.raises(AssertionError, match="qlop restores this database"):
+            ward.live.sql("INSERT ward.reg VALUES (3)")
+        with pytest.raises(AssertionError, match="out of range"):
+            ward.live.sql("SELECT * FROM ward.highest")
+
+    @pytest.mark.parametrize("dumped", ["mariadb"], indirect=True)
+    def test_early_reader_does_not_stop_the_triggers(self, ward: Ward) -> None:
+        script = """[[ $1 = --force ]] || exec $real "$@"
+        text=$(cat)
+        [[ $text = *'TRIGGER noted'* ]] &&
+            read -r < <($real -Nnu admin ward -e 'BEGIN; SELECT no FROM reg; DO sleep(15)' 2>&1)
+        $real "$@" <<< "${text/lock_wait_timeout = 60/lock_wait_timeout = 10}" """
+        with steps.program(ward.pair.test, "mariadb", script):
+            ward.restore()
+        ward.live.sql("INSERT ward.reg VALUES (3)")
+        assert numbers(ward.live, table="audit") == {1, 3}
+
+    @pytest.mark.parametrize("dumped", ["mariadb"], indirect=True)
+    def test_password_check_is_named_with_its_remedy(self, ward: Ward, tmp_path: Path) -> None:
+        own = taken(ward, tmp_path, "CREATE USER report@localhost IDENTIFIED BY 'x'")
+        ward.live.sql("DROP USER report@localhost")
+        plugin = """[[ $1 = --force ]] || exec $real "$@"
+        text=$(cat); strict=$($real -Ne 'SELECT @@strict_password_validation')
+        [[ $strict$text = 1*'BY PASSWORD'* ]] && echo 'ERROR 1290 --strict-password-validation' && exit
+        [[ $text = *'` ACCOUNT LOCK; GRANT'* ]] && echo 'ERROR 1819' && exit
+        $real "$@" <<< "$text" """  # It answers like simple_password_check.
+        with steps.program(ward.pair.test, "mariadb", plugin):
+            with pytest.raises(DumpError, match="SET GLOBAL") as refusal:
+                own.restore(accounts=True)
+            ward.live.sql(str(refusal.value).rpartition(": ")[2])
+            assert own.pair.verify(tmp_path, own.dump) == ""
+
+    @pytest.mark.parametrize("dumped", ["mariadb"], indirect=True)
+    def test_database_on_its_own_disk_is_refused_before_the_load(self, ward: Ward) -> None:
+        link, reports = ward.live.folder / "data/copy", []
+        with tempfile.TemporaryDirectory(dir="/var/tmp") as disk:
+            if Path(disk).stat().st_dev == link.parent.stat().st_dev:
+                pytest.skip("needs two file systems")
+            shutil.chown(disk, link.parent.owner())
+            link.symlink_to(disk)
+            try:
+                with pytest.raises(DumpError, match=r"no database was changed: .* own disk"):
+                    ward.restore(name="copy", report=reports.append)
+            finally:
+                link.unlink()
+        assert (reports, beside(ward.live)) == ([], [])

@@ -23,6 +23,7 @@ sha256sum --check SHA256SUMS
 decrypt() {{ age --decrypt --identity "$key" < "$1" | zstd -d; }}
 """
 _POSTGRESQL: Final = """\
+export PGOPTIONS="${PGOPTIONS-} -c default_transaction_read_only=off"
 admin() { runuser -u postgres -- "$@"; }
 if [ "$(psql -XAtw -c 'SHOW is_superuser' postgres 2>/dev/null)" = on ]; then admin() { "$@"; }; fi
 # If the folder of a tablespace is missing, create it, or add --no-tablespaces here.
@@ -32,6 +33,7 @@ absent() { if grep -qxF -- "$1" <<< "$existing"; then echo "Database $1 already 
 """
 _MARIADB: Final = f"""\
 sql() {{ mariadb {shlex.join(mariadb_scripts.CLIENT)} "$@"; }}
+sequences() {{ decrypt "$1" | LC_ALL=C sed -n '/^-- Sequence structure /,/^CREATE /p' | sql "$2"; }}
 tables() {{ decrypt "$1" | LC_ALL=C sed -E {shlex.quote(mariadb_scripts.TABLES)} | sql "$2"; }}
 views() {{ decrypt "$1" | LC_ALL=C sed -E {shlex.quote(mariadb_scripts.VIEWS)} | sql --force "$2"; }}
 # This ignores privileges on tables that do not exist.
@@ -56,7 +58,9 @@ def _postgresql(dump: StoredDump) -> Iterator[str]:
     yield "accounts | admin psql -Xq --dbname=postgres 2>&1 | sed '/already exists/d'"
     for one in dump.databases:
         create = "" if one.name == "postgres" else " --create"  # Each server has this database.
-        yield f"decrypt {shlex.quote(one.file.name)} | load{create}"
+        name = shlex.quote(one.name)
+        yield f"decrypt {shlex.quote(one.file.name)} | load{create} || failed+=({name})"
+    yield '[ -z "${failed-}" ] || { echo "Incomplete databases: ${failed[*]}" >&2; exit 1; }'
 
 
 def _mariadb(dump: StoredDump) -> Iterator[str]:
@@ -67,6 +71,7 @@ def _mariadb(dump: StoredDump) -> Iterator[str]:
     parts = [shlex.join([one.file.name, f"--database={one.name}"]) for one in dump.databases]
     yield 'accounts | grep -av -- "$own" | grant'
     yield "sql -e 'SET GLOBAL max_allowed_packet = 1073741824'"
+    yield from (f"sequences {one}" for one in parts[1:])  # An earlier database may use them.
     yield from (f"tables {one}" for one in parts)
     yield """accounts | grep -a '^GRANT .* ON ' | grep -av -- "$own" | grant"""
     yield from (f"views {one}" for one in parts)

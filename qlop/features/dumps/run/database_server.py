@@ -4,7 +4,7 @@ import asyncio
 import contextlib
 import re
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from enum import Enum
 from typing import Any, Final, Protocol, TypeVar
 
@@ -63,6 +63,8 @@ class Load:
     purpose: Purpose
     is_beside: bool = False
     """Whether a ``Swap`` gives the database its real name afterwards."""
+    faults: list[str] = field(default_factory=list)
+    """The load adds what a person has to complete after the swap."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

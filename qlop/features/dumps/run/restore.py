@@ -229,6 +229,7 @@ class Restorer:
             if missing := await replacement.commit(begin):
                 problems.append(f"The tables were restored, but the rest is incomplete: {missing}")
         for one in swaps:
+            problems += [f"Database {one.name} has its tables. {text}" for text in one.load.faults]
             if missing or (one.load.purpose is Purpose.TEST and not problems):
                 with _noting(problems, f"Database {one.name} has its tables, but is incomplete:"):
                     placed = changed(one.load, name=one.name)

@@ -16,7 +16,7 @@ from typing import Final
 from qlop.features.dumps.run.sql_session import SqlSession, unhex
 
 LOADED: Final = re.compile(r"qlop_new_\d{8}_\d{6}_\w+")
-"""The name of a database during its load. No client knows it."""
+"""The name of a database during its load. No application uses it."""
 KEPT: Final = re.compile(r"qlop_old_\d{8}_\d{6}_\w+")
 SILENCE_S: Final = 120
 """The server frees the locks if qlop is silent for this time."""

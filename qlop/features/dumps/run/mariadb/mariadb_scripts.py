@@ -5,6 +5,7 @@ and has one statement in each line.
 """
 
 import re
+import secrets
 from collections.abc import Collection
 from dataclasses import replace
 from typing import Final
@@ -123,6 +124,9 @@ def with_directory(script: str) -> list[str]:
 def code_and_views(script: str) -> tuple[str, str]:
     """Return the two parts of a dump, as ``TABLES`` and ``VIEWS`` do it."""
     code, first, rest = script.partition(f"\n{_FIRST_VIEW}")
+    # The placeholder of a view would answer with an invented row.
+    placeholder = r"(?ms)^(/\*!50001 CREATE VIEW .*?)\*/;$"
+    code = re.sub(placeholder, rf"\1 FROM DUAL WHERE {_FAILING} */;", code)
     return code, "".join(_HEADER.findall(code.partition("\nDELIMITER")[0])) + first + rest
 
 
@@ -173,12 +177,17 @@ def missing_accounts(script: str, present: str) -> str:
     return "\n".join(lines)
 
 
+def password() -> str:
+    """Return a random password. Servers can require each kind of character."""
+    return f"{secrets.token_hex(24)}-aA1"
+
+
 def test_accounts(script: str, present: str) -> list[str]:
     """Return statements that create the missing accounts, locked and marked, with their privileges."""
     existing = set(_accounts_in(present))
     new = dict.fromkeys(one for one in _accounts_in(script) if one not in existing)
     created = [
-        f"CREATE USER {one} ACCOUNT LOCK; GRANT {TEST_ROLE} TO {one};"
+        f"CREATE USER {one} IDENTIFIED BY '{password()}' ACCOUNT LOCK; GRANT {TEST_ROLE} TO {one};"
         if re.fullmatch(f"{_NAME}@{_NAME}", one)
         else f"CREATE ROLE {one}; GRANT {TEST_ROLE} TO {one};"
         for one in new

@@ -36,10 +36,12 @@ _PART: Final = 1024**2
 _NEXT: Final = "\n-- qlop: next part\n"
 _SCRIPT: Final = f"""
 trap '' HUP PIPE; LC_ALL=C
-for part in swap undo code grants views; do IFS= read -rd '' $part || exit; done
+for part in swap undo code grants views unblock; do IFS= read -rd '' $part || exit; done
 run() {{ printf %s "${{!1}}" | mariadb "${{@:2}}" 2>&1 | grep -a ^ERROR; return ${{PIPESTATUS[1]}}; }}
 if said=$(run swap "$@"); then
+    while sleep 1 && kill -0 $$; do run unblock "$@"; done &>/dev/null &
     said=$(for part in code grants views; do printf %s '{_NEXT}'; run $part --force "$@"; done)
+    kill $!
 else
     run undo --force "$@" >/dev/null
 fi
@@ -75,13 +77,16 @@ hex(COLUMN_NAME), hex(REFERENCED_COLUMN_NAME)
 FROM information_schema.KEY_COLUMN_USAGE k JOIN information_schema.REFERENTIAL_CONSTRAINTS r
 ON BINARY r.CONSTRAINT_SCHEMA = k.TABLE_SCHEMA AND BINARY r.TABLE_NAME = k.TABLE_NAME
 AND r.CONSTRAINT_NAME = k.CONSTRAINT_NAME
-ORDER BY 1, 2, 3, ORDINAL_POSITION
+WHERE k.REFERENCED_TABLE_NAME IS NOT NULL ORDER BY 1, 2, 3, ORDINAL_POSITION
 """
 """The columns of all foreign keys."""
 _IN_TRANSACTION: Final = """
 SELECT hex(concat(USER, '@', HOST, ' (KILL ', ID, ')')) FROM information_schema.PROCESSLIST
 JOIN information_schema.INNODB_TRX ON trx_mysql_thread_id = ID
 """
+_IS_BLOCKING: Final = """USER <> substring_index(user(), '@', 1) AND substring_index(user(), '@', 1)
+IN (SELECT USER FROM information_schema.PROCESSLIST WHERE STATE LIKE 'Waiting for % metadata lock')"""
+"""True for the clients of other accounts, while qlop waits for a lock."""
 _REFUSE: Final = (
     "FOR EACH ROW SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT ="
     " 'qlop restores this database. If this lasts, run qlop restore-dump --replace again.'"
@@ -99,6 +104,7 @@ class _Steps:
     code: list[str] = field(default_factory=list)
     views: list[str] = field(default_factory=list)
     notes: list[str] = field(default_factory=list)
+    old_tables: set[tuple[str, str]] = field(default_factory=set)
     staying: dict[tuple[str, str], str] = field(default_factory=dict)
     """The new name of each old table that can't leave its database."""
 
@@ -141,6 +147,9 @@ async def replacing(
 ) -> AsyncIterator[Replacement]:
     """Keep clients out of the old databases. ``grants`` are run when the new tables are in place."""
     old = [one.name for one in swaps if one.kept]
+    for swap in swaps:
+        if swap.kept:
+            await _check_same_disk(keeper, swap)
     definitions = {name: await _definitions(server, name) for name in old}
     holder_id = await holder.value("SELECT connection_id()")
     uses = "".join(
@@ -175,6 +184,7 @@ async def replacing(
             [*steps.keep, automatic(0), *steps.code, automatic(before)],
             grants,
             steps.views,
+            [_kill(f"SELECT ID {clients} AND {_IS_BLOCKING}")],
         )
         text = "".join("\n".join([f"{_SETTINGS};", *part, "\0"]) for part in parts)
         begin()
@@ -199,6 +209,19 @@ async def replacing(
         yield Replacement(server=server, gate=gate, commit=commit, notes=steps.notes)
 
 
+async def _check_same_disk(session: SqlSession, swap: Swap) -> None:
+    """Move an empty table into the old database and back."""
+    here, there = (f"{quoted(one)}.{swap.load.name}" for one in (swap.load.name, swap.name))
+    await session.rows(f"CREATE TABLE {here} (a int PRIMARY KEY)")
+    try:
+        await session.rows(f"RENAME TABLE {here} TO {there}, {there} TO {here}; DROP TABLE {here}")
+    except DumpError as error:
+        raise DumpError(
+            f"{error}. MariaDB can't move tables into database {swap.name}. If it has its own disk,"
+            f" restore into another guest, or with `--database {swap.stored.name} --as NAME`."
+        ) from None
+
+
 async def _add_old(
     steps: _Steps, session: SqlSession, swap: Swap, definitions: str | None
 ) -> None:
@@ -219,6 +242,7 @@ async def _add_old(
     aside = (f"{name}.{kept[:24]}_{number}" for number in itertools.count())
     staying = mariadb_scripts.with_directory(definitions)
     for (one,) in await _texts(session, _TABLES, swap.name):
+        steps.old_tables.add((swap.name, one))
         place = end = f"{kept}.{quoted(one)}"
         if quoted(one) in staying:
             place = steps.staying[swap.name, one] = next(aside)
@@ -246,16 +270,21 @@ async def _add_new(steps: _Steps, session: SqlSession, swap: Swap, script: str) 
     guards = []
     for number, (table,) in enumerate(await _texts(session, _TABLES, loaded)):
         place = f"{loaded}.{quoted(table)}"
-        if any(table == one for _, one in triggers):
+        if count := sum(table == one for _, one in triggers):
             # Until the table has its own triggers again, other triggers refuse each change.
             beside = f"{name}.{loaded[:24]}_{number}"
             steps.prepare.append(f"RENAME TABLE {place} TO {beside}")
             steps.undo.append(f"DROP TABLE IF EXISTS {beside};")
             place = beside
+            guards.append(
+                f"SELECT count(*) >= {count} + 3 INTO @whole FROM information_schema.TRIGGERS"
+                f" WHERE EVENT_OBJECT_SCHEMA = database() AND EVENT_OBJECT_TABLE = {literal(table)};"
+            )
             for event in ("INSERT", "UPDATE", "DELETE"):
                 guard = f"{beside}_{event}"
                 steps.prepare.append(f"CREATE TRIGGER {guard} BEFORE {event} ON {place} {_REFUSE}")
-                guards.append(f"DROP TRIGGER {guard};")
+                drop = literal(f"DROP TRIGGER {guard}")
+                guards.append(f"EXECUTE IMMEDIATE if(@whole, {drop}, 'DO 0');")
         steps.renames.append(f"{place} TO {name}.{quoted(table)}")
     if mariadb_scripts.HAD_DIRECTORY in script:
         steps.notes.append(
@@ -285,10 +314,12 @@ def _add_keys(steps: _Steps, keys: Sequence[_Key], swaps: Sequence[Swap]) -> Non
     final = {one.load.name: one.name for one in swaps}
     taken = {(one.schema, one.name.lower()) for one in keys}
     for number, key in enumerate(keys):
+        # A key to a dropped table would use the new table of that name.
+        is_outer = key.schema != key.target or (key.target, key.parent) not in steps.old_tables
         if place := steps.staying.get((key.schema, key.table)):
             own = re.sub(f"^{re.escape(key.table)}(?=_ibfk_)", place.rpartition(".")[2], key.name)
             steps.keep.append(f"ALTER TABLE {place} DROP FOREIGN KEY {quoted(own)};")
-        elif key.schema != key.target and {key.schema, key.target} & kept.keys():
+        elif is_outer and {key.schema, key.target} & kept.keys():
             alter = f"ALTER TABLE {quoted(kept.get(key.schema, key.schema))}.{quoted(key.table)}"
             steps.code.append(f"{alter} DROP FOREIGN KEY {quoted(key.name)};")
             steps.code += [] if key.schema in kept else [f"{alter} {key.added()};"]
@@ -325,7 +356,7 @@ async def _outcome(
         await session.rows(*(f"DROP DATABASE IF EXISTS {quoted(one)}" for one in created))
     except DumpError as failure:
         if parts:
-            return str(failure)
+            return f"{failure}. Remove the cause, and restore again with --replace."
         raise PortError(ErrorKind.AMBIGUOUS, str(failure)) from None
     raise await _with_remedy(server, error)
 
@@ -334,7 +365,7 @@ async def _with_remedy(server: DatabaseServer, error: DumpError) -> DumpError:
     """Return an error of a lock or a rename, with what a person can do."""
     if "ERROR 1205 " not in str(error):
         return DumpError(
-            f"{error}. If a table of the old database is damaged, drop that table first."
+            f"{error}. Only if CHECK TABLE calls an old table corrupt, drop that table first."
         )
     found = await exchange(server.shell, "mariadb -BN", feed=feed_of(_IN_TRANSACTION))
     clients = ", ".join(map(unhex, found.output.split())) or "see SHOW PROCESSLIST"

@@ -2,7 +2,6 @@
 
 import contextlib
 import re
-import secrets
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
@@ -179,6 +178,11 @@ class Mariadb(DatabaseServer):
             return
         feed = feed_of("\n".join(lines))
         result = await exchange(self.shell, 'mariadb --force "$@" 2>&1', *CLIENT, feed=feed)
+        if "--strict-password-validation" in result.output:
+            raise DumpError(
+                "The server's password check refuses the password hashes of the dump. Run this"
+                " there, try again, and then set it to ON: SET GLOBAL strict_password_validation = OFF;"
+            )
         check_output(result, ignored=MISSING_OBJECT)
 
     @override
@@ -272,7 +276,7 @@ class Mariadb(DatabaseServer):
 
         A dump has the original name of its database in some statements.
         """
-        password = f"{secrets.token_hex(24)}-aA1"  # Servers can require each kind of character.
+        password = mariadb_scripts.password()
         only = quoted(re.sub(r"[\\_%]", r"\\\g<0>", database))
         async with self._connected() as session:
             socket = await session.value("SELECT @@socket")

@@ -113,7 +113,7 @@ def own_name(name: str) -> str:
     """Return a pattern for grep: the lines in which SQL may use the name of its database."""
     plain = re.sub(r"[^A-Za-z0-9_]+", ".+", name)
     qualified = rf"""(^|\W){plain}"?\s*\.\s*("[^"]+"|[^[:space:].,=()]+)\s*\."""
-    return f"{qualified}|'{plain}'|current_(database|catalog)"
+    return f"{qualified}|'{plain}'|current_(database|catalog)|^CREATE EXTENSION .*pg_cron"
 
 
 def quoted(name: str) -> str:

@@ -34,15 +34,14 @@ async def replacing(
                 f"Subscription {name} would go on writing to the old database. Run this in"
                 f" database {one.name}, and restore again: ALTER SUBSCRIPTION {name} DISABLE;"
             )
-    names = ", ".join(literal(one.name) for one in old) or "NULL"
-    ids = f"(SELECT oid FROM pg_database WHERE datname IN ({names}))"
-    evict = f"""
-    SELECT encode(convert_to(coalesce(usename || '@' || coalesce(host(client_addr), 'localhost'), ''),
-    'UTF8'), 'hex'), pg_terminate_backend(pid) FROM pg_stat_activity WHERE datid IN {ids}
-    UNION ALL SELECT '', pg_terminate_backend(pid) FROM pg_locks WHERE NOT granted
-    AND classid = 'pg_database'::regclass AND objid IN {ids} AND mode = 'RowExclusiveLock'
-    """
-    gate = Gate(holder, keeper, [evict])
+        slots = f"SELECT slot_name FROM pg_replication_slots WHERE database = {literal(one.name)}"
+        for (name,) in await keeper.rows(slots):
+            raise DumpError(
+                f"Replication slot {name} would stay with the old database. Stop its subscriber,"
+                " which needs a new subscription after the restore. Then run this, and restore"
+                f" again: SELECT pg_drop_replication_slot('{name}');"
+            )
+    gate = Gate(holder, keeper, [_evicting([one.name for one in old])])
 
     async def commit(begin: Callable[[], None]) -> str:
         await gate.stop()
@@ -52,7 +51,9 @@ async def replacing(
                 " since the dump. Create it again."
                 for name in await subscriptions(keeper, one.load.name)
             )
-        await holder.rows(*(_rename(one.load.name, one.name) for one in swaps))
+        loaded = Gate(holder, keeper, [_evicting([one.load.name for one in swaps])])
+        async with loaded.closed([_rename(one.load.name, one.name) for one in swaps]):
+            await loaded.stop()
         begin()
         try:
             await holder.rows("COMMIT")
@@ -98,6 +99,17 @@ def giving_back(swap: Swap, oid: str) -> str:
         PERFORM FROM pg_database WHERE oid = {oid} AND datname = '{swap.load.name}';
         IF NOT FOUND THEN RAISE 'Another restore has replaced the database.'; END IF;
     END IF; END""")
+
+
+def _evicting(databases: Sequence[str]) -> str:
+    names = ", ".join(map(literal, databases)) or "NULL"
+    ids = f"(SELECT oid FROM pg_database WHERE datname IN ({names}))"
+    return f"""
+    SELECT encode(convert_to(coalesce(usename || '@' || coalesce(host(client_addr), 'localhost'), ''),
+    'UTF8'), 'hex'), pg_terminate_backend(pid) FROM pg_stat_activity WHERE datid IN {ids}
+    UNION ALL SELECT '', pg_terminate_backend(pid) FROM pg_locks WHERE NOT granted
+    AND classid = 'pg_database'::regclass AND objid IN {ids} AND mode = 'RowExclusiveLock'
+    """
 
 
 def _rename(old: str, new: str) -> str:

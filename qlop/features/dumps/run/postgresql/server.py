@@ -27,7 +27,7 @@ from qlop.features.dumps.run.database_server import (
 )
 from qlop.features.dumps.run.dumped import DumpedDatabase, Survey
 from qlop.features.dumps.run.encrypted_stream import Write
-from qlop.features.dumps.run.failure import DumpError, UnsureError
+from qlop.features.dumps.run.failure import DumpError, UnsureError, failed_command
 from qlop.features.dumps.run.postgresql import (
     postgresql_dump,
     postgresql_scripts,
@@ -37,9 +37,10 @@ from qlop.features.dumps.run.postgresql import (
 from qlop.features.dumps.run.postgresql.postgresql_dump import connection
 from qlop.features.dumps.run.postgresql.postgresql_scripts import literal, quoted
 from qlop.features.dumps.run.sql_session import Contents, SqlSession, unhex
-from qlop.ports import GuestShell, PortError
+from qlop.ports import CommandResult, GuestShell, PortError
 
 OLDEST: Final = 13
+_WRITABLE: Final = "default_transaction_read_only=off"
 _SETTINGS: Final = (
     "SET client_encoding = 'UTF8'",
     "SET standard_conforming_strings = on",
@@ -47,7 +48,7 @@ _SETTINGS: Final = (
     f"SET lock_timeout = '{postgresql_dump.LOCK_WAIT}'",
     "SET row_security = off",  # An error is better than a count of some rows.
     "SET idle_in_transaction_session_timeout = 0",
-    "SET default_transaction_read_only = off",
+    f"SET {_WRITABLE}",
     *postgresql_tables.SETTINGS,
 )
 _TEST_ACCOUNTS: Final = f"""
@@ -69,9 +70,14 @@ WHERE oid = 10 AND rolsuper AND current_setting('is_superuser') = 'on'
 """The first role of the server, usually postgres. A dump does not say who owns an extension."""
 _LOAD_BY_NAME: Final = f"""
 trap '' HUP PIPE; {EXPAND} | "${{@:3}}"; status=$?
-psql -Xqw --dbname="$1" --command="$2" &>/dev/null; exit $status
+for _ in {{1..300}}; do
+    psql -Xqw --dbname="$1" -c 'SET {_WRITABLE}' -c "$2"; [ $? = 2 ] || break; sleep 1
+done &>/dev/null; exit $status
 """
-"""The guest runs the statement after the load, also if qlop is killed."""
+"""The guest runs the statement after the load, also if qlop is killed or the server restarts."""
+_EMPTY_VIEWS: Final = f"""
+SELECT {postgresql_tables.NAME} FROM {postgresql_tables.OF_USERS} AND NOT relispopulated ORDER BY c.oid
+"""
 _PROVIDERS: Final = {"i": "icu", "b": "builtin"}
 
 
@@ -192,15 +198,24 @@ class Postgresql(DatabaseServer):
     async def load(self, load: Load) -> None:
         command = await self._prepare(load, load.name)
         result = await exchange(self.shell, f'{EXPAND} | "$@"', *command, feed=load.feed)
-        try:
-            checked("pg_restore", result)
-        except DumpError as error:
-            if "cross-database references" not in result.errors:
-                raise
+        await self._check_load(load, result)
+
+    async def _check_load(self, load: Load, result: CommandResult) -> None:
+        if result.status == 0:
+            return
+        error = failed_command("pg_restore", result)
+        if "cross-database references" in result.errors:
             raise DumpError(
                 f"{error}. The load needs the name of its database. Remove that name from the"
                 f" function, or use a guest without database {load.original}."
-            ) from None
+            )
+        # This is the last step of pg_restore. A view may read a server that is lost.
+        if "Command was: REFRESH MATERIALIZED VIEW " not in result.errors:
+            raise error
+        async with self._connected(load.name) as session:
+            views = await session.rows(_EMPTY_VIEWS)
+        refresh = " ".join(f"REFRESH MATERIALIZED VIEW {unhex(one)};" for (one,) in views)
+        load.faults.append(f"A view failed: {error}. When its source works, run in it: {refresh}")
 
     @override
     async def load_by_name(self, swap: Swap, begin: Callable[[], None]) -> set[str] | None:
@@ -237,7 +252,7 @@ class Postgresql(DatabaseServer):
                     f"The restore was interrupted. Database {lent.name} may be incomplete and"
                     f" refuse clients.{old} Restore again with --replace. The cause: {error}"
                 ) from None
-        checked("pg_restore", result)
+        await self._check_load(load, result)
         return clients
 
     def _outside(self, swaps: Sequence[Swap]) -> str:
@@ -257,7 +272,9 @@ class Postgresql(DatabaseServer):
                 await session.rows(f"ALTER DATABASE {quoted(load.name)} SET TABLESPACE {space}")
         # Otherwise the refresh of a materialized view would fire event triggers.
         quiet = " -c session_replication_role=replica" if owner else ""
-        target = f"{connection(name)} options='-c {postgresql_swap.CLOSING}={quiet}'"
+        target = (
+            f"{connection(name)} options='-c {_WRITABLE} -c {postgresql_swap.CLOSING}={quiet}'"
+        )
         return [
             "pg_restore", "--no-password", "--exit-on-error", f"--dbname={target}", *owner,
             *(["--no-subscriptions"] if load.purpose is Purpose.TEST else []),
@@ -306,8 +323,8 @@ class Postgresql(DatabaseServer):
     async def _run(self, database: str, statements: Sequence[str]) -> None:
         """Run ``statements``. The first error ends this."""
         command = ("psql", "-Xqw", "--set=ON_ERROR_STOP=1", f"--dbname={connection(database)}")
-        result = await exchange(self.shell, '"$@"', *command, feed=feed_of("\n".join(statements)))
-        checked("psql", result)
+        feed = feed_of("\n".join([f"SET {_WRITABLE};", *statements]))
+        checked("psql", await exchange(self.shell, '"$@"', *command, feed=feed))
 
     @asynccontextmanager
     async def _connected(self, database: str) -> AsyncIterator[SqlSession]:
