@@ -226,7 +226,10 @@ class DiskData:
             for slot, disk in content.config.disks.items()
             if disk.storage is not None and not disk.is_cdrom and self._want.holds_data(slot)
         }
-        waiting = content.config.pending.intersection(before.saved or ())  # Until the reboot.
+        # Backups have a disk with a pending change until the reboot.
+        waiting = content.config.pending.intersection(
+            used if before.saved is None else before.saved
+        )
         saved = used.difference(content.left_out) | waiting
         # At first sight, backups may have each disk.
         expected = used | self._declared if before.saved is None else set(before.saved)

@@ -10,6 +10,7 @@ from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.existence import interrupted_creation, missing_guest
 from qlop.guests.ownership.lookalike import Lookalike
 from qlop.model.desired.state import DesiredGuest
+from qlop.model.observed.reading import Known
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.verdict import Held, Hold
 from qlop.model.subject import SubjectKind
@@ -61,6 +62,12 @@ def _is_remains(builder: PlanBuilder, guest: ObservedGuest) -> bool:
     return is_empty and interrupted_creation.find_at(builder, guest) is not None
 
 
+def _is_unused(guest: ObservedGuest) -> bool:
+    """Return whether the owner mark of a guest says that another one is in use."""
+    mark = guest.config.value.mark if isinstance(guest.config, Known) else None
+    return mark is not None and mark.vmid == guest.vmid and not mark.is_in_use
+
+
 def _text(guest: ObservedGuest) -> str:
     """Return a guest for messages: ``VM 105 (web on pve1)``."""
     kind = guest.kind.noun
@@ -76,12 +83,14 @@ def _remedy(builder: PlanBuilder, want: DesiredGuest, found: Sequence[Lookalike]
     if cluster is not None:
         new = builder.source.desired.cluster.name
         return f"If the cluster was renamed: `qlop rename-cluster {cluster} {new}`. {not_ours}"
-    if want.replica in builder.ownership.owned:
+    line = builder.ownership.generations.get(want.replica)
+    is_unused = line and line.is_in_doubt and all(_is_unused(match.guest) for match in found)
+    if want.replica in builder.ownership.owned or is_unused:
         return f"If it is left over from this replacement, destroy it in PVE. {not_ours}"
     claims = [
         f"`qlop claim {want.name} {match.guest.vmid}`"
         for match in found
-        if not match.guest.template
+        if not match.guest.template and match.guest.kind is want.kind
     ]
     if not claims:
         return f"To create {want.name} beside it: `qlop not-ours {vmids}`."

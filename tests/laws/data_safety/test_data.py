@@ -78,7 +78,10 @@ def test_data_survives_any_sequence(manifest: Manifest, steps: list[Step], has_j
         (Manifest(), "leave-out night swap delete", "restore"),
         (Manifest(), "remove-disk damage last-remedy", "revoke"),
         (Manifest(), "replace remove-disk", "emptied"),
-        (Manifest(), "swap leave-out night undo", "pruned"),
+        (Manifest(), "swap leave-out night undo", "undo"),
+        (Manifest(kind="container"), "replace reuse lose-journal", "not-ours"),
+        (Manifest(kind="container"), "toggle-backup first-remedy lose-journal night", "approve"),
+        (Manifest(), "replace:11 remove-disk lose-journal", "emptied"),
         (Manifest(), "swap wipe-notes lose-journal night", "doubt"),
     ],
 )

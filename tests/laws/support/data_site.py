@@ -226,6 +226,11 @@ class DataSite(OperatedSite):
             vmid = re.search(r"VMID (\d+) is (?:now )?used", f"{held.message} {stranger.string}")
             assert vmid is not None
             await self._do(f"guest {vmid[1]} delete by anna@pve")
+        elif left := re.search(
+            r"this replacement, destroy it in PVE.*not-ours (\d+)", held.remedy
+        ):
+            assert self._world.guests[int(left[1])] is not self._user, "it is the guest in use"
+            await self._do(f"guest {left[1]} delete by anna@pve")
         elif empty := re.search(r"add an empty (\w+) to guest (\d+)", held.remedy):
             await self._add_empty_disk(empty[1], int(empty[2]))
         elif found:
