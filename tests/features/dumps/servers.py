@@ -181,9 +181,10 @@ def mariadb(privileges: Mapping[str, str]) -> Iterator[Server]:
     """Run MariaDB."""
     with _folder() as folder:
         data, socket = folder / "data", folder / "socket"
+        temporary = f"--tmpdir={folder}"  # A starting server deletes all temporary tables in it.
         _run(
             ["mariadb-install-db", "--no-defaults", f"--datadir={data}", "--skip-test-db", LOG_SIZE,
-             "--skip-name-resolve", "--auth-root-authentication-method=normal"], cwd="/"
+             "--skip-name-resolve", "--auth-root-authentication-method=normal", temporary], cwd="/"
         )  # fmt: skip
         (folder / "my.cnf").write_text(f"[client]\nsocket={socket}\n")
         (folder / "start.sql").write_text(
@@ -196,7 +197,7 @@ def mariadb(privileges: Mapping[str, str]) -> Iterator[Server]:
             shutil.which("mariadbd", path="/usr/sbin:/usr/bin") or "mariadbd", "--no-defaults",
             f"--datadir={data}", f"--socket={socket}", "--skip-networking",
             f"--pid-file={folder}/pid", f"--init-file={folder}/start.sql",
-            "--innodb-flush-log-at-trx-commit=0", LOG_SIZE,
+            "--innodb-flush-log-at-trx-commit=0", LOG_SIZE, temporary,
         ]  # fmt: skip
         with _running(command, folder / "log") as process:
             ready = ["mariadb", "-u", ADMIN, "-e", "SELECT 1"]
