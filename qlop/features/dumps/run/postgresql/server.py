@@ -97,9 +97,8 @@ class Postgresql(DatabaseServer):
 
     @override
     async def survey(self) -> Survey:
-        version = await self.version()
         async with self._connected(self.maintenance) as session:
-            return await postgresql_dump.survey(session, version)
+            return await postgresql_dump.survey(session, await _version(session))
 
     @override
     async def check_privileges(self, databases: Sequence[str]) -> None:
