@@ -53,7 +53,7 @@ def needs(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> Pro
     """Return the actions that a managed guest needs to match its manifest, or why it is held."""
     want = swap.with_ordered_backup(builder, want, guest)
     held = (
-        _template_hold(want, guest)
+        _template_hold(builder, want, guest)
         or availability.hold(builder, want.name, guest)
         or interrupted_creation.incomplete_hold(builder, guest)
         or predecessor.missing_disk_hold(builder, want, guest)
@@ -274,10 +274,10 @@ def _cloud_init(
     )
 
 
-def _template_hold(want: DesiredGuest, guest: ObservedGuest) -> Held | None:
+def _template_hold(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> Held | None:
     if not guest.template:
         return None
-    return Held(
+    return availability.new_clone_hold(builder, guest, "The guest") or Held(
         reason=Hold.IS_TEMPLATE,
         message="The guest was converted to a template.",
         remedy="Remove the owner mark (the last line) from its notes. Then create an"

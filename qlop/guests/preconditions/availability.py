@@ -2,6 +2,8 @@
 
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.changes import power
+from qlop.guests.ownership.marks import config_of
+from qlop.guests.ownership.ownership import needs_hardware_id
 from qlop.guests.preconditions import ha_state, locked, node_tasks
 from qlop.model.ids import GuestName
 from qlop.model.observed.state import ObservedGuest
@@ -24,3 +26,16 @@ def hold(builder: PlanBuilder, name: GuestName, guest: ObservedGuest) -> Held | 
         " does not change it or start it on another node.",
         remedy=power.ha_recovery(guest) or offline_remedy(node),
     )
+
+
+def new_clone_hold(builder: PlanBuilder, guest: ObservedGuest, who: str) -> Held | None:
+    """Return the hold of a new clone that PVE lists as a template, else None.
+
+    For some seconds, the list of PVE has the data of the last guest with this VMID.
+    """
+    have = config_of(guest)
+    if not (guest.template and needs_hardware_id(have)) or have.options.get("template") == "1":
+        return None
+    builder.replan_at(builder.source.now)
+    message = f"{who} is new, and PVE does not report its state yet."
+    return Held(reason=Hold.POWER_UNKNOWN, message=message, remedy="No action needed.")

@@ -9,7 +9,6 @@ from qlop.guests.data.disk_data import DiskData
 from qlop.guests.existence import interrupted_creation
 from qlop.guests.existence.missing_guest import RESTORES
 from qlop.guests.ownership.marks import config_of, disks_to_move, mark_of
-from qlop.guests.ownership.ownership import needs_hardware_id
 from qlop.guests.placement import find_template
 from qlop.guests.preconditions import availability
 from qlop.guests.replacement import replacement_reason
@@ -128,12 +127,8 @@ def continue_hold(
 ) -> Held | None:
     """Return why a replacement can't continue with its successor now, None if it can."""
     who = f"Guest {successor.vmid} (successor of {guest.vmid})"
-    is_new = needs_hardware_id(config_of(successor))
-    if successor.template and is_new and config_of(successor).options.get("template") != "1":
-        # For some seconds, the list of PVE has the data of the last guest with this VMID.
-        builder.replan_at(builder.source.now)
-        message = f"{who} is new, and PVE does not report its state yet."
-        return Held(reason=Hold.POWER_UNKNOWN, message=message, remedy="No action needed.")
+    if held := availability.new_clone_hold(builder, successor, who):
+        return held
     if successor.template:
         return Held(reason=Hold.IS_TEMPLATE, message=f"{who} was converted to a template.")
     held = availability.hold(builder, name, successor) or interrupted_creation.incomplete_hold(

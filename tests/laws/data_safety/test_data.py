@@ -102,3 +102,10 @@ def test_follower_that_has_lost_its_disk_gets_no_empty_one_with_a_new_version() 
     site = play(Manifest(kind="follower"), steps_of("remove-disk replace nothing last-remedy"))
 
     assert (site.reached["restore"], site.reached["emptied"]) == (1, 0)
+
+
+def test_new_guest_with_the_vmid_of_a_deleted_template_is_not_called_a_template() -> None:
+    events = "delete-other:4 lose-journal first-remedy delete second-cluster replace reuse:5"
+    site = play(Manifest(kind="follower"), steps_of(f"{events} last-remedy"), has_jobs=False)
+
+    assert site.reached["recreate"] == 1
