@@ -58,6 +58,13 @@ def test_empty_disk_takes_the_place_of_data_only_after_an_approval():
     )
 
 
+def test_inherited_disk_comes_back_empty_only_after_an_approval():
+    line = f"0:{B},1:{A}"
+    old = vm(B, OFF, next_build="empty", moved_disks=("scsi1",), line=line)
+    refill = ADD.but("carried", guests=[old, vm(A, generation=1, line=line)])
+    assert_refusals(unasked=refill, approved=refill.but(orders=[APPROVAL], last=LOSS))
+
+
 def test_disk_leaves_the_backups_only_after_an_approval():
     leave = REFILL.but(
         "disk-data", guests=[vm(disks=["scsi1"])], last={"set": {"scsi1": "nas:old,backup=0"}}
