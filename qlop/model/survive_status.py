@@ -1,9 +1,10 @@
 """Describe what would happen to a guest with ``survive``, ``ha`` or ``replication`` if its node died."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from enum import Enum
 
+from qlop.model.evidence import Fact
 from qlop.model.ids import GuestName, NodeName, ServiceName
 
 
@@ -39,3 +40,5 @@ class SurviveStatus:
     """When the state becomes ``LATE`` without a newer copy."""
     reason: str = ""
     remedy: str = ""
+    needless: frozenset[Fact] = field(default=frozenset(), repr=False)
+    """The facts of ``Word.READY`` that don't concern this guest."""

@@ -4,6 +4,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import datetime
 
+from qlop.model.evidence import ReadTimes
 from qlop.model.guest.guest import Disk, GuestKind, Nic, OptionValue, Power
 from qlop.model.guest.guest_file import FileLocation, ObservedFile
 from qlop.model.guest.health import Health
@@ -276,6 +277,9 @@ class Observed:
     """None if not read, or unreadable."""
     mappings: Mappings = field(default_factory=dict)
     """The resource mappings, for the kinds that were read."""
+    read_at: ReadTimes = field(default_factory=dict, compare=False, repr=False)
+    configs_at: Mapping[VmId, datetime] = field(default_factory=dict, compare=False, repr=False)
+    """When the facts were read. Only the status uses these times."""
 
     def firewall_of(self, service: ServiceName) -> ServiceFirewall | None:
         """Return the firewall of a service, None if it is unknown."""

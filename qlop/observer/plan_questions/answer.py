@@ -196,4 +196,5 @@ class AnswerReader:
             replication=self._replication.found,
             token_rights=self._token_rights.found,
             mappings=self._mappings.found,
+            read_at={**observed.read_at, **self._archives.read_at},
         )

@@ -9,6 +9,7 @@ from datetime import datetime, timedelta
 from functools import partial
 from itertools import chain
 
+from qlop.model.evidence import Fact, ReadTimes
 from qlop.model.ids import StorageId, VmId
 from qlop.model.observed.backups import Archive, Archives, PruneRequest, by_guest
 from qlop.model.observed.node import ObservedStorage
@@ -50,6 +51,8 @@ class ArchiveReader:
         self.found: Archives | None = None
         """The lists, None if no plan needs them. This is the same object until the next read."""
         self.pruned: Mapping[PruneRequest, Pruned] = {}
+        self.read_at: ReadTimes = {}
+        self._began_at: ReadTimes = {}
         self._read_at: datetime | None = None
         self._reading: asyncio.Task[Archives] | None = None
         """The current read. It may take longer than an observation."""
@@ -83,7 +86,7 @@ class ArchiveReader:
         earlier lists are used.
         """
         if not wanted:
-            self.found, self.pruned = None, {}
+            self.found, self.pruned, self.read_at = None, {}, {}
             return
         ended = frozenset(
             task.upid for task in tasks if task.exit_status and task.verb in _CHANGING
@@ -91,7 +94,7 @@ class ArchiveReader:
         self._is_outdated |= not ended <= self._ended
         self._ended = ended
         if self._reading is None and (self._is_outdated or not self._is_fresh(now)):
-            self._is_outdated = False
+            self._is_outdated, self._began_at = False, {Fact.BACKUPS: now}
             self._reading = asyncio.create_task(self._read(overview), name="read backups")
         await self._collect(now)
         if self.found is not None and previews != self.pruned.keys():
@@ -108,7 +111,7 @@ class ArchiveReader:
         if found != self.found:
             self.found, self.pruned = found, {}
         self.pruned = {one: got for one, got in self.pruned.items() if isinstance(got, Known)}
-        self._read_at = now
+        self._read_at, self.read_at = now, self._began_at
 
     async def _read_previews(self, asked: frozenset[PruneRequest], overview: Overview) -> None:
         missing = sorted(asked - self.pruned.keys(), key=lambda one: one.vmid)

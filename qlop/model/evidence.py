@@ -1,0 +1,125 @@
+"""Say which facts each green word needs, and how old they may be.
+
+A rule only looks for objections. ``green_words.proven`` then asks here whether it had the facts.
+"""
+
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass, field
+from datetime import datetime, timedelta
+from enum import Enum
+from typing import Final
+
+from qlop.model.ids import VmId
+from qlop.model.units import format_span
+
+
+class Fact(Enum):
+    """Something that qlop reads again and again. The values are for people."""
+
+    CLUSTER = "list of nodes and guests"
+    CONFIGURATION = "configuration of the guest"
+    CHECKS = "answer to each health check"
+    BACKUPS = "list of backups"
+    DUMP_FILES = "folder of the dumps"
+    HA_MANAGER = "state of PVE HA"
+    HA_RULES = "list of HA resources and rules"
+    VOTES = "state of the QDevice"
+    REPLICATION = "state of the replication"
+    NODE_OFFERS = "equipment of the other nodes"
+
+
+class Word(Enum):
+    """A word that tells people that something works."""
+
+    MATCHES = "matches"
+    HEALTHY = "healthy"
+    GOOD = "good"
+    """The guest is backed up."""
+    VERIFIED = "verified"
+    READY = "ready"
+    """The guest would survive its node."""
+
+
+NEEDS: Final[Mapping[Word, tuple[Fact, ...]]] = {
+    Word.MATCHES: (Fact.CLUSTER, Fact.CONFIGURATION),
+    Word.HEALTHY: (Fact.CLUSTER, Fact.CHECKS),
+    Word.GOOD: (Fact.CLUSTER, Fact.BACKUPS),
+    Word.VERIFIED: (Fact.DUMP_FILES,),
+    Word.READY: (
+        *(Fact.CLUSTER, Fact.CONFIGURATION, Fact.HA_MANAGER, Fact.HA_RULES),
+        *(Fact.VOTES, Fact.REPLICATION, Fact.NODE_OFFERS),
+    ),
+}
+
+AGE_MAX: Final[Mapping[Fact, timedelta]] = {
+    Fact.CLUSTER: timedelta(),
+    Fact.CONFIGURATION: timedelta(hours=2),
+    Fact.CHECKS: timedelta(),  # See `Facts.check_periods`.
+    Fact.BACKUPS: timedelta(minutes=20),
+    Fact.DUMP_FILES: timedelta(minutes=20),
+    Fact.HA_MANAGER: timedelta(minutes=2),
+    Fact.HA_RULES: timedelta(minutes=20),
+    Fact.VOTES: timedelta(minutes=2),
+    Fact.REPLICATION: timedelta(minutes=2),
+    Fact.NODE_OFFERS: timedelta(minutes=20),
+}
+"""Each fact is read more often than this. ``patience`` is added, because only cycles read."""
+
+UNSEEN_MAX: Final = timedelta(minutes=5)
+"""``/cluster-ok`` needs ``Fact.CLUSTER``, and has seen each guest work within this time and the
+start period of that guest."""
+
+MISSED_INTERVALS_MAX: Final = 3
+PATIENCE_MIN: Final = timedelta(seconds=45)
+"""One observation may take this time."""
+
+ReadTimes = Mapping[Fact, datetime]
+"""When the last successful read of each fact began. A fact that was never read is missing."""
+
+
+def patience(interval: timedelta) -> timedelta:
+    """Return the age after which the result of a cycle is outdated."""
+    return max(MISSED_INTERVALS_MAX * interval, PATIENCE_MIN)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Evidence:
+    """One fact of a word. ``read_at`` is None if it was not read."""
+
+    word: Word
+    fact: Fact
+    read_at: datetime | None
+    age_max: timedelta
+
+    def doubt(self, now: datetime) -> str:
+        """Return why the fact does not count, empty if it does."""
+        if self.read_at is None:
+            return f"the {self.fact.value} has not been read"
+        if now - self.read_at > self.age_max:
+            return f"the {self.fact.value} was read more than {format_span(self.age_max)} ago"
+        return ""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Facts:
+    """When each fact of a status was read."""
+
+    patience: timedelta = PATIENCE_MIN
+    read_at: ReadTimes = field(default_factory=dict)
+    of_guests: Mapping[Fact, Mapping[VmId, datetime]] = field(default_factory=dict)
+    check_periods: Mapping[VmId, timedelta] = field(default_factory=dict)
+    """An answer counts for as long as its health check needs to fail."""
+
+    def evidence(
+        self, word: Word, vmid: VmId | None = None, needless: Collection[Fact] = ()
+    ) -> tuple[Evidence, ...]:
+        """Return the facts that a word needs, for a guest or for the cluster."""
+        return tuple(self._one(word, fact, vmid) for fact in NEEDS[word] if fact not in needless)
+
+    def _one(self, word: Word, fact: Fact, vmid: VmId | None) -> Evidence:
+        read_at, age_max = self.read_at.get(fact), AGE_MAX[fact] + self.patience
+        if vmid is not None and fact in self.of_guests:
+            read_at = self.of_guests[fact].get(vmid)
+            if fact is Fact.CHECKS:
+                age_max += self.check_periods.get(vmid, timedelta())
+        return Evidence(word=word, fact=fact, read_at=read_at, age_max=age_max)
