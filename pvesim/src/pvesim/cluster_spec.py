@@ -64,6 +64,8 @@ class Timing:
     """Time for one call of a guest agent."""
     unit_start_s: float = 1.0
     """Time from the start of a service in a guest until it answers."""
+    remote_storage_s: float = 0.0
+    """Time to activate the storage of another node over SSH, before an upload is answered."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -82,6 +84,9 @@ class NodeSpec:
     ip: str = ""
     mtus: Mapping[str, int] = field(default_factory=dict)
     """The MTUs of the bridges that do not have 1500."""
+    cpu_lacks: Sequence[str] = ()
+    """The flags that its processor does not have, as Linux names them: ``avx2``, ``pdpe1gb``."""
+    votes: int = 1
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -189,6 +194,8 @@ class ClusterSpec:
     acl: Sequence[AclSpec] = ()
     timing: Timing = field(default_factory=Timing)
     mirror: Sequence[MirrorFileSpec] = ()
+    qdevice: bool = False
+    """Whether another machine votes too."""
 
     @property
     def is_9_2(self) -> bool:

@@ -11,6 +11,7 @@ from collections.abc import Callable, Mapping
 
 from pvesim.accidents import (
     archive_commands,
+    ceph_commands,
     failures,
     guest_commands,
     image_commands,
@@ -34,6 +35,7 @@ _HELP = (
     + root_commands.HELP
     + image_commands.HELP
     + mirror_commands.HELP
+    + ceph_commands.HELP
     + """\
 volume VOLID[@NODE] remove                       delete a volume from its storage
 volume VOLID[@NODE] write SIZE                   write data to a volume (900M): backups take longer
@@ -43,6 +45,9 @@ node NODE isolate | rejoin                       cut its links to other nodes, o
 node NODE daemon down | up                       stop or start the node's pvedaemon (status 595)
 node NODE proxy down | up                        stop or start the node's pveproxy (refused)
 node NODE maintenance on | off                   HA maintenance: its guests migrate, or come back
+node NODE lrm down | up                          stop or start pve-ha-lrm: its guests are frozen
+crm down | up                                    stop or start pve-ha-crm on all nodes
+qdevice down | up | remove                       stop, start or remove the QDevice of the cluster
 quorum lose | force | restore                    set the quorum, or count the votes again
 storage NAME[@NODE] fill PERCENT                 fill a storage with other data
 storage NAME list SECONDS                        its time for each disk image in a list
@@ -109,18 +114,33 @@ def _node(cluster: Cluster, words: list[str]) -> str:
     if state in {"isolate", "rejoin"}:
         (isolation.isolate if state == "isolate" else isolation.rejoin)(world, name)
         return f"node {name} {'has no link to the others' if state == 'isolate' else 'is back'}"
-    if state not in {"up", "down"} or what not in {"power", "daemon", "proxy"}:
+    if state not in {"up", "down"} or what not in {"power", "daemon", "proxy", "lrm"}:
         raise ScriptError(f"'node {' '.join(words)}' is unknown. See 'help'.")
     is_up = state == "up"
     if what == "daemon":
         world.nodes[name].daemon_up = is_up
     elif what == "proxy":
         world.nodes[name].proxy_up = is_up
+    elif what == "lrm":
+        (world.ha.stopped_lrms.discard if is_up else world.ha.stopped_lrms.add)(name)
     elif is_up:
         failures.power_on(world, name)
     else:
         failures.power_off(world, name)
     return f"node {name}: {what} {state}"
+
+
+def _crm(cluster: Cluster, words: list[str]) -> str:
+    cluster.world.ha.is_crm_stopped = {"down": True, "up": False}[words[0]]
+    return f"the HA manager is {words[0]}"
+
+
+def _qdevice(cluster: Cluster, words: list[str]) -> str:
+    if not cluster.world.spec.qdevice:
+        raise ScriptError("the cluster has no QDevice. Write 'qdevice: true' in its description.")
+    states = {"up": "Connected", "down": "Connect failed", "remove": ""}
+    cluster.world.qdevice_state = states[words[0]]
+    return f"QDevice: {words[0]}"
 
 
 def _quorum(cluster: Cluster, words: list[str]) -> str:
@@ -274,6 +294,9 @@ _COMMANDS: Mapping[str, Callable[[Cluster, list[str]], str]] = {
     "guest": guest_commands.command,
     "node": _node,
     "quorum": _quorum,
+    "crm": _crm,
+    "ceph": ceph_commands.command,
+    "qdevice": _qdevice,
     "storage": _storage,
     "volume": _volume,
     "task": _task,

@@ -98,6 +98,8 @@ def _on_cluster(words: list[str]) -> _Call | None:
             return "POST", "/cluster/ha/resources", {"sid": sid}, rest
         case ["ha-manager", "set" | "remove" as verb, sid, *rest]:
             return "PUT" if verb == "set" else "DELETE", f"/cluster/ha/resources/{sid}", {}, rest
+        case ["ha-manager", "crm-command", "arm-ha"]:
+            return "POST", "/cluster/ha/status/arm-ha", {}, []
         case ["ha-manager", "rules", "set", kind, rule, *rest]:
             return "PUT", f"/cluster/ha/rules/{rule}", {"type": kind}, rest
         case ["pvesr", "create-local-job", job, target, *rest]:

@@ -116,6 +116,8 @@ class World:
     vmlist_version: int = 1
     file_versions: dict[str, int] = field(default_factory=dict)
     forced_quorum: bool | None = None
+    qdevice_state: str = "Connected"
+    """For a cluster with a QDevice. Empty after its removal."""
     zones: dict[str, dict[str, str]] = field(default_factory=dict)
     mappings: dict[str, dict[str, dict[str, str]]] = field(default_factory=dict)
     """Mappings of devices and directories, by kind and name."""
@@ -225,11 +227,21 @@ class World:
         return self.now - ago_s - gone_at < self.spec.timing.detect_s
 
     def is_quorate(self, *, ago_s: float = 0.0) -> bool:
-        """Return whether more than half of the nodes are members."""
+        """Return whether the members have more than half of the votes.
+
+        A QDevice has one vote. With an odd number of nodes, it has one less than all of them. It
+        never votes for an isolated node.
+        """
         if self.forced_quorum is not None:
             return self.forced_quorum
-        online = sum(self.is_online(name, ago_s=ago_s) for name in self.nodes)
-        return 2 * online > len(self.nodes)
+        votes = dict.fromkeys(self.nodes, 1) | {one.name: one.votes for one in self.spec.nodes}
+        total = sum(votes[name] for name in self.nodes)
+        given = sum(votes[name] for name in self.nodes if self.is_online(name, ago_s=ago_s))
+        if self.spec.qdevice and self.qdevice_state:
+            third = total - 1 if len(self.nodes) % 2 else 1
+            total += third
+            given += third if self.qdevice_state == "Connected" and not self.viewer else 0
+        return 2 * given > total
 
     def seems_quorate(self) -> bool:
         """Return the result of ``check_cfs_quorum`` in ``PVE/Cluster.pm``, which is a second late."""

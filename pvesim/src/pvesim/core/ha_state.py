@@ -87,6 +87,11 @@ class HaState:
     """Whether the HA services run. Without them requests are only stored."""
     has_watchdog: bool = True
     """Whether nodes with HA services reset themselves when they lose the quorum."""
+    is_crm_stopped: bool = False
+    stopped_lrms: set[str] = field(default_factory=set)
+    """The nodes whose local manager was stopped. It leaves the mode ``restart`` behind."""
+    rule_edits_need_resources: bool = False
+    """A fault of pve-ha-manager 5.1.2 and 5.1.3."""
 
     def of(self, vmid: int) -> Service | None:
         """Return the service of a guest."""

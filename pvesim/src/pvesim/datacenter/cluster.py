@@ -77,16 +77,31 @@ def config_nodes(call: Call) -> Json:
     world = call.world
     if len(world.nodes) == 1:
         return []
+    votes = {one.name: one.votes for one in world.spec.nodes}
     return [
         {
             "node": node.name,
             "name": node.name,
             "nodeid": str(node.node_id),
-            "quorum_votes": "1",
+            "quorum_votes": str(votes.get(node.name, 1)),
             "ring0_addr": node.ip,
         }
         for node in world.nodes.values()
     ]
+
+
+def config_qdevice(call: Call) -> Json:
+    """Answer ``GET /cluster/config/qdevice``. The node answers also if that machine is dead."""
+    world = call.world
+    if not (world.spec.qdevice and world.qdevice_state):
+        return {}
+    return {
+        "Algorithm": "LMS" if len(world.nodes) % 2 else "Fifty-Fifty split",
+        "Model": "Net",
+        "QNetd host": "192.0.2.7:5403",
+        "State": world.qdevice_state,
+        "Tie-breaker": "Node with lowest node ID",
+    }
 
 
 def config_totem(call: Call) -> Json:
@@ -112,6 +127,6 @@ HANDLERS: Handlers = {
     "GET /cluster/log": log,
     "GET /cluster/config/apiversion": constant(_JOIN_API_VERSION),
     "GET /cluster/config/nodes": config_nodes,
-    "GET /cluster/config/qdevice": constant({}),
+    "GET /cluster/config/qdevice": config_qdevice,
     "GET /cluster/config/totem": config_totem,
 }

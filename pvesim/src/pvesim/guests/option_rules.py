@@ -140,6 +140,15 @@ def snippet_error(world: World, guest: Guest) -> str:
     return ""
 
 
+def check_hook_at_start(world: World, guest: Guest) -> None:
+    """Refuse the start without the hook script (``exec_hookscript`` of pve-guest-common)."""
+    script = guest.config.get("hookscript")
+    if script and volumes.find(world, script, guest.node) is None:
+        raise TaskError(
+            f"hookscript error for {guest.vmid} on pre-start: script '{script}' does not exist"
+        )
+
+
 def check_vm_at_start(world: World, guest: Guest) -> None:
     """Refuse the start with a missing snippet or device, or with more vcpus than cores."""
     mapped_devices.check_at_start(world, guest)

@@ -10,7 +10,7 @@ from pvesim.core import task_workers
 from pvesim.core.engine import World, guest_lock
 from pvesim.core.software import Os, Software
 from pvesim.core.state import Guest, Kind, Run, Task, Volume, Work, Worker
-from pvesim.guests import drives, option_rules
+from pvesim.guests import drives, option_rules, processor
 from pvesim.lxc import pending as lxc_pending
 from pvesim.messages import TaskError
 from pvesim.qemu import hotplug
@@ -120,10 +120,13 @@ def _check_startable(world: World, guest: Guest) -> None:
                 _create_missing(world, guest, volid)
         elif key.startswith("net") and key[3:].isdigit():
             option_rules.check_nic_at_start(world, guest, key)
+    option_rules.check_hook_at_start(world, guest)
     if guest.kind is Kind.LXC:
         return
     option_rules.check_vm_at_start(world, guest)
-    if not node.has_kvm and guest.config.get("kvm") != "0":
+    processor.check_at_start(world, guest)
+    has_kvm = node.has_kvm and "vmx" in processor.flags(world, guest.node)
+    if not has_kvm and guest.config.get("kvm") != "0":
         raise TaskError(
             "KVM virtualisation configured, but not available. Either disable in VM "
             "configuration or enable in BIOS."

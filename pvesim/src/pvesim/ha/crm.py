@@ -48,7 +48,7 @@ def _tick(world: World) -> None:
         world.ha.ticking = False
         return
     world.schedule(TICK_S, lambda: _tick(world))
-    if not world.is_quorate():
+    if not world.is_quorate() or world.ha.is_crm_stopped:
         return
     world.ha.looked_at = world.now
     world.ha.leaving.clear()
@@ -75,7 +75,8 @@ def _update(world: World, service: Service) -> None:
     if service.request == "ignored" or world.ha.disarmed == "ignore":
         service.state, service.is_running, service.command = "", False, None
         return
-    if world.ha.disarmed and service.state in {"started", "stopped", "freeze"}:
+    is_frozen = world.ha.disarmed or service.node in world.ha.stopped_lrms
+    if is_frozen and service.state in {"started", "stopped", "freeze"}:
         service.enter("freeze")
         service.command = None
         return

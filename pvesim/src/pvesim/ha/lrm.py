@@ -59,7 +59,7 @@ def _tick(world: World, name: str, beginning: int) -> None:
 
 
 def _check_services(world: World, name: str) -> None:
-    if not world.nodes[name].up:
+    if not world.nodes[name].up or name in world.ha.stopped_lrms:
         return
     if world.nodes[name].boot_at > world.ha.heard_at.get(name, world.now):
         world.ha.active_nodes.discard(name)  # A node boots without an armed watchdog.

@@ -129,6 +129,8 @@ def update_rule(call: Call) -> None:
     for option in _foreign(world, stored["type"]):
         if option in given:
             raise ApiError(f"update HA rules failed: unexpected property '{option}'")
+    if world.ha.rule_edits_need_resources and "resources" not in given:
+        raise ApiError("update HA rules failed: Can't use an undefined value as a HASH reference")
     _check_names(world, given, "update HA rules failed: ")
     unset = split_list(call.text("delete"))
     changed = {key: value for key, value in stored.items() if key not in unset} | _stored(given)

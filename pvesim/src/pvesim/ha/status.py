@@ -33,6 +33,8 @@ def _lrm_mode(world: World, name: str) -> str:
     mode, watchdog = ("active", "active") if name in world.ha.active_nodes else ("idle", "standby")
     if world.ha.disarmed:
         mode, watchdog = "disarm mode", "released"
+    elif name in world.ha.stopped_lrms:
+        mode = "restart mode"
     elif name in world.ha.maintenance:
         mode = "maintenance mode"
     return f"{mode}, watchdog {watchdog}" if world.spec.is_9_2 else mode
@@ -145,8 +147,9 @@ def _lrm(world: World, name: str) -> Row:
     is_maintained = name in world.ha.maintenance
     state = "active" if name in world.ha.active_nodes else "wait_for_agent_lock"
     at = world.ha.heard_at.get(name, world.now)
+    mode = "maintenance" if is_maintained else "active"
     return {
-        "mode": "maintenance" if is_maintained else "active",
+        "mode": "restart" if name in world.ha.stopped_lrms else mode,
         "state": "maintenance" if is_maintained else state,
         "timestamp": int(at + world.clock_offset_s),
         "results": {},

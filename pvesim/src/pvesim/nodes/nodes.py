@@ -5,7 +5,7 @@ import hashlib
 from pvesim.core.call import Call, Handlers, constant
 from pvesim.core.state import Kind, Task, Worker
 from pvesim.datacenter import resources
-from pvesim.guests import option_rules, power
+from pvesim.guests import option_rules, power, processor
 from pvesim.messages import Row
 from pvesim.nodes import guests, startall
 from pvesim.outside import Json
@@ -27,6 +27,7 @@ def node_status(call: Call) -> Json:
     node = world.nodes[call.node]
     cpu, memory = resources.node_load(world, call.node)
     used = node.rootfs_bytes // 20
+    flags = processor.flags(world, node.name)
     return {
         "uptime": int(world.now - node.boot_at),
         "cpu": cpu,
@@ -64,9 +65,9 @@ def node_status(call: Call) -> Json:
             "vendor": "GenuineIntel",
             "mhz": "2600.000",
             "user_hz": 100,
-            "hvm": "1",
+            "hvm": "1" if "vmx" in flags else "",
             "family": "6",
-            "flags": "fpu vme de pse msr pae",
+            "flags": " ".join(flags),
         },
     }
 
