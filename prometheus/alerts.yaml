@@ -280,6 +280,14 @@ groups:
             Run `qlop explain {{ $labels.guest }}` for the failed check. Find the cause, or restart
             the guest with `qlop restart {{ $labels.guest }}`.
 
+      - alert: QlopGuestUnseen
+        expr: qlop_guest_unseen
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: qlop can't see whether guest {{ $labels.guest }} works.
+          description: Open the service yourself, then run `qlop explain {{ $labels.guest }}`.
+
       - alert: QlopGuestsUnreachable
         expr: >-
           qlop_guests_health{condition="healthy"} == 0
@@ -562,6 +570,14 @@ groups:
           summary: The storage with the backups of guest {{ $labels.guest }} does not answer.
           description: >-
             Run `qlop backups` for the name of the storage. New backups fail too until it answers.
+
+      - alert: QlopBackupHeld
+        expr: qlop_guest_backup_state{state="held"}
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: The backup job of guest {{ $labels.guest }} is not as its manifest says.
+          description: Run `qlop explain backup-job/{{ $labels.service }}` for the reason.
 
       - alert: QlopBackupStuck
         expr: qlop_guest_maintenance{reason="backup"}

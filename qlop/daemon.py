@@ -35,6 +35,7 @@ from qlop.model.command_error import CommandError
 from qlop.model.desired.manifest_files import SourceTree
 from qlop.model.event import Event, EventKind
 from qlop.model.finding import Finding, Severity
+from qlop.model.green_words import proven
 from qlop.model.history.records import JournalRecord
 from qlop.model.ids import GuestName
 from qlop.model.masking import Masker
@@ -275,16 +276,16 @@ class Daemon:
 
     def view(self) -> View:
         """Return the current state of the daemon."""
-        last, parts = self._last, self._parts
+        last, parts, now = self._last, self._parts, self._clock.now()
         source = last.source if last is not None else None
         interval = source.desired.cluster.interval if source is not None else DEFAULT_INTERVAL
         work = parts.dumps if parts is not None else None
         return View(
-            now=self._clock.now(),
+            now=now,
             started_at=self._started_at,
             waits_for=self._waits_for,
             interval=self._settings.interval or interval,
-            status=last.status if last is not None else None,
+            status=proven(last.status, now) if last is not None else None,
             source=source,
             plan=last.plan if last is not None else None,
             dumps=work.statuses() if work is not None else (),
@@ -294,7 +295,7 @@ class Daemon:
             records=parts.records if parts is not None else tuple,
             orders=self._book.records,
             order_book=lambda: orderbook.identity(self._settings.orders_file),
-            metrics=self._metrics.render,
+            metrics=partial(self._metrics.render, now),
             cycle_error=self._cycle_error,
             fleet=self._fleet.status if self._fleet is not None else None,
             uptime=self._uptime.counted,

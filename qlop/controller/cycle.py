@@ -12,7 +12,7 @@ from qlop.controller.lost_answers import settle_lost
 from qlop.controller.manifests.active import ActiveManifests, ManifestSource
 from qlop.controller.order_times import with_true_ends
 from qlop.controller.order_watch import OrderWatch
-from qlop.controller.status import cycle_warnings, status, status_events
+from qlop.controller.status import cycle_warnings, status, status_events, working
 from qlop.features.backups.run import backup_status
 from qlop.features.drain.run.failure_check import FailureCheck
 from qlop.features.drain.run.maintenance_file import MaintenanceFile
@@ -25,6 +25,7 @@ from qlop.model.backup_status import BackupStatus
 from qlop.model.desired.state import Desired
 from qlop.model.event import Event
 from qlop.model.finding import Finding
+from qlop.model.green_words import proven
 from qlop.model.history.observation_lag import as_of_observation
 from qlop.model.history.records import GuestsSeen, History
 from qlop.model.history.uptime import HEARTBEAT_INTERVAL, first_beat, next_beat
@@ -137,10 +138,14 @@ class CycleRunner:
     """Data that a command needs in addition to the plan."""
     for_previews: Questions = NO_QUESTIONS
     """Data that the plan of a pull request needs."""
+    interval: timedelta | None = None
+    """The time between cycles, if it is not that of the manifests."""
     last: CycleResult | None = None
     _wanted: tuple[Desired, WantedReads] | None = None
     """The wanted reads of the last manifests."""
+    _backups: tuple[BackupStatus, ...] = ()
     _backups_judged_at: datetime | None = None
+    _unseen: working.UnseenWatch = field(default_factory=working.UnseenWatch)
     _subjects: tuple[SubjectStatus, ...] = ()
     """The guests of the last plan, without the progress of their actions."""
     failure_check: FailureCheck = field(default_factory=FailureCheck)
@@ -166,7 +171,7 @@ class CycleRunner:
                 before=self.last.status if self.last is not None else None,
             )
             blind = replace(blind, survive=self.outlook.unread())
-            return self._publish(CycleResult(status=blind, plan=None, source=None))
+            return self._publish(CycleResult(status=proven(blind, now), plan=None, source=None))
         executor = self.executor if act else None
         if executor is not None:
             self._record_uptime(now)
@@ -181,9 +186,9 @@ class CycleRunner:
             questions = plan.questions
             source = await self._observe(active, active.desired, now, questions, executor)
             plan = self._plan(source)
-        result = CycleResult(
-            status=self._status(source, plan, cycle, active), plan=plan, source=source
-        )
+        found = proven(self._status(source, plan, cycle, active), now)
+        found = replace(found, unseen=self._unseen.overdue(source, found.subjects))
+        result = CycleResult(status=found, plan=plan, source=source)
         if executor is not None:
             self._record_commits(executor, active, active.desired, result.status)
             self._record_failovers(executor, source, plan, result.status)
@@ -373,11 +378,12 @@ class CycleRunner:
             balance=plan.balance,
             rebalanced=plan.rebalanced,
             windows=status.windows(source.desired, source.now),
-            unhealthy=status.reported_unhealthy(
+            unhealthy=working.reported_unhealthy(
                 source, subjects, last.status.unhealthy if last is not None else frozenset()
             ),
             backups=self._backup_status(source, plan),
             commit=active.commit,
+            facts=status.facts(source, self.health_monitor, self.interval),
         )
 
     def _backup_status(self, source: PlanInput, plan: Plan) -> tuple[BackupStatus, ...]:
@@ -389,9 +395,9 @@ class CycleRunner:
             and judged_at is not None
             and timedelta() <= source.now - judged_at < BACKUPS_JUDGED_EVERY
         ):
-            return last.status.backups
-        self._backups_judged_at = source.now
-        return backup_status.backups(source, plan)
+            return self._backups
+        self._backups, self._backups_judged_at = backup_status.backups(source, plan), source.now
+        return self._backups
 
     def _nodes(self, source: PlanInput) -> tuple[NodeStatus, ...]:
         """Return the nodes. If none could be read, return the last known ones."""

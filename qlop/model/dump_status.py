@@ -1,9 +1,10 @@
 """The status of the dumps of each database server."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from typing import Protocol
 
+from qlop.model.evidence import ReadTimes
 from qlop.model.ids import GuestName
 from qlop.model.stored_dump import StoredDump
 
@@ -33,11 +34,13 @@ class DumpStatus:
     """How far the dump is that was ordered with a backup of the guest."""
     unread: str = ""
     """Why it is unknown which dumps exist now."""
+    read_at: ReadTimes = field(default_factory=dict, compare=False, repr=False)
 
     @property
     def verified_at(self) -> datetime | None:
-        """Return the time to which the newest verified dump restores the data."""
-        return max((one.began_at for one in self.dumps if one.is_verified), default=None)
+        """Return the time to which the newest verified dump restores the data, if it is known."""
+        known = () if self.unread else self.dumps
+        return max((one.began_at for one in known if one.is_verified), default=None)
 
     @property
     def small(self) -> str:

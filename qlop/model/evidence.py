@@ -3,7 +3,7 @@
 A rule only looks for objections. ``green_words.proven`` then asks here whether it had the facts.
 """
 
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from enum import Enum
@@ -100,6 +100,11 @@ class Evidence:
         return ""
 
 
+def first_doubt(facts: Iterable[Evidence], now: datetime) -> str:
+    """Return why a word may not be said, empty if it may."""
+    return next(filter(None, (one.doubt(now) for one in facts)), "")
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Facts:
     """When each fact of a status was read."""
@@ -115,6 +120,18 @@ class Facts:
     ) -> tuple[Evidence, ...]:
         """Return the facts that a word needs, for a guest or for the cluster."""
         return tuple(self._one(word, fact, vmid) for fact in NEEDS[word] if fact not in needless)
+
+    def doubts(self, word: Word, vmids: Collection[VmId], now: datetime) -> dict[VmId, str]:
+        """Return the guests of which a word may not be said. This is quick for many guests."""
+        suspects: set[VmId] = set()
+        for fact in NEEDS[word]:
+            times, limit = self.of_guests.get(fact), now - AGE_MAX[fact] - self.patience
+            if times is not None:
+                suspects.update(one for one in vmids if one not in times or times[one] < limit)
+            elif self._one(word, fact, None).doubt(now):
+                suspects.update(vmids)
+        found = ((one, first_doubt(self.evidence(word, one), now)) for one in suspects)
+        return {vmid: doubt for vmid, doubt in found if doubt}
 
     def _one(self, word: Word, fact: Fact, vmid: VmId | None) -> Evidence:
         read_at, age_max = self.read_at.get(fact), AGE_MAX[fact] + self.patience

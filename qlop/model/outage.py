@@ -178,3 +178,22 @@ def subjects_down(status: Status) -> frozenset[str] | None:
     if any(one.cause in HIDES_OTHERS for one in found):
         return None
     return frozenset(one.subject for one in found)
+
+
+def unseen_guests(status: Status) -> dict[str, str]:
+    """Return why it is unknown whether guests work. Those with a known outage are left out."""
+    down = subjects_down(status) if status.unseen else None
+    if down is None:
+        return {}
+    found: dict[str, str] = {}
+    for guest in status.subjects:
+        health, held = guest.health, held_in(guest.verdict)
+        is_reported = guest.name in down or (health is not None and health.no_guest_answers)
+        if guest.name in status.unseen and not is_reported:
+            found[guest.name] = health.message if health else held.message if held else ""
+    return found
+
+
+def unseen_text(guest: str) -> str:
+    """Return the sentence about a guest of ``unseen_guests``."""
+    return f"qlop can't see whether guest {guest} works."

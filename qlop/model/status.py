@@ -8,6 +8,7 @@ from qlop.model.desired.commit import Commit
 from qlop.model.desired.exporter import Exporter
 from qlop.model.desired.maintenance_window import Opening
 from qlop.model.dump_status import DumpStatus
+from qlop.model.evidence import Facts
 from qlop.model.finding import Finding
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.health import Condition, Health
@@ -75,6 +76,12 @@ class SubjectStatus:
     def scraped(self) -> tuple[Exporter, ...]:
         """Return the exporters that should answer. A guest that has stopped keeps them."""
         return self.exporters if self.is_in_service and self.vmid is not None else ()
+
+    @property
+    def is_working(self) -> bool:
+        """Return whether the guest runs, and is healthy if it is checked."""
+        is_healthy = self.health is None or self.health.condition is Condition.HEALTHY
+        return self.power is Power.RUNNING and is_healthy
 
     @property
     def is_unhealthy(self) -> bool:
@@ -175,6 +182,9 @@ class Status:
     """False if qlop only observes and plans (``--dry-run``)."""
     has_lost_quorum: bool = False
     """PVE has reported that there is no quorum. ``quorate`` is also False if this is unknown."""
+    facts: Facts = field(default_factory=Facts, compare=False, repr=False)
+    unseen: frozenset[GuestName] = field(default=frozenset(), repr=False)
+    """Guests that should work, and were not seen working in time."""
 
     def guest_named(self, name: str) -> SubjectStatus | None:
         """Return the status of a guest, None if there is no such guest."""

@@ -12,8 +12,6 @@ from qlop.model import outage
 from qlop.model.action.action_id import approval_key
 from qlop.model.finding import Severity
 from qlop.model.fleet.report import REPORTS_FAILED
-from qlop.model.guest.guest import Power
-from qlop.model.guest.health import Condition
 from qlop.model.orders import BreakGlass, approval_id
 from qlop.model.plan.drain import DrainState
 from qlop.model.plan.verdict import Act, Hold, held_in
@@ -54,7 +52,7 @@ def find(status: Status, delay: timedelta, of_features: Iterable[FindProblems]) 
         yield problem, timedelta()
     for problem in (*_outages(status), *_decisions(status), *_errors(status)):
         yield problem, delay
-    for problem in (*_holds(status), *_warnings(status)):
+    for problem in (*_unseen(status), *_holds(status), *_warnings(status)):
         yield problem, SLOW * delay
     for find_more in of_features:
         yield from find_more(status, delay)
@@ -109,8 +107,7 @@ def _is_read(status: Status) -> bool:
 
 
 def _is_working(guest: SubjectStatus) -> bool:
-    is_healthy = guest.health is None or guest.health.condition is Condition.HEALTHY
-    return not guest.is_in_service or (guest.power is Power.RUNNING and is_healthy)
+    return not guest.is_in_service or guest.is_working
 
 
 def _outages(status: Status) -> Iterator[Problem]:
@@ -124,6 +121,18 @@ def _outages(status: Status) -> Iterator[Problem]:
             details=(found.detail, found.remedy),
             subject=found.subject,
             proof=Proof.ROUTE if found.cause is outage.Cause.ROUTE_DOWN else Proof.WORKING,
+        )
+
+
+def _unseen(status: Status) -> Iterator[Problem]:
+    for guest, why in outage.unseen_guests(status).items():
+        yield Problem(
+            key=f"unseen/{guest}",
+            topic=Topic.OUTAGES,
+            title=outage.unseen_text(guest),
+            details=(why, f"See `qlop explain {guest}`."),
+            subject=guest,
+            proof=Proof.WORKING,
         )
 
 

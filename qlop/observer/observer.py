@@ -72,7 +72,7 @@ class Observer:
         self._clock = clock
         self._shell = shell
         self._options = options or ObserverLimits()
-        self._reader = GuestReader(api, self._options)
+        self._reader = GuestReader(api, clock, self._options)
         self._events = ChangeLog()
         self._backups = BackupReader(api, self._options)
         self._answers = AnswerReader(api, clock, logins)
@@ -230,6 +230,7 @@ class Observer:
             complete=complete,
             nodes=overview.nodes,
             guests=self._reader.renew() if listed else {},
+            configs_at={**self._reader.memory.read_at},
             storages=overview.storages,
             tasks=self._events.tasks.tasks,
             has_tasks=self._events.has_tasks,

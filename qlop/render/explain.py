@@ -5,7 +5,9 @@ from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import assert_never
 
+from qlop.features.backups.show.backups import backup_row
 from qlop.features.survive.show.outlook import outlook_document, outlook_lines
+from qlop.model.backup_status import BackupStatus
 from qlop.model.desired.backup_job import declared_job
 from qlop.model.desired.state import (
     DesiredGuest,
@@ -13,6 +15,8 @@ from qlop.model.desired.state import (
     DesiredTemplate,
     ImageSource,
 )
+from qlop.model.evidence import Evidence
+from qlop.model.green_words import evidence_of
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition, Health
 from qlop.model.guest.template_mark import template_in_name
@@ -24,11 +28,13 @@ from qlop.model.observed.reading import Absent, Known, Unknown
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.plan.plan import Plan, PlanInput, Planned
 from qlop.model.plan.verdict import Act, Converged, Held, SubjectVerdict
+from qlop.model.status import Status, SubjectStatus
 from qlop.model.subject import IN_GUEST_KINDS, OBJECT_KINDS, Subject, SubjectKind, parse_subject
 from qlop.model.survive_status import SurviveStatus
 from qlop.model.text import after_colon
 from qlop.model.units import format_size
 from qlop.render.action import action_text
+from qlop.render.evidence import evidence_document, evidence_lines
 from qlop.render.explain_manifest import manifest_fields
 from qlop.render.history import Entry, entries, entry_lines, history_document
 from qlop.render.plan import action_lines, verdict_document
@@ -59,6 +65,8 @@ class Explanation:
     built_from: str = ""
     """The version of the guest's template, if qlop builds that."""
     survive: tuple[SurviveStatus, ...] = ()
+    backup: BackupStatus | None = None
+    evidence: tuple[Evidence, ...] = ()
     judged_at: datetime | None = None
 
 
@@ -68,7 +76,7 @@ def explain(
     given: PlanInput,
     plan: Plan,
     records: Iterable[JournalRecord],
-    survive: Sequence[SurviveStatus] = (),
+    status: Status | None = None,
 ) -> tuple[Explanation, ...]:
     """Return an explanation for each subject that ``name`` matches.
 
@@ -77,17 +85,33 @@ def explain(
     journal, subject = tuple(records), parse_subject(name)
     of_cluster = {*OBJECT_KINDS, SubjectKind.ACCESS, SubjectKind.IMAGE, SubjectKind.TEMPLATE}
     if subject is not None and subject.kind in {*of_cluster, SubjectKind.SURVIVE}:
-        return _explain_object(subject.object_id, given=given, plan=plan, records=journal)
-    if subject is not None and subject.kind in IN_GUEST_KINDS:
-        return _explain_in_guest(subject, given=given, plan=plan)
-    name = subject.name if subject is not None else name
-    return tuple(
-        replace(
-            _explain_guest(GuestName(guest), given=given, plan=plan, records=journal),
-            survive=tuple(one for one in survive if one.guest == guest),
-            judged_at=given.now,
+        found = _explain_object(subject.object_id, given=given, plan=plan, records=journal)
+    elif subject is not None and subject.kind in IN_GUEST_KINDS:
+        found = _explain_in_guest(subject, given=given, plan=plan)
+    else:
+        found = tuple(
+            _explain_guest(GuestName(guest), given=given, plan=plan, records=journal)
+            for guest in _matching_guests(subject.name if subject else name, given, plan)
         )
-        for guest in _matching_guests(name, given, plan)
+    return found if status is None else tuple(_as_in(status, one) for one in found)
+
+
+def _as_in(status: Status, found: Explanation) -> Explanation:
+    """Return an explanation with only those green words that the status has, and their facts."""
+    shown = next((one for one in status.everything if one.name == found.name), None)
+    if shown is None or found.verdict is None:
+        return found
+    if isinstance(found.verdict.verdict, Converged):
+        found = replace(found, verdict=replace(found.verdict, verdict=shown.verdict))
+    if not isinstance(shown, SubjectStatus):
+        return found
+    return replace(
+        found,
+        health=shown.health or found.health,
+        survive=tuple(one for one in status.survive if one.guest == found.name),
+        backup=next((one for one in status.backups if one.guest == found.name), None),
+        evidence=tuple(evidence_of(status, shown)),
+        judged_at=status.at,
     )
 
 
@@ -223,6 +247,10 @@ def explanation_lines(found: Explanation, *, now: datetime) -> list[Line]:
         _manifest_lines(found),
         _observed_lines(found.have, found.built_from),
         _section("Health", _health_rows(found.health, now=now)),
+        _section("Backups", table([backup_row(found.backup, now)[1:]], indent="    "))
+        if found.backup is not None
+        else [],
+        _section("Facts that each word needs", evidence_lines(found.evidence, now)),
         _section("History", history),
     ]
     lines = [_title(found)]
@@ -387,6 +415,8 @@ def explanation_document(found: Explanation) -> Document:
         "survive": next(
             (outlook_document(one, at) for one in found.survive if (at := found.judged_at)), None
         ),
+        "backup": json_value(found.backup),
+        "facts": [*map(evidence_document, found.evidence)],
         "actions": [
             {
                 "id": planned.id,

@@ -7,6 +7,7 @@ so that Prometheus can also calculate a rate for the first event.
 import platform
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
+from datetime import datetime
 from enum import Enum
 from itertools import product
 from typing import Any, TypeVar
@@ -23,6 +24,7 @@ from prometheus_client import (
 
 from qlop.model.action.action import Verb
 from qlop.model.event import EventKind
+from qlop.model.green_words import proven
 from qlop.model.history.records import Outcome
 from qlop.model.status import BEFORE_FIRST_CYCLE, Status
 from qlop.telemetry.gauges import cluster, guests, operation, usage
@@ -192,9 +194,10 @@ class Metrics:
         self._queued.set(queued)
         self._journal.set(bool(journal_error))
 
-    def render(self) -> bytes:
-        """Return all metrics in the text format of Prometheus."""
-        return gauge.render(self._gauges, self._status) + generate_latest(self._registry)
+    def render(self, now: datetime | None = None) -> bytes:
+        """Return all metrics in the text format of Prometheus, without what is outdated ``now``."""
+        status = self._status if now is None else proven(self._status, now)
+        return gauge.render(self._gauges, status) + generate_latest(self._registry)
 
     def families(self) -> tuple[Family, ...]:
         """Return the descriptions of all metrics."""

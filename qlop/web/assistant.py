@@ -79,7 +79,9 @@ def _explain(view: View, name: str) -> list[Line]:
     if view.source is None:
         raise _no_data(view)
     shown, lines = _shown_plan(view), []
-    for found in explain.explain(name, given=view.source, plan=shown, records=view.records()):
+    for found in explain.explain(
+        name, given=view.source, plan=shown, records=view.records(), status=view.status
+    ):
         # ``qlop import`` copies notes into the manifests.
         want = found.want and replace(found.want, options={**found.want.options, NOTES: ""})
         lines += [*explain.explanation_lines(replace(found, want=want), now=view.now), line()]

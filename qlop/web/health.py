@@ -2,22 +2,17 @@
 
 from datetime import datetime, timedelta
 
-from qlop.model.outage import outages
+from qlop.model.evidence import patience
+from qlop.model.outage import outages, unseen_guests, unseen_text
 from qlop.model.units import format_span
 from qlop.model.view import View
 from qlop.ports import PortError
 from qlop.text.line import printable
 
-MISSED_INTERVALS_MAX = 3
-"""After this number of intervals without a cycle, the daemon is not alive. After this number
-without a successful cycle, it is not ready."""
-TIMEOUT_MIN = timedelta(seconds=45)
-"""The minimum for short intervals, because one observation may take this time."""
-
 
 def stale_after(view: View) -> timedelta:
     """Return the age after which a status is outdated."""
-    return max(MISSED_INTERVALS_MAX * view.interval, TIMEOUT_MIN)
+    return patience(view.interval)
 
 
 def why_not_alive(view: View) -> str:
@@ -64,9 +59,10 @@ def cluster_problems(view: View, *, at_most: int) -> list[str]:
     """Return one sentence for each outage, or why this daemon can't know the outages."""
     if view.status is None or view.cycle_error or why_not_alive(view):
         return [f"The state of the cluster is unknown ({why_not_ready(view)})."]
-    found = outages(view.status)
+    found = [outage.message for outage in outages(view.status)]
+    found += map(unseen_text, unseen_guests(view.status))
     more = [f"And {len(found) - at_most} more."] if len(found) > at_most else []
-    return [*(printable(outage.message) for outage in found[:at_most]), *more]
+    return [*map(printable, found[:at_most]), *more]
 
 
 def why_old(done: str, at: datetime | None, view: View) -> str:

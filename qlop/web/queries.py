@@ -59,9 +59,8 @@ def _explain(view: View, name: str) -> Answer:
         raise NoAnswerError(503, "no plan yet")
     named = view.named(name)
     name = named.name
-    survive = view.status.survive if view.status is not None else ()
     found = explain.explain(
-        name, given=view.source, plan=view.plan, records=view.records(), survive=survive
+        name, given=view.source, plan=view.plan, records=view.records(), status=view.status
     )
     if not found:
         hint = subject_names.hint(name, subject_names.known_names(view.source, view.plan))

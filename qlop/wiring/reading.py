@@ -108,6 +108,7 @@ def assemble(
         has_node_ssh=settings.node_ssh is not None,
         machine=own_machine(settings.own_guest),
         health_monitor=health_monitor,
+        interval=settings.interval,
     )
     orders = partial(cycle_runner.order_watch.watch, triggers.request_cycle, clock)
     runs: list[Work] = [observer.refresh_forever, observer.usage.run, health_monitor.run, orders]

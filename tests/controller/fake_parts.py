@@ -14,6 +14,7 @@ from qlop.model.desired.manifest_files import SourceTree
 from qlop.model.desired.site_policy import Limits
 from qlop.model.desired.state import Desired
 from qlop.model.event import Event
+from qlop.model.evidence import Fact
 from qlop.model.finding import Finding
 from qlop.model.history.folds.fold import fold
 from qlop.model.history.records import JournalRecord, Outcome
@@ -57,7 +58,12 @@ class FakeObserver:
 
     async def observe(self, wanted: WantedReads) -> Observed:
         self.interests.append(wanted)
-        return self.observations.pop(0) if len(self.observations) > 1 else self.observations[0]
+        found = self.observations.pop(0) if len(self.observations) > 1 else self.observations[0]
+        return replace(
+            found,
+            read_at=dict.fromkeys(Fact, found.taken_at),
+            configs_at=dict.fromkeys(found.guests, found.taken_at),
+        )
 
     def touch(self, vmid: VmId) -> None:
         self.touched.append(vmid)

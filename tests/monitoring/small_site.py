@@ -77,9 +77,9 @@ def tree(text: str) -> SourceTree:
     return SourceTree(root="manifests", files=(file,))
 
 
-def scrape(metrics: Metrics) -> Scrape:
+def scrape(metrics: Metrics, now=None) -> Scrape:
     """Return the value of each series."""
-    lines = (line for line in metrics.render().decode().splitlines() if line[0] != "#")
+    lines = (line for line in metrics.render(now).decode().splitlines() if line[0] != "#")
     return {name: float(value) for name, value in (line.rsplit(" ", 1) for line in lines)}
 
 

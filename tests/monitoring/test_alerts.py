@@ -250,6 +250,7 @@ def bad_statuses(good: Status) -> dict[str, Status]:
         ),
     }
     states = ("BackupLate", "BackupDamaged", "BackupMissing", "BackupSmall", "BackupUnknown")
+    states += ("BackupHeld",)
     backups = {
         alert: replace(good.backups[0], state=BackupState(alert[6:].lower())) for alert in states
     }
@@ -264,6 +265,7 @@ def bad_statuses(good: Status) -> dict[str, Status]:
         **{alert: replace(good, subjects=(guest,)) for alert, guest in guests.items()},
         **{alert: replace(good, usage=found) for alert, found in usages.items()},
         **{f"{alert} guest=db": replace(good, backups=(one,)) for alert, one in backups.items()},
+        "GuestUnseen guest=db": replace(good, unseen=frozenset({"db"})),
         "AccessWrong": replace(
             good,
             access=(

@@ -5,33 +5,33 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 from typing import assert_never
 
-from qlop.features.healing.plan.heal_guests import RESTARTING_TASKS
 from qlop.guests.builder.approvals import is_used
 from qlop.guests.ownership import first_boot_mark
+from qlop.model import green_words
 from qlop.model import orders as kind
 from qlop.model.action.action import Verb
 from qlop.model.active_orders import in_force
 from qlop.model.desired.maintenance_times import next_opening
 from qlop.model.desired.maintenance_window import Opening
 from qlop.model.desired.state import Desired, DesiredGuest
+from qlop.model.evidence import Fact, Facts, patience
 from qlop.model.finding import Finding
 from qlop.model.guest.guest import Power
-from qlop.model.guest.health import Condition, Health
+from qlop.model.guest.health import Health
 from qlop.model.guest.owner_mark import OwnerMark
 from qlop.model.guest.restore_test_copy import Purpose, purpose_of, service_of_copy
 from qlop.model.history.records import OBSERVATION_TIME_MAX, History
 from qlop.model.history.restore_tests import TestResult
-from qlop.model.ids import CycleId, GuestName, NodeName, ServiceName, VmId
+from qlop.model.ids import CycleId, GuestName, NodeName, ServiceName
 from qlop.model.observed.node import ObservedNode
 from qlop.model.observed.reading import Known
 from qlop.model.observed.state import Observed, ObservedGuest
-from qlop.model.observed.usage import Usage
 from qlop.model.orders import Order, Restore, UndoRestore
-from qlop.model.plan.drain import DrainState, NodeDrain
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.plan.verdict import Act, Held, Hold, SubjectVerdict
 from qlop.model.renames import former_names
 from qlop.model.status import BEFORE_FIRST_CYCLE, NodeStatus, ObjectStatus, Status, SubjectStatus
+from qlop.observer.health.monitor import HealthMonitor
 
 _KEEPING = frozenset({Hold.ORPHANED, Hold.PROTECTED, Hold.REPLACEMENT, Hold.TOMBSTONED})
 
@@ -57,55 +57,6 @@ def _rests(guest: SubjectStatus) -> bool:
     """Return whether a guest without a manifest is stopped, and only waits."""
     is_held = isinstance(guest.verdict, Held) and guest.verdict.reason in _KEEPING
     return guest.orphan and guest.power is Power.STOPPED and is_held
-
-
-def reported_unhealthy(
-    source: PlanInput, found: tuple[SubjectStatus, ...], before: frozenset[GuestName]
-) -> frozenset[GuestName]:
-    """Return the guests that are reported as unhealthy. ``before`` are those of the last cycle."""
-    if all(health.condition is Condition.HEALTHY for health in source.observed.health.values()):
-        return frozenset()
-    return unhealthy(found, before, starting(source))
-
-
-def starting(source: PlanInput) -> frozenset[VmId]:
-    """Return the guests that a task in PVE has started, and that may not be ready yet."""
-    longest = max(
-        (
-            check.start_period
-            for service in source.desired.services.values()
-            for check in service.checks
-        ),
-        default=timedelta(),
-    )
-    return frozenset(
-        task.vmid
-        for task in source.observed.tasks
-        if task.vmid is not None
-        and task.verb in RESTARTING_TASKS
-        and source.cluster_now < (task.ended_at or task.started_at) + longest
-    )
-
-
-def unhealthy(
-    found: tuple[SubjectStatus, ...],
-    before: frozenset[GuestName],
-    ignored: frozenset[VmId] = frozenset(),
-) -> frozenset[GuestName]:
-    """Return the guests that are unhealthy, or were ``before`` and have not recovered yet.
-
-    New failures of ``ignored`` guests don't count.
-    """
-    return frozenset(
-        subject.name
-        for subject in found
-        if (subject.is_unhealthy and subject.vmid not in ignored)
-        or (
-            subject.name in before
-            and subject.health is not None
-            and subject.health.condition is not Condition.HEALTHY
-        )
-    )
 
 
 def objects(history: History, plan: Plan) -> tuple[ObjectStatus, ...]:
@@ -254,26 +205,28 @@ def blind(
     before: Status | None,
 ) -> Status:
     """Return the status of a cycle that could not observe, with the last known data."""
-    before = before or BEFORE_FIRST_CYCLE
     return replace(
-        before,
+        green_words.unread(before or BEFORE_FIRST_CYCLE, stalled),
         at=at,
         cycle=cycle,
         leading=leading,
-        stalled=stalled,
-        quorate=False,
-        has_lost_quorum=False,
-        nodes=unseen(before.nodes),
         findings=findings,
-        gaps=(stalled,),
         windows=(),
-        node_failures=(),
-        balance="",
-        rebalanced=None,
-        drains=tuple(NodeDrain(node=one.node, state=DrainState.UNKNOWN) for one in before.drains),
         cluster_ahead=timedelta(),
         skipped=0,
-        usage=Usage(),
+    )
+
+
+def facts(source: PlanInput, monitor: HealthMonitor | None, interval: timedelta | None) -> Facts:
+    """Return when the facts of a plan were read. ``interval`` replaces that of the manifests."""
+    observed = source.observed
+    answered, periods = monitor.answer_times(source.now) if monitor is not None else ({}, {})
+    listed = {Fact.CLUSTER: source.now} if observed.complete or observed.guests else {}
+    return Facts(
+        patience=patience(interval or source.desired.cluster.interval),
+        read_at={**observed.read_at, **listed},
+        of_guests={Fact.CONFIGURATION: observed.configs_at, Fact.CHECKS: answered},
+        check_periods=periods,
     )
 
 

@@ -102,6 +102,8 @@ class GuestCache:
     unreported: set[VmId] = field(default_factory=set)
     removed: bool = False
     by_age: OrderedDict[VmId, None] = field(default_factory=OrderedDict)
+    read_at: dict[VmId, datetime] = field(default_factory=dict)
+    """When the last successful read of each configuration began."""
     gaps: tuple[str, ...] = ()
     invalid: dict[VmId, str] = field(default_factory=dict)
     loads: Iterable[ListedLoad] = ()
@@ -187,6 +189,7 @@ class GuestCache:
     def _forget(self, listed: Json) -> None:
         seen = self.guests.pop(listed)
         self.by_age.pop(seen.row.vmid, None)
+        self.read_at.pop(seen.row.vmid, None)
         self.invalid.pop(seen.row.vmid, None)
         for noted in (self.due, self.dirty, self.unreported):
             noted.discard(seen.row.vmid)

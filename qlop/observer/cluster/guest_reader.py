@@ -6,6 +6,7 @@ from datetime import datetime
 from functools import partial
 from typing import TypeVar
 
+from qlop.model.evidence import AGE_MAX, Fact
 from qlop.model.guest.guest import Power
 from qlop.model.ids import NodeName, VmId
 from qlop.model.observed.reading import CHANGED, Known, Reading, Unknown
@@ -20,7 +21,7 @@ from qlop.observer.cluster.guest_cache import (
     StalePower,
 )
 from qlop.observer.cluster.read_workers import ReadJob, ReadWorkers
-from qlop.ports import PveApi
+from qlop.ports import Clock, PveApi
 from qlop.pve.calls import read_calls
 from qlop.pve.parsers import parse_config, parse_resources
 from qlop.pve.reads import api_reads, assemble
@@ -39,7 +40,8 @@ outage needs few requests, and the data is complete soon after it."""
 class GuestReader:
     """Keeps the data of all guests up to date, with as few reads as possible."""
 
-    def __init__(self, api: PveApi, options: ObserverLimits) -> None:
+    def __init__(self, api: PveApi, clock: Clock, options: ObserverLimits) -> None:
+        self._clock = clock
         self._api = api
         self._options = options
         self.memory = GuestCache()
@@ -124,6 +126,7 @@ class GuestReader:
         for vmid in wanted_reads.questions.configurations:
             self.memory.mark_due(vmid)
         self._expire_power(now)
+        self._expire_configs(now)
         asked = self._reachable(self._without_power())
         due = self._reachable(
             sorted(self.memory.due, key=lambda vmid: (vmid not in touched, vmid))
@@ -180,7 +183,7 @@ class GuestReader:
     async def read_config(self, seen: CachedGuest) -> None:
         """Read the configuration of a guest. A slow answer never replaces a later one."""
         self._reads += 1
-        number = self._reads
+        number, began_at = self._reads, self._clock.now()
         row = seen.row
         power = seen.override.power if seen.override is not None else row.power
         seen.config_due = False
@@ -201,6 +204,8 @@ class GuestReader:
         if number < seen.applied:
             return
         seen.applied = number
+        if isinstance(reading, Known) and self.memory.find(row.vmid) is seen:
+            self.memory.read_at[row.vmid] = began_at
         seen.pending_known = isinstance(reading, Known) and power is not Power.STOPPED
         self._apply_config(seen, reading)
 
@@ -279,6 +284,14 @@ class GuestReader:
         )
         seen.override = override if override.holds(seen.row, now) else None
         self.memory.dirty.add(row.vmid)
+
+    def _expire_configs(self, now: datetime) -> None:
+        """Read configurations again that the slow refresh has not reached in time."""
+        limit = now - AGE_MAX[Fact.CONFIGURATION]
+        old = [vmid for vmid, at in self.memory.read_at.items() if at < limit]
+        for seen in self._reachable(old):
+            if not seen.config_due and not seen.is_being_read:
+                self.memory.mark_due(seen.row.vmid)
 
     def _expire_power(self, now: datetime) -> None:
         """Remove old notes about the power of guests, and power states that are too old."""

@@ -58,13 +58,16 @@ def begin(
     )
 
 
+def valid_for(check: Check) -> timedelta:
+    """Return how long an answer counts: for as long as the check needs to fail."""
+    return check.failures * (check.interval + check.timeout)
+
+
 def fold(check: Check, before: CheckProgress, answer: Answer, now: datetime) -> CheckProgress:
     """Return the state of a check after one more answer."""
     is_unknown = before.condition is Condition.UNKNOWN
     if answer.reply is Reply.NOT_SENT:
-        # The last answer stays valid for as long as a check needs to fail.
-        valid_for = check.failures * (check.interval + check.timeout)
-        if is_unknown or now - before.answered_at > valid_for:
+        if is_unknown or now - before.answered_at > valid_for(check):
             return _with_condition(before, Condition.UNKNOWN, answer.text, now)
         return before
     if answer.reply is Reply.GOOD:

@@ -1,7 +1,7 @@
 """Keep the results of the health checks of one guest."""
 
 from dataclasses import dataclass, field, replace
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 
 from qlop.model.desired.contact_address import gateway, static_address
 from qlop.model.desired.state import Desired, DesiredGuest
@@ -60,6 +60,8 @@ class CheckedGuest:
     """The state of each check."""
     replies: dict[int, Reply] = field(default_factory=dict)
     """The last reply to each check, by its index."""
+    answered: tuple[datetime, timedelta] | None = None
+    """The time and the validity of the answer that expires first. None before any answer."""
 
     def is_like(self, other: "CheckedGuest") -> bool:
         """Return whether ``other`` has the same checks at the same address."""
@@ -85,6 +87,15 @@ class CheckedGuest:
             )
         )
         return replace(health, recovered_at=self.recovered_at) if self.recovered_at else health
+
+    def note_answers(self) -> None:
+        """Update ``answered``."""
+        answers = (
+            (progress.answered_at, check_state.valid_for(check))
+            for check, progress in zip(self.checks, self.progress, strict=True)
+            if not isinstance(check, RunningCheck)
+        )
+        self.answered = min(answers, key=lambda one: one[0] + one[1], default=None)
 
     def network_replies(self) -> set[Reply]:
         """Return the last replies to the checks over the network."""

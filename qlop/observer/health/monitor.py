@@ -117,6 +117,18 @@ class HealthMonitor:
                 self._shown = now
         return self._shown
 
+    def answer_times(
+        self, listed_at: datetime
+    ) -> tuple[dict[VmId, datetime], dict[VmId, timedelta]]:
+        """Return when each guest has answered its checks, and how long this counts."""
+        times, periods = {}, {}
+        for vmid, checked in self._guests.items():
+            if checked.answered is not None:
+                times[vmid], periods[vmid] = checked.answered
+            elif all(isinstance(check, RunningCheck) for check in checked.checks):
+                times[vmid] = listed_at
+        return times, periods
+
     def found_address(self, vmid: VmId) -> str:
         """Return the address that PVE has reported for the checks of a guest, or ""."""
         checked = self._guests.get(vmid)
@@ -239,6 +251,8 @@ class HealthMonitor:
         is_silent = answer.reply is Reply.SILENT
         checked.progress[number] = after
         checked.replies[number] = answer.reply
+        if answer.reply is not Reply.NOT_SENT:
+            checked.note_answers()
         if is_silent:
             checked.found = ""  # The guest may have another address now.
         shown = (before.condition, before.message, was_silent)

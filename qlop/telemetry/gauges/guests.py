@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition
-from qlop.model.outage import subjects_down
+from qlop.model.outage import subjects_down, unseen_guests
 from qlop.model.plan.verdict import Act, Held, Hold, held_in
 from qlop.model.status import Status, SubjectStatus
 from qlop.text.gauge import GUEST, Series, StatusGauge, counting, of_guests, single, timestamp
@@ -15,8 +15,14 @@ def _down(status: Status) -> Series:
     if down is None:
         return
     for guest in status.subjects:
-        if guest.name in down or guest.health is None or not guest.health.no_guest_answers:
+        is_silent = guest.health is not None and guest.health.no_guest_answers
+        if guest.name in down or not (is_silent or guest.name in status.unseen):
             yield (guest.name, guest.service), guest.name in down
+
+
+def _unseen(status: Status) -> Series:
+    unseen = unseen_guests(status)
+    return (((guest.name, guest.service), 1) for guest in status.subjects if guest.name in unseen)
 
 
 def _info(status: Status) -> Series:
@@ -105,6 +111,12 @@ GAUGES = (
         " while this is unknown.",
         GUEST,
         _down,
+    ),
+    StatusGauge(
+        "guest_unseen",
+        "1 for each guest that should work, while qlop can't see whether it does.",
+        GUEST,
+        _unseen,
     ),
     of_guests("running", "1 while the guest runs; only for guests that should run.", _running),
     of_guests(

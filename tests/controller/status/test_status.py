@@ -155,6 +155,7 @@ def test_status_without_an_observation_has_the_last_known_data() -> None:
         gaps=("y",),
         quorate=False,
         nodes=tuple(replace(node, seen=False) for node in nodes),
+        subjects=tuple(replace(one, power=one.power and Power.UNKNOWN) for one in subjects),
     )
     assert {one.service for one in found.subjects} == {
         ServiceName("db"),

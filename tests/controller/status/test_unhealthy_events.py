@@ -5,8 +5,8 @@ from dataclasses import replace
 
 import pytest
 
-from qlop.controller.status.status import unhealthy
 from qlop.controller.status.status_events import events_between
+from qlop.controller.status.working import unhealthy
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition
 from qlop.model.status import Status

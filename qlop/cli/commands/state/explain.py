@@ -41,7 +41,7 @@ def _explain_now(
         raise CommandError(result.status.stalled or "no plan could be made")
     name = typed_name.found_in(result, name).name
     found = rendering.explain(
-        name, given=result.source, plan=result.plan, records=records, survive=result.status.survive
+        name, given=result.source, plan=result.plan, records=records, status=result.status
     )
     if not found:
         known = subject_names.known_names(result.source, result.plan)

@@ -17,11 +17,14 @@ from qlop.guests.removal.backup_check import is_in_backups
 from qlop.model.backup_status import BackupState, BackupStatus
 from qlop.model.desired.features.backups import BackupPolicy
 from qlop.model.desired.state import DesiredGuest
+from qlop.model.history.restore_tests import TestResult
 from qlop.model.local_time import local_text
+from qlop.model.observed.backup_job import job_of
 from qlop.model.observed.backups import Archive
 from qlop.model.observed.reading import Known
 from qlop.model.observed.state import BackupContent, ObservedGuest
 from qlop.model.plan.plan import Plan, PlanInput
+from qlop.model.plan.verdict import Hold, held_in
 from qlop.model.units import rounded_size
 from qlop.text.duration import age_text
 
@@ -36,6 +39,7 @@ SMALL_SHARE = 0.5
 disk that is no longer included, gives such backups."""
 
 _MOMENT = timedelta(microseconds=1)
+_PASSING = frozenset({Hold.IN_FLIGHT, Hold.TASK_RUNNING})
 
 
 def backups(source: PlanInput, plan: Plan) -> tuple[BackupStatus, ...]:
@@ -83,6 +87,8 @@ def _status(builder: PlanBuilder, plan: Plan, want: DesiredGuest) -> BackupStatu
     if policy is not None:
         state, message = _judge(policy, found, usual, source.cluster_now)
     newest = found.usable[-1] if found.usable else None
+    if state is BackupState.GOOD and newest is not None:
+        state, message = _objection(source, plan, want, newest) or (state, message)
     return BackupStatus(
         guest=want.name,
         state=state,
@@ -152,6 +158,29 @@ def _judge(
         sizes = f"{rounded_size(newest.size_bytes)} instead of {rounded_size(usual)}"
         return BackupState.SMALL, f"the newest backup has {sizes}; check the data of the guest"
     return BackupState.GOOD, found.doubt
+
+
+def _objection(
+    source: PlanInput, plan: Plan, want: DesiredGuest, newest: Archive
+) -> tuple[BackupState, str] | None:
+    """Return why a recent backup is not good: it can't be restored, or its job is held."""
+    tests = source.history.restore_tests.get(want.replica, ())
+    ended = {one.backup: one for one in tests if one.result is not TestResult.NOT_VERIFIED}
+    test = ended.get(newest.volume)
+    if test is not None and test.result is TestResult.FAILED and test.took is None:
+        return BackupState.DAMAGED, f"{newest.volume} failed its restore test; make a new backup"
+    observed = source.observed
+    if not any(
+        store.active and observed.is_online(node) and (store.shared or node == newest.node)
+        for (name, node), store in observed.storages.items()
+        if name == newest.storage
+    ):
+        return BackupState.UNKNOWN, f"storage {newest.storage} does not answer"
+    job = plan.object_verdicts.get(job_of(want.service).object_id)
+    held = held_in(job.verdict) if job is not None else None
+    if job is None or held is None or held.reason in _PASSING:
+        return None
+    return BackupState.HELD, f"its job is held; see `qlop explain {job.subject}`"
 
 
 def _needed_since(policy: BackupPolicy, now: datetime) -> datetime:

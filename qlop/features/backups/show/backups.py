@@ -28,6 +28,7 @@ _TONES: Mapping[BackupState, Tone] = {
     BackupState.DAMAGED: Tone.BAD,
     BackupState.SMALL: Tone.WARN,
     BackupState.UNKNOWN: Tone.WARN,
+    BackupState.HELD: Tone.WARN,
     BackupState.UNDECLARED: Tone.DIM,
 }
 HARMLESS = frozenset({BackupState.GOOD, BackupState.UNDECLARED})
@@ -38,7 +39,10 @@ def backup_lines(status: Status, *, now: datetime) -> list[Line]:
     if not status.backups:
         return [line(NONE_DECLARED), line("To list the backups that exist: `qlop backups NAME`.")]
     notes = [line(Span(f"{names}: {text}", Tone.WARN)) for names, text in dependent_rows(status)]
-    return [*table([_row(found, now + status.cluster_ahead) for found in status.backups]), *notes]
+    return [
+        *table([backup_row(found, now + status.cluster_ahead) for found in status.backups]),
+        *notes,
+    ]
 
 
 def dependent_rows(status: Status) -> list[tuple[str, str]]:
@@ -95,7 +99,8 @@ def problem_rows(status: Status) -> list[tuple[str, str]]:
     ]
 
 
-def _row(found: BackupStatus, now: datetime) -> tuple[Span, ...]:
+def backup_row(found: BackupStatus, now: datetime) -> tuple[Span, ...]:
+    """Return the name of a guest, the state of its backups, and the newest one."""
     is_sure = found.state is BackupState.MISSING or not found.message
     newest, size = "no backup" if is_sure else "not known", ""
     if found.newest_at is not None:

@@ -10,6 +10,7 @@ from qlop.model.desired.features.dumps import DesiredDump
 from qlop.model.dump_status import (
     DumpRequest,
 )
+from qlop.model.evidence import ReadTimes
 
 
 @dataclass(slots=True, eq=False)
@@ -19,6 +20,8 @@ class DumpState:
     dump: DesiredDump
     archive: Archive | None = None
     read_at: datetime | None = None
+    """The last attempt. ``seen`` has the last success."""
+    seen: ReadTimes = field(default_factory=dict)
     unread: str = ""
     """Why the dumps can't be read."""
     problem: str = ""

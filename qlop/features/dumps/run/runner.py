@@ -44,6 +44,8 @@ from qlop.model.dump_status import (
     VerifyRequest,
 )
 from qlop.model.event import Event, EventKind
+from qlop.model.evidence import Fact
+from qlop.model.green_words import proven_dump
 from qlop.model.history.backup_retention import Kept, approved_policy
 from qlop.model.ids import CycleId, GuestName, OrderId, Upid
 from qlop.model.local_time import local_text
@@ -170,7 +172,7 @@ class DumpRunner:
 
     def statuses(self) -> tuple[DumpStatus, ...]:
         """Return the status of the dumps of each server."""
-        return tuple(
+        found = (
             DumpStatus(
                 name=state.dump.name,
                 guest=state.dump.guest,
@@ -183,9 +185,11 @@ class DumpRunner:
                 missing_bytes=missing_bytes(state.archive) if state.archive is not None else 0,
                 ordered=self._loads.status(self._pending(state), state, self._missing_settings()),
                 unread=self._missing_settings() or state.why_unknown,
+                read_at=state.seen,
             )
             for state in self._wanted()
         )
+        return tuple(proven_dump(one, self.clock.now()) for one in found)
 
     def _pending(self, state: DumpState) -> RestoreOrder | None:
         source = self.source()
@@ -411,7 +415,8 @@ class DumpRunner:
         state.read_at = self.clock.now()
         result = await self.do(job, doing)
         state.read_at = self.clock.now()
-        state.archive = result.archive or state.archive
+        if result.archive is not None:
+            state.archive, state.seen = result.archive, {Fact.DUMP_FILES: state.read_at}
         unread = result.problem if result.archive is None else ""
         if unread and unread != state.unread and not steps:
             self._emit(state, EventKind.DUMP_FAILED, unread)

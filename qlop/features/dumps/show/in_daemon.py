@@ -15,8 +15,8 @@ from qlop.text.route import Answer, NoAnswerError, Routes
 def problems(status: Status, delay: timedelta) -> Problems:
     """Yield the dumps that have failed, are too old or are unusually small."""
     for dump in status.dumps:
-        is_old = status.at - (dump.verified_at or status.at) > dump.max_data_loss
-        is_late = is_old and not dump.doing
+        limit = dump.max_data_loss * (2 if dump.doing else 1)  # A step may also hang.
+        is_late = status.at - (dump.verified_at or status.at) > limit
         if dump.problem or is_late or dump.small:
             what = "has failed" if dump.problem else "is too old" if is_late else "is small"
             problem = Problem(

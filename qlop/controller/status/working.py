@@ -1,0 +1,95 @@
+"""Follow from cycle to cycle which guests don't work, and which were not seen working."""
+
+from datetime import datetime, timedelta
+
+from qlop.features.healing.plan.heal_guests import RESTARTING_TASKS
+from qlop.model.evidence import UNSEEN_MAX
+from qlop.model.guest.health import Condition
+from qlop.model.ids import GuestName, VmId
+from qlop.model.plan.plan import PlanInput
+from qlop.model.status import SubjectStatus
+
+Guests = tuple[SubjectStatus, ...]
+
+
+class UnseenWatch:
+    """Finds the guests without a sign of life, such as those that restart again and again."""
+
+    def __init__(self) -> None:
+        self._due: dict[GuestName, datetime] | None = None
+        """When each guest must have been seen working. None before the first observation."""
+
+    def overdue(self, source: PlanInput, found: Guests) -> frozenset[GuestName]:
+        """Return the guests that should work, and were not seen working in time."""
+        if not source.observed.complete:
+            return frozenset()
+        unseen = tuple(one for one in found if one.is_in_service and not _is_seen(source, one))
+        due = self._due
+        if due is None:  # Nobody knows for how long these have been silent.
+            new = starting(source, unseen)
+            due = {one.name: source.now for one in unseen if one.vmid not in new}
+        self._due = {
+            one.name: due.get(one.name) or source.now + UNSEEN_MAX + _start_period(source, one)
+            for one in unseen
+        }
+        return frozenset(name for name, at in self._due.items() if at <= source.now)
+
+
+def _is_seen(source: PlanInput, guest: SubjectStatus) -> bool:
+    """Return whether a guest works, or is stopped as planned."""
+    if not guest.is_working:
+        return guest.is_interrupted
+    return guest.health is not None or not source.desired.services[guest.service].checks
+
+
+def reported_unhealthy(
+    source: PlanInput, found: Guests, before: frozenset[GuestName]
+) -> frozenset[GuestName]:
+    """Return the guests that are reported as unhealthy. ``before`` are those of the last cycle."""
+    if all(health.condition is Condition.HEALTHY for health in source.observed.health.values()):
+        return frozenset()
+    return unhealthy(found, before, starting(source, found))
+
+
+def starting(source: PlanInput, found: Guests) -> frozenset[VmId]:
+    """Return the guests that a task in PVE has started, and that may not be ready yet."""
+    guests = {one.vmid: one for one in found}
+    return frozenset(
+        task.vmid
+        for task in source.observed.tasks
+        if task.vmid is not None
+        and task.vmid in guests
+        and task.verb in RESTARTING_TASKS
+        and source.cluster_now - (task.ended_at or task.started_at)
+        < _start_period(source, guests[task.vmid])
+    )
+
+
+def _start_period(source: PlanInput, guest: SubjectStatus) -> timedelta:
+    """Return how long a guest may need. One check's long period excuses no other check."""
+    service = source.desired.services.get(guest.service)
+    periods = [check.start_period for check in service.checks] if service is not None else []
+    states = zip(periods, guest.health.checks if guest.health else (), strict=False)
+    failed = [period for period, state in states if state.condition is Condition.UNHEALTHY]
+    return min(failed) if guest.is_unhealthy and failed else max(periods, default=timedelta())
+
+
+def unhealthy(
+    found: Guests,
+    before: frozenset[GuestName],
+    ignored: frozenset[VmId] = frozenset(),
+) -> frozenset[GuestName]:
+    """Return the guests that are unhealthy, or were ``before`` and have not recovered yet.
+
+    New failures of ``ignored`` guests don't count.
+    """
+    return frozenset(
+        subject.name
+        for subject in found
+        if (subject.is_unhealthy and subject.vmid not in ignored)
+        or (
+            subject.name in before
+            and subject.health is not None
+            and subject.health.condition is not Condition.HEALTHY
+        )
+    )
