@@ -242,6 +242,20 @@ class Site:
         """Change the cluster with a command of the simulator."""
         self.server.do(command)
 
+    def delete(self, vmid: int) -> None:
+        """Stop and delete a guest in the web interface. A daemon may start it in between."""
+
+        def is_gone() -> bool:
+            self.do("wait 0")
+            guest = self.cluster.world.guests.get(vmid)
+            is_idle = not any(f":{vmid}:" in task for task in self.running_tasks())
+            if guest is not None and guest.is_running and is_idle:
+                self.do(f"guest {vmid} delete")
+            return guest is None
+
+        self.do(f"guest {vmid} delete")
+        wait_until(is_gone)
+
     def running_tasks(self) -> list[str]:
         """Return the running tasks of the cluster."""
         return [

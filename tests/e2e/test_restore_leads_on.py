@@ -39,7 +39,7 @@ def site(tmp_path: Path) -> Iterator[Site]:
 
 
 def delete(site: Site) -> None:
-    site.do("guest 10000 delete")
+    site.delete(10000)
     served.wait_until(lambda: 10000 not in site.cluster.world.guests)
 
 

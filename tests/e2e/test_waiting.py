@@ -43,7 +43,7 @@ def test_commands_do_the_work_if_no_daemon_runs(site: Site) -> None:
     assert "vzdump-lxc-10000" in site.qlop("backups", "app").stdout
     assert sum("vzdump" in route for route in site.cluster.routes()) == 1
 
-    site.do("guest 10001 delete")
+    site.delete(10001)
     served.wait_until(lambda: 10001 not in site.cluster.world.guests)
     site.qlop("apply")
     assert "Guest 10000 will be app again" in site.qlop("recreate", "app").stderr
@@ -66,7 +66,7 @@ def test_terminal_waits_for_the_daemon_and_ctrl_c_keeps_the_order(site: Site) ->
         served.wait_until(
             lambda: "succeeded" in daemon.get("/history?as=text")[1].partition("back up app (")[2]
         )
-        site.do("guest 10000 delete")
+        site.delete(10000)
         served.wait_until(lambda: '"reason": "missing"' in daemon.get("/status")[1])
         with PseudoTerminal(environment, "restore", "app") as restored:
             assert restored.exit_code() == 0, restored.text
@@ -97,7 +97,7 @@ def test_long_work_on_a_service_says_how_it_has_ended(tmp_path: Path) -> None:
         assert (balanced.returncode, "done: Nothing to move" in balanced.stderr) == (0, True), (
             balanced
         )
-        site.do("guest 10000 delete")
+        site.delete(10000)
         served.wait_until(lambda: '"reason": "missing"' in daemon.get("/status")[1])
         assert "done: web-1 is guest" in site.qlop("recreate", "web-1", "--yes", "--wait").stdout
 

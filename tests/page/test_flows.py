@@ -176,7 +176,7 @@ def test_node_is_drained_and_gets_its_guests_back(ani: Visit, hospital: Hospital
 
 def test_deleted_guest_is_restored(ani: Visit, hospital: Hospital) -> None:
     page, vmid, guests = ani.page, VMIDS["billing"], hospital.site.cluster.world.guests
-    hospital.site.do(f"guest {vmid} delete")
+    hospital.site.delete(vmid)
 
     page.get_by_role("button", name="Restore: billing").click()
     expect(page.get_by_role("dialog")).to_contain_text(f"hours ago)nas:backup/vzdump-qemu-{vmid}-")

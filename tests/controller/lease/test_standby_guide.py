@@ -73,7 +73,7 @@ def test_standby_continues_with_journal_orders_and_commit(tmp_path: Path, guide:
             )
             work.origin.rename(tmp_path / "git server is down")
             assert run(one, "freeze", "--for", "1h").returncode == 0
-            site.do("guest 10011 delete")
+            site.delete(10011)
             site.do("guest 10010 crash")
             site.cluster.changes.clear()
 
