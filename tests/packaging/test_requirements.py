@@ -11,7 +11,9 @@ from packaging.utils import canonicalize_name
 
 ROOT = Path(__file__).parents[2]
 FILES = sorted((ROOT / "requirements").glob("*.txt"))
-_PIN = re.compile(r"[A-Za-z0-9._-]+==[0-9A-Za-z.]+( --hash=sha256:[0-9a-f]{64})+")
+_PIN = re.compile(
+    r"[A-Za-z0-9._-]+==[0-9A-Za-z.]+( ; \w+ < '[0-9.]+')?( --hash=sha256:[0-9a-f]{64})+"
+)
 _OTHER_LINE = re.compile(r"#.*|-r [a-z]+\.txt")
 
 
@@ -20,7 +22,8 @@ def pins(*names: str) -> dict[str, str]:
     for name in names:
         for line in (ROOT / "requirements" / name).read_text().splitlines():
             package, pinned, version = line.partition("==")
-            if pinned:
+            marker = Requirement(line.rstrip(" \\")).marker if pinned else None
+            if pinned and (marker is None or marker.evaluate()):
                 found[canonicalize_name(package)] = version.partition(" ")[0]
     return found
 
@@ -36,6 +39,7 @@ def test_all_dependencies_are_pinned() -> None:
     project = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
     base = pins("base.txt")
     pending = [Requirement(one) for one in project["dependencies"]]
+    pending = [one for one in pending if not one.marker or one.marker.evaluate()]
     seen: set[str] = set()
     while pending:
         one = pending.pop()
