@@ -176,11 +176,19 @@ def _settle_image(
     if not isinstance(files, Known) or since < SETTLE:
         return None
     failed = [task for task in tasks if task.exit_status != "OK" and intended.verb is Verb.ADD]
+    uploads = [task for task in failed if task.verb == "imgcopy"]
+    errors = [without_queries(task.exit_status) for task in failed if task not in uploads]
+    # The task of an upload names no file. One without an API token is certainly not qlop's.
+    errors += (
+        f"an upload of that time failed on {task.node}: {task.exit_status}"
+        for task in uploads
+        if "!" in task.upid
+    )
     if (volume in files.value) is not (intended.verb is Verb.ADD):
-        errors = (without_queries(task.exit_status) for task in failed if task.verb != "imgcopy")
-        return Settled(outcome=Outcome.FAILED, message=next(errors, _NOT_ARRIVED))
-    if any(task.verb == "imgcopy" for task in failed):
-        return Settled(outcome=Outcome.FAILED, message="the upload may be incomplete")
+        return Settled(outcome=Outcome.FAILED, message=next(iter(errors), _NOT_ARRIVED))
+    if uploads:
+        message = "; ".join(["the upload may be incomplete", *errors[-1:]])
+        return Settled(outcome=Outcome.FAILED, message=message)
     return Settled(outcome=Outcome.SUCCEEDED, message=_SEEN)
 
 

@@ -162,7 +162,7 @@ TRAPS = (
     ),
     Trap(
         name="the status line contains only the first line of an error",
-        guards=(_answer("return message.strip() if", "return reason if"),),
+        guards=(_answer("return message.strip()", "return answer.reason"),),
         test=f"{CLIENT}::test_error_of_pve_is_reported",
     ),
     Trap(

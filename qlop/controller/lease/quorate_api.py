@@ -37,6 +37,8 @@ class QuorateApi:
                 reasons.append(reason)
             elif obstacle := self._obstacle():
                 raise PortError(ErrorKind.TRANSIENT, obstacle)
+            elif call.upload is not None:  # PVE forwards none, so the client chooses its node.
+                return await self._api.call(call)
             else:
                 return await endpoint.call(call)
         message = f"no node in api.endpoints can forward this change: {'; '.join(reasons)}"

@@ -39,8 +39,8 @@ def delete(node: NodeName, volume: str) -> PveCall:
 
 def head(node: NodeName, url: str) -> PveCall:
     """Let a node ask a server for the size of a file."""
-    route = "/nodes/{node}/query-url-metadata"
-    return PveCall(method=Method.GET, route=route, at={"node": node}, params={"url": url})
+    route, at = "/nodes/{node}/query-url-metadata", {"node": node}
+    return PveCall(method=Method.GET, route=route, at=at, params={"url": url}, asks_outside=True)
 
 
 def storage_status(node: NodeName, volume: str) -> PveCall:

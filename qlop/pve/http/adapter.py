@@ -5,6 +5,7 @@ import math
 import socket
 import ssl
 import time
+from http.client import HTTPResponse
 from typing import Any
 
 from requests import PreparedRequest
@@ -88,8 +89,21 @@ class TrustingAdapter(HTTPAdapter):
         return pool
 
 
+class _FinalResponse(HTTPResponse):
+    """Skips all interim answers, such as ``103 Early Hints``. Its base class skips only 100."""
+
+    @override
+    def begin(self) -> None:
+        super().begin()
+        while self.status < 200:
+            self.headers = None  # type: ignore[assignment] # as before the first answer
+            super().begin()
+
+
 def _connection_class(adapter: TrustingAdapter, pins: tuple[str, ...]) -> type[HTTPSConnection]:
     class Connection(HTTPSConnection):
+        response_class: type[HTTPResponse] = _FinalResponse
+
         @override
         def connect(self) -> None:
             super().connect()

@@ -23,7 +23,7 @@ from qlop.model.pauses import grown
 from qlop.ports import ErrorKind, Json, Method, PortError, PveApi, PveCall
 from qlop.pve.calls import read_calls
 from qlop.pve.http import tls
-from qlop.pve.http.answer import HttpAnswer, NoAnswerError, data_of
+from qlop.pve.http.answer import TOO_LARGE, HttpAnswer, NoAnswerError, UnsentError, data_of
 from qlop.pve.http.endpoints import REST_MAX_S, Endpoints
 from qlop.pve.http.mask_answer import AnswerMasker
 from qlop.pve.http.reader import Reader
@@ -39,6 +39,8 @@ READ_ATTEMPTS = 3
 READ_RETRY_FIRST_S = 0.25
 MUTATION_MARGIN_S = 5.0
 """pveproxy waits 30 s for another node, and then reports that. qlop waits for this report."""
+NODE_NAME_S = 10.0
+"""How long an upload waits for an endpoint to name its node."""
 _STATUS_ROUTE = read_calls.cluster_status().route
 
 CallHook = Callable[[str, Method, int, float], None]
@@ -98,6 +100,8 @@ class ProxmoxerApi(PveApi):
     async def call(self, call: PveCall) -> Json:
         if call.is_mutation:
             return await self._attempt(call, self._timeout_s + MUTATION_MARGIN_S)
+        if call.asks_outside:
+            return await self._attempt(call, self._timeout_s)
         try:
             async with asyncio.timeout(READ_ATTEMPTS * self._timeout_s):
                 return await self._repeated(call)
@@ -129,16 +133,22 @@ class ProxmoxerApi(PveApi):
     async def _attempt(self, call: PveCall, timeout_s: float) -> Json:
         """Try one endpoint after the other until one answers."""
         errors: list[PortError] = []
-        for authority in await self._candidates():
+        candidates = await self._candidates()
+        if call.upload is not None and len(candidates) > 1:
+            candidates = await self._node_first(str(call.at["node"]), candidates)
+        for authority in candidates:
             result = await self._try(authority, call, timeout_s)
             if not isinstance(result, PortError):
                 return result
             if not isinstance(result, NoAnswerError) or result.kind is ErrorKind.AMBIGUOUS:
                 raise result
+            if call.asks_outside and not isinstance(result, UnsentError):
+                raise result
             errors.append(result)
         if errors:
             message = "; ".join(error.message for error in errors)
-            raise PortError(errors[-1].kind, message, status=errors[-1].status)
+            main = next((one for one in errors if one.status == TOO_LARGE), errors[-1])
+            raise PortError(main.kind, message, status=main.status)
         wait_s = self.endpoints.reopens_in_s(self._monotonic())
         raise _CircuitOpenError(
             ErrorKind.TRANSIENT,
@@ -156,6 +166,25 @@ class ProxmoxerApi(PveApi):
             return found
         await self._trial.wait()
         return self.endpoints.candidates(self._monotonic())
+
+    async def _node_first(self, node: str, candidates: tuple[str, ...]) -> tuple[str, ...]:
+        """Return the endpoints for an upload. That of ``node`` is first, if it has a quorum.
+
+        Another node must first reach ``node`` over SSH. If that takes five seconds, pveproxy closes
+        the connection and deletes the file (``upload`` in ``PVE/API2/Storage/Status.pm``).
+        """
+        for authority in candidates:
+            result = await self._send(authority, read_calls.cluster_status(), NODE_NAME_S)
+            if isinstance(result, PortError):
+                continue
+            found = parse_resources.parse_cluster_status(result)
+            if (
+                isinstance(found, Known)
+                and found.value.quorate
+                and found.value.answered_by == node
+            ):
+                return (authority, *(one for one in candidates if one != authority))
+        return candidates
 
     async def _try(self, authority: str, call: PveCall, timeout_s: float) -> Json | PortError:
         """Return the answer of one endpoint. During a test after an outage, other calls wait."""
@@ -175,11 +204,13 @@ class ProxmoxerApi(PveApi):
         """Note whether the endpoint has answered, and whether it has a quorum. Log changes."""
         now = self._monotonic()
         if isinstance(result, NoAnswerError):
-            if self.endpoints.failed(authority, str(result), now):
+            if _blames_endpoint(call, result) and self.endpoints.failed(
+                authority, str(result), now
+            ):
                 errors = self.endpoints.errors()
                 log.warning("PVE API does not answer; pausing calls", error=errors)
             return
-        if self.endpoints.answered(authority):
+        if self.endpoints.answered(authority, is_preferred=call.upload is None):
             log.info("PVE API answers again", endpoint=authority)
         if call.route == _STATUS_ROUTE and not isinstance(result, PortError):
             status = parse_resources.parse_cluster_status(result)
@@ -241,6 +272,11 @@ class ProxmoxerApi(PveApi):
 
 class _CircuitOpenError(PortError):
     """No request was sent, because all endpoints failed recently."""
+
+
+def _blames_endpoint(call: PveCall, error: NoAnswerError) -> bool:
+    """Return whether other calls to the same endpoint would probably fail too."""
+    return error.status != TOO_LARGE if isinstance(error, UnsentError) else not call.asks_outside
 
 
 def _is_worth_repeating(error: BaseException) -> bool:

@@ -67,12 +67,13 @@ class Endpoints:
         endpoint.paused_until = now + timeout_s
         return True
 
-    def answered(self, authority: str) -> bool:
+    def answered(self, authority: str, *, is_preferred: bool = True) -> bool:
         """Note that an endpoint has answered. Return whether this closes the circuit."""
         was_open = self._is_open()
         endpoint = self._all[authority]
         endpoint.failures, endpoint.paused_until, endpoint.error = 0, 0.0, ""
-        self._last_answered = authority
+        if is_preferred:
+            self._last_answered = authority
         return was_open
 
     def failed(self, authority: str, error: str, now: float) -> bool:

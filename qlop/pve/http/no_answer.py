@@ -9,7 +9,7 @@ import socket
 
 from qlop.ports import ErrorKind, PortError, PveCall
 from qlop.pve.http import tls
-from qlop.pve.http.answer import NoAnswerError
+from qlop.pve.http.answer import NoAnswerError, UnsentError
 
 
 class ConnectTimeoutError(OSError):
@@ -20,7 +20,7 @@ def unsent(authority: str, error: BaseException) -> NoAnswerError:
     """Return the error if there was no connection, so nothing was sent."""
     problem = tls.explain(error)
     kind = ErrorKind.TRANSIENT if problem is None else ErrorKind.DENIED
-    return NoAnswerError(kind, f"{authority}: {problem or _brief(error)}")
+    return UnsentError(kind, f"{authority}: {problem or _brief(error)}")
 
 
 def lost(call: PveCall, authority: str, error: BaseException) -> NoAnswerError:

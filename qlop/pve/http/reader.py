@@ -168,6 +168,7 @@ class _Connection:
             content_type=headers.get("content-type", "").lower(),
             body=body,
             date=date_of(headers.get("date")),
+            headers=headers,
         )
 
     async def _body(self, headers: dict[str, str]) -> bytes:

@@ -152,6 +152,7 @@ def _answer(response: Response) -> HttpAnswer:
             content_type=response.headers.get("Content-Type", "").lower(),
             body=b"".join(_chunks(response)),
             date=date_of(response.headers.get("Date")),
+            headers=dict(response.headers.lower_items()),
         )
 
 

@@ -41,6 +41,9 @@ class Answer:
     body: bytes = b'{"data":null}'
     content_type: str = "application/json;charset=UTF-8"
     location: str = ""
+    headers: tuple[tuple[str, str], ...] = ()
+    before: bytes = b""
+    """Interim answers."""
     cut: int = 0
     close: bool = False
     """Close the connection without an answer."""
@@ -124,11 +127,14 @@ class _Handler(http.server.BaseHTTPRequestHandler):
         if answer.close:
             self.close_connection = True
             return
+        self.wfile.write(answer.before)
         self.send_response(answer.status, answer.reason.encode("utf-8").decode("latin-1"))
         self.send_header("Content-Type", answer.content_type)
         self.send_header("Content-Length", str(len(answer.body)))
         if answer.location:
             self.send_header("Location", answer.location)
+        for name, value in answer.headers:
+            self.send_header(name, value)
         self.end_headers()
         self.wfile.write(answer.body[: len(answer.body) - answer.cut])
         self.close_connection = self.close_connection or answer.cut > 0

@@ -7,12 +7,15 @@ import hashlib
 
 from pvesim.core.call import Call, Handlers
 from pvesim.core.state import Storage, Task, Worker
-from pvesim.messages import ApiError, TaskError
+from pvesim.messages import ApiError, SimResponse, TaskError
 from pvesim.outside import Json
 from pvesim.storage import files, volumes
 
+_IDLE_S = 5.0
+"""So long after the last byte, pveproxy closes the connection and deletes the file."""
 
-def upload(call: Call) -> Json:
+
+def upload(call: Call) -> Json | SimResponse:
     """Answer ``POST …/upload``: a multipart form with the file as its last part."""
     kind, given = call.params["content"], call.params["node"]
     node = call.node if given == "localhost" else given
@@ -23,12 +26,17 @@ def upload(call: Call) -> Json:
         raise ApiError(f"storage '{storage.name}' does not support '{kind}' content")
     if node != call.node and not (node in call.world.nodes and call.world.is_linked(node)):
         raise ApiError(f"can't activate storage '{storage.name}' on node '{node}': exit code 255")
-    return call.fork("imgcopy", "", lambda task: _import(call, task, storage, node, name))
+    call.delay_s = call.world.spec.timing.remote_storage_s if node != call.node else 0.0
+    upid = call.fork("imgcopy", "", lambda task: _import(call, task, storage, node, name))
+    return SimResponse(lost=True, delay_s=_IDLE_S) if call.delay_s >= _IDLE_S else upid
 
 
 def _import(call: Call, task: Task, storage: Storage, node: str, name: str) -> Worker:
     source = call.text("tmpfilename", "/var/tmp/pveupload-0")  # noqa: S108 - PVE's own folder
     task.say(f"starting file import from: {source}")
+    if call.delay_s >= _IDLE_S:
+        yield call.delay_s
+        raise TaskError(f"failed to stat '{source}'")
     if (expected := call.get("checksum")) is not None:
         task.say("calculating checksum...")
         found = hashlib.new(call.params["checksum-algorithm"], call.upload).hexdigest()
