@@ -28,6 +28,8 @@ def answer(arguments: list[str]) -> int | None:
     if config == "" or not all(name and not name.startswith("-") for name in names):
         return None
     file = Path(config) if config else None
+    if file is not None and setting_text.is_unusable(file):
+        return None
     journal, socket = (setting_text.find(name, file, {}) for name in ("journal", "socket"))
     path = paths.socket_of(Path(journal or paths.JOURNAL), Path(socket) if socket else None)
     try:

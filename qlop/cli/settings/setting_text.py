@@ -30,6 +30,22 @@ def find(path: str, file: Path | None, overrides: dict[str, str]) -> str | None:
     return text if text is not None else _in_file(path, file or paths.SETTINGS)
 
 
+def is_unusable(file: Path) -> bool:
+    """Return whether a file that the user has named can't say which daemon is meant.
+
+    The default daemon may manage another cluster. Only the default file need not be readable.
+    """
+    try:
+        if file.is_fifo():  # It can be read only once.
+            return False
+        with file.open("rb") as stream:
+            content = stream.read(1024 * 1024)
+    except OSError as error:
+        return not (isinstance(error, PermissionError) and file == paths.SETTINGS)
+    names_daemon = any(_may_have(f"{key}:", content) for key in ("journal", "socket", "orders"))
+    return names_daemon and not _values(file, content)
+
+
 def _in_file(path: str, file: Path) -> str | None:
     try:
         content = file.read_bytes()

@@ -29,6 +29,18 @@ HELD = 3
 USAGE = 64
 """Exit codes. The one for wrong usage is not 2, which means ``CHANGES``."""
 
+
+def _usable(context: typer.Context, file: Path | None) -> Path | None:
+    """Return the value of ``--config``. ``setup`` creates the file, and ``doctor`` checks it.
+
+    Raises:
+        SettingsError: if the file is missing or unreadable.
+    """
+    if file and context.info_name not in {"setup", "doctor"} and setting_text.is_unusable(file):
+        settings_of(file, None)
+    return file
+
+
 Config = Annotated[
     Path | None,
     typer.Option(
@@ -36,6 +48,7 @@ Config = Annotated[
         "-c",
         metavar="FILE",
         envvar="QLOP_CONFIG",
+        callback=_usable,
         help=f"The settings file. [default: $QLOP_CONFIG, or {paths.SETTINGS}]",
         show_default=False,
     ),

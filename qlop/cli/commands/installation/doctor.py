@@ -37,7 +37,8 @@ def results_of(config: options.Config, overrides: options.Overrides) -> tuple[Ch
     except SettingsError as error:
         if not (config or paths.SETTINGS).exists():
             missing = failure(
-                "There are no settings yet.", "Connect qlop to a node: qlop setup NODE"
+                f"There are no settings yet: {config or paths.SETTINGS} does not exist.",
+                f"Connect qlop to a node: {options.command_text('setup NODE', config)}",
             )
             return (CheckedArea(name="the settings", results=(missing,)),)
         results = tuple(
