@@ -76,7 +76,11 @@ def _exchange(
     timeout_s: float = TIMEOUT_S,
 ) -> DaemonReply | Refusal | None:
     target = "/" + "/".join(quote(part, safe="") for part in parts)
+    limit_s = TIMEOUT_S
     try:
+        if timeout_s > limit_s:  # Only a daemon that answers gets more time.
+            local_socket.request(socket, "GET /time-zone?as=text", b"", limit_s)
+        limit_s = timeout_s
         status, content = local_socket.request(
             socket, f"{method} {target}?as=lines", body, timeout_s
         )
@@ -86,7 +90,7 @@ def _exchange(
         return Refusal(message=_no_access(socket, error))
     except TimeoutError:
         return Refusal(
-            message=f"The daemon at {socket} did not answer within {timeout_s:.0f} s. Check"
+            message=f"The daemon at {socket} did not answer within {limit_s:.0f} s. Check"
             " it with `systemctl status qlop`"
         )
     except OSError as error:

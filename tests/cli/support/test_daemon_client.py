@@ -1,6 +1,7 @@
 """Requests to a running daemon over a real Unix socket."""
 
 import asyncio
+import socket
 from collections.abc import Callable
 from pathlib import Path
 
@@ -103,3 +104,17 @@ def test_invalid_answer_is_a_refusal(tmp_path: Path, content: bytes, reason: str
     reply = asyncio.run(run())
     assert isinstance(reply, Refusal)
     assert reason in reply.message
+
+
+def test_paused_daemon_gets_no_long_request(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(daemon_client, "TIMEOUT_S", 0.01)
+    monkeypatch.chdir(tmp_path)
+    with socket.socket(socket.AF_UNIX) as paused:
+        paused.bind("qlop.sock")
+        paused.listen()
+        answer = daemon_client.send(tmp_path / "qlop.sock", {}, "plan", timeout_s=2)
+
+    assert isinstance(answer, Refusal)
+    assert "did not answer within 0 s" in answer.message
