@@ -138,3 +138,12 @@ def test_help_and_completion_import_no_library():
     )
 
     assert {name.partition(".")[0] for name in done.stderr.split()} == {"qlop"}
+
+
+@pytest.mark.parametrize("word", ['"a b"', "'a b'", r"a\ b", '""'])
+def test_bash_completes_after_a_quoted_word(capsys, monkeypatch, word):
+    monkeypatch.setenv("COMP_WORDS", f"qlop\nhistory\n{word}\n--j")
+    monkeypatch.setenv("COMP_CWORD", "3")
+
+    assert completion.answer("bash") == 0
+    assert capsys.readouterr().out == "--json\n"

@@ -38,6 +38,7 @@ def assert_clean(result: Loaded) -> None:
         ('"no"', "no"),
         ("# é", "#\u00a0é"),
         ("apiVersion", "%YAML 1.2\n---\napiVersion"),
+        ("apiVersion", "%YAML 1.2 # a\n\n  # b\n# c\n---\napiVersion"),
     ],
 )
 def test_value_with_one_meaning_is_read(clean: str, typed: str) -> None:

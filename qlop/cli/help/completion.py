@@ -48,7 +48,7 @@ def completions(before: list[str], begun: str) -> dict[str, str]:
             command += f" {word}"
     if command == "qlop" and before:
         return {}
-    values = words.get(f"{command} {before[-1]}", {}) if before and before[-1][0] == "-" else {}
+    values = words.get(f"{command} {before[-1]}", {}) if before and before[-1][:1] == "-" else {}
     return {
         word: text
         for word, text in (values or words[command]).items()
@@ -70,7 +70,8 @@ def read_words() -> dict[str, dict[str, str]]:
 def _typed(shell: str) -> tuple[list[str], str]:
     """Return the complete words after ``qlop``, and the word at the cursor."""
     if shell == "bash":
-        words = os.environ.get("COMP_WORDS", "").split()
+        text = os.environ.get("COMP_WORDS", "")  # The script puts each word on a line.
+        words = text.split("\n" if "\n" in text else None)
         cursor = int(os.environ.get("COMP_CWORD", "1"))
         return words[1:cursor], "".join(words[cursor : cursor + 1])
     text = os.environ.get("_TYPER_COMPLETE_ARGS", "")

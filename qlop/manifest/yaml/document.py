@@ -39,7 +39,7 @@ _NOT_TEXT = re.compile(
 _CONFLICT = re.compile(r"^(?:<{7}|>{7}|\|{7})(?= |$)", re.MULTILINE)
 """Conflict markers of git. ``=======`` is not among them, because it may be normal text."""
 
-_SEPARATOR = re.compile(r"^(?:%YAML 1\.[12] *\n)?---(?=[ \n]|$)", re.MULTILINE)
+_SEPARATOR = re.compile(r"^(?:%YAML 1\.[12](?=\s)(?: *(?:#.*)?\n)+)?---(?=[ \n]|$)", re.MULTILINE)
 
 _HINTS = {
     "mapping values are not allowed": "check the indentation of this line and the line above; put text that"
