@@ -11,7 +11,7 @@ from qlop.model.guest.guest import Power
 from qlop.model.ids import VmId
 from qlop.model.observed.reading import Known, Unknown
 from qlop.observer.cluster.guest_reader import FAILURES_MAX
-from qlop.ports import Json, PveCall, RemoteShell
+from qlop.ports import ErrorKind, Json, PortError, PveCall, RemoteShell
 from tests.observer.fake_cluster import (
     DOWN,
     IDLE,
@@ -288,3 +288,15 @@ async def test_invalid_file_versions_are_a_gap(printed: str) -> None:
 
     assert seen.complete
     assert len(seen.gaps) == 1
+
+
+async def test_log_that_pve_can_not_decode_is_explained() -> None:
+    cluster = Cluster()
+    reader, _ = await observed_once(cluster)
+    text = "exactly four hexadecimal digits expected, at character offset 4100"
+    cluster.broken["/cluster/log"] = PortError(ErrorKind.INVALID, text, status=500)
+
+    (gap,) = (await reader.observe(NO_EXTRAS)).gaps
+
+    assert "No action needed" in gap
+    assert "hexadecimal" not in gap

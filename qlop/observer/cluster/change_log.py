@@ -12,6 +12,12 @@ from qlop.pve.parsers import parse, vmlist
 from qlop.pve.parsers.payload import FormatError, Row, objects_of
 from qlop.pve.reads.api_reads import Listings
 
+_BROKEN_LINE = (
+    "PVE has cut a long line, and can't decode it. qlop notices changes by hand later than usual."
+    f" No action needed: this ends after at most {read_calls.LOG_LINES} newer lines"
+)
+"""Perl's ``decode_json`` fails if a line ends inside an escape (``log`` in PVE/API2/Cluster.pm)."""
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Changes:
@@ -158,7 +164,8 @@ class ChangeLog:
                 changed = self.log.take(rows, read_calls.LOG_LINES)
                 self.log.skipped += others
                 return changed
-            gaps.append(f"the cluster's log could not be read: {reading.reason}")
+            why = _BROKEN_LINE if "at character offset" in reading.reason else reading.reason
+            gaps.append(f"the cluster's log could not be read: {why}")
         except FormatError as error:
             gaps.append(f"the cluster's log is invalid: {error}")
         return set()

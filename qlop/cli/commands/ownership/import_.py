@@ -261,7 +261,7 @@ def summary_lines(
     lines += [
         line(
             Span("left out: ", Tone.WARN),
-            f"{skipped.guest.name} ({skipped.guest.vmid}): {skipped.why}",
+            f"{skipped.guest.name or 'guest without a name'} ({skipped.guest.vmid}): {skipped.why}",
         )
         for skipped in found.skipped
     ]
