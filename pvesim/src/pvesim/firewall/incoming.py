@@ -14,10 +14,10 @@ from pvesim.core.engine import World
 from pvesim.core.state import Guest
 from pvesim.firewall import rules, sections
 from pvesim.guests import applications, drives
+from pvesim.schema.firewall_formats import SERVICES
 
 _EVERYBODY = (IPv4Network("0.0.0.0/0"),)
 _LOG_MAX = 10_000
-_SERVICES = {"ssh": "22", "http": "80", "https": "443"}
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -104,7 +104,7 @@ def _filter(world: World, scope: str, rule: Mapping[str, str], chain: str) -> Fi
         for text, matches in members.items()
         for network in _networks(rules.address_of(world, scope, text))
     ]
-    ranges = [_SERVICES.get(part, part).split(":") for part in ports.split(",") if part]
+    ranges = [SERVICES.get(part, part).split(":") for part in ports.split(",") if part]
     return Filter(
         accepts=rule["action"] == "ACCEPT",
         sources=tuple(network for network, matches in networks if matches),

@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Iterator, Mapping
+from itertools import chain
 
 from pvesim.core.call import Call
 from pvesim.core.engine import World
@@ -9,7 +10,7 @@ from pvesim.firewall import sections
 from pvesim.messages import ApiError, Row, bad_parameters
 from pvesim.outside import Json
 from pvesim.qemu.config import split_list
-from pvesim.schema.firewall_formats import ALIAS
+from pvesim.schema.firewall_formats import ALIAS, ICMP_TYPES, port_error
 
 MACROS = {
     "HTTP": ("tcp", "80"),
@@ -26,6 +27,7 @@ MACROS = {
 }
 """Some of PVE's macros, with their protocol and ports."""
 
+_WITH_PORTS = {"tcp", "udp", "udplite", "dccp", "sctp", "6", "17", "136", "33", "132"}
 _NOT_IN_RULE = {"node", "vmid", "group", "pos", "digest", "delete", "moveto"}
 
 
@@ -75,7 +77,9 @@ def missing_names(world: World, scope: str, rule: Mapping[str, str]) -> dict[str
         value = rule.get(key, "")
         if value.startswith("+sdn/"):
             continue
-        if value.startswith("+") and not sections.home_of(world, "ipset", scope, value):
+        if value.startswith("+") and not ALIAS.fullmatch(value[1:]):
+            found[key] = f"invalid ipset name '{value}'"
+        elif value.startswith("+") and not sections.home_of(world, "ipset", scope, value):
             found[key] = f"no such ipset '{value[1:].rpartition('/')[2]}'"
         elif ALIAS.fullmatch(value) and not sections.home_of(world, "aliases", scope, value):
             found[key] = f"no such alias '{value}'"
@@ -118,7 +122,9 @@ def _changed(call: Call, old: Mapping[str, str]) -> dict[str, str]:
         for key, value in {**old, **call.params}.items()
         if key not in left_out and value not in {"", "-"}
     }
-    for key, text in _errors(call, rule):
+    for name in (one for one in MACROS if one.lower() == rule.get("macro", "").lower()):
+        rule["macro"] = name
+    for key, text in chain(_errors(call, rule), _port_errors(rule), _address_errors(call, rule)):
         raise bad_parameters({key: text})
     return rule
 
@@ -127,6 +133,9 @@ def _errors(call: Call, rule: Mapping[str, str]) -> Iterator[tuple[str, str]]:
     kind, action, in_group = rule.get("type"), rule.get("action"), "group" in call.params
     if kind == "group" and in_group:
         yield "type", "invalid rule type 'group' for rule_env 'group'"
+    if kind == "forward" and "vmid" in call.params:
+        place = "ct" if "/lxc/" in call.route.template else "vm"
+        yield "type", f"invalid rule type 'forward' for rule_env '{place}'"
     if (kind, action) == ("forward", "REJECT"):
         yield "action", "cannot define REJECT rules on forward chain"
     if kind != "group" and action not in {"ACCEPT", "DROP", "REJECT"}:
@@ -137,7 +146,39 @@ def _errors(call: Call, rule: Mapping[str, str]) -> Iterator[tuple[str, str]]:
         yield "iface", "value does not match the regex pattern 'net\\d+'"
     if "macro" in rule and rule["macro"] not in MACROS:
         yield "macro", f"unknown macro '{rule['macro']}'"
-    for key in ("dport", "icmp-type", "sport"):
-        if key in rule and "proto" not in rule:
+
+
+def _port_errors(rule: Mapping[str, str]) -> Iterator[tuple[str, str]]:
+    protocol, icmp_type = rule.get("proto", ""), rule.get("icmp-type")
+    is_icmp = protocol in ICMP_TYPES
+    for key in (one for one in ("dport", "sport") if one in rule):
+        takes_icmp = is_icmp and key == "dport"
+        if error := port_error(rule[key], takes_icmp=takes_icmp):
+            yield key, error.strip()
+        if not protocol:
             yield "proto", f"missing property - '{key}' requires this property"
-    yield from missing_names(call.world, sections.scope_of(call), rule).items()
+        if protocol not in _WITH_PORTS and not takes_icmp:
+            yield key, f"protocol '{protocol}' does not support ports"
+    if icmp_type and not is_icmp:
+        yield "proto", "missing property - 'icmp-type' requires this property"
+    elif icmp_type and "dport" in rule:
+        yield "icmp-type", "'icmp-type' cannot be specified together with 'dport'"
+    elif icmp_type and icmp_type not in ICMP_TYPES[protocol]:
+        yield "icmp-type", f"invalid icmp-type '{icmp_type}' for proto '{protocol}'"
+    for key, values in zip(
+        ("proto", "dport"), MACROS.get(rule.get("macro", ""), ()), strict=False
+    ):
+        for value in (one for one in values.split(",") if one and rule.get(key, one) != one):
+            yield key, f"parameter '{key}' already define in macro (value = '{value}')"
+
+
+def _address_errors(call: Call, rule: Mapping[str, str]) -> Iterator[tuple[str, str]]:
+    scope, mixed = sections.scope_of(call), "detected mixed ipv4/ipv6 addresses in rule"
+    yield from missing_names(call.world, scope, rule).items()
+    are_v6 = {rule["proto"] != "icmp"} if rule.get("proto") in ICMP_TYPES else set()
+    for key in (one for one in ("source", "dest") if not rule.get(one, "+").startswith("+")):
+        are_v6.add(":" in address_of(call.world, scope, rule[key]))
+        if len(are_v6) > 1 and ALIAS.fullmatch(rule[key]):
+            raise ApiError(mixed)
+        if len(are_v6) > 1:
+            yield key, mixed
