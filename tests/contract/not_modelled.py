@@ -14,7 +14,7 @@ REASONS: Mapping[str, str] = {
     "/cluster/metrics": "export of metrics to other systems",
     "/cluster/notifications": "mail and webhooks of the host",
     "/cluster/acme": "certificates of the host's own web server",
-    "/cluster/ceph": "no Ceph is simulated",
+    "/cluster/ceph": "only the status of Ceph is simulated",
     "/cluster/config": "creating a cluster from nodes",
     "/access/domains": "login realms",
     "/access/tfa": "second factors of users",

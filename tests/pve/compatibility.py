@@ -19,6 +19,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
+from qlop.features.drain.run.read_ceph import ceph_call
 from qlop.features.firewall.plan.security_group import PASSING_OPTIONS
 from qlop.features.firewall.run import firewall_calls
 from qlop.model.action.action import (
@@ -65,6 +66,13 @@ def _image_calls() -> Iterator[PveCall]:
     yield image_calls.node_dns(NODE)
 
 
+def _node_calls() -> Iterator[PveCall]:
+    yield read_calls.node_time(NODE)
+    yield read_calls.node_certificates(NODE)
+    yield from (ceph_call(NODE, name) for name in ("status", "osd"))
+    yield ceph_call(NODE, "cmd-safety", service="osd", id="0", action="stop")
+
+
 def every_call() -> Iterator[PveCall]:
     """Yield examples of all calls, with every parameter that qlop can send."""
     yield read_calls.version()
@@ -103,8 +111,7 @@ def every_call() -> Iterator[PveCall]:
     )
     yield read_calls.prune_preview(NODE, asked)
     yield read_calls.storages()
-    yield read_calls.node_time(NODE)
-    yield read_calls.node_certificates(NODE)
+    yield from _node_calls()
     yield read_calls.backup_config(NODE, "nas:backup/vzdump-qemu-110-2026_03_02-01_00_00.vma.zst")
     yield read_calls.user_tasks(NODE, "qlop@pve!daemon")
     yield from _firewall_calls()

@@ -8,6 +8,7 @@ from qlop.controller.cycle import CycleResult
 from qlop.controller.cycle_reads import wanted_reads
 from qlop.features.drain.run.maintain import DaemonView, DeviationError, Maintenance
 from qlop.features.drain.run.maintenance_file import MaintenanceFile
+from qlop.features.drain.run.read_ceph import CephState, read_ceph
 from qlop.features.drain.show.drain import step_lines
 from qlop.model.action.action_id import approval_key
 from qlop.model.active_orders import orders_of
@@ -59,6 +60,10 @@ class SimSite:
         orders = orders_of([*environment.book.orders(), *assumed])
         source = replace(source, observed=observed, orders=orders, now=observed.taken_at)
         return source, planner.plan(source)
+
+    async def ceph(self, node: NodeName, asked: Sequence[NodeName]) -> CephState | None:
+        """Read Ceph with the token of qlop."""
+        return await read_ceph(self.environment.api, node, asked)
 
     def view(self) -> DaemonView:
         """Return the last status."""

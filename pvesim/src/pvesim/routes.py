@@ -4,7 +4,7 @@ from pvesim.access import access, tokens
 from pvesim.backup import jobs as backup_jobs
 from pvesim.backup import pruning, vzdump
 from pvesim.core.call import Handler
-from pvesim.datacenter import bulk, cluster, mappings, options, pools, resources, sdn
+from pvesim.datacenter import bulk, ceph, cluster, mappings, options, pools, resources, sdn
 from pvesim.firewall import calls as firewall
 from pvesim.guests import disks, snapshots, status
 from pvesim.ha import resources as ha_api
@@ -31,6 +31,7 @@ _MODULES = (
     aplinfo,
     backup_jobs,
     bulk,
+    ceph,
     cluster,
     console,
     options,

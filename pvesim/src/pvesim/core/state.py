@@ -10,6 +10,7 @@ from dataclasses import dataclass, field, replace
 from enum import Enum
 
 from pvesim.core import conffile
+from pvesim.core.ceph_state import Ceph
 from pvesim.core.software import NOTHING, Haproxy, Software, UnitState
 
 
@@ -350,6 +351,8 @@ class Node:
     """Whether the processor supports virtualization. Without it only VMs with ``kvm: 0`` start."""
     hotplugs_containers: bool = True
     """Whether devices and mounts can be added to a running container."""
+    ceph: Ceph | None = None
+    """The Ceph cluster to which the node belongs. None: Ceph is not installed."""
 
 
 Worker = Generator[float, None, None]

@@ -15,6 +15,7 @@ from qlop.cli.support import options, order_options, terminal
 from qlop.cli.support.order_options import OrderOptions
 from qlop.cli.support.terminal import CommandError
 from qlop.features.drain.run.maintenance_file import MaintenanceFile
+from qlop.features.drain.run.read_ceph import CephState, read_ceph
 from qlop.features.drain.show.drain import drain_lines, guest_lines
 from qlop.model.active_orders import orders_of
 from qlop.model.ids import NodeName, VmId
@@ -23,6 +24,8 @@ from qlop.model.order_head import REVOKED_FOR
 from qlop.model.orders import NO_END, CancelReturn, Drain, Order, Revoke
 from qlop.model.plan.drain import BY_MANIFEST, DrainState, MoveState, NodeDrain
 from qlop.model.plan.plan import Plan, PlanInput
+from qlop.model.plan.verdict import Hold
+from qlop.ports import PortError
 from qlop.text.json_value import json_value
 from qlop.text.line import line
 
@@ -74,6 +77,12 @@ def drain(
         (found,) = (
             one for one in asyncio.run(read_with([order], given))[1].drains if one.node == node
         )
+        later = f"Start the drain first: `qlop drain {node}`. It shows how to approve this move."
+        guests = (
+            replace(one, remedy=later) if one.hold in {Hold.APPROVAL, Hold.FUSE} else one
+            for one in found.guests
+        )
+        found = replace(found, guests=tuple(guests))
         if as_json:
             terminal.show_json(json_value(found))
         else:
@@ -83,6 +92,7 @@ def drain(
                     *drain_lines([found]),
                 ]
             )
+        _warn_of_ceph(order.node, given)
         return (
             options.HELD if any(guest.state is MoveState.BLOCKED for guest in found.guests) else 0
         )
@@ -94,6 +104,7 @@ def drain(
         raise CommandError(f"somebody has ended the drain of {node}", "`qlop history` shows who.")
     if last.state is DrainState.DRAINED:
         _show_end(last, f"When your work is done: `qlop revoke {node}`", as_json=as_json)
+        _warn_of_ceph(order.node, given)
         return 0
     _show_end(
         last, f"These guests are still on {node}. The drain stays in force:", as_json=as_json
@@ -182,6 +193,25 @@ async def read_with(orders: Sequence[Order], given: OrderOptions) -> tuple[PlanI
     if (problem := problem_of(result)) or result.source is None or result.plan is None:
         raise CommandError(problem)
     return result.source, result.plan
+
+
+async def ceph_of(
+    node: NodeName, asked: Sequence[NodeName], given: OrderOptions
+) -> CephState | None:
+    """Return whether Ceph needs a node now. None: the nodes have no Ceph."""
+    from qlop.wiring.reading import open_api
+
+    with open_api(options.settings_of(given.config, given.overrides), None) as api:
+        return await read_ceph(api, node, asked)
+
+
+def _warn_of_ceph(node: NodeName, given: OrderOptions) -> None:
+    from qlop.cli.settings.settings_file import SettingsError
+
+    # A drain needs no API token. Without one, the daemon's warning about Ceph must do.
+    with contextlib.suppress(SettingsError, PortError):
+        if (ceph := asyncio.run(ceph_of(node, [node], given))) and ceph.problem:
+            terminal.show_on_stderr([line(f"WARNING: do not reboot {node} now. {ceph.problem}")])
 
 
 def unmanaged_on(node: NodeName, source: PlanInput, plan: Plan) -> dict[VmId, str]:

@@ -12,8 +12,10 @@ from qlop.cli.commands.nodes import drain, drain_progress
 from qlop.cli.support import options, order_options, terminal
 from qlop.cli.support.order_options import OrderOptions
 from qlop.cli.support.terminal import CommandError
+from qlop.features.drain.plan.progress import has_ceph_storage
 from qlop.features.drain.run.maintain import DaemonView, DeviationError, Maintenance
 from qlop.features.drain.run.maintenance_file import MaintenanceFile
+from qlop.features.drain.run.read_ceph import CephState
 from qlop.features.drain.show.drain import step_lines
 from qlop.model.guest.health import Condition
 from qlop.model.guest.restore_test_copy import purpose_of
@@ -147,8 +149,12 @@ def _shells(
     by_hand = "Leave out --patch, and patch each node yourself."
     if shell is None:
         raise CommandError("--patch needs the setting node_ssh", by_hand)
-    if any(storage.plugin in {"rbd", "cephfs"} for storage in source.observed.storages.values()):
-        raise CommandError("the cluster uses Ceph, and qlop does not check its health", by_hand)
+    asked = sorted(source.observed.nodes)
+    if has_ceph_storage(source) and not asyncio.run(drain.ceph_of(nodes[0], asked, given)):
+        raise CommandError(
+            "a storage is on a Ceph that PVE does not manage, so qlop can't check its health",
+            by_hand,
+        )
     if (own := socket.gethostname().partition(".")[0]) in nodes:
         raise CommandError(f"qlop runs on node {own} itself", "Name only the other nodes.")
     shells = asyncio.run(shell.by_node())
@@ -171,6 +177,9 @@ class _Site:
             return await drain.read_with(assumed, self.given)
         except CommandError as error:
             raise PortError(ErrorKind.TRANSIENT, str(error)) from None
+
+    async def ceph(self, node: NodeName, asked: Sequence[NodeName]) -> CephState | None:
+        return await drain.ceph_of(node, asked, self.given)
 
     def view(self) -> DaemonView:
         status = drain_progress.daemon_status(self.given)

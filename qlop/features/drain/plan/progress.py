@@ -54,6 +54,11 @@ def expected_s(source: PlanInput, migrations: Iterable[tuple[int, float]]) -> in
     return round(max([*left, sum(left) / source.desired.cluster.policy.limits.node_migrations]))
 
 
+def has_ceph_storage(source: PlanInput) -> bool:
+    """Return whether a storage is on Ceph, which may run on the nodes or elsewhere."""
+    return any(one.plugin in {"rbd", "cephfs"} for one in source.observed.storages.values())
+
+
 def _drain(builder: PlanBuilder, node: NodeName, moves: Sequence[Move]) -> NodeDrain:
     source = builder.source
     guests = tuple(_guest(builder, move) for move in moves)
@@ -75,7 +80,8 @@ def _drain(builder: PlanBuilder, node: NodeName, moves: Sequence[Move]) -> NodeD
     if node in builder.capacity.drained:
         state, warning = _state(builder, node, moves, guests)
     if state is DrainState.DRAINED:
-        warning = f"{runner.note(builder, node)} {warning}".strip()
+        ceph = "Ceph must be healthy before a reboot: `ceph status`." * has_ceph_storage(source)
+        warning = " ".join(filter(None, (runner.note(builder, node), warning, ceph)))
     return NodeDrain(
         node=node,
         state=state,

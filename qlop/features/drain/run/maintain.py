@@ -4,6 +4,7 @@ The daemon moves the guests. This module only gives orders and checks the result
 progress before each change, so an interrupted run can continue.
 """
 
+import re
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import timedelta
@@ -12,6 +13,7 @@ from typing import Any, Protocol
 
 from qlop.features.drain.plan.maintenance_step import step_of
 from qlop.features.drain.run.maintenance_file import MaintenanceFile, Progress, Stage
+from qlop.features.drain.run.read_ceph import CephState
 from qlop.features.drain.show.drain import summary_text
 from qlop.model.ids import ActionId, NodeName, OrderId, VmId
 from qlop.model.observed.state import Observed
@@ -32,6 +34,9 @@ TIMEOUT = timedelta(minutes=20)
 """How long a node may take to reboot, or a guest to become healthy."""
 SHUTDOWN = timedelta(minutes=5)
 """A node that still runs so long after a reboot was due has not got the command."""
+CEPH_TIMEOUT = timedelta(hours=2)
+CEPH_STEADY = timedelta(minutes=1)
+"""Ceph reports a dead OSD or manager as healthy for half a minute."""
 SLOWER_MAX = 5
 """Migrations may take so many times their expected time, in addition to ``TIMEOUT``."""
 
@@ -55,6 +60,9 @@ class MaintainedSite(Protocol):
 
     async def read(self, assumed: Sequence[Order]) -> tuple[PlanInput, Plan]:
         """Read the whole cluster now, and plan with more orders."""
+
+    async def ceph(self, node: NodeName, asked: Sequence[NodeName]) -> CephState | None:
+        """Return what ``read_ceph`` finds now."""
 
     def view(self) -> DaemonView:
         """Return the last status of the daemon."""
@@ -108,6 +116,15 @@ class Maintenance:
             earlier_drains=frozenset(order.id for order in source.orders.drains),
         )
         steps = await self._steps(node for node in nodes if node not in found.done)
+        waits: dict[str, None] = {}
+        for index, step in enumerate(steps):
+            ceph = None if step.obstacles else await self.site.ceph(step.node, _online(source))
+            if ceph and ceph.is_lasting:
+                steps[index] = replace(step, obstacles=(ceph.problem,))
+            elif ceph and ceph.problem:
+                waits[ceph.problem] = None
+        for problem in waits:
+            self.say(f"{problem} The maintenance waits for Ceph.")
         return replace(found, command=command, steps=tuple(steps))
 
     def obstacles(self, step: MaintenanceStep) -> tuple[str, ...]:
@@ -135,6 +152,7 @@ class Maintenance:
             drains = (one.id for one in source.orders.drains if one.node == node)
             self.site.give([Revoke(**self._head(), order=one) for one in drains])
             await self._follow(step, run.order, None)
+            await self._await_ceph(node, _online(source))
             await self._await_working(run.working)
             run = self._saved(run, done=(*run.done, node), steps=run.steps[1:], stage=Stage.CHECK)
             self.say(f"Node {node} is done.")
@@ -144,9 +162,11 @@ class Maintenance:
         return run
 
     async def _begin(self, run: Progress) -> Progress:
-        step, working = run.steps[0], self.site.view().working
-        again = await self._step(step.node)
-        self._check(again)
+        step = run.steps[0]
+        self._check(again := await self._step(step.node))
+        if await self._await_ceph(step.node, sorted(run.cluster)):
+            self._check(again := await self._step(step.node))
+        working = self.site.view().working
         if _moves(again) - _moves(step):
             raise DeviationError(
                 f"Node {step.node} has other guests than when the run was planned."
@@ -164,8 +184,34 @@ class Maintenance:
         if obstacles := self.obstacles(step):
             raise DeviationError(obstacles[0])
 
+    async def _await_unneeded(self, run: Progress) -> Observed:
+        """Return the cluster when the node may go down. Call this before each step that can do so."""
+        observed = await self._check_empty(run)
+        if not await self._await_ceph(run.steps[0].node, sorted(run.cluster), CEPH_STEADY):
+            return observed
+        if self._not_working(run.working):
+            await self._await_working(run.working)
+            return await self._await_unneeded(run)
+        return await self._check_empty(run)
+
+    async def _await_ceph(
+        self, node: NodeName, asked: Sequence[NodeName], steady: timedelta = timedelta()
+    ) -> bool:
+        """Wait until Ceph has not needed a node for the time ``steady``. Return whether it has waited."""
+        failed_at = self.clock.now()
+
+        async def problem() -> str:
+            nonlocal failed_at
+            if (ceph := await self.site.ceph(node, asked)) and ceph.problem:
+                failed_at = self.clock.now()
+                return f"{ceph.problem} See `ceph health detail` on a node."
+            is_new = ceph is not None and self.clock.now() - failed_at < steady
+            return f"Ceph must stay healthy for {duration_text(steady)}." if is_new else ""
+
+        return await self._await(problem, CEPH_TIMEOUT)
+
     async def _check_empty(self, run: Progress) -> Observed:
-        """Read the cluster again, and check that the node may be rebooted now."""
+        """Read the cluster again, and check that no guest needs the node."""
         node, (source, plan) = run.steps[0].node, await self.site.read([])
         if not any((one.node, one.state) == (node, DrainState.DRAINED) for one in plan.drains):
             raise DeviationError(f"Node {node} is no longer drained.")
@@ -189,19 +235,22 @@ class Maintenance:
                 return run
         elif stage is Stage.PATCH:
             await self._await_node(node, lambda _: "")
+        needs_upgrade = stage is Stage.DRAIN or (  # The answer can take hours, so it comes first.
+            stage is Stage.PATCH and not self.hand_over and not await self._is_upgraded(node)
+        )
         await self._await_working(run.working)
-        before = await self._check_empty(run)
+        before = await self._await_unneeded(run)
         if stage is Stage.DRAIN:
             run = self._saved(run, stage=Stage.PATCH, storages=_storages(node, before))
         if self.hand_over is not None:
             self.hand_over(node)
             return run
-        if stage is Stage.DRAIN or (stage is Stage.PATCH and not await self._is_upgraded(node)):
+        if needs_upgrade:
             self.say(f"Upgrading node {node}.")
             self.site.give([self._drain(node, "upgrade")])
             await self.site.run_on(node, "upgrade")
         await self._await_node(node, lambda _: "")  # An upgrade restarts the services of PVE.
-        before = await self._check_empty(run)
+        before = await self._await_unneeded(run)
         self.say(f"Rebooting node {node}.")
         self.site.give([self._drain(node, "reboot")])
         uptime = before.taken_at, before.nodes[node].uptime_s
@@ -267,10 +316,13 @@ class Maintenance:
                 return True
         return False
 
+    def _not_working(self, names: frozenset[str]) -> str:
+        failed = sorted(names - self.site.view().working)
+        return f"These guests no longer work: {', '.join(failed)}." if failed else ""
+
     async def _await_working(self, names: frozenset[str]) -> None:
         async def problem() -> str:
-            failed = sorted(names - self.site.view().working)
-            return f"These guests no longer work: {', '.join(failed)}." if failed else ""
+            return self._not_working(names)
 
         await self._await(problem)
 
@@ -285,16 +337,20 @@ class Maintenance:
 
         await self._await(problem)
 
-    async def _await(self, problem: Callable[[], Awaitable[str]]) -> None:
-        deadline, shown, repeat_at = self.clock.now() + TIMEOUT, "", self.clock.now()
+    async def _await(
+        self, problem: Callable[[], Awaitable[str]], limit: timedelta = TIMEOUT
+    ) -> bool:
+        deadline, shown, repeat_at = self.clock.now() + limit, "", self.clock.now()
         while text := await problem():
             now = self.clock.now()
             if now > deadline:
                 raise DeviationError(text)
-            if text != shown or now >= repeat_at:
+            words = re.sub(r"\b[0-9]+", "", text)  # The figures of Ceph change all the time.
+            if words != shown or now >= repeat_at:
                 self.show_progress(f"{text} Waiting, at most {duration_text(deadline - now)}.")
-                shown, repeat_at = text, now + REPEAT
+                shown, repeat_at = words, now + REPEAT
             await self.clock.sleep(READ_POLL)
+        return bool(shown)
 
     def _head(self) -> Head:
         now, name = self.clock.now(), OrderId(self.ids.cycle_id())
@@ -303,6 +359,10 @@ class Maintenance:
     def _drain(self, node: NodeName, purpose: str) -> Drain:
         order = Drain(**self._head(), node=node, unmanaged=self.unmanaged, is_for_maintenance=True)
         return replace(order, reason=f"{self.reason}: {purpose}", until=NO_END)
+
+
+def _online(source: PlanInput) -> list[NodeName]:
+    return sorted(filter(source.observed.is_online, source.observed.nodes))
 
 
 def _moves(step: MaintenanceStep) -> set[tuple[object, ...]]:

@@ -26,6 +26,7 @@ class Deadly:
     def __init__(self, site):
         self.site, self.file = site, site.maintenance().file
         self.read, self.view, self.resumed = site.read, site.view, self.file.resumed
+        self.ceph = site.ceph
         self.points, self.sent, self.jobs = set(), Counter(), {}
 
     def point(self, *name):
