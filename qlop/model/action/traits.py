@@ -9,6 +9,7 @@ from enum import Enum
 
 from qlop.model.action.action import (
     Action,
+    CloneGuest,
     DeleteSnapshot,
     GuestAction,
     MigrateGuest,
@@ -18,6 +19,7 @@ from qlop.model.action.action import (
     verb_of,
 )
 from qlop.model.desired.site_policy import Disruption
+from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.impact import Impact
 
 
@@ -339,4 +341,7 @@ def queues_of(action: GuestAction) -> tuple[str, ...]:
         Queue.RUN: (f"run:{node}",),
         Queue.BACKUP: (f"backup:{node}",),
     }
-    return tuple(name for queue in traits_of(action).queues for name in names[queue])
+    found = tuple(name for queue in traits_of(action).queues for name in names[queue])
+    if isinstance(action, CloneGuest) and action.kind is GuestKind.CONTAINER:
+        return (*found, f"template:{action.source}")  # PVE locks a container while it clones it.
+    return found

@@ -100,6 +100,21 @@ class Call:
             work=work,
         )
 
+    def fork_marked(self, kind: str, work: Callable[[Task], Worker]) -> str:
+        """Start a worker that copies volumes of a container, which has ``lock: disk`` meanwhile."""
+        guest = self.guest()
+        guest.config["lock"] = "disk"
+        write(self.world, guest)
+
+        def marked(task: Task) -> Worker:
+            try:
+                yield from work(task)
+            finally:
+                guest.config.pop("lock", None)
+                self.world.wrote(guest)
+
+        return self.fork(kind, self.vmid, marked)
+
     def target(self) -> str:
         """Return the target node of a migration.
 

@@ -5,7 +5,7 @@ import re
 from pvesim.core.call import Call, Handlers, check_lock, write
 from pvesim.core.engine import guest_lock
 from pvesim.core.state import Guest, Kind, Task, Volume, Worker
-from pvesim.guests import drives, option_rules, reassign
+from pvesim.guests import drives, migration_checks, option_rules, reassign
 from pvesim.messages import ApiError, TaskError, bad_parameters
 from pvesim.outside import Json
 from pvesim.qemu import disks as qemu_disks
@@ -123,7 +123,6 @@ def _resize_ct(call: Call, task: Task) -> Worker:
 
 def move(call: Call) -> Json:
     """Answer ``POST …/move_disk`` and ``POST …/move_volume``: move to a storage or a guest."""
-    world = call.world
     key = call.text("disk") or call.text("volume")
     if (other := call.get("target-vmid")) is not None and call.get("storage") is not None:
         text = "either set 'storage' or 'target-vmid', but not both"
@@ -137,7 +136,24 @@ def move(call: Call) -> Json:
     if storage is None:
         text = "both 'storage' and 'target-vmid' missing, either needs to be set"
         raise bad_parameters({"target-vmid": text, "storage": text})
+    if guest.kind is Kind.QEMU:
+        _check_move(call, key)
+        return call.fork("qmmove", call.vmid, lambda task: _move_disk(call, task, key))
+    call.enter()
+    _check_move(call, key)
+    return call.fork_marked("move_volume", lambda task: _move(call, task, key))
+
+
+def _check_move(call: Call, key: str) -> None:
+    world, guest, storage = call.world, call.guest(), call.text("storage")
+    is_vm = guest.kind is Kind.QEMU
     check_lock(guest)
+    if not is_vm and guest.is_running:
+        raise ApiError("cannot move volumes of a running container")
+    if not is_vm and key.startswith("unused"):
+        raise ApiError(
+            f"cannot move volume '{key}', only configured volumes can be moved to another storage"
+        )
     if (digest := call.get("digest")) and digest != guest.digest():
         raise ApiError("detected modified configuration - file changed by other user? Try again.")
     if key not in guest.config:
@@ -145,30 +161,38 @@ def move(call: Call) -> Json:
     old = drives.parse(guest.config[key])["file"]
     if drives.is_cdrom(guest.config[key]) and "cloudinit" not in old:
         raise ApiError("you can't move a cdrom")
-    place = volumes.on_node(world, storage or old.partition(":")[0], call.node)
+    place = volumes.on_node(world, storage, call.node)
     volume = volumes.need(world, old, call.node)
     format_ = call.get("format") or volume.format
-    is_vm = guest.kind is Kind.QEMU
     if (
         is_vm
         and place.name == volume.storage
         and (not place.has_files or format_ == volume.format)
     ):
         raise ApiError("you can't move to the same storage with same format")
-    kind = "qmmove" if guest.kind is Kind.QEMU else "move_volume"
-    return call.fork(kind, call.vmid, lambda task: _move(call, task, key, place.name))
+    if is_vm and "images" not in place.content:
+        raise bad_parameters({"storage": f"storage '{storage}' does not support vm images"})
+    if call.flag("delete") and migration_checks.snapshots_with(guest, volume):
+        noun = "disk" if is_vm else "volume"
+        raise ApiError(f"you can't move a {noun} with snapshots and delete the source")
 
 
-def _move(call: Call, task: Task, key: str, storage_name: str) -> Worker:
-    world = call.world
-    yield from world.hold(task, guest_lock(call.vmid))
-    guest = call.guest()
-    check_lock(guest)
+def _move_disk(call: Call, task: Task, key: str) -> Worker:
+    guest = yield from call.hold_guest(task)
+    _check_move(call, key)
+    if key == "tpmstate0" and guest.is_running:
+        raise TaskError("storage migration failed: cannot move TPM state while VM is running")
+    yield from _move(call, task, key)
+
+
+def _move(call: Call, task: Task, key: str) -> Worker:
+    world, guest = call.world, call.guest()
+    world.load(task, guest)
     if key not in guest.config:
         raise TaskError(f"disk '{key}' does not exist")
     drive = drives.parse(guest.config[key])
     source = volumes.need(world, drive["file"], call.node)
-    storage = volumes.on_node(world, storage_name, call.node)
+    storage = volumes.on_node(world, call.text("storage"), call.node)
     task.say(f"create full clone of drive {key} ({source.volid})")
     copy = volumes.allocate(
         world,

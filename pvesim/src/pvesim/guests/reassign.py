@@ -14,6 +14,7 @@ from pvesim.guests import drives
 from pvesim.messages import ApiError, bad_parameters
 from pvesim.outside import Json
 from pvesim.qemu import disks as qemu_disks
+from pvesim.replication import copies
 from pvesim.storage import volumes
 
 RENAMING = frozenset({"lvm", "lvmthin", "zfspool", "rbd", "btrfs"})
@@ -33,6 +34,7 @@ class _Words:
     taken: str
     snapshot: str
     running: str
+    replicated: str
 
 
 _QEMU = _Words(
@@ -43,6 +45,7 @@ _QEMU = _Words(
     taken="Target disk key '{place}' is already in use for VM '{other}'",
     snapshot="Can't move disk used by a snapshot to another VM",
     running="Cannot move disk to another VM while the source VM is running - detach first",
+    replicated="Cannot move disk to a replicated VM. Storage does not support replication!",
 )
 _LXC = _Words(
     guest="CT",
@@ -52,6 +55,8 @@ _LXC = _Words(
     taken="Target volume key '{place}' is already in use for container '{other}'",
     snapshot="Cannot move volume used by a snapshot to another container",
     running="Cannot move in-use volume while the source CT is running - detach or shutdown first",
+    replicated="Cannot move volume on storage '{storage}' to a replicated container - missing"
+    " replication support",
 )
 
 
@@ -79,6 +84,8 @@ def _check(call: Call, key: str, other: int, place: str) -> Volume:
     words = _QEMU if call.kind is Kind.QEMU else _LXC
     if call.kind is Kind.LXC and "rootfs" in {key, place}:
         raise ApiError("Cannot move to/from 'rootfs'")
+    if call.kind is Kind.LXC and key.startswith("unused") and not place.startswith("unused"):
+        raise ApiError("Moving an unused volume to a used one is not possible")
     guest, target = _both(call, other, words)
     for one, name in ((guest, "digest"), (target, "target-digest")):
         if (digest := call.get(name)) and digest != one.digest():
@@ -88,7 +95,13 @@ def _check(call: Call, key: str, other: int, place: str) -> Volume:
         raise ApiError(words.missing.format(key=key, vmid=guest.vmid))
     if place in target.config:
         raise ApiError(words.taken.format(place=place, other=other))
-    return _movable(call, guest, key, words)
+    volume = _movable(call, guest, key, words)
+    if (
+        copies.of_guest(call.world, other)
+        and call.world.storages[volume.storage].type != "zfspool"
+    ):
+        raise ApiError(words.replicated.format(storage=volume.storage))
+    return volume
 
 
 def _both(call: Call, other: int, words: _Words) -> tuple[Guest, Guest]:

@@ -4,7 +4,7 @@ import re
 
 from pvesim.core import task_workers
 from pvesim.core.call import Call, Handlers, check_lock, write
-from pvesim.core.engine import World, guest_lock
+from pvesim.core.engine import World
 from pvesim.core.state import Guest, Kind, Task, Volume, Worker
 from pvesim.guests import drives, firewall_file
 from pvesim.lxc import create as lxc_create
@@ -27,6 +27,7 @@ def clone(call: Call) -> Json:
         raise ApiError(f"no such cluster node '{target}'")
     call.demand(f"/vms/{newid}", "VM.Allocate")
     world.need_quorum()
+    call.enter()
     guest = call.guest()
     if newid in world.guests:
         taken = world.guests[newid]
@@ -42,10 +43,9 @@ def clone(call: Call) -> Json:
     world.guests[newid] = copy
     write(world, copy)
     firewall_file.clone(world, call.vmid, newid)
-    return call.fork(
-        "vzclone",
-        call.vmid,
-        lambda task: _clone(call, task, dict(section), copy, target, full=full),
+    config = dict(section)
+    return call.fork_marked(
+        "vzclone", lambda task: _clone(call, task, config, copy, target, full=full)
     )
 
 
@@ -111,7 +111,6 @@ def _clone(
     world, timing = call.world, call.world.spec.timing
     made: list[Volume] = []
     try:
-        yield from world.hold(task, guest_lock(call.vmid), shared=True)
         call.guest()
         task_workers.need_guest(world, task, copy)
         config = _own_config(world, section)
@@ -124,6 +123,7 @@ def _clone(
             if full:
                 yield timing.copy_s_per_gib * source.used_bytes / 1024**3
                 volumes.fill_copy(world, source, volume)
+            call.guest()
             mount["file"] = volume.volid
             config[key] = drives.show(mount)
     except (ApiError, TaskError) as error:

@@ -3,7 +3,7 @@
 from pvesim.core.call import Call, Handlers, check_lock, constant, write
 from pvesim.core.engine import World, guest_lock, migration_lock
 from pvesim.core.state import Guest, Kind, Task, Volume, Worker
-from pvesim.guests import drives, power
+from pvesim.guests import drives, migration_checks, power
 from pvesim.ha import requests
 from pvesim.ha import rules as ha_rules
 from pvesim.messages import ApiError, Row, TaskError
@@ -116,6 +116,8 @@ def resume(call: Call) -> Json:
 
 
 def _no_criu(call: Call, task: Task, flags: str) -> Worker:
+    if task.type == "vzsuspend":
+        yield from call.hold_guest(task)
     yield 0.1
     task.say(
         f"lxc-checkpoint: {call.vmid}: ../src/lxc/tools/lxc_checkpoint.c: main: 298 "
@@ -132,6 +134,7 @@ def migrate(call: Call) -> Json:
     guest = call.guest()
     if guest.is_running and not call.flag("online") and not call.flag("restart"):
         raise ApiError("can't migrate running container without --online or --restart")
+    migration_checks.check_storage_map(call)
     if requests.is_managed(world, call.vmid):
         text = f"Requesting HA migration for CT {call.vmid} to node {target}"
         return requests.request_move(call, "hamigrate", text, target)
@@ -142,6 +145,7 @@ def preconditions(call: Call) -> Json:
     """Answer ``GET …/migrate``."""
     world = call.world
     guest = call.guest()
+    check_lock(guest)
     refused = ha_rules.refusals(world, guest)
     row: Row = {
         "running": 1 if guest.is_running else 0,
@@ -170,9 +174,11 @@ def work(world: World, task: Task, vmid: int, call: Call) -> Worker:
     copies.check_removal(world, guest, target)
     check_lock(guest)
     log, was_running = qemu_migrate.Log(world, task), guest.is_running
-    if was_running and not call.flag("restart"):
-        log.say(f"{_ABORTED}: lxc live migration is currently not implemented")
-        raise TaskError("migration aborted")
+    try:
+        _prepare(world, guest, call)
+    except ApiError as error:
+        log.say(f"{_ABORTED}: {error}")
+        raise TaskError("migration aborted") from error
     guest.config["lock"] = "migrate"
     write(world, guest)
     moves: list[tuple[str, Volume, Volume]] = []
@@ -184,6 +190,7 @@ def work(world: World, task: Task, vmid: int, call: Call) -> Worker:
         ip = world.nodes[target].ip
         log.say(f"starting migration of CT {vmid} to node '{target}' ({ip})")
         power.check_target(world, target)
+        _scan(world, guest, log)
         yield from _copy_volumes(world, guest, call, log, moves)
         log.say("start final cleanup")
         yield world.spec.timing.migrate_s
@@ -192,6 +199,10 @@ def work(world: World, task: Task, vmid: int, call: Call) -> Worker:
             volumes.drop(world, copy)
         guest.config.pop("lock", None)
         world.wrote(guest)
+        is_here = world.guests.get(vmid) is guest and guest.node == task.node
+        if was_running and is_here and not guest.is_running:
+            log.say("start container on source node")
+            power.launch(world, guest)
         log.say(f"{_ABORTED}: {error}")
         raise TaskError("migration aborted") from error
     _arrive(world, guest, target, moves)
@@ -201,6 +212,33 @@ def work(world: World, task: Task, vmid: int, call: Call) -> Worker:
         qemu_migrate.check_arrived(world, vmid, target, log)
         power.launch(world, guest)
     log.say(f"migration finished successfully (duration {log.duration()})")
+
+
+def _prepare(world: World, guest: Guest, call: Call) -> None:
+    """Refuse what PVE finds before it shuts the container down."""
+    if guest.is_running and (call.flag("online") or not call.flag("restart")):
+        raise ApiError("lxc live migration is currently not implemented")
+    for key, path in migration_checks.node_paths(guest):
+        kind = "device" if path.startswith("/dev/") else "bind"
+        raise ApiError(f"cannot migrate local {kind} mount point '{key}'")
+    for _, volume in qemu_migrate.attached(world, guest):
+        migration_checks.check_storage(world, guest, volume, call)
+
+
+def _scan(world: World, guest: Guest, log: qemu_migrate.Log) -> None:
+    """Refuse what PVE finds only after the shutdown."""
+    for _, volume in qemu_migrate.local_disks(world, guest):
+        copies_snapshots = world.storages[volume.storage].type in {"zfspool", "btrfs"}
+        if volume.vmid != guest.vmid:
+            why = f"owned by other guest (owner = {volume.vmid})"
+        elif migration_checks.snapshots_with(guest, volume) and not copies_snapshots:
+            why = "non-migratable snapshot exists"
+        elif base := migration_checks.base_of(volume):
+            why = f"clone of '{base}'"
+        else:
+            continue
+        log.say(f"can't migrate local volume '{volume.volid}': {why}")
+        raise TaskError("can't migrate CT - check log")
 
 
 def _copy_volumes(
@@ -216,14 +254,12 @@ def _copy_volumes(
     yield from replication_run.before_migration(world, guest, target)
     for key, volume in qemu_migrate.attached(world, guest):
         if not volume.node:
-            if not volumes.is_on_node(world.storages[volume.storage], target):
-                raise TaskError(f"storage '{volume.storage}' is not available on node '{target}'")
             log.say(f"volume '{volume.volid}' is on shared storage '{volume.storage}'")
             continue
         log.say(f"found local volume '{volume.volid}' (in current VM config)")
         if copies.has_copy(world, volume, target):
             continue
-        name = call.text("target-storage") or volume.storage
+        name = migration_checks.storage_for(volume, call)
         storage = volumes.on_node(world, name, target)
         copy = volumes.allocate(
             world,

@@ -51,6 +51,7 @@ def monitor(call: Call) -> Json:
 
 def send_key(call: Call) -> None:
     """Answer ``PUT …/sendkey``."""
+    call.enter()
     _running(call)
     keys = call.params["key"].split("-")
     if any(len(key) > 1 and key not in _KEYS and not key.startswith("f") for key in keys):

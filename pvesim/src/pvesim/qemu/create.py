@@ -140,6 +140,11 @@ def _destroy(call: Call, task: Task) -> Worker:
 
 def make_template(call: Call) -> Json:
     """Answer ``POST /nodes/{node}/qemu/{vmid}/template``."""
+    _convertible(call)
+    return call.fork("qmtemplate", call.vmid, lambda task: _make_template(call, task))
+
+
+def _convertible(call: Call) -> Guest:
     guest = call.guest()
     check_lock(guest)
     disk = call.get("disk")
@@ -149,12 +154,12 @@ def make_template(call: Call) -> Json:
         raise ApiError("you can't convert a template to a template")
     if guest.is_running:
         raise ApiError("you can't convert a VM to template if VM is running")
-    return call.fork("qmtemplate", call.vmid, lambda task: _make_template(call, task))
+    return guest
 
 
 def _make_template(call: Call, task: Task) -> Worker:
     yield from call.world.hold(task, guest_lock(call.vmid))
-    guest = call.guest()
+    guest = _convertible(call)
     guest.config["template"] = "1"  # PVE does not take this back if the task fails.
     write(call.world, guest)
     yield call.world.spec.timing.config_s

@@ -1,11 +1,12 @@
 """Migrate VMs to another node: offline or live, with local disks or on shared storage."""
 
 import datetime as dt
+import re
 
 from pvesim.core.call import Call, Handlers, check_lock, write
 from pvesim.core.engine import World, guest_lock, migration_lock
 from pvesim.core.state import Guest, Run, Task, Volume, Worker
-from pvesim.guests import drives, mapped_devices, power
+from pvesim.guests import drives, mapped_devices, migration_checks, power
 from pvesim.ha import requests
 from pvesim.ha import rules as ha_rules
 from pvesim.messages import ApiError, Row, TaskError
@@ -37,6 +38,7 @@ def preconditions(call: Call) -> Json:
     bound = [
         key for key in mapped if key not in live and (guest.is_running or mapped[key][0] != "pci")
     ]
+    bound += ["clipboard=vnc"] * _has_old_clipboard(guest)
     allowed = [name for name, reasons in refused.items() if not reasons]
     row: Row = {
         "running": 1 if guest.is_running else 0,
@@ -60,29 +62,30 @@ def preconditions(call: Call) -> Json:
 
 
 def _devices(guest: Guest) -> list[str]:
-    """Return the options with a device of the node that has no mapping."""
-    return sorted(
+    """Return the devices of the node without a mapping, and those whose state can't move."""
+    kinds = {key.rstrip("0123456789") for key in guest.config} if guest.is_running else set()
+    return sorted(kinds & {"amd-sev", "intel-tdx", "virtiofs"}) + sorted(
         key
         for key, value in guest.config.items()
-        if key.rstrip("0123456789") in {"usb", "hostpci", "serial", "parallel"}
+        if key.rstrip("0123456789") in {"usb", "hostpci", "serial", "parallel", "ivshmem"}
         and value.partition(",")[0].removeprefix("host=") not in {"socket", "spice"}
         and key not in mapped_devices.of(guest)
     )
 
 
-def _snapshots_with(guest: Guest, key: str, volume: Volume) -> list[str]:
-    return [
-        name
-        for name, section in guest.snapshots.items()
-        if drives.parse(section.get(key, "")).get("file") == volume.volid
-    ]
+def _has_old_clipboard(guest: Guest) -> bool:
+    if guest.run is None or "clipboard=vnc" not in guest.config.get("vga", ""):
+        return False
+    version = re.search(r"(\d+)\.(\d+)", guest.run.machine)
+    return version is None or (int(version[1]), int(version[2])) < (10, 1)
 
 
 def _snapshot_problem(world: World, guest: Guest, key: str, volume: Volume, target: str) -> str:
     if guest.is_running and not copies.is_replicated(world, guest, key, volume, target):
         return "online storage migration not possible if non-replicated snapshot exists"
-    can_copy = (
-        world.storages[volume.storage].type in {"zfspool", "btrfs"} or volume.format == "qcow2"
+    storage = world.storages[volume.storage]
+    can_copy = storage.type in {"zfspool", "btrfs"} or (
+        volume.format == "qcow2" and storage.options.get("snapshot-as-volume-chain") != "1"
     )
     return "" if can_copy else "non-migratable snapshot exists"
 
@@ -111,7 +114,7 @@ def _disk_row(key: str, volume: Volume, guest: Guest) -> Row:
         "replicate": 1,
         "shared": 0,
     }
-    if snapshots := _snapshots_with(guest, key, volume):
+    if snapshots := migration_checks.snapshots_with(guest, volume):
         row["referenced_in_snapshot"] = dict[str, Json](dict.fromkeys(snapshots, 1))
     if not is_unused:
         row["drivename"] = key
@@ -166,9 +169,10 @@ def migrate(call: Call) -> Json:
     if guest.is_running and not call.flag("online"):
         raise ApiError("can't migrate running VM without --online")
     copies.check_migration(world, guest, target, force=call.flag("force"))
-    if (storage := call.get("targetstorage")) and storage != "1":
-        for pair in storage.split(","):
-            volumes.on_node(world, pair.rpartition(":")[2], target)
+    migration_checks.check_storage_map(call)
+    for key, volume in attached(world, guest):
+        if call.text("targetstorage", "1") == "1" and not key.startswith("unused"):
+            migration_checks.check_storage(world, guest, volume, call)
     if requests.is_managed(world, call.vmid):
         text = f"Requesting HA migration for VM {call.vmid} to node {target}"
         return requests.request_move(call, "hamigrate", text, target)
@@ -271,64 +275,49 @@ def _check_devices(world: World, guest: Guest, target: str) -> None:
         raise TaskError(
             f"can't live migrate running VM which uses following mapped devices: {bound}"
         )
+    if _has_old_clipboard(guest):
+        raise TaskError(
+            "VMs with 'clipboard' set to 'vnc' are not live migratable with QEMU/machine versions"
+            " older than 10.1!"
+        )
+
+
+def _volume_problem(world: World, guest: Guest, key: str, volume: Volume, call: Call) -> str:
+    if volume.content == "iso":
+        return "local cdrom image"
+    if "cloudinit" in volume.name:
+        return ""
+    is_mirrored = guest.is_running and not key.startswith(("unused", "tpmstate"))
+    if is_mirrored and not call.flag("with-local-disks"):
+        return "can't live migrate attached local disks without with-local-disks option"
+    if volume.vmid != guest.vmid:
+        return f"owned by other VM (owner = VM {volume.vmid})"
+    if migration_checks.snapshots_with(guest, volume) and (
+        why := _snapshot_problem(world, guest, key, volume, call.params["target"])
+    ):
+        return why
+    base = migration_checks.base_of(volume)
+    return base and f"can't migrate '{volume.volid}' as it's a clone of '{base}'"
 
 
 def _scan(world: World, guest: Guest, call: Call, log: Log) -> Worker:
-    problems = False
-    for volid in missing_volumes(world, guest):
-        log.say(f"can't migrate local disk '{volid}': unable to determine size for volume")
-        problems = True
-    target = call.params["target"]
+    problems = dict.fromkeys(missing_volumes(world, guest), "unable to determine size for volume")
+    problems |= {path: "local file/device" for _, path in migration_checks.node_paths(guest)}
     for key, volume in attached(world, guest):
-        if not volume.node:
-            if not volumes.is_on_node(world.storages[volume.storage], target):
-                raise TaskError(f"storage '{volume.storage}' is not available on node '{target}'")
-            continue
-        if volume.content == "iso":
-            log.say(f"can't migrate local disk '{volume.volid}': local cdrom image")
-            problems = True
-            continue
-        where = "attached" if not key.startswith("unused") else "unused"
-        log.say(f"found local disk '{volume.volid}' ({where})")
-        storage = _storage_for(volume, call)
-        volumes.on_node(world, storage, target)
-        is_image = "cloudinit" not in volume.name
-        if guest.is_running and is_image and not call.flag("with-local-disks"):
-            log.say(
-                f"can't migrate local disk '{volume.volid}': can't live migrate attached local "
-                f"disks without with-local-disks option"
-            )
-            problems = True
-        if (
-            is_image
-            and _snapshots_with(guest, key, volume)
-            and (why := _snapshot_problem(world, guest, key, volume, target))
-        ):
-            log.say(f"can't migrate local disk '{volume.volid}': {why}")
-            problems = True
-        if volume.parent and "base-" in volume.name:
-            log.say(
-                f"can't migrate local disk '{volume.volid}': can't migrate '{volume.volid}' as "
-                f"it's a clone of '{volume.parent.partition(':')[2]}'"
-            )
-            problems = True
+        migration_checks.check_storage(world, guest, volume, call)
+        if volume.node and volume.content != "iso":
+            where = "attached" if not key.startswith("unused") else "unused"
+            log.say(f"found local disk '{volume.volid}' ({where})")
+        if volume.node and (why := _volume_problem(world, guest, key, volume, call)):
+            problems[volume.volid] = why
+    for volid, why in problems.items():
+        what = "cdrom drive" if volid == "cdrom" else f"disk '{volid}': {why}"
+        log.say(f"can't migrate local {what}")
     if problems:
         yield world.spec.timing.migrate_s / 2  # PVE connects to the target first.
         text = "Problem found while scanning volumes - can't migrate VM - check log"
         log.say(f"ERROR: {text}")
         raise TaskError(text)
-
-
-def _storage_for(volume: Volume, call: Call) -> str:
-    mapping = call.text("targetstorage", "1")
-    chosen = volume.storage
-    for pair in mapping.split(","):
-        before, colon, after = pair.rpartition(":")
-        if not colon and after != "1":
-            chosen = after
-        elif colon and before == volume.storage:
-            return after
-    return chosen
 
 
 def _copy_disks(
@@ -350,7 +339,7 @@ def _copy_disks(
         if copies.has_copy(world, volume, target):
             log.say(f"volume '{volume.volid}' is replicated")
             continue
-        storage = volumes.on_node(world, _storage_for(volume, call), target)
+        storage = volumes.on_node(world, migration_checks.storage_for(volume, call), target)
         if (
             "cloudinit" in volume.name
             and (f"{storage.name}:{volume.name}", target) in world.volumes

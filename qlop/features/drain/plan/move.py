@@ -10,6 +10,7 @@ from qlop.guests.preconditions.readiness import readiness_of
 from qlop.model.action.action import MigrationMode
 from qlop.model.active_orders import in_force
 from qlop.model.desired.state import DesiredGuest
+from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition
 from qlop.model.history.drain import DISABLE, NO_SERVICE
 from qlop.model.history.records import Intended
@@ -71,6 +72,10 @@ class Move:
     @property
     def mode(self) -> MigrationMode:
         """Return what users notice of the move."""
+        if self.in_flight and self.guest.power is Power.UNKNOWN:  # The guest is between two nodes.
+            stays_off = self.want is not None and self.want.power is Power.STOPPED
+            if stays_off or self.guest.ha_state in {"stopped", "disabled"}:
+                return MigrationMode.OFFLINE
         return MigrationMode.RESTART if self.not_live else migration.mode_of(self.guest)
 
     def copy_bytes(self, observed: Observed, target: NodeName | None = None) -> int:

@@ -4,16 +4,15 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from qlop.features.drain.plan.move import Move, blocked, waiting
-from qlop.guests.builder.capacity import storage_on
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.changes import migration, power, replication_targets
+from qlop.guests.changes import migration, power, replication_targets, unmovable_disks
 from qlop.guests.config import device_check
 from qlop.guests.ownership import first_boot_mark, ownership
 from qlop.guests.ownership.marks import config_of
 from qlop.guests.preconditions import availability, ha_state
 from qlop.model.action.action import MigrationMode, StartGuest, Verb
 from qlop.model.action.action_id import subject_and_verb
-from qlop.model.guest.guest import GuestKind, Power
+from qlop.model.guest.guest import Power
 from qlop.model.guest.owner_mark import is_ours
 from qlop.model.ids import StorageId
 from qlop.model.observed.migration import MigrationQuestion
@@ -27,8 +26,8 @@ _UNCERTAIN = frozenset(
 )
 """Holds of guests whose identity or last change is not certain."""
 
-_COPIES_SNAPSHOTS = frozenset({"zfspool", "btrfs"})
-"""Storage types whose snapshots PVE migrates, as it does those in qcow2 files."""
+_ONLY_WHILE_RUNNING = frozenset({"virtiofs", "clipboard=vnc", "amd-sev", "intel-tdx"})
+"""PVE lists these as devices of the node, but only for a running VM."""
 
 
 def examine(builder: PlanBuilder, moves: Sequence[Move]) -> None:
@@ -158,33 +157,15 @@ def _hardware_hold(builder: PlanBuilder, move: Move) -> Held | None:
     guest, have, observed = move.guest, config_of(move.guest), builder.source.observed
     if held := migration.local_device_hold(guest, have, observed):
         return replace(held, reason=Hold.DRAIN)
-    if move.check.devices:
+    if devices := [one for one in move.check.devices if one not in _ONLY_WHILE_RUNNING]:
         return blocked(
-            f"The guest uses devices of {guest.node}: {', '.join(move.check.devices)}.",
+            f"The guest uses devices of {guest.node}: {', '.join(devices)}.",
             "Remove them from the guest, or use resource mappings that other nodes have too.",
         )
     if held := device_check.tie_hold(move.want, guest, have):
         return replace(held, reason=Hold.DRAIN)
-    local = [
-        disk.volume
-        for disk in migration.volumes(have)
-        if migration.is_local(disk, guest.node, observed)
-    ]
-    for volume in local:
-        if "base-" in volume.partition(":")[2].rpartition("/")[0]:
-            return blocked(
-                f"Disk {volume} is a linked clone on a local storage, so PVE can't move it.",
-                "Move the disk to another storage in PVE. This makes it a full copy.",
-            )
-    has_snapshots = guest.kind is GuestKind.CONTAINER and "parent" in have.options
-    for volume in local if has_snapshots else move.check.in_snapshots:
-        if _plugin(builder, move, volume) not in _COPIES_SNAPSHOTS and not volume.endswith(
-            ".qcow2"
-        ):
-            return blocked(
-                f"Disk {volume} has snapshots, and PVE can't move them from this storage.",
-                "Delete the snapshots of the guest, also in its manifest.",
-            )
+    if held := unmovable_disks.hold(guest, observed, move.check.in_snapshots):
+        return replace(held, reason=Hold.DRAIN)
     if move.check.companions and not move.is_moved_by_ha:
         return blocked(
             f"An HA rule would move {', '.join(move.check.companions)} together with the guest.",
@@ -199,6 +180,8 @@ def _not_live(builder: PlanBuilder, move: Move) -> str:
         return ""
     if move.check.mapped_devices:
         return f"it uses the mapped device {move.check.mapped_devices[0]}"
+    if devices := _ONLY_WHILE_RUNNING.intersection(move.check.devices):
+        return f"it uses {min(devices)}"
     guest, observed = move.guest, builder.source.observed
     disks = config_of(guest).disks.values()
     left_out = {disk.volume for disk in disks if disk.properties.get("replicate") == "0"}
@@ -218,13 +201,6 @@ def has_failed(builder: PlanBuilder, move: Move) -> bool:
     """Return whether a migration of a guest has failed since the last one that succeeded."""
     which = move.name, Verb.MIGRATE.value
     return any(subject_and_verb(action) == which for action in builder.source.history.failures)
-
-
-def _plugin(builder: PlanBuilder, move: Move, volume: str) -> str:
-    storage = storage_on(
-        builder.source.observed, StorageId(volume.partition(":")[0]), move.guest.node
-    )
-    return storage.plugin if storage is not None else ""
 
 
 def _interruption_hold(move: Move) -> Held | None:
