@@ -42,3 +42,6 @@ class SurviveStatus:
     remedy: str = ""
     needless: frozenset[Fact] = field(default=frozenset(), repr=False)
     """The facts of ``Word.READY`` that don't concern this guest."""
+    is_certain: bool = field(default=True, repr=False)
+    """False after a hold or a missing fact. ``targets`` are no promise then."""
+    stays_stopped: bool = field(default=False, repr=False)

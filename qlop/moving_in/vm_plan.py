@@ -6,6 +6,7 @@ from dataclasses import dataclass, replace
 from qlop.features.drain.plan import targets
 from qlop.guests.builder.capacity import storage_on
 from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.config import can_start
 from qlop.guests.ownership.marks import config_of
 from qlop.guests.placement import choose_node, search
 from qlop.model import guest_addresses
@@ -187,7 +188,10 @@ def _refusal(
     for storage, content in ((request.backup_storage, "backup"), (request.storage, "images")):
         if not _has_storage(observed, node, storage, content):
             return f"has no active storage {storage} with the content {content}"
-    return targets.node_refusal(builder, replace(targets.needs_of(guest), storages=()), node)
+    # The copy gets other storages, and nothing that belongs to the old host.
+    needs = replace(can_start.needs_of(guest), storages=(), volumes=(), mappings=(), ties=())
+    found = can_start.refusal(needs, node, builder.capacity)
+    return found.text if found else ""
 
 
 def _has_storage(observed: Observed, node: NodeName, storage: StorageId, content: str) -> bool:

@@ -155,7 +155,7 @@ class Observer:
             gaps.append(f"{number} of the task list or the cluster log could not be read")
         observed = self._observed(now, overview, gaps, listed=rows is not None)
         if rows is not None:
-            observed = await self._answers.with_search(observed, wanted)
+            observed = await self._answers.with_search(observed, wanted, overview)
         observed = self.usage.added_to(
             observed,
             cluster=wanted.cluster,

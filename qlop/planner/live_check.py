@@ -4,10 +4,11 @@ The planner checks this only for changes. This check also covers existing settin
 """
 
 from collections.abc import Iterator
+from dataclasses import replace
 
 from qlop.guests.builder.capacity import Capacity, storage_on
 from qlop.guests.builder.missing_privilege import VNET
-from qlop.guests.config import device_check, node_check
+from qlop.guests.config import can_start, device_check, node_check
 from qlop.guests.ownership import ownership
 from qlop.guests.placement import find_template
 from qlop.guests.placement.choose_node import is_allowed
@@ -78,13 +79,12 @@ def _node_problems(
     observed: Observed,
     capacity: Capacity,
 ) -> Iterator[str]:
-    usable = capacity.memory_usable(node)
-    for _, _, text in node_check.problems(
-        want, capacity.node(node), capacity.site(), memory_bytes=usable
-    ):
-        yield text
-    if text := device_check.missing(want.options, node, capacity):
-        yield text
+    needs = replace(can_start.declared(want), home=node if guest else None, runs=False)
+    for found in can_start.obstacles(needs, node, capacity):
+        if found.weight is not can_start.Weight.UNKNOWN:
+            yield found.text
+    mappings = (device_check.lacks(device, node, capacity) for device in needs.mappings)
+    yield from filter(None, (node_check.memory_problem(want, node, capacity), *mappings))
     storages = [disk.storage for disk in want.disks]
     if guest is None and isinstance(want.source, CloneSource) and want.source.full:
         storages.append(want.source.storage)

@@ -78,6 +78,7 @@ from qlop.guests.rollback import bad_revision
 from qlop.model.observed.reading import Known
 from qlop.model.plan.load_tests import LoadTests
 from qlop.model.plan.plan import Plan, PlanInput
+from qlop.model.plan.questions import FIRST
 from qlop.model.plan.verdict import Held, Hold
 from qlop.planner import adopt_guest, adoption_hint, existing_guest, removed_guest
 
@@ -199,6 +200,7 @@ def _all_held(builder: PlanBuilder, held: Held) -> Plan:
         builder.set_verdict(name, owned.vmid if owned is not None else None, held)
     for subject in cluster_objects.declared(builder.source.desired):
         builder.set_object_verdict(subject, held)
+    builder.ask(FIRST)  # Otherwise objects that only the cluster still names would be forgotten.
     return replace(_built(builder), drains=progress.unknown(builder, held))
 
 

@@ -49,6 +49,16 @@ def ha_manager() -> PveCall:
     return PveCall(method=Method.GET, route="/cluster/ha/status/manager_status")
 
 
+def ha_status() -> PveCall:
+    """Read whether the services of PVE HA work, by the clock of the cluster."""
+    return PveCall(method=Method.GET, route="/cluster/ha/status/current")
+
+
+def node_votes() -> PveCall:
+    """Read the nodes in the configuration of corosync."""
+    return PveCall(method=Method.GET, route="/cluster/config/nodes")
+
+
 def cluster_options() -> PveCall:
     """Read the options of the datacenter."""
     return PveCall(method=Method.GET, route="/cluster/options")

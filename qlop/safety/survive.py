@@ -41,7 +41,10 @@ def check_survive(
             yield from _check_removal(source, planned, guest, is_approved=is_approved)
     elif is_ours(ObservedObject(subject=action.about, options=options), names):
         yield from _check_write(observed, planned, guest, options, names)
-    elif isinstance(action, AddObject) or action.options.keys() - {COMMENT, "type"}:
+    elif isinstance(action, AddObject) or any(
+        key != COMMENT and (have is None or have.options.get(key) != value)
+        for key, value in action.options.items()
+    ):
         yield refused(planned, "unsigned", "leaves the object without an owner mark")
 
 

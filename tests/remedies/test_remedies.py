@@ -311,6 +311,10 @@ CASES = {
         web(NEW_ARCHIVE),
         fill={"URL": "https://example.org/new.tar.zst"},
     ),
+    "config/can_start: commands": replace(
+        web(add("cdDrives: [{slot: ide0, iso: 'local:iso/new.iso'}]\n  power: stopped")),
+        fill={"URL": "https://example.org/new.iso"},
+    ),
     "placement/choose_node: pveam download": web(NEW_ARCHIVE),
     "placement/choose_node: qlop restore": replace(
         web(
@@ -392,6 +396,7 @@ IN_THE_LAW_OF_DATA = (
 """Pinned cases of ``tests/laws/data_safety/test_data.py`` and ``tests/laws/recovery`` run these commands."""
 
 NOT_HOLDS = (
+    "changes/power: ha-manager crm-command",  # tests/features/survive/test_ready.py runs it.
     "existence/deleted_guests: qlop rename",
     "dumps/ordered_dump: qlop restore-dump",
     "dumps/ordered_dump: qlop revoke",

@@ -7,7 +7,7 @@ description.
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, fields
-from typing import Any, TypeVar
+from typing import Any, TypeVar, cast
 
 import yaml
 
@@ -422,6 +422,10 @@ def _build(kind: type[T], value: Any, where: str) -> T:
     unknown = set(value) - set(_names(kind))
     if unknown:
         raise SpecError(f"{where}: unknown keys {sorted(unknown)}. Valid keys: {_names(kind)}")
+    for name in (one.name for one in fields(cast("Any", kind)) if one.type is float):
+        number = value.get(name, 0)
+        if not (isinstance(number, int | float) and number >= 0):
+            raise SpecError(f"{where}: {name} must be a number such as 0.5, not {number!r}")
     plain = dict(value)
     if isinstance(plain.get("config"), dict):
         plain["config"] = {key: _text(item) for key, item in plain["config"].items()}

@@ -26,7 +26,7 @@ def check(needed: Questions, asked: Questions, observed: Observed) -> None:
     """
     unread = Questions(
         objects=needed.objects - observed.objects.keys(),
-        qdevice=needed.qdevice and observed.has_qdevice is None,
+        ha_services=needed.ha_services and observed.votes is None,
         replication=needed.objects >= SURVIVE_KINDS and observed.replication is None,
         archives=needed.archives and observed.archives is None,
         previews=needed.previews - observed.pruned.keys(),

@@ -2,16 +2,19 @@
 
 from collections import Counter, defaultdict
 from collections.abc import Mapping
+from copy import copy
 from dataclasses import replace
+from functools import cached_property
 
 from qlop.guests.ownership.ownership import Ownership
 from qlop.model.desired.state import Desired, DesiredGuest
 from qlop.model.guest import node_device
 from qlop.model.guest.guest import Power
+from qlop.model.guest.start_needs import StartNeeds
 from qlop.model.ids import NodeName, PoolId, ServiceName, StorageId, VmId
 from qlop.model.observed.mappings import ResourceMapping
 from qlop.model.observed.node import ObservedNode, ObservedStorage
-from qlop.model.observed.node_offers import Site
+from qlop.model.observed.node_offers import Cpu, Site
 from qlop.model.observed.reading import Absent, Known, Reading
 from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.observed.token_rights import TokenRights
@@ -29,7 +32,7 @@ class Capacity:
 
     def __init__(self, desired: Desired, observed: Observed, ownership: Ownership) -> None:
         self._desired = desired
-        self._observed = observed
+        self.observed = observed
         self._memory: Counter[NodeName] = Counter()
         self._space: Counter[str] = Counter()
         self.suspended: frozenset[NodeName] = frozenset()
@@ -50,8 +53,11 @@ class Capacity:
         """Whether the plan depends on free memory or space."""
         self._needs_site = False
         self._needs_rights = False
-        self._files: set[str] = set()
-        self._mapping_kinds: set[str] = set()
+        self._needs_cpus = False
+        self._files = frozenset[str]()
+        self._mapping_kinds = frozenset[str]()
+        self.start_needs: dict[VmId, StartNeeds] = {}
+        """The needs of the guests that a move has asked about."""
         self.manifests: dict[VmId, DesiredGuest] = {}
         """The manifests of the guests in use and of their successors."""
         self._services: defaultdict[NodeName, Counter[ServiceName]] = defaultdict(Counter)
@@ -70,9 +76,16 @@ class Capacity:
             if replica is not None:
                 self._services[guest.node][replica[0]] += 1
 
+    @cached_property
+    def for_failures(self) -> "Capacity":
+        """Return the same guests with the rarely read offers of the nodes. It asks for nothing."""
+        view = copy(self)
+        view.observed = self.observed.with_offers()
+        return view
+
     def node(self, name: NodeName) -> ObservedNode:
         """Return a node as observed. A missing node counts as offline."""
-        return self._observed.nodes.get(name) or ObservedNode(name=name, online=False)
+        return self.observed.nodes.get(name) or ObservedNode(name=name, online=False)
 
     def site(self, file: str = "") -> Site | None:
         """Return the bridges, pools and files of the nodes, None if they were not read yet.
@@ -80,22 +93,28 @@ class Capacity:
         They are then read before the plan is carried out, together with ``file``.
         """
         self._needs_site = True
-        site, sought = self._observed.site, self._observed.sought_files
+        site, sought = self.observed.site, self.observed.sought_files
         if file:
-            self._files.add(file)
+            self._files |= {file}
             if site is not None and sought is not None and file not in sought:
                 return replace(site, files={})
         return site
 
+    def cpu(self, node: NodeName, *, ask: bool) -> Cpu | None:
+        """Return the processors of a node, None if they were not read. With ``ask`` they are."""
+        self._needs_cpus |= ask
+        site = self.site() if ask else self.observed.site
+        return (site and site.cpus.get(node)) or self.observed.offers.site.cpus.get(node)
+
     def token_rights(self) -> TokenRights | None:
         """Return the privileges of the token, None if they were not read. They are then read."""
         self._needs_rights = True
-        return self._observed.token_rights
+        return self.observed.token_rights
 
     def mapping(self, device: node_device.Device) -> Reading[ResourceMapping] | None:
         """Return a resource mapping, None if it was not read. It is then read."""
-        self._mapping_kinds.add(device.kind)
-        found = self._observed.mappings.get(device.kind)
+        self._mapping_kinds |= {device.kind}
+        found = self.observed.mappings.get(device.kind)
         if not isinstance(found, Known):
             return found
         return Known(found.value[device.name]) if device.name in found.value else Absent()
@@ -107,7 +126,7 @@ class Capacity:
             service = self._desired.services.get(name)
             want = self._desired.guests.get(service.guests[0]) if service else None
             users += [f"service {name}"] * count * promised_devices(want)[device]
-        for vmid, guest in sorted(self._observed.guests.items()):
+        for vmid, guest in sorted(self.observed.guests.items()):
             if guest.node == node and guest.power is not Power.STOPPED:
                 more = used_devices(guest) - promised_devices(self.manifests.get(vmid))
                 users += [f"guest {vmid}"] * more[device]
@@ -117,9 +136,10 @@ class Capacity:
         """Return what must be read before the plan is carried out."""
         return Questions(
             site=self._needs_site,
-            files=frozenset(self._files),
+            files=self._files,
             token_rights=self._needs_rights,
-            mappings=frozenset(self._mapping_kinds),
+            mappings=self._mapping_kinds,
+            cpus=self._needs_cpus,
         )
 
     def add_guest(self, node: NodeName, service: ServiceName, memory_bytes: int) -> None:

@@ -78,7 +78,9 @@ def copy_refusal(builder: PlanBuilder, guest: ObservedGuest, node: NodeName) -> 
     jobs = replication_targets.jobs_of(guest, observed)
     if not jobs:
         return ""
-    job = jobs.get(node)
+    job, ranks = jobs.get(node), observed.node_limits.priorities.get(guest.vmid, {})
+    if node in ranks and ranks[node] < ranks.get(guest.node, 0):
+        return NO_FRESH_COPY  # PVE HA would move the guest back.
     if job is None or job.synced_at is None or not job.is_enabled or job.failures:
         return NO_FRESH_COPY
     age = observed.taken_at + builder.source.cluster_ahead - job.synced_at

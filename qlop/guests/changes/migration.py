@@ -9,8 +9,8 @@ from qlop.guests.builder import backoff
 from qlop.guests.builder.capacity import Capacity, promised_bytes, storage_on
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal, on_guest
-from qlop.guests.changes import ha_move, power, replication_targets
-from qlop.guests.config import allowed_changes, device_check, node_check
+from qlop.guests.changes import ha_move, power, replication_targets, unmovable_disks
+from qlop.guests.config import allowed_changes, can_start, device_check
 from qlop.guests.ownership import ha, ownership
 from qlop.guests.ownership.marks import config_of
 from qlop.guests.placement import choose_node
@@ -104,6 +104,7 @@ def _hold(
     return (
         unread
         or local_device_hold(guest, have, builder.source.observed)
+        or unmovable_disks.hold(guest, builder.source.observed)
         or replication_targets.unread_hold(builder, guest)
         or ha_move.unread_hold(builder, guest)
     )
@@ -156,9 +157,12 @@ def _refusal(
     observed, capacity = builder.source.observed, builder.capacity
     if node == guest.node:
         return Hold.NO_NODE, "is its present node"
-    refusal = node_check.refusal(want, node, capacity)
-    if refusal is not None:
-        return refusal
+    needs = can_start.needs_of(guest, want)
+    later = replace(can_start.declared(want), home=guest.node)
+    if found := can_start.refusal(later, node, capacity) or can_start.refusal(
+        needs, node, capacity
+    ):
+        return found
     for disk in volumes(have):
         assert disk.storage is not None
         if storage_on(observed, disk.storage, node) is None:

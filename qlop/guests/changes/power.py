@@ -11,7 +11,8 @@ from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.impact import Impact
 from qlop.model.ids import GuestName
-from qlop.model.observed.state import GuestConfig, ObservedGuest
+from qlop.model.observed.reading import Known
+from qlop.model.observed.state import GuestConfig, Observed, ObservedGuest
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.plan.verdict import Held, Hold
 
@@ -88,6 +89,27 @@ def is_in_own_ha(builder: PlanBuilder, guest: ObservedGuest) -> bool:
 def ha_id(guest: ObservedGuest) -> str:
     """Return the name of a guest in PVE HA: ``vm:100``."""
     return f"{'vm' if guest.kind is GuestKind.VM else 'ct'}:{guest.vmid}"
+
+
+def ha_problem(observed: Observed) -> tuple[str, str] | None:
+    """Return why PVE HA is known to recover no guest, and the remedy."""
+    found = observed.ha_services
+    if isinstance(found, Known) and not found.value.is_armed:
+        return "PVE HA is disarmed.", "Run on a node: `ha-manager crm-command arm-ha`."
+    if isinstance(found, Known) and not found.value.has_manager:
+        return (
+            "The manager of PVE HA does not work.",
+            "Run `systemctl start pve-ha-crm` on each node.",
+        )
+    return None
+
+
+def ha_remedy(guest: ObservedGuest, observed: Observed) -> str:
+    """Return ``ha_recovery``, unless PVE HA is disarmed. A dead manager is replaced by itself."""
+    found = observed.ha_services
+    if is_ha_managed(guest) and isinstance(found, Known) and not found.value.is_armed:
+        return " ".join(ha_problem(observed) or ())
+    return ha_recovery(guest)
 
 
 def ha_recovery(guest: ObservedGuest) -> str:

@@ -8,9 +8,10 @@ from collections.abc import Iterator, Mapping
 
 from qlop.guests.config import drives
 from qlop.guests.config.config_diff import ConfigDiff
-from qlop.model.guest import hotplug
+from qlop.model.guest import hotplug, start_needs
 from qlop.model.guest.guest import GuestKind, OptionValue
 from qlop.model.guest.option import base_of, canonical
+from qlop.model.guest.option_table import CPU_FLAGS
 from qlop.model.observed.state import GuestConfig
 from qlop.model.plan.verdict import Held, Hold
 from qlop.model.units import MIB, format_size
@@ -55,6 +56,10 @@ def _vm_conflicts(diff: ConfigDiff, have: GuestConfig) -> Iterator[Conflict]:
             "Write a lower cpu.vcpus in the manifest, or cpu.vcpus: none.",
         )
     cpu = after.get("cpu", "")
+    flags = "" if isinstance(cpu, str) else cpu.get("flags", "")
+    if refused := [one for one in flags.split(";") if one and one[1:] not in CPU_FLAGS]:
+        why = f"PVE does not allow the flag {', '.join(refused)}"
+        yield {"cpu"}, why, "Remove it from cpu.flags, and choose a cpu.type that has it."
     if after.get("kvm") == "0" and isinstance(cpu, Mapping) and cpu.get("cputype") == "host":
         why = "the processor type host requires hardware virtualization"
         yield {"cpu", "kvm"}, why, "Write kvm: true in the manifest, or another cpu.type."
@@ -66,6 +71,10 @@ def _vm_conflicts(diff: ConfigDiff, have: GuestConfig) -> Iterator[Conflict]:
     if after.get("hugepages") and after.get("numa") != "1":
         why = "PVE can't start a VM with hugepages and without NUMA"
         yield {"numa"}, why, "Write cpu.numa: true in the manifest, or hugepages: none."
+    if size := start_needs.missed_page_mib(after):
+        why = "PVE can't start a VM unless each socket has whole huge pages"
+        remedy = f"Write a memory that is a multiple of {format_size(size * MIB)}."
+        yield {"memory", "sockets", "hugepages", "hotplug"}, why, remedy
     devices = {*after, *have.disks, *have.nics} - {*diff.delete}
     if lacking := [name for name in boot_order(after) if name not in devices]:
         yield (

@@ -4,7 +4,7 @@ PVE accepts a missing mapping, and the same device in several guests. The start 
 guest takes a USB device away from another one.
 """
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 
 from qlop.guests.builder.capacity import Capacity, promised_devices, used_devices
 from qlop.guests.config.config_diff import ConfigDiff
@@ -24,32 +24,26 @@ REMEDY = (
 )
 
 
-def missing(options: Options, node: NodeName, capacity: Capacity) -> str:
-    """Return which mapping a node lacks, as a text after its name. Empty if it has all."""
-    for device in node_device.mappings(options):
-        found = capacity.mapping(device)
-        if isinstance(found, Unknown):
-            return f"may lack the {device} ({found.reason})"
-        if isinstance(found, Absent):
-            return f"has no {device} that qlop may use"
-        if found is not None and not found.value.devices.get(node):
-            return f"is not in the {device}"
-    return ""
+def lacks(device: Device, node: NodeName, capacity: Capacity) -> str:
+    """Return why a node has no mapped device, as a text after its name. Empty if it has."""
+    found = capacity.mapping(device)
+    if isinstance(found, Unknown):
+        return f"may lack the {device} ({found.reason})"
+    if isinstance(found, Absent):
+        return f"has no {device} that qlop may use"
+    return "" if found is None or found.value.devices.get(node) else f"is not in the {device}"
 
 
-def taken(options: Options, node: NodeName, capacity: Capacity) -> str:
+def taken(
+    options: Options, node: NodeName, capacity: Capacity, rivals: Sequence[ObservedGuest] = ()
+) -> str:
     """Return which device a running guest would not get if it came to a node. Empty if none."""
     for device, needed in sorted(node_device.exclusive(options).items()):
         users = capacity.device_users(node, device)
+        users += [f"guest {one.vmid}" for one in rivals for _ in range(used_devices(one)[device])]
         if text := _shortage(device, needed, users, _supply(device, node, capacity)):
             return text
     return ""
-
-
-def refusal(want: DesiredGuest, node: NodeName, capacity: Capacity) -> str:
-    """Return why a node that does not have the guest yet can't give it its devices, or ""."""
-    for_itself = want.options if want.power is Power.RUNNING else {}
-    return missing(want.options, node, capacity) or taken(for_itself, node, capacity)
 
 
 def hold_back(
@@ -112,7 +106,8 @@ def _problem(
     observed: Observed,
     capacity: Capacity,
 ) -> str:
-    return missing(option, guest.node, capacity) or _rivals_text(
+    missing = (lacks(device, guest.node, capacity) for device in node_device.mappings(option))
+    return next(filter(None, missing), "") or _rivals_text(
         node_device.exclusive(option), want, guest, observed, capacity
     )
 

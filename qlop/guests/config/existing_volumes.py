@@ -6,9 +6,10 @@ the guest whose VMID is in its name.
 
 from collections.abc import Collection, Iterable
 
-from qlop.guests.builder.capacity import Capacity, storage_on
+from qlop.guests.builder.capacity import Capacity
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import on_guest, precondition_of
+from qlop.guests.config import can_start
 from qlop.guests.config.config_diff import ConfigDiff, change_of
 from qlop.guests.ownership import ownership
 from qlop.guests.ownership.marks import config_of
@@ -20,8 +21,9 @@ from qlop.model.guest.impact import Impact
 from qlop.model.guest.node_device import owner_of
 from qlop.model.guest.option import base_of
 from qlop.model.guest.option_table import DISK_BASES
+from qlop.model.guest.start_needs import StartNeeds
 from qlop.model.history.records import EXPECTS_DIGEST
-from qlop.model.ids import GuestName, NodeName, StorageId, VmId
+from qlop.model.ids import GuestName, NodeName, VmId
 from qlop.model.observed.reading import Known
 from qlop.model.observed.state import GuestConfig, Observed, ObservedGuest
 from qlop.model.plan.plan import ProposedAction
@@ -39,16 +41,8 @@ def creation_hold(builder: PlanBuilder, want: DesiredGuest, vmid: VmId) -> Held 
 
 
 def refusal(volumes: Iterable[str], node: NodeName, observed: Observed, capacity: Capacity) -> str:
-    """Return which volume a node lacks, as a text after its name. Empty if it has all."""
-    for volume in volumes:
-        storage = StorageId(volume.partition(":")[0])
-        if storage_on(observed, storage, node) is None:
-            return f"has no active storage {storage}"
-        # PVE does not list a LUN for a token, because it has no VMID.
-        site = capacity.site(volume) if owner_of(volume) or ":iso/" in volume else None
-        if site is not None and volume not in site.files.get((storage, node), {volume}):
-            return f"lacks the volume {volume}"
-    return ""
+    found = can_start.refusal(StartNeeds(volumes=[*volumes]), node, capacity)
+    return found.text if found else ""
 
 
 def required(want: DesiredGuest, slots: Collection[str] | None = None) -> list[str]:
@@ -77,13 +71,13 @@ def hold_back(
         current = have.disks.get(disk.slot)
         if disk.slot not in diff.set or (current is not None and current.volume == disk.volume):
             continue
-        volume, observed = disk.existing_volume, builder.source.observed
+        volume, needs = disk.existing_volume, StartNeeds(volumes=required(want, {disk.slot}))
         held = _hold(builder, want, guest.vmid, volume) if volume else None
-        if text := refusal(required(want, {disk.slot}), guest.node, observed, builder.capacity):
+        if found := can_start.refusal(needs, guest.node, builder.capacity):
             held = held or Held(
                 reason=Hold.NO_STORAGE,
-                message=f"{disk.slot} not changed: node {guest.node} {text}.",
-                remedy="Correct the manifest, or add what is missing on the node.",
+                message=f"{disk.slot} not changed: node {guest.node} {found.text}.",
+                remedy=found.remedy,
             )
         if held is not None:
             diff.hold_back({disk.slot}, held)

@@ -76,7 +76,7 @@ def _held(builder: PlanBuilder, guest: ObservedGuest, what: str) -> Held:
         remedy = "Check that the node answers, and that the API token has VM.Audit on this guest."
     else:
         reason, why = Hold.NODE_OFFLINE, f"node {guest.node} is offline"
-        remedy = power.ha_recovery(guest) or offline_remedy(guest.node)
+        remedy = power.ha_remedy(guest, builder.source.observed) or offline_remedy(guest.node)
     return Held(
         reason=reason,
         message=f"The configuration of guest {guest.vmid} could not be read ({why}). {what}",

@@ -1,11 +1,12 @@
 """Choose the node of a guest: exclude nodes that can't run it, then take the best one."""
 
 from collections.abc import Callable, Mapping
+from dataclasses import replace
 from shlex import quote
 
 from qlop.guests.builder.capacity import Capacity
 from qlop.guests.builder.missing_privilege import VNET
-from qlop.guests.config import device_check
+from qlop.guests.config import can_start, device_check
 from qlop.model.desired.state import (
     ArchiveSource,
     BackupSource,
@@ -15,12 +16,15 @@ from qlop.model.desired.state import (
     ImageSource,
     IsoSource,
 )
+from qlop.model.guest import start_needs
 from qlop.model.ids import NodeName
+from qlop.model.observed.reading import Known
 from qlop.model.observed.state import Observed
 from qlop.model.plan.verdict import Held, Hold
 from qlop.model.units import GIB
 
-Refusal = tuple[Hold, str] | None
+_Reason = tuple[Hold, str] | can_start.Obstacle
+Refusal = _Reason | None
 """Why a node can't run a guest: the reason, and a text that follows the name of the node.
 
 None if the node can run the guest.
@@ -43,7 +47,7 @@ def choose(
     their order, then nodes with the smallest share of reserved memory. The name decides between
     equal nodes.
     """
-    refusals: dict[NodeName, tuple[Hold, str]] = {}
+    refusals: dict[NodeName, _Reason] = {}
     candidates: list[NodeName] = []
     allowed = guest.placement.allowed
     for node in sorted(cluster.nodes if allowed is None else allowed):
@@ -52,7 +56,9 @@ def choose(
             candidates.append(node)
         else:
             refusals[node] = refusal
-    candidates = _with_wanted_services(guest, candidates, capacity)
+    candidates = _with_wanted_services(
+        guest, _fit_for_backup(guest, candidates, capacity), capacity
+    )
     if not candidates:
         return _held(guest, refusals)
     return min(candidates, key=lambda node: _score(guest, node, observed, capacity))
@@ -110,6 +116,29 @@ def _refusal(
     )
 
 
+def _fit_for_backup(
+    guest: DesiredGuest, candidates: list[NodeName], capacity: Capacity
+) -> list[NodeName]:
+    """Return the nodes on which the guest in a backup can start, or all if there are none.
+
+    A lost ISO file or hook script must not prevent the restore of the data.
+    """
+    volume = guest.source.volume if isinstance(guest.source, BackupSource) else ""
+    content = capacity.observed.backup_contents.get(volume)
+    if not isinstance(content, Known) or len(candidates) < 2:
+        return candidates
+    have = content.value.config
+    nics = {nic.slot: nic.properties for nic in guest.nics}
+    nics = {slot: nic.properties for slot, nic in have.nics.items()} | nics
+    needs = start_needs.of_hardware(
+        guest.kind, {**have.options, **guest.options}, [*have.disks.values()]
+    )
+    needs = replace(needs, storages=(), nics=[*nics.values()])
+    return [
+        node for node in candidates if not can_start.refusal(needs, node, capacity)
+    ] or candidates
+
+
 def _with_wanted_services(
     guest: DesiredGuest, candidates: list[NodeName], capacity: Capacity
 ) -> list[NodeName]:
@@ -145,42 +174,32 @@ def refusals_text(refusals: Mapping[NodeName, str]) -> str:
     )
 
 
-def _held(guest: DesiredGuest, refusals: dict[NodeName, tuple[Hold, str]]) -> Held:
-    reasons = {hold for hold, _ in refusals.values()}
+def _held(guest: DesiredGuest, refusals: Mapping[NodeName, _Reason]) -> Held:
+    reasons = {one[0] for one in refusals.values()}
     order = (Hold.NO_CAPACITY, Hold.NO_STORAGE, Hold.NO_TEMPLATE, Hold.NO_BRIDGE, Hold.NO_NODE)
     reason = next((hold for hold in (Hold.NO_DEVICE, *order) if hold in reasons), Hold.NO_NODE)
-    detail = refusals_text({node: text for node, (_, text) in refusals.items()})
-    return Held(
-        reason=reason,
-        message=f"No node can run {guest.name}: {detail or 'no node is allowed'}.",
-        remedy=_source_remedy(guest, refusals)
-        if reason is Hold.NO_TEMPLATE
-        else _remedy(guest, reason),
-    )
+    detail = refusals_text({node: one[1] for node, one in refusals.items()})
+    named = {node: one for node, one in sorted(refusals.items()) if one[0] is reason}
+    own = [one.remedy for one in named.values() if isinstance(one, can_start.Obstacle)]
+    if own and reason not in {Hold.NO_CAPACITY, Hold.NO_BRIDGE}:
+        remedy = own[0]
+    elif reason is Hold.NO_TEMPLATE:
+        remedy = _source_remedy(guest, min(named))
+    else:
+        remedy = _remedy(guest, reason)
+    message = f"No node can run {guest.name}: {detail or 'no node is allowed'}."
+    return Held(reason=reason, message=message, remedy=remedy)
 
 
-def _source_remedy(guest: DesiredGuest, refusals: Mapping[NodeName, tuple[Hold, str]]) -> str:
+def _source_remedy(guest: DesiredGuest, node: NodeName) -> str:
     """Return how to get the file, backup or template from which a guest is created."""
-    source, snippets = guest.source, guest.options.get("cicustom", "")
-    node, text = min(
-        (node, text) for node, (hold, text) in refusals.items() if hold is Hold.NO_TEMPLATE
-    )
-    for volume in () if isinstance(snippets, str) else snippets.values():
-        if volume in text.split():
-            return (
-                f"Correct cloudInit, or copy the file to each node. `pvesm path {quote(volume)}`"
-                " prints its path."
-            )
+    source = guest.source
     if isinstance(source, BackupSource):
         return "Allow the node with the backup in spec.placement, or choose another backup."
     if not isinstance(source, ArchiveSource | ImageSource | IsoSource):
         return _REMEDIES[Hold.NO_TEMPLATE]
     storage, _, path = source.volume.partition(":")
-    content, _, name = path.partition("/")
-    command = (
-        f"pvesh create /nodes/{node}/storage/{storage}/download-url --content {content}"
-        f" --filename {quote(name)} --url URL"
-    )
+    name, command = path.partition("/")[2], can_start.download_command(source.volume, node)
     offered = f" For an archive from Proxmox: `pveam download {storage} {quote(name)}`."
     return (
         f"Correct spec.source, or download the file as root on {node}: `{command}`."

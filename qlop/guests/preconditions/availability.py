@@ -24,7 +24,7 @@ def hold(builder: PlanBuilder, name: GuestName, guest: ObservedGuest) -> Held | 
         reason=Hold.NODE_OFFLINE,
         message=f"Node {node} is offline. The guest may still be running there, so qlop"
         " does not change it or start it on another node.",
-        remedy=power.ha_recovery(guest) or offline_remedy(node),
+        remedy=power.ha_remedy(guest, builder.source.observed) or offline_remedy(node),
     )
 
 

@@ -5,7 +5,6 @@ from dataclasses import dataclass, field
 
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.ids import NodeName, VmId
-from qlop.model.observed.node_offers import Bridge
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -51,9 +50,8 @@ class HaRule:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class NodeLimits:
-    """The known bridges and rules of PVE HA. They limit where a guest could run after a failure."""
+    """The known rules of PVE HA. They limit where a guest could run after a failure."""
 
-    bridges: Mapping[NodeName, Mapping[str, Bridge]] = field(default_factory=dict)
     strict: Mapping[VmId, StrictRule] = field(default_factory=dict)
     priorities: Mapping[VmId, Mapping[NodeName, int]] = field(default_factory=dict)
     """The nodes in the rule or group of a guest, strict or not. The highest number wins."""

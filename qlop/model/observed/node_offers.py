@@ -4,6 +4,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 
 from qlop.model.ids import NodeName, PoolId, StorageId
+from qlop.model.observed.mappings import Mappings
+from qlop.model.observed.token_rights import TokenRights
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -41,6 +43,15 @@ class Bridge:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class Cpu:
+    """The processors of a node. The flags have the names of Linux."""
+
+    flags: frozenset[str]
+    sockets: int
+    has_kvm: bool
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Site:
     """The bridges, files and pools of the site. Missing entries are unknown, not absent.
 
@@ -52,3 +63,14 @@ class Site:
     pools: frozenset[PoolId] | None = None
     unread: tuple[str, ...] = ()
     """What could not be read, with the reason: a missing privilege, or an offline node."""
+    cpus: Mapping[NodeName, Cpu] = field(default_factory=dict, repr=False)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class NodeOffers:
+    """What the nodes have for the existing guests. It is read rarely, and without a question."""
+
+    site: Site = field(default_factory=Site)
+    sought_files: frozenset[str] = frozenset()
+    mappings: Mappings = field(default_factory=dict)
+    token_rights: TokenRights | None = None

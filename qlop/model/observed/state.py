@@ -1,7 +1,7 @@
 """Describe the observed state of the cluster, including what could not be read."""
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import datetime
 
 from qlop.model.evidence import ReadTimes
@@ -17,11 +17,12 @@ from qlop.model.observed.backups import Archives, PruneRequest
 from qlop.model.observed.balancer import ObservedBalancer
 from qlop.model.observed.cluster_object import ObservedObjects
 from qlop.model.observed.firewall import FirewallReading, ServiceFirewall
+from qlop.model.observed.ha_services import HaServices, Votes
 from qlop.model.observed.images import ObservedImages
 from qlop.model.observed.mappings import Mappings
 from qlop.model.observed.migration import MigrationCheck, NodeLimits
 from qlop.model.observed.node import ObservedNode, ObservedStorage
-from qlop.model.observed.node_offers import Site
+from qlop.model.observed.node_offers import NodeOffers, Site
 from qlop.model.observed.reading import Known, Reading, Unknown
 from qlop.model.observed.replication import ReplicationJobs
 from qlop.model.observed.token_rights import TokenRights
@@ -224,7 +225,7 @@ class Observed:
     the network. Guests without data about this are missing."""
     backups: Mapping[VmId, Reading[tuple[ObservedBackup, ...]]] = field(default_factory=dict)
     usage: Usage = field(default_factory=Usage, compare=False, repr=False)
-    """For people and metrics only. The planner does not use it."""
+    """For people and metrics. The planner uses it only to judge a lower limit."""
     skipped: int = 0
     """Number of unreadable entries in PVE's lists."""
     guest_tasks: Mapping[VmId, Reading[tuple[ObservedTask, ...]]] = field(default_factory=dict)
@@ -271,8 +272,10 @@ class Observed:
     """The backups that PVE would delete, for each question that was asked."""
     replication: Known[ReplicationJobs] | Unknown | None = None
     """The replication jobs of all guests. None if not read."""
-    has_qdevice: Known[bool] | Unknown | None = None
-    """Whether a QDevice gives a cluster of two nodes its third vote. None if not read."""
+    votes: Known[Votes] | Unknown | None = None
+    ha_services: Known[HaServices] | Unknown | None = None
+    """Both are None if not read."""
+    offers: NodeOffers = field(default_factory=NodeOffers, repr=False)
     token_rights: TokenRights | None = None
     """None if not read, or unreadable."""
     mappings: Mappings = field(default_factory=dict)
@@ -280,6 +283,16 @@ class Observed:
     read_at: ReadTimes = field(default_factory=dict, compare=False, repr=False)
     configs_at: Mapping[VmId, datetime] = field(default_factory=dict, compare=False, repr=False)
     """When the facts were read. Only the status uses these times."""
+
+    def with_offers(self) -> "Observed":
+        """Return the observation with ``offers`` in place of the answers for a plan."""
+        return replace(
+            self,
+            site=self.offers.site,
+            sought_files=self.offers.sought_files,
+            mappings=self.offers.mappings,
+            token_rights=self.offers.token_rights,
+        )
 
     def firewall_of(self, service: ServiceName) -> ServiceFirewall | None:
         """Return the firewall of a service, None if it is unknown."""

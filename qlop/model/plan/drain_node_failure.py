@@ -25,6 +25,8 @@ class HaRecovery:
     """The guest has local disks. Whether ``nodes`` have their copies is not checked."""
     reason: str = ""
     remedy: str = ""
+    doubt: tuple[str, str] | None = None
+    """What qlop could not check, and the remedy."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -60,7 +60,7 @@ class Questions:
     load_balancers: frozenset[BalancerQuestion] = frozenset()
     """Read the servers of HAProxy in these guests."""
     node_limits: bool = False
-    """Read the bridges and the rules of PVE HA, for the check of node failures."""
+    """Read the equipment of the nodes and the rules of PVE HA, for the check of node failures."""
     ha_rules: bool = False
     """Read the rules of PVE HA each minute, because a hold has commands that change them."""
     balancer: bool = False
@@ -71,8 +71,12 @@ class Questions:
     """Read which backups PVE would delete."""
     replication: bool = False
     """Read the replication jobs of all guests."""
-    qdevice: bool = False
-    """Read whether the cluster has a QDevice."""
+    ha_services: bool = False
+    """Read each minute whether PVE HA could recover guests: its services, rules and votes."""
+    fresh_offers: bool = False
+    """Read the equipment of the nodes each minute, because a failover depends on it."""
+    cpus: bool = False
+    """With ``site``: read the processors of the nodes."""
     token_rights: bool = False
     """Read the privileges of the API token."""
     mappings: frozenset[str] = frozenset()

@@ -13,6 +13,7 @@ from qlop.features.firewall.run.read_firewalls import FirewallReader
 from qlop.features.images.run.read_images import ImageReader
 from qlop.features.objects.run.read_objects import ObjectReader
 from qlop.features.software.run.run_records import RunReader
+from qlop.features.survive.run.read_ha_services import HaServiceReader
 from qlop.features.survive.run.read_protection import ProtectionReader
 from qlop.features.templates.run.read_boots import read_boot
 from qlop.model.guest.software_run import RunState
@@ -26,6 +27,7 @@ from qlop.observer.plan_questions.guest_tasks import GuestTaskReader
 from qlop.observer.plan_questions.in_guests import InGuestReader
 from qlop.observer.plan_questions.mappings import MappingReader
 from qlop.observer.plan_questions.migrations import MigrationReader
+from qlop.observer.plan_questions.node_offers import OfferReader
 from qlop.observer.plan_questions.token_rights import TokenRightsReader
 from qlop.observer.plan_questions.vmid_uses import VmidUseReader
 from qlop.ports import Clock, GuestLogins, PveApi
@@ -54,6 +56,8 @@ class AnswerReader:
         self._migrations = MigrationReader(api)
         self.balancers = BalancerReader(api, clock)
         self._node_limits = NodeLimitReader(api)
+        self._offers = OfferReader(api)
+        self._ha_services = HaServiceReader(api)
         self._site = SiteReader(api)
         self.firewalls = FirewallReader(api)
         self._objects = ObjectReader(api)
@@ -111,7 +115,11 @@ class AnswerReader:
             all_backups=asked.archived,
         )
         await self._site.read_due(
-            now, wanted=asked.site or bool(asked.files), files=asked.files, overview=overview
+            now,
+            wanted=asked.site or bool(asked.files),
+            files=asked.files,
+            overview=overview,
+            cpus=asked.cpus,
         )
         await self.firewalls.read_due(now, asked.firewalls)
         await self._objects.read_due(now, asked.objects - SURVIVE_KINDS)
@@ -132,10 +140,10 @@ class AnswerReader:
         await self._migrations.read_balancer(wanted=asked.balancer)
         await self._token_rights.read_due(now, wanted=asked.token_rights)
         await self._mappings.read_due(now, asked.mappings)
-        if asked.node_limits:
-            await self._node_limits.read_due(now, overview)
-        if asked.ha_rules:
-            await self._node_limits.read_rules_due(now)
+        often = asked.ha_rules or asked.ha_services
+        has_rules = often or (asked.node_limits and len(online) > 1)
+        if has_rules and await self._node_limits.read_due(now, often=often):
+            self._protection.forget()
         if asked.past_of:
             await self._past.read_tasks(asked.past_of, online)
 
@@ -143,9 +151,11 @@ class AnswerReader:
         self, now: datetime, asked: Questions, overview: Overview, rows: Sequence[Row]
     ) -> None:
         """Read the replication jobs and the objects of PVE HA. ``rows`` has the guests."""
-        if await self._protection.read_due(now, asked, rows) and asked.replication:
+        is_read = await self._protection.read_due(now, asked, rows)
+        if is_read and asked.replication:
             self._replication.forget()
-            await self._node_limits.read_rules(now)
+            await self._node_limits.read(now)
+        await self._ha_services.read_due(now, wanted=asked.ha_services, with_lists=is_read)
         nodes_of = None
         if asked.replication and self._protection.found and self._replication.is_due(now):
             nodes_of = {
@@ -163,8 +173,13 @@ class AnswerReader:
         if nodes_of is not None:
             self._protection.compare(self._replication.found)
 
-    async def with_search(self, observed: Observed, wanted: WantedReads) -> Observed:
-        """Return the observation with the search in all backups, which needs its guests."""
+    async def with_search(
+        self, observed: Observed, wanted: WantedReads, overview: Overview
+    ) -> Observed:
+        """Return the observation with the answers that need its guests: offers and all backups."""
+        await self._offers.read_due(observed.taken_at, wanted.questions, observed.guests, overview)
+        read_at = {**observed.read_at, **self._offers.read_at}
+        observed = replace(observed, offers=self._offers.found, read_at=read_at)
         is_wanted = wanted.questions.archived
         found = await self._searcher.search(observed, wanted.cluster, wanted=is_wanted)
         return observed if found is None else replace(observed, backup_search=found)
@@ -185,7 +200,8 @@ class AnswerReader:
             sought_files=self._site.sought,
             firewalls=self.firewalls.found,
             objects={**self._objects.found, **self._protection.found},
-            has_qdevice=self._protection.has_qdevice,
+            votes=self._ha_services.votes,
+            ha_services=self._ha_services.found,
             archives=self._archives.found,
             guest_runs=self._guest_runs.found,
             boots=self._boots.found,
@@ -196,5 +212,11 @@ class AnswerReader:
             replication=self._replication.found,
             token_rights=self._token_rights.found,
             mappings=self._mappings.found,
-            read_at={**observed.read_at, **self._archives.read_at},
+            read_at={
+                **observed.read_at,
+                **self._archives.read_at,
+                **self._node_limits.read_at,
+                **self._ha_services.read_at,
+                **self._replication.read_at,
+            },
         )

@@ -1,7 +1,7 @@
 """Read the bridges of nodes, the volumes on storages, the pools, and the guests of backup jobs."""
 
 from qlop.model.ids import NodeName, PoolId, VmId
-from qlop.model.observed.node_offers import Bridge
+from qlop.model.observed.node_offers import Bridge, Cpu
 from qlop.model.observed.vmid_uses import StoredVolume
 from qlop.ports import Json
 from qlop.pve.parsers.parse_backup_archives import is_unfinished
@@ -13,6 +13,7 @@ from qlop.pve.parsers.payload import (
     objects_of,
     parse_rows,
     reading_of,
+    row_of,
     text,
 )
 
@@ -48,6 +49,15 @@ def parse_files(payload: Json) -> frozenset[str]:
     """Return the names of the volumes on a storage."""
     rows, _ = objects_of(payload)
     return frozenset(str(row["volid"]) for row in rows if row.get("volid"))
+
+
+@reading_of("status of the node")
+def parse_cpu(payload: Json) -> Cpu:
+    """Return the processors of a node."""
+    row = row_of(row_of(payload).get("cpuinfo"))
+    flags = frozenset(text(row, "flags").split())
+    has_kvm = text(row, "hvm") == "1" or "fpu" not in flags  # PVE knows only the flags of x86.
+    return Cpu(flags=flags, sockets=integer(row, "sockets"), has_kvm=has_kvm)
 
 
 @reading_of("pools")

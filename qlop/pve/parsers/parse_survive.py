@@ -1,9 +1,15 @@
 """Read replication jobs, HA resources, HA rules and HA groups as objects, with PVE's defaults."""
 
+import re
+
+from qlop.model.ids import NodeName
 from qlop.model.observed.cluster_object import COMMENT, ObservedObject
+from qlop.model.observed.ha_services import HaServices
 from qlop.model.subject import Subject, SubjectKind
 from qlop.ports import Json
-from qlop.pve.parsers.payload import Row, flag, name_in, reading_of, row_of, text
+from qlop.pve.parsers.payload import Row, flag, integer, name_in, reading_of, row_of, rows_of, text
+
+_WORKS = re.compile(r"\((active|idle|wait_for_agent_lock|maintenance|detected time drift)")
 
 
 def parse_job(row: Row) -> ObservedObject | None:
@@ -43,9 +49,31 @@ def parse_group(row: Row) -> ObservedObject:
 
 
 @reading_of("status of the QDevice")
-def parse_qdevice(payload: Json) -> bool:
-    """Return whether there is a QDevice. Without one, the status is empty."""
-    return bool(row_of(payload))
+def parse_qdevice(payload: Json) -> str:
+    """Return the state of the QDevice, empty without one. A node reports a dead one too."""
+    row = row_of(payload)
+    return (text(row, "State") or "unknown") if row else ""
+
+
+@reading_of("votes of the nodes")
+def parse_votes(payload: Json) -> dict[NodeName, int]:
+    """Return the votes of the nodes that have this setting."""
+    rows = (row for row in rows_of(payload) if "quorum_votes" in row)
+    return {NodeName(name_in(row, "node")): integer(row, "quorum_votes") for row in rows}
+
+
+@reading_of("status of PVE HA")
+def parse_ha_services(payload: Json) -> HaServices:
+    """Return the services. Only a text says whether one works (PVE/API2/HA/Status.pm)."""
+    rows = [row for row in rows_of(payload) if row.get("type") != "service"]
+    working = [row for row in rows if _WORKS.search(text(row, "status"))]
+    return HaServices(
+        is_armed=all(row.get("armed-state") in (None, "armed", "standby") for row in rows),
+        has_manager=any(row.get("type") == "master" for row in working),
+        working=frozenset(
+            NodeName(text(row, "node")) for row in working if row.get("type") == "lrm"
+        ),
+    )
 
 
 def _object(kind: SubjectKind, row: Row, key: str, names: str, flags: str) -> ObservedObject:

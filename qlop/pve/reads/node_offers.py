@@ -15,7 +15,7 @@ from qlop.model.observed.node_offers import Site
 from qlop.model.observed.reading import Known, Unknown
 from qlop.model.subject import SubjectKind
 from qlop.ports import Json, PveApi, PveCall
-from qlop.pve.calls import object_calls, read_calls
+from qlop.pve.calls import image_calls, object_calls, read_calls
 from qlop.pve.parsers import parse, parse_objects, parse_site
 from qlop.pve.reads import api_reads
 from qlop.pve.reads.assemble import Overview
@@ -45,13 +45,20 @@ class SiteReader:
         """The data, None if no plan needs it. This is the same object until the next read."""
         self._read_at: datetime | None = None
         self.sought: frozenset[str] = frozenset()
+        self._has_cpus = False
 
     def forget(self) -> None:
         """Read everything again when a plan needs it next."""
         self._read_at = None
 
     async def read_due(
-        self, now: datetime, *, wanted: bool, files: Iterable[str], overview: Overview
+        self,
+        now: datetime,
+        *,
+        wanted: bool,
+        files: Iterable[str],
+        overview: Overview,
+        cpus: bool = False,
     ) -> None:
         """Read the data if it is needed and missing or old; forget it if it is not needed."""
         if not wanted:
@@ -59,12 +66,19 @@ class SiteReader:
             return
         sought = frozenset(files)
         is_fresh = self._read_at is not None and now - self._read_at < PERIOD
-        if self.found is not None and is_fresh and sought <= self.sought:
+        if (
+            self.found is not None
+            and is_fresh
+            and sought <= self.sought
+            and cpus <= self._has_cpus
+        ):
             return
-        self.found = await self.read(sought, overview)
-        self._read_at, self.sought = now, sought
+        self.found = await self.read(sought, overview, cpus=cpus)
+        self._read_at, self.sought, self._has_cpus = now, sought, cpus
 
-    async def read(self, sought: frozenset[str], overview: Overview) -> Site:
+    async def read(
+        self, sought: frozenset[str], overview: Overview, *, cpus: bool = False
+    ) -> Site:
         """Return the present data, and look for the files ``sought``."""
         lists = frozenset(map(_list_with, sought))
         nodes = sorted(overview.online)
@@ -78,7 +92,8 @@ class SiteReader:
             if overview.storages[storage, node].shared:
                 readers[storage, node] = next(one for one in readers if one[0] == storage)
         stores = sorted({*readers.values()})
-        rights, pools, bridges, files = await asyncio.gather(
+        statuses = [image_calls.node_status(node) for node in nodes if cpus]
+        rights, pools, bridges, files, processors = await asyncio.gather(
             self._ask(read_calls.permissions(), parse.parse_permissions),
             self._ask(object_calls.listing(SubjectKind.POOL), parse_site.parse_pools),
             asyncio.gather(
@@ -88,6 +103,7 @@ class SiteReader:
                 )
             ),
             asyncio.gather(*(self._files(storage, node, lists) for storage, node in stores)),
+            asyncio.gather(*(self._ask(call, parse_site.parse_cpu) for call in statuses)),
         )
         paths = rights.value if isinstance(rights, Known) else {}
         if lacking := parse_objects.missing_privilege(SubjectKind.POOL, paths):
@@ -113,6 +129,11 @@ class SiteReader:
             },
             pools=pools.value if isinstance(pools, Known) else None,
             unread=tuple(unread),
+            cpus={
+                node: found.value
+                for node, found in zip(nodes, processors, strict=False)
+                if isinstance(found, Known)
+            },
         )
 
     async def _files(

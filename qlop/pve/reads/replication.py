@@ -4,6 +4,7 @@ import asyncio
 from collections.abc import Mapping, Sequence
 from datetime import datetime, timedelta
 
+from qlop.model.evidence import Fact, ReadTimes
 from qlop.model.ids import NodeName, VmId
 from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.replication import FIRST_COPY_PERIOD, ReplicationJob, ReplicationJobs
@@ -29,6 +30,7 @@ class ReplicationReader:
         self._read_at: datetime | None = None
         self._awaits_first_copy = False
         self._listed: Known[tuple[ReplicationJob, ...]] | Unknown | None = None
+        self.read_at: ReadTimes = {}
         self.found: Known[ReplicationJobs] | Unknown | None = None
 
     def forget(self) -> None:
@@ -58,6 +60,8 @@ class ReplicationReader:
             self.found = self._read_at = self._listed = None
         elif self._read_at is None or abs(now - self._read_at) >= period:
             found, self._read_at = await self._read(online, nodes_of), now
+            if isinstance(found, Known):
+                self.read_at = {Fact.REPLICATION: now}
             if wanted or self.found is None or isinstance(found, Known):
                 self.found = found
 

@@ -7,6 +7,7 @@ import pytest
 
 from qlop.features.drain.plan.node_failures import node_failures
 from qlop.features.survive.plan import outlook
+from qlop.features.survive.show.outlook import outlook_text
 from qlop.model.observed.reading import Known, Unknown
 from qlop.model.plan.verdict import Held, Hold
 from qlop.model.survive_status import SurviveState, SurviveStatus
@@ -101,6 +102,17 @@ def test_guest_without_protection_shows_the_hold_of_the_planner(reason, state, s
     found = outlook.with_hold(preparing, Held(reason=reason, message="Why."))
 
     assert (found.state.value, found.reason == "Why.") == (state, shown)
+
+
+@pytest.mark.parametrize("reason", Hold)
+def test_each_hold_ends_the_promise_also_when_the_copy_becomes_late(reason):
+    ready = judged(replicated(JOB, OLDER), data_loss_max=5 * MINUTE)
+
+    found = outlook.with_hold(ready, Held(reason=reason, message="Why."))
+
+    assert ready.state is SurviveState.READY is not found.state
+    for now in (b.NOW, b.NOW + 9 * MINUTE):
+        assert "starts on" not in outlook_text(outlook.at_time(found, now), now)
 
 
 def test_guest_on_shared_storage_needs_no_copy():

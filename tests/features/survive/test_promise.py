@@ -1,5 +1,6 @@
 """The status says what the death of a node would cost, and alerts come in time."""
 
+import functools
 from dataclasses import replace
 from datetime import timedelta
 
@@ -66,8 +67,13 @@ class Run:
         return outlook.outlook_text(self.last.survive[0], self.last.at)
 
 
+@functools.cache
+def healthy():
+    return Run(until=1700)
+
+
 def test_healthy_guest_has_no_alert_and_needs_no_new_plans():
-    run = Run(until=1700)
+    run = healthy()
 
     states = [one.status.survive[0].state for one in run.cycles if one.status.survive]
     assert (states[0], states[-1]) == (SurviveState.PREPARING, SurviveState.READY)
@@ -153,6 +159,7 @@ def test_failover_is_found_after_qlop_was_off(tmp_path, returns):
 
 
 @pytest.mark.parametrize(("node", "moved"), [("pve2", "bpjs"), ("pve1", "simrs-db")])
+@pytest.mark.whole_site
 def test_database_and_claims_of_the_example_run_after_the_death_of_a_node(node, moved):
     told = story.read("whole-example-site")
     down = Step(at=900, verb="sim", what=f"node {node} down")
@@ -170,9 +177,9 @@ def test_database_and_claims_of_the_example_run_after_the_death_of_a_node(node, 
 
 
 def test_status_explanation_and_handbook_say_what_would_happen():
-    last = Run(until=READY_AT).cycles[-1]
+    last = healthy().cycles[-1]
     source, found, now = last.source, last.status.survive, last.status.at
-    (explained,) = explain("web", given=source, plan=last.plan, records=(), survive=found)
+    (explained,) = explain("web", given=source, plan=last.plan, records=(), status=last.status)
     facts = Facts(
         desired=source.desired,
         observed=source.observed,
@@ -196,7 +203,7 @@ def test_status_explanation_and_handbook_say_what_would_happen():
 
 
 def test_damaged_file_is_ignored(tmp_path):
-    last = Run(until=READY_AT).cycles[-1]
+    last = healthy().cycles[-1]
     (tmp_path / "file").write_text("{")
 
     assert (

@@ -4,8 +4,6 @@ from dataclasses import replace
 
 import pytest
 
-from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.placement import choose_node
 from qlop.model.desired.site_policy import Policy
 from qlop.model.desired.state import DesiredGuest, EmptySource, Placement
 from qlop.model.guest.guest import Power
@@ -13,7 +11,7 @@ from qlop.model.ids import NodeName, ServiceName, StorageId
 from qlop.model.observed.node import ObservedNode
 from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.plan.plan import Plan
-from qlop.model.plan.verdict import Held, Hold
+from qlop.model.plan.verdict import Hold
 from qlop.model.units import GIB
 from tests import builders as b
 from tests.planner import planning
@@ -302,20 +300,3 @@ def test_only_nodes_of_the_cluster_manifest_are_chosen() -> None:
 def test_guest_without_disks_needs_no_storage() -> None:
     assert node_for(new_guest(disks=()), b.observed(stores=())) == {"web": "pve1"}
     assert StorageId("nas") not in {storage for storage, _ in b.observed(stores=()).storages}
-
-
-def test_hold_for_a_missing_snippet_says_where_the_file_belongs() -> None:
-    want = new_guest(options={"cicustom": {"user": "nas:snippets/a.yaml"}})
-    builder = PlanBuilder(planning.source_of(b.desired(want), b.observed()))
-
-    held = choose_node.choose(
-        want,
-        builder.source.desired.cluster,
-        builder.source.observed,
-        builder.capacity,
-        refuses=lambda _: (Hold.NO_TEMPLATE, "lacks the file nas:snippets/a.yaml"),
-        memory_bytes=0,
-    )
-
-    assert isinstance(held, Held)
-    assert "`pvesm path nas:snippets/a.yaml`" in held.remedy

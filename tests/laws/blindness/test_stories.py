@@ -39,7 +39,6 @@ IN_NO_STORY = frozenset(
     for route in (
         "/access/users",
         "/access/users/{userid}/token",
-        "/cluster/config/qdevice",
         "/cluster/mapping/dir",
         "/cluster/mapping/dir/{id}",
         "/cluster/mapping/usb",

@@ -12,15 +12,19 @@ from qlop.features.drain.plan.move import Move
 from qlop.guests.builder.capacity import promised_bytes
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.changes import power, replication_targets
+from qlop.guests.config import can_start
 from qlop.guests.ownership.marks import config_of
-from qlop.model.guest.device import is_local_path
 from qlop.model.guest.guest import Disk, Power
 from qlop.model.ids import NodeName, VmId
+from qlop.model.observed.ha_services import CONNECTED, Votes
+from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.plan.drain_node_failure import HaRecovery
 from qlop.model.units import rounded_size
 
-_NOT_RECOVERED = frozenset({"error", "disabled"})
+REPAIR_QDEVICE = "Start corosync-qnetd on its machine, and check `pvecm status` on each node."
+
+_NOT_RECOVERED = frozenset({"error", "disabled", "freeze"})
 
 
 def recoveries(
@@ -34,16 +38,22 @@ def recoveries(
         needed[nodes] += promised_bytes(move.guest, move.want)
     found = {}
     for move, nodes in chosen.items():
+        certain, doubts = _of_nodes(builder, move, chosen)
         problems = (
+            *_of_services(move.guest, nodes, observed),
             *_of_cluster(move.guest, nodes, observed),
             *_of_guest(move.guest, observed),
-            *_of_nodes(builder, move.guest, nodes),
+            *certain,
             *_of_memory(promised_bytes(move.guest, move.want), nodes, needed, free),
         )
         reason, remedy = problems[0] if problems else ("", "")
         needs_copy = bool(local_disks(move.guest, observed))
         found[move.guest.vmid] = HaRecovery(
-            nodes=nodes, needs_copy=needs_copy, reason=reason, remedy=remedy
+            nodes=nodes,
+            needs_copy=needs_copy,
+            reason=reason,
+            remedy=remedy,
+            doubt=next(iter((*_unread(observed), *doubts)), None),
         )
     return found
 
@@ -57,22 +67,6 @@ def free_memory(builder: PlanBuilder) -> dict[NodeName, int]:
         if guest.power is not Power.STOPPED and guest.node in free:
             free[guest.node] -= guest.memory_bytes
     return free
-
-
-def device_of_node(guest: ObservedGuest) -> str:
-    """Return a directory, disk or PCI device of its node that a guest needs, empty if none."""
-    have = config_of(guest)
-    paths = (
-        disk.slot
-        for disk in have.disks.values()
-        if is_local_path(disk) and disk.properties.get("shared") != "1"
-    )
-    cards = (
-        key
-        for key, value in have.options.items()
-        if key.startswith("hostpci") and "mapping" not in value
-    )
-    return min((*paths, *cards), default="")
 
 
 def local_disks(guest: ObservedGuest, observed: Observed) -> list[Disk]:
@@ -107,15 +101,41 @@ def _nodes(guest: ObservedGuest, observed: Observed) -> tuple[NodeName, ...]:
     return tuple(sorted({name for name, rank in ranks.items() if rank == best} - taken))
 
 
+def _unread(observed: Observed) -> Iterator[tuple[str, str]]:
+    for what, found in (("state of PVE HA", observed.ha_services), ("votes", observed.votes)):
+        if isinstance(found, Unknown):
+            yield f"The {what} could not be read: {found.reason}.", "Run `qlop doctor`."
+
+
+def _of_services(
+    guest: ObservedGuest, nodes: Sequence[NodeName], observed: Observed
+) -> Iterator[tuple[str, str]]:
+    """Yield why PVE HA would do nothing. It also chooses a node whose local manager is dead."""
+    if not isinstance(observed.ha_services, Known):
+        return
+    if problem := power.ha_problem(observed):
+        yield problem
+    for node in sorted({guest.node, *nodes} - observed.ha_services.value.working):
+        yield (
+            f"The HA service of {node} does not work.",
+            f"Run `systemctl start pve-ha-lrm` on {node}, and check its clock.",
+        )
+
+
 def _of_cluster(
     guest: ObservedGuest, nodes: Sequence[NodeName], observed: Observed
 ) -> Iterator[tuple[str, str]]:
-    offline = sorted(name for name, node in observed.nodes.items() if not node.online)
-    if offline and 2 * (len(offline) + 1) >= len(observed.nodes):
-        yield (
-            f"Without {', '.join(offline)}, the remaining nodes would have no quorum.",
-            f"Bring {', '.join(offline)} back.",
-        )
+    offline = ", ".join(sorted(name for name, node in observed.nodes.items() if not node.online))
+    left = [name for name, node in observed.nodes.items() if node.online and name != guest.node]
+    votes = observed.votes.value if isinstance(observed.votes, Known) else None
+    if (votes or offline) and not (votes or Votes()).are_enough(left, observed.nodes):
+        lost = "the remaining nodes would have no quorum."
+        if votes and votes.qdevice not in {"", CONNECTED}:
+            yield f"The QDevice does not vote ({votes.qdevice}), so {lost}", REPAIR_QDEVICE
+        elif offline:
+            yield f"Without {offline}, {lost}", f"Bring {offline} back."
+        else:
+            yield lost.capitalize(), "Add a node or a QDevice. `pvecm status` shows the votes."
     if not nodes:
         yield (
             "The rules of PVE HA allow no other node that is online and not in maintenance.",
@@ -129,18 +149,8 @@ def _of_cluster(
 
 
 def _of_guest(guest: ObservedGuest, observed: Observed) -> Iterator[tuple[str, str]]:
-    if device := device_of_node(guest):
-        yield (
-            f"{device} exists only on {guest.node}.",
-            "Use a shared storage or a resource mapping.",
-        )
     for disk in local_disks(guest, observed):
-        if disk.is_cdrom:
-            yield (
-                f"The CD in {disk.slot} is on the local storage {disk.storage}.",
-                "Remove the CD, or put its file on a shared storage.",
-            )
-        elif not replication_targets.is_in_jobs(disk, guest, observed):
+        if not (disk.is_cdrom or replication_targets.is_in_jobs(disk, guest, observed)):
             yield (
                 f"Disk {disk.slot} on the local storage {disk.storage} can't be replicated.",
                 "Move it to a shared storage, or to a ZFS pool without replicate=0.",
@@ -148,15 +158,21 @@ def _of_guest(guest: ObservedGuest, observed: Observed) -> Iterator[tuple[str, s
 
 
 def _of_nodes(
-    builder: PlanBuilder, guest: ObservedGuest, nodes: Sequence[NodeName]
-) -> Iterator[tuple[str, str]]:
-    needs = targets.needs_of(guest)
-    for node in nodes:
-        if why := targets.node_refusal(builder, needs, node):
-            yield (
-                f"PVE HA may choose {node}, which {why}.",
-                f"Correct this, or exclude {node} with spec.placement.nodes.",
-            )
+    builder: PlanBuilder, move: Move, chosen: Mapping[Move, Sequence[NodeName]]
+) -> tuple[list[tuple[str, str]], list[tuple[str, str]]]:
+    """Return the known obstacles and the doubts. Other guests of the dead node may come first."""
+    certain, doubts = list[tuple[str, str]](), list[tuple[str, str]]()
+    needs = targets.needs_of(builder, move)
+    others = (
+        [one for one in chosen if one is not move and one.is_recovery] if needs.mappings else []
+    )
+    for node in chosen[move]:
+        rivals = [one.guest for one in others if node in chosen[one]]
+        if found := can_start.obstacle(needs, node, builder.capacity, rivals):
+            remedy = f"{found.remedy} Or exclude {node} with spec.placement.nodes."
+            into = doubts if found.weight is can_start.Weight.UNKNOWN else certain
+            into.append((f"PVE HA may choose {node}, which {found.text}.", remedy))
+    return certain, doubts
 
 
 def _of_memory(

@@ -12,14 +12,14 @@ from qlop.features.drain.plan.move import Move, moves_of
 from qlop.guests.builder.capacity import promised_bytes
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.changes import migration, power
+from qlop.guests.config import can_start
 from qlop.guests.ownership.marks import config_of
 from qlop.guests.placement import search
 from qlop.guests.placement.search import Demand, Placed, Room
 from qlop.model.ids import NodeName, StorageId, VmId
 from qlop.model.observed.migration import MigrationCheck
-from qlop.model.observed.node_offers import Site
 from qlop.model.observed.reading import Known
-from qlop.model.observed.state import Observed
+from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.plan.drain_node_failure import NodeFailure, UnplacedGuest
 from qlop.model.plan.plan import (
     PlanInput,
@@ -36,7 +36,7 @@ def unplaced_count(source: PlanInput) -> int:
 
 def node_failures(source: PlanInput) -> tuple[NodeFailure, ...]:
     """Return the result for each online node. It is empty for one node, or with incomplete data."""
-    observed = replace(source.observed, site=Site(bridges=source.observed.node_limits.bridges))
+    observed = source.observed.with_offers()
     online = sorted(name for name, node in observed.nodes.items() if node.online)
     guests = [guest for guest in observed.guests.values() if observed.is_online(guest.node)]
     is_known = observed.complete and all(observed.nodes[name].memory_bytes for name in online)
@@ -88,7 +88,7 @@ def _failure(
     builder: PlanBuilder, node: NodeName, moves: Sequence[Move], room: Room, effort: float
 ) -> NodeFailure:
     room = replace(room, memory={name: free for name, free in room.memory.items() if name != node})
-    tied = {move: device for move in moves if (device := ha_recovery.device_of_node(move.guest))}
+    tied = _without_device(builder, moves, room)
     free = [move for move in moves if move not in tied]
     nodes, groups = _emptiest(builder, room, free), builder.source.observed.node_limits.together
     demands = {move: targets.demand_of(builder, move, nodes) for move in free}
@@ -100,10 +100,7 @@ def _failure(
         if move.guest.vmid in placed.nodes:
             continue
         if move in tied:
-            message, remedy = (
-                f"{tied[move]} exists only on {node}.",
-                "Use a shared storage or a resource mapping.",
-            )
+            message, remedy = tied[move]
         else:
             held = targets.no_place(
                 builder, move, builder.source.desired.cluster.nodes, placed.left
@@ -126,6 +123,31 @@ def _failure(
         without_ha_rule=tuple(ha_replicas.at_risk(moves, builder.source.observed)),
         is_proven=placed.is_proven,
     )
+
+
+def _without_device(
+    builder: PlanBuilder, moves: Sequence[Move], room: Room
+) -> dict[Move, tuple[str, str]]:
+    """Return the guests with devices of their node, or whose mapped ones the others would take."""
+    found, choices = {}, {}
+    for move in moves:
+        needs = targets.needs_of(builder, move)
+        if needs.ties:
+            message = f"{needs.ties[0]} exists only on {move.guest.node}."
+            found[move] = message, "Use a shared storage or a resource mapping."
+        elif needs.mappings:
+            choices[move] = sorted(targets.demand_of(builder, move, room.memory).nodes)
+    arrived: dict[NodeName, list[ObservedGuest]] = {node: [] for node in room.memory}
+    for move in sorted(choices, key=lambda one: len(choices[one])):
+        needs = targets.needs_of(builder, move)
+        for node in choices[move]:
+            why = can_start.obstacle(needs, node, builder.capacity, arrived[node])
+            if why is None or why.weight is not can_start.Weight.IN_USE:
+                arrived[node].append(move.guest)
+                found.pop(move, None)
+                break
+            found[move] = f"No device is left: {node} {why.text}.", why.remedy
+    return found
 
 
 def _ha_rules_of(vmid: VmId, observed: Observed) -> MigrationCheck:

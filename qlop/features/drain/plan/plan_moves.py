@@ -11,7 +11,7 @@ from qlop.guests.builder.approvals import approval_hold
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal, in_sequence, precondition_of
 from qlop.guests.changes import ha_move, migration, power
-from qlop.guests.config import allowed_changes
+from qlop.guests.config import allowed_changes, can_start
 from qlop.guests.ownership.marks import config_of
 from qlop.guests.placement import search
 from qlop.guests.preconditions import suspend
@@ -73,7 +73,8 @@ def _choose_targets(builder: PlanBuilder, moves: Sequence[Move]) -> None:
     placed = search.place(demands, room)
     for move in moves:
         move.target = placed.nodes.get(move.guest.vmid)
-        if move.target is not None and targets.device_refusal(builder, move, move.target):
+        needs = targets.needs_of(builder, move)
+        if move.target is not None and can_start.refusal(needs, move.target, builder.capacity):
             move.target = None  # Another guest of this plan gets the device.
         if move.target is not None:
             targets.reserve(builder, move, move.target)

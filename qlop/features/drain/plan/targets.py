@@ -1,24 +1,21 @@
 """Choose the nodes for guests that move, and explain why a guest has none."""
 
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import replace
 
 from qlop.features.drain.plan.move import Move, blocked, how_to_end, waiting
 from qlop.guests.builder.capacity import promised_bytes, storage_on
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.changes import ha_move, migration, replication_targets
-from qlop.guests.config import device_check, node_check
+from qlop.guests.config import can_start
 from qlop.guests.ownership import ha
 from qlop.guests.ownership.marks import config_of
 from qlop.guests.placement import choose_node
 from qlop.guests.placement.search import Demand, Room
 from qlop.model.action.action import MigrationMode
-from qlop.model.guest import node_device
-from qlop.model.guest.guest import GuestKind
-from qlop.model.guest.hotplug import cores_of
-from qlop.model.ids import NodeName, StorageId
+from qlop.model.guest.start_needs import StartNeeds
+from qlop.model.ids import NodeName
 from qlop.model.observed.reading import Known
-from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.verdict import Held
 from qlop.model.units import rounded_size
 
@@ -43,9 +40,8 @@ def room_of(builder: PlanBuilder) -> Room:
 def demand_of(builder: PlanBuilder, move: Move, nodes: Iterable[NodeName]) -> Demand:
     """Return what a guest needs, and which of ``nodes`` could run it if they had room."""
     guest, service = move.guest, move.want.service if move.want is not None else None
-    needs, observed = needs_of(guest), builder.source.observed
+    needs, observed = needs_of(builder, move), builder.source.observed
     jobs = replication_targets.jobs_of(guest, observed)
-    has_devices = bool(node_device.exclusive(config_of(guest).options))
     return Demand(
         vmid=guest.vmid,
         memory_bytes=promised_bytes(guest, move.want),
@@ -53,8 +49,10 @@ def demand_of(builder: PlanBuilder, move: Move, nodes: Iterable[NodeName]) -> De
             node: _rank(builder, move, node) + (WITHOUT_JOB if jobs and node not in jobs else 0)
             for node in nodes
             if node != guest.node
-            and not (_rule_refusal(builder, move, node) or node_refusal(builder, needs, node))
-            and not (has_devices and device_refusal(builder, move, node))
+            and not (
+                _rule_refusal(builder, move, node)
+                or can_start.refusal(needs, node, builder.capacity)
+            )
             and not (jobs and job_refusal(builder, move, node))
         },
         space=migration.bytes_copied(guest, config_of(guest), observed),
@@ -81,16 +79,17 @@ def reserve(builder: PlanBuilder, move: Move, node: NodeName) -> None:
 def no_place(builder: PlanBuilder, move: Move, nodes: Iterable[NodeName], left: Room) -> Held:
     """Return why none of ``nodes`` can run a guest, in the room that the other guests have left."""
     observed, capacity = builder.source.observed, builder.capacity
-    refusals, lacking = {}, []
+    refusals, lacking, remedies, needs = {}, [], [], needs_of(builder, move)
     for node in sorted({*nodes} - {move.guest.node}):
+        found = can_start.refusal(needs, node, capacity)
         why = (
             choose_node.unavailable(node, observed, capacity)
             or ("" if node in left.memory else "is not in spec.nodes")
             or _rule_refusal(builder, move, node)
-            or device_refusal(builder, move, node)
-            or node_refusal(builder, needs_of(move.guest), node)
+            or (found.text if found else "")
             or job_refusal(builder, move, node)
         )
+        remedies += [found.remedy] if found and why == found.text else []
         if not why:
             size, what = _lack(builder, move, node, left)
             if size > 0:
@@ -102,6 +101,7 @@ def no_place(builder: PlanBuilder, move: Move, nodes: Iterable[NodeName], left: 
         return waiting(f"The guest moves when {soon[0]} has a fresh copy of its disks.")
     is_own = ha.is_own(builder, move.guest)
     remedy = _own_ha_remedy(builder, move, stale) if is_own else _remedy(builder, move, refusals)
+    remedy = " ".join([remedy, *remedies[:1]])
     if lacking:
         size, node, what = min(lacking)
         remedy = f"Free {rounded_size(size)} of {what} on {node}."
@@ -173,18 +173,6 @@ def _awaited_copy(builder: PlanBuilder, move: Move, node: NodeName) -> str:
     return ha_move.copy_refusal(builder, guest, node)
 
 
-def device_refusal(builder: PlanBuilder, move: Move, node: NodeName) -> str:
-    """Return which device of a node other guests need, as a text after its name."""
-    guest = move.guest
-    if (
-        move.in_flight
-        or not promised_bytes(guest, move.want)
-        or not isinstance(guest.config, Known)
-    ):
-        return ""
-    return device_check.taken(guest.config.value.options, node, builder.capacity)
-
-
 def job_refusal(builder: PlanBuilder, move: Move, node: NodeName) -> str:
     """Return why the replication of a guest excludes a node, as a text after its name."""
     guest, is_own = move.guest, ha.is_own(builder, move.guest)
@@ -195,45 +183,20 @@ def job_refusal(builder: PlanBuilder, move: Move, node: NodeName) -> str:
     )
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Needs:
-    """What a node must have for a guest, as the guest is configured now."""
-
-    cores: int
-    storages: Sequence[StorageId]
-    nics: Sequence[Mapping[str, str]]
-
-
-def needs_of(guest: ObservedGuest) -> Needs:
-    """Return what a guest with a known configuration needs."""
-    have = config_of(guest)
-    return Needs(
-        cores=cores_of(have.options) if guest.kind is GuestKind.VM else 0,
-        storages=sorted(
-            {disk.storage for disk in have.disks.values() if disk.storage is not None}
-        ),
-        nics=[
-            nic.properties
-            for nics in (have.nics, have.running_nics)
-            for _, nic in sorted(nics.items())
-        ],
+def needs_of(builder: PlanBuilder, move: Move) -> StartNeeds:
+    """Return what a guest needs on its next node. A stopped one needs no file that it lacks now."""
+    node, capacity = move.guest.node, builder.capacity
+    if (needs := capacity.start_needs.get(move.guest.vmid)) is None:
+        needs = capacity.start_needs[move.guest.vmid] = can_start.needs_of(move.guest, move.want)
+    if needs.runs:
+        is_counted = move.in_flight and not move.is_recovery
+        return replace(needs, runs=False) if is_counted else needs
+    kept = (
+        one
+        for one in needs.volumes
+        if not can_start.refusal(StartNeeds(volumes=[one]), node, capacity)
     )
-
-
-def node_refusal(builder: PlanBuilder, needs: Needs, node: NodeName) -> str:
-    """Return what a node lacks, as a text after its name. Empty if it has everything."""
-    observed, site = builder.source.observed, builder.capacity.site()
-    if 0 < (cores := observed.nodes[node].cores) < needs.cores:
-        return f"has {cores} processor cores, {needs.cores} are required"
-    for storage in needs.storages:
-        if storage_on(observed, storage, node) is None:
-            return f"has no active storage {storage}"
-    bridges = site.bridges.get(node) if site is not None else None
-    if bridges is None:
-        return ""
-    return next(
-        (why for nic in needs.nics if (why := node_check.bridge_problem(nic, bridges))), ""
-    )
+    return replace(needs, volumes=[*kept])
 
 
 def _rank(builder: PlanBuilder, move: Move, node: NodeName) -> int:

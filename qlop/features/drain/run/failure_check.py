@@ -52,13 +52,16 @@ def _state_of(source: PlanInput) -> tuple[object, ...]:
         source.orders.suspensions,
         observed.guests,
         observed.node_limits,
+        observed.offers,
+        observed.ha_services,
+        observed.votes,
         without_times(observed.replication),
         {
-            name: (one.online, one.maintenance, one.memory_bytes)
+            name: (one.online, one.maintenance, one.memory_bytes, one.cores)
             for name, one in observed.nodes.items()
         },
         {
-            key: SPACE_STEPS * one.free_bytes // max(1, one.total_bytes)
+            key: (one.active, SPACE_STEPS * one.free_bytes // max(1, one.total_bytes))
             for key, one in observed.storages.items()
         },
     )

@@ -13,11 +13,12 @@ from qlop.features.survive.plan.obstacles import Needs
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.changes import replication_targets
 from qlop.model.action.action import EditObject
-from qlop.model.desired.features.survive import MINUTE, Replication
+from qlop.model.desired.features.survive import DEFAULT_INTERVAL, MINUTE, Replication
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.ids import NodeName
 from qlop.model.observed.cluster_object import COMMENT, ObservedObject, without_mark
 from qlop.model.observed.replication import ReplicationJob
+from qlop.model.observed.replication_times import LAG_MIN
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.observed.survive import RUN_ON
 from qlop.model.plan.plan import PlannedObject
@@ -111,7 +112,17 @@ def targets(
             capacity.memory_reserved(node) - capacity.memory_usable(node),
         ),
     )
+    others += sorted(needs.for_copies.intersection(jobs) - {*others, guest.node})
     return others if wanted.nodes else others[: max(TARGETS, len(service.guests))]
+
+
+def late(
+    jobs: Mapping[NodeName, Job], wanted: Replication | None, newest: datetime
+) -> set[NodeName]:
+    """Return the nodes whose copy has missed two runs before ``newest``, or has an unknown age."""
+    lag = max(LAG_MIN, 1.5 * (wanted.every if wanted else DEFAULT_INTERVAL))
+    times = {node: job.state.synced_at for node, job in jobs.items()}
+    return {node for node, at in times.items() if at is None or newest - at > lag}
 
 
 def additions(

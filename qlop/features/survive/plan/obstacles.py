@@ -1,21 +1,26 @@
 """Find the nodes that could run a guest after a failure, or the reason why there are none."""
 
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
+from qlop.features.drain.plan.ha_recovery import REPAIR_QDEVICE
 from qlop.guests.builder import missing_privilege
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.changes import replication_targets
+from qlop.guests.config import can_start
+from qlop.guests.config.can_start import Obstacle, Weight
 from qlop.guests.ownership.marks import config_of
 from qlop.model import privileges
 from qlop.model.desired.features import survive
 from qlop.model.desired.features.survive import Survival
 from qlop.model.desired.state import DesiredGuest
-from qlop.model.guest import node_device, node_ties
+from qlop.model.guest import node_ties
 from qlop.model.guest.guest import Disk
+from qlop.model.guest.start_needs import StartNeeds
 from qlop.model.ids import NodeName, StorageId
+from qlop.model.observed.ha_services import CONNECTED
 from qlop.model.observed.node import ObservedStorage
-from qlop.model.observed.reading import Known, Unknown
+from qlop.model.observed.reading import Known
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.questions import Questions
 from qlop.model.plan.verdict import Held, Hold
@@ -31,9 +36,10 @@ class Needs:
     volumes: frozenset[str]
     """The volumes on local ZFS, which jobs must copy. Empty on shared storage."""
     nodes: tuple[NodeName, ...]
-    """The allowed nodes that have its storages, bridges and mapped devices."""
-    lacks: Mapping[NodeName, str]
-    """Why each other node is not among them."""
+    """The allowed nodes without a lasting obstacle."""
+    obstacles: Mapping[NodeName, Obstacle]
+    for_copies: frozenset[NodeName]
+    """The allowed nodes with its storages. They keep their copy also if they can't start it now."""
     ties: tuple[Held, ...]
     """Why the guest can't start on any other node."""
 
@@ -51,12 +57,17 @@ def why_not(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest | Non
     if needs.ties:
         return needs.ties[0]
     if len(others) < (1 if guest else 2):
-        lacks = {node: why for node, why in needs.lacks.items() if not guest or node != guest.node}
-        reasons = "".join(f" {node} {why}." for node, why in sorted(lacks.items())[:4])
+        lacks = {
+            node: why
+            for node, why in sorted(needs.obstacles.items())
+            if node not in needs.nodes and (guest is None or node != guest.node)
+        }
+        reasons = "".join(f" {node} {why.text}." for node, why in [*lacks.items()][:4])
+        advice = next((f" {why.remedy}" for why in lacks.values() if why.remedy), "")
         return Held(
             reason=Hold.NO_NODE,
             message=f"No second node can run the guest.{reasons}",
-            remedy="Give one more node what it lacks, or allow another node in the manifest.",
+            remedy=f"Give one more node what it lacks, or allow another node in the manifest.{advice}",
         )
     return (_votes(builder) if wanted.ha else None) or _denied(builder, wanted, needs)
 
@@ -110,13 +121,26 @@ def needs_of(
         ties.append(
             Held(reason=Hold.NO_DEVICE, message=message, remedy=sentence(hint.capitalize()))
         )
-    nics = have.nics.values() if have else want.nics
-    bridges = {nic.properties["bridge"] for nic in nics if "bridge" in nic.properties}
-    used = {disk.storage for disk in disks.values() if disk.storage in storages and disk.storage}
-    lacks = {
-        node: _excluded(want, wanted, node) or _lacks(builder, node, used, bridges, options)
-        for node in builder.source.desired.cluster.nodes
+    used = sorted(
+        {disk.storage for disk in disks.values() if disk.storage in storages and disk.storage}
+    )
+    start = can_start.needs_of(guest, want) if guest else can_start.declared(want)
+    start = replace(start, storages=used, ties=())
+    if wanted.ha is None:  # A person starts the guest, and can correct the rest.
+        start = StartNeeds(
+            home=start.home, storages=used, nics=start.nics, mappings=start.mappings
+        )
+    nodes, observed = builder.source.desired.cluster.nodes, builder.source.observed
+    excluded = {node: why for node in nodes if (why := _excluded(builder, want, wanted, node))}
+    obstacles = {node: Obstacle(Hold.NO_NODE, why, "") for node, why in excluded.items()}
+    for node in {*nodes} - excluded.keys():
+        if one := can_start.obstacle(start, node, builder.capacity.for_failures):
+            obstacles[node] = one
+    fit = {
+        node for node in nodes if node not in obstacles or obstacles[node].weight < Weight.LASTING
     }
+    if guest and (start.volumes or start.mappings or fit <= {guest.node}):
+        builder.ask(Questions(fresh_offers=True))
     return Needs(
         volumes=frozenset(
             disk.volume
@@ -124,8 +148,13 @@ def needs_of(
             if storage.plugin == "zfspool"
             and (disk := disks[slot]).properties.get("replicate") != "0"
         ),
-        nodes=tuple(sorted(node for node, why in lacks.items() if not why)),
-        lacks={node: why for node, why in lacks.items() if why},
+        nodes=tuple(sorted(fit)),
+        obstacles=obstacles,
+        for_copies=frozenset(
+            node
+            for node in nodes
+            if node not in excluded and all((one, node) in observed.storages for one in used)
+        ),
         ties=tuple(ties),
     )
 
@@ -175,7 +204,9 @@ def _tie(
     return Held(reason=reason, message=message, remedy=remedy)
 
 
-def _excluded(want: DesiredGuest, wanted: Survival, node: NodeName) -> str:
+def _excluded(builder: PlanBuilder, want: DesiredGuest, wanted: Survival, node: NodeName) -> str:
+    if node not in builder.source.observed.nodes:
+        return "is not in the cluster"
     chosen = wanted.replication.nodes if wanted.replication else None
     if chosen is not None:
         return "" if node in chosen else "is not in replication.nodes"
@@ -183,46 +214,23 @@ def _excluded(want: DesiredGuest, wanted: Survival, node: NodeName) -> str:
     return "" if allowed is None or node in allowed else "is not in placement.nodes"
 
 
-def _lacks(
-    builder: PlanBuilder,
-    node: NodeName,
-    storages: set[StorageId],
-    bridges: set[str],
-    options: node_device.Options,
-) -> str:
-    """Return what a node is known to lack. PVE lists the storages of offline nodes too."""
-    observed = builder.source.observed
-    if node not in observed.nodes:
-        return "is not in the cluster"
-    for storage in sorted(storages):
-        if (storage, node) not in observed.storages:
-            return f"has no storage {storage}"
-    offered = observed.node_limits.bridges
-    # A bridge that no node lists may be a VNet that the token can't see.
-    for bridge in sorted(bridges - offered[node].keys()) if node in offered else ():
-        if any(bridge in found for found in offered.values()):
-            return f"has no bridge {bridge}"
-    for device in node_device.mappings(options):
-        mapping = builder.capacity.mapping(device)
-        if isinstance(mapping, Known) and node not in mapping.value.devices:
-            return f"is not in the {device}"
-    return ""
-
-
 def _votes(builder: PlanBuilder) -> Held | None:
     observed = builder.source.observed
     if len(observed.nodes) != 2:
         return None
-    builder.ask(Questions(qdevice=True))
-    if not isinstance(observed.has_qdevice, Known):
-        why = observed.has_qdevice.reason if isinstance(observed.has_qdevice, Unknown) else ""
+    if not isinstance(observed.votes, Known):
+        why = observed.votes.reason if observed.votes else ""
         return Held(
             reason=Hold.OBSERVATION_INCOMPLETE,
             message=sentence(f"It is unknown whether there is a QDevice: {why or 'not read yet'}"),
             remedy="No action needed: qlop reads it again.",
         )
-    if observed.has_qdevice.value:
-        return None
+    if state := observed.votes.value.qdevice:
+        message = (
+            f"The QDevice does not vote ({state}). If one node fails, the other loses the quorum."
+        )
+        held = Held(reason=Hold.NO_NODE, message=message, remedy=REPAIR_QDEVICE)
+        return None if state == CONNECTED else held
     return Held(
         reason=Hold.NO_NODE,
         message="The cluster has two nodes and no third vote. If one node fails, the other loses"

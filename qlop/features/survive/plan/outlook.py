@@ -8,6 +8,7 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 
 from qlop.guests.changes import power, replication_targets
+from qlop.model.evidence import Fact
 from qlop.model.ids import NodeName, VmId
 from qlop.model.observed.reading import Known
 from qlop.model.observed.replication import ReplicationJob
@@ -44,32 +45,54 @@ def judged(
     if not observed.is_online(guest.node):
         return unknown(one, f"Node {guest.node} is offline already.")
     if not power.is_ha_managed(guest):
-        return _without_ha(one, guest, source)
+        needless = {Fact.HA_MANAGER, Fact.HA_RULES, Fact.VOTES, Fact.NODE_OFFERS}
+        return _without_ha(
+            one if one.has_ha else replace(one, needless=frozenset(needless)), guest, source
+        )
     recovery = recoveries.get(guest.vmid)
     if len(observed.nodes) < 2:
         return _broken(one, "The cluster has no other node.", "Add nodes to the cluster.")
     if recovery is None or guest.node in recovery.nodes:
         return unknown(one, "The configurations of some guests have not been read yet.")
+    needless = set() if recovery.needs_copy else {Fact.REPLICATION}
+    if isinstance(observed.votes, Known) and not observed.votes.value.qdevice:
+        needless.add(Fact.VOTES)
+    is_stopped = guest.ha_state in {"stopped", "request_stop"}
     one = replace(one, targets=recovery.nodes, has_ha=True)
+    one = replace(one, needless=frozenset(needless), stays_stopped=is_stopped)
     if recovery.reason:
         return _broken(one, recovery.reason, recovery.remedy)
     return _with_copies(one, guest, source) if recovery.needs_copy else one
 
 
+def with_doubt(one: SurviveStatus, doubt: tuple[str, str] | None) -> SurviveStatus:
+    """Return the status without its promise, if there is a doubt. A late copy stays late."""
+    if doubt is None or one.state not in {SurviveState.READY, SurviveState.LATE}:
+        return one
+    if one.state is SurviveState.READY:
+        one = replace(one, state=SurviveState.UNKNOWN, reason=doubt[0], remedy=doubt[1])
+    return replace(one, is_certain=False)
+
+
 def with_hold(one: SurviveStatus, held: Held | None) -> SurviveStatus:
-    """Return the status with the reason why the planner does not protect the guest."""
-    if held is None or one.state is not SurviveState.PREPARING:
+    """Return the status with the hold of its protection. Each hold ends the promise."""
+    if held is None:
         return one
     if held.reason in _OBSTACLES:
         return _broken(one, held.message, held.remedy)
     is_waiting = held.reason in {Hold.IN_FLIGHT, Hold.TASK_RUNNING}
-    return one if is_waiting else replace(one, reason=held.message, remedy=held.remedy)
+    if one.state is SurviveState.PREPARING:
+        return one if is_waiting else replace(one, reason=held.message, remedy=held.remedy)
+    found = with_doubt(one, (held.message, held.remedy))
+    is_preparing = is_waiting and one.state is SurviveState.READY
+    return replace(found, state=SurviveState.PREPARING) if is_preparing else found
 
 
 def with_last_copy(one: SurviveStatus, last: SurviveStatus | None) -> SurviveStatus:
     """Return an unknown status with the last known copy, so that it still becomes late in time."""
     if one.state is not SurviveState.UNKNOWN or last is None or last.node != one.node:
         return one
+    one = replace(one, is_certain=False)
     return replace(one, targets=last.targets, copied_at=last.copied_at, alert_at=last.alert_at)
 
 
@@ -115,11 +138,18 @@ def _with_copies(one: SurviveStatus, guest: ObservedGuest, source: PlanInput) ->
             return _without_copy(one, node, job)
         times.append(job.synced_at - source.cluster_ahead)
     limit, one = one.data_loss_max, replace(one, copied_at=min(times))
+    # A late copy is reported also after PVE HA has been told to avoid its node.
+    schedules = {jobs[node].schedule for node in one.targets}
+    watched = [
+        job
+        for node, job in sorted(jobs.items())
+        if node in one.targets or (job.schedule in schedules and source.observed.is_online(node))
+    ]
     if limit is not None:
-        return replace(
-            one, alert_at=min(times) + alert_age(limit, source.desired.cluster.interval)
-        )
-    failed = (jobs[node] for node in one.targets if jobs[node].error or not jobs[node].is_enabled)
+        oldest = min(job.synced_at for job in watched if job.synced_at) - source.cluster_ahead
+        one = replace(one, alert_at=oldest + alert_age(limit, source.desired.cluster.interval))
+        watched = [job for job in watched if job.synced_at is None]
+    failed = (job for job in watched if job.error or not job.is_enabled)
     if job := next(failed, None):
         remedy = _check_jobs(guest.node)
         return replace(one, state=SurviveState.LATE, reason=_job_text(job), remedy=remedy)
@@ -156,4 +186,4 @@ def _check_jobs(node: NodeName) -> str:
 
 
 def _broken(one: SurviveStatus, reason: str, remedy: str) -> SurviveStatus:
-    return replace(one, state=SurviveState.BROKEN, reason=reason, remedy=remedy)
+    return replace(one, state=SurviveState.BROKEN, alert_at=None, reason=reason, remedy=remedy)

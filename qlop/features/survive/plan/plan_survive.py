@@ -50,7 +50,9 @@ def plan_survive(builder: PlanBuilder) -> None:
         if is_unknown and any(guest.ha_state for guest in builder.ownership.owned.values()):
             builder.ask(Questions(objects=SURVIVE_KINDS))
         return
-    builder.ask(Questions(objects=SURVIVE_KINDS, replication=True, node_limits=True))
+    builder.ask(
+        Questions(objects=SURVIVE_KINDS, replication=True, node_limits=True, ha_services=True)
+    )
     if held := _unread(builder):
         for name in declared:
             builder.set_object_verdict(Subject(SubjectKind.SURVIVE, name).object_id, held)

@@ -1,6 +1,6 @@
 """Protect a guest in use. Each cycle takes the first step that is missing.
 
-1. Nodes without all disks leave the rule.
+1. Nodes that can't start the guest leave the rule. Those with a late copy get a lower priority.
 2. Jobs are added and corrected.
 3. After the first complete copy, the HA resource is added as ``ignored``. PVE accepts a rule only
    for an existing resource, and does nothing with an ignored one.
@@ -14,6 +14,7 @@ from datetime import timedelta
 from qlop.features.survive.plan import jobs, obstacles, removal, rules, writes
 from qlop.guests.builder import approvals
 from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.config.can_start import Weight
 from qlop.guests.gates.ha_manager import RELEASED
 from qlop.model.desired.features.survive import MINUTE, Ha, Survival
 from qlop.model.desired.state import DesiredGuest
@@ -59,6 +60,7 @@ class GuestProtection:
         self._rule = next((one for one in have.rules if writes.is_own(builder, one)), None)
         self._targets = jobs.targets(builder, want, guest, needs, found)
         self._nodes = frozenset({guest.node, *self._other_nodes()})
+        self._lower = self._last_resorts()
 
     def _other_nodes(self) -> list[NodeName]:
         """Return the other nodes on which PVE HA may start the guest."""
@@ -69,9 +71,22 @@ class GuestProtection:
                 node
                 for node, job in self._jobs.items()
                 if node in self._targets and (job.has_copy or (job.is_current and node in before))
-                if not job.is_cut_off
+                if not job.is_cut_off and node in self._needs.nodes
             ]
         return [] if self._needs.ties else [n for n in nodes if allowed is None or n in allowed]
+
+    def _last_resorts(self) -> frozenset[NodeName]:
+        """Return the nodes with a device in use or with a late copy, if a better node is left."""
+        others, node = self._nodes - {self._guest.node}, self._builder.capacity.node
+        usable = {one for one in others if node(one).online and not node(one).maintenance}
+        lower = {one for one, why in self._needs.obstacles.items() if why.weight is Weight.IN_USE}
+        if self._needs.volumes:
+            times = (self._jobs[one].state.synced_at for one in usable - lower)
+            if newest := max(filter(None, times), default=None):
+                lower |= jobs.late(self._jobs, self._wanted.replication, newest)
+            else:  # The ages are unknown.
+                lower |= rules.last_resorts(self._rule)
+        return others & lower if usable - lower else frozenset()
 
     def plan(self) -> Held | Converged:
         """Plan the next step."""
@@ -97,9 +112,13 @@ class GuestProtection:
     def _narrow(self) -> Held | None:
         if self._rule is None or self._wanted.ha is None or self._have.resource is None:
             return None
-        if survive.nodes_in(self._rule.options) | rules.proven(self._rule) <= self._nodes:
+        listed = survive.nodes_in(self._rule.options)
+        is_ranked = rules.last_resorts(self._rule) == self._lower & listed
+        if is_ranked and listed | rules.proven(self._rule) <= self._nodes:
             return None
-        return self._send(rules.write(self._builder, self._guest, self._rule, self._nodes))
+        return self._send(
+            rules.write(self._builder, self._guest, self._rule, self._nodes, self._lower)
+        )
 
     def _keep_jobs(self) -> Held | None:
         builder, wanted = self._builder, self._wanted.replication
@@ -147,7 +166,7 @@ class GuestProtection:
             )
             builder.ask(Questions(ha_rules=held is not None))
             return held
-        if step := rules.write(builder, guest, rule, self._nodes):
+        if step := rules.write(builder, guest, rule, self._nodes, self._lower):
             return writes.send(builder, step)
         if rule is None:
             return Held(

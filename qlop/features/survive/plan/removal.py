@@ -5,7 +5,7 @@ from datetime import timedelta
 
 from qlop.features.survive.plan import writes
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.model.action.action import EditObject, RemoveObject
+from qlop.model.action.action import RemoveObject
 from qlop.model.action.action_id import action_id
 from qlop.model.ids import NodeName
 from qlop.model.observed import survive
@@ -100,16 +100,8 @@ def retire(
 def hand_over(builder: PlanBuilder, have: writes.Protection) -> Held:
     """Remove the marks from the objects of a released guest. The guest stays protected."""
     steps = (
-        writes.planned(
-            EditObject(
-                about=one.subject,
-                options={
-                    COMMENT: without_mark(one.options[COMMENT]),
-                    **{key: one.options[key] for key in one.options.keys() & {"type"}},
-                },
-            ),
-            "qlop no longer manages the guest",
-            one,
+        writes.edit(
+            one, {COMMENT: without_mark(one.options[COMMENT])}, "qlop no longer manages the guest"
         )
         for one in have.objects
         if writes.is_own(builder, one)

@@ -79,7 +79,9 @@ def _demands(builder: PlanBuilder) -> Mapping[NodeName, list[_Demand]]:
             nodes = list(needs.nodes)
             if guest is not None and needs.volumes:
                 existing = replication_targets.jobs_of(guest, source.observed)
-                nodes = jobs.targets(builder, want, guest, needs, existing)
+                nodes = [
+                    n for n in jobs.targets(builder, want, guest, needs, existing) if n in nodes
+                ]
             nodes = [n for n in nodes if n != home and builder.capacity.node(n).memory_bytes]
             memory = promised_bytes(guest, want) if guest else want.memory_bytes
             if nodes and not needs.ties:

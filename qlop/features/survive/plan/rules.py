@@ -32,15 +32,30 @@ def proven(rule: ObservedObject | None) -> frozenset[NodeName]:
     return survive.nodes_in({"nodes": listed})
 
 
+def last_resorts(rule: ObservedObject | None) -> frozenset[NodeName]:
+    """Return the nodes of a rule that have the lower priority."""
+    entries = rule.options.get("nodes", "").split(",") if rule else []
+    lower = frozenset(NodeName(entry) for entry in entries if ":" not in entry)
+    return lower if len(lower) < len(entries) else frozenset()
+
+
 def write(
     builder: PlanBuilder,
     guest: ObservedGuest,
     have: ObservedObject | None,
     nodes: Collection[NodeName],
+    lower: Collection[NodeName] = (),
 ) -> PlannedObject | None:
-    """Return the action after which the guest may run only on ``nodes``; None if that is so."""
+    """Return the action after which the guest may run only on ``nodes``; None if that is so.
+
+    PVE HA uses ``lower`` only if the others are offline. The guest's node is never among them, so
+    the guest does not move. With a rule between guests PVE allows no priorities, and they leave.
+    """
     listed = ",".join(sorted(nodes))
-    options = {"nodes": listed, COMMENT: f"Guest {guest.vmid}{_NODES}{listed}"}
+    entries = [node if node in lower or not lower else f"{node}:1" for node in nodes]
+    if lower and _has_affinity(builder, guest):
+        entries = [node for node in nodes if node not in lower]
+    options = {"nodes": ",".join(sorted(entries)), COMMENT: f"Guest {guest.vmid}{_NODES}{listed}"}
     if has_groups(builder):
         kind, options = SubjectKind.HA_GROUP, {**options, "restricted": "1"}
     else:
@@ -51,7 +66,16 @@ def write(
     subject = have.subject if have else Subject(kind, f"{writes.GROUP_PREFIX}{guest.vmid}")
     if have is None and subject.object_id in survive.objects_of(builder.source.observed, kind):
         return None
-    return writes.write(builder, subject, have, options, f"the disks are on {listed}")
+    note = f"; a failover should avoid {','.join(sorted(lower))}" if lower else ""
+    return writes.write(builder, subject, have, options, f"the disks are on {listed}{note}")
+
+
+def _has_affinity(builder: PlanBuilder, guest: ObservedGuest) -> bool:
+    return any(
+        rule.options.get("type") == survive.RESOURCE_RULE
+        and survive.sid_of(guest) in survive.resources_in(rule.options)
+        for rule in survive.objects_of(builder.source.observed, SubjectKind.HA_RULE).values()
+    )
 
 
 def foreign_hold(

@@ -87,9 +87,17 @@ def write(
     }
     if not differing:
         return None
-    if subject.kind is SubjectKind.HA_RULE:
-        differing["type"] = have.options["type"]  # PVE requires it.
-    return planned(EditObject(about=subject, options=differing), reason, have)
+    return edit(have, differing, reason)
+
+
+def edit(have: ObservedObject, options: Mapping[str, str], reason: str) -> PlannedObject:
+    """Return the action that sets options.
+
+    For a rule, PVE requires the type. pve-ha-manager 5.1.2 and 5.1.3 also require the resources.
+    """
+    required = (key for key in ("resources", "type") if key in have.options and key not in options)
+    options = {**options, **{key: have.options[key] for key in required}}
+    return planned(EditObject(about=have.subject, options=options), reason, have)
 
 
 def removal(have: ObservedObject, reason: str, **options: str) -> PlannedObject:

@@ -12,7 +12,7 @@ from qlop.model.plan.verdict import held_in
 from qlop.model.subject import Subject, SubjectKind
 from qlop.model.survive_status import SurviveState, SurviveStatus
 
-_QUESTIONS = Questions(node_limits=True, replication=True)
+_QUESTIONS = Questions(node_limits=True, replication=True, ha_services=True)
 
 
 class OutlookCheck:
@@ -40,7 +40,7 @@ class OutlookCheck:
     def needs_new_jobs(self, now: datetime) -> bool:
         """Return whether a copy is about to become late. The jobs may be a minute old."""
         return any(
-            one.state is SurviveState.READY and one.alert_at and one.alert_at <= now
+            one.state is not SurviveState.LATE and one.alert_at and one.alert_at <= now
             for one in self._found
         )
 
@@ -83,5 +83,8 @@ class OutlookCheck:
                 one = outlook.judged(declared, guest, source, recoveries)
                 if source.observed.is_online(guest.node):
                     one = outlook.with_last_copy(one, last.get(name))
+                one = outlook.with_doubt(
+                    one, recoveries[vmid].doubt if vmid in recoveries else None
+                )
                 found.append(outlook.with_hold(one, held_in(verdict.verdict) if verdict else None))
         return tuple(found)

@@ -13,7 +13,7 @@ from qlop.model.privileges import privileges_at
 from qlop.model.subject import SURVIVE_KINDS, SubjectKind
 from qlop.ports import PveApi
 from qlop.pve.calls import object_calls, read_calls
-from qlop.pve.parsers import parse, parse_objects, parse_survive
+from qlop.pve.parsers import parse, parse_objects
 from qlop.pve.parsers.payload import Row
 from qlop.pve.reads import api_reads
 
@@ -36,9 +36,7 @@ class ProtectionReader:
         self._api = api
         self._read_at: datetime | None = None
         self._in_ha: frozenset[str] = frozenset()
-        self._qdevice_at: datetime | None = None
         self.found: Mapping[SubjectKind, ObservedObjects] = {}
-        self.has_qdevice: Known[bool] | Unknown | None = None
 
     def forget(self) -> None:
         """Read everything again in the next observation."""
@@ -48,7 +46,6 @@ class ProtectionReader:
         """Read the lists if they are due, and return whether they were. ``rows`` are the guests."""
         is_unknown = any(isinstance(one.found, Unknown) for one in self.found.values())
         period = RETRY if is_unknown or asked.ha_rules else PERIOD
-        await self._read_qdevice(now, period, wanted=asked.qdevice)
         if asked.objects.isdisjoint(SURVIVE_KINDS):
             self.found, self._read_at = {}, None
             return False
@@ -80,14 +77,6 @@ class ProtectionReader:
         }
         if listed != reported:
             self.forget()
-
-    async def _read_qdevice(self, now: datetime, period: timedelta, *, wanted: bool) -> None:
-        period = period if isinstance(self.has_qdevice, Known) else RETRY
-        if not wanted:
-            self.has_qdevice = self._qdevice_at = None
-        elif self._qdevice_at is None or abs(now - self._qdevice_at) >= period:
-            self._qdevice_at, call = now, read_calls.qdevice()
-            self.has_qdevice = await api_reads.ask(self._api, call, parse_survive.parse_qdevice)
 
     async def _read(self, now: datetime) -> Mapping[SubjectKind, ObservedObjects]:
         api = self._api

@@ -31,14 +31,23 @@ def outlook_text(one: SurviveStatus, now: datetime) -> str:
 
 
 def _result(one: SurviveStatus, now: datetime) -> str:
-    if one.state is SurviveState.BROKEN and one.has_ha and one.targets:
+    if (
+        (
+            one.state is SurviveState.BROKEN
+            or (one.state is SurviveState.PREPARING and not one.is_certain)
+        )
+        and one.has_ha
+        and one.targets
+    ):
         return f"{one.guest} may stay down"
     if one.state in {SurviveState.BROKEN, SurviveState.PREPARING}:
         return f"{one.guest} stays down"
-    if one.state is SurviveState.LATE and one.copied_at is None:
+    if one.state is SurviveState.LATE and (one.copied_at is None or not one.is_certain):
         return f"{one.guest} may start from an old copy, or stay down"
     loss = f"up to {age_text(now - one.copied_at)} of data" if one.copied_at else "no data"
     nodes = " or ".join(one.targets)
+    if one.stays_stopped:
+        return f"{one.guest} moves to {nodes}, stays stopped, and loses {loss}"
     if one.has_ha:
         return f"{one.guest} starts on {nodes} and loses {loss}"
     return f"{one.guest} stays down. A start by hand on {nodes} loses {loss}"

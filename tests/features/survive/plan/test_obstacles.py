@@ -51,7 +51,7 @@ async def test_local_cd_ties_the_guest_until_it_is_ejected(site):
     )
 )
 async def test_storage_of_one_node_is_reported(site):
-    assert "pve2 has no storage tank" in (await site.holds("no-node")).message
+    assert "pve2 has no active storage tank" in (await site.holds("no-node")).message
 
 
 @on_site(

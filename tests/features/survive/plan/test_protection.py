@@ -1,6 +1,7 @@
 """qlop derives jobs, resources and rules in a safe order, and keeps them."""
 
 import asyncio
+import re
 from dataclasses import replace
 
 import pytest
@@ -196,14 +197,16 @@ async def test_vanished_guest_leaves_ha_and_keeps_its_copies(site):
 
 
 @on_site()
-async def test_idle_cycles_ask_each_node_with_jobs_once_a_minute(site):
+async def test_idle_cycles_ask_pve_ha_and_each_node_with_jobs_once_a_minute(site):
     await site.protected()
     await asyncio.sleep(120)
     calls = await _calls_during(site, 600)
-    assert {path for path in calls if "replication" in path or "/ha/" in path} == {
-        "/nodes/pve1/replication"
+    paths = {
+        path for path in calls if re.search("replication|/ha/|/cluster/config|/network", path)
     }
-    assert 8 <= calls.count("/nodes/pve1/replication") <= 10
+    of_ha = {f"/cluster/ha/{path}" for path in ("status/current", "rules", "resources")}
+    assert paths == {"/nodes/pve1/replication", *of_ha}
+    assert all(8 <= calls.count(path) <= 10 for path in paths)
 
 
 @on_site(db=PLAIN)

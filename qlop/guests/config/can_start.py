@@ -1,0 +1,258 @@
+"""Answer whether a guest can start on a node. Each rule that chooses or promises a node asks here.
+
+Free memory and space are left to the caller, because they depend on all guests of a plan.
+"""
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import replace
+from enum import IntEnum
+from shlex import quote
+from typing import NamedTuple
+
+from qlop.guests.builder.capacity import Capacity, promised_bytes
+from qlop.guests.builder.missing_privilege import VNET
+from qlop.guests.config import device_check
+from qlop.guests.ownership.marks import config_of
+from qlop.model.desired.state import DesiredGuest
+from qlop.model.guest import hotplug, node_device, node_ties, start_needs
+from qlop.model.guest.guest import Power
+from qlop.model.guest.start_needs import StartNeeds
+from qlop.model.ids import NodeName, StorageId
+from qlop.model.observed.node_offers import Bridge, Site
+from qlop.model.observed.reading import Known
+from qlop.model.observed.state import ObservedGuest
+from qlop.model.plan.verdict import Hold
+
+_READ = "Check that the node answers, and run `qlop doctor`."
+_CPU = (
+    "Write a cpu.type that all nodes have, such as x86-64-v2, and check cpu.flags and hugepages."
+)
+
+
+class Weight(IntEnum):
+    """How certain an obstacle is. A promise needs none at all; a change ignores ``UNKNOWN``."""
+
+    UNKNOWN = 0
+    PASSING = 1
+    """It may end without a change of the node, so HA rules do not follow it."""
+    IN_USE = 2
+    LASTING = 3
+
+
+class Obstacle(NamedTuple):
+    """Why a guest may not start on a node. ``text`` follows the name of the node."""
+
+    reason: Hold
+    text: str
+    remedy: str
+    weight: Weight = Weight.LASTING
+
+
+def obstacle(
+    needs: StartNeeds, node: NodeName, capacity: Capacity, rivals: Sequence[ObservedGuest] = ()
+) -> Obstacle | None:
+    """Return the worst obstacle, None if the guest can start. ``rivals`` arrive at the same time."""
+    return max(obstacles(needs, node, capacity, rivals), key=lambda one: one.weight, default=None)
+
+
+def refusal(needs: StartNeeds, node: NodeName, capacity: Capacity) -> Obstacle | None:
+    """Return the worst obstacle that is known."""
+    found = obstacle(needs, node, capacity)
+    return found if found and found.weight is not Weight.UNKNOWN else None
+
+
+def obstacles(
+    needs: StartNeeds, node: NodeName, capacity: Capacity, rivals: Sequence[ObservedGuest] = ()
+) -> Iterator[Obstacle]:
+    """Yield all obstacles."""
+    yield from _of_devices(needs, node, capacity, rivals)
+    yield from _of_processor(needs, node, capacity)
+    for storage in needs.storages:
+        yield from _of_storage(storage, node, capacity)
+    yield from _of_bridges(needs, node, capacity)
+    for volume in needs.volumes:
+        yield from _of_volume(volume, node, capacity)
+
+
+def needs_of(guest: ObservedGuest, want: DesiredGuest | None = None) -> StartNeeds:
+    """Return the needs of a guest with a known configuration.
+
+    Device files of a container tie it only if its manifest names no nodes for them.
+    """
+    have = config_of(guest)
+    paths = {slot: (disk.volume, disk.properties) for slot, disk in have.disks.items()}
+    ties = sorted(node_ties.of_options(have.options) | node_ties.of_disks(paths))
+    is_placed = want is None or want.placement.allowed is not None
+    return replace(
+        start_needs.of_hardware(guest.kind, have.options, [*have.disks.values()]),
+        home=guest.node,
+        is_cpu_tried=guest.power is Power.RUNNING and "cpu" not in have.pending,
+        runs=bool(promised_bytes(guest, want)),
+        ties=[key for key in ties if not (is_placed and key.startswith("dev"))],
+        nics=[
+            nic.properties
+            for nics in (have.nics, have.running_nics)
+            for _, nic in sorted(nics.items())
+        ],
+    )
+
+
+def declared(want: DesiredGuest, volumes: Sequence[str] = ()) -> StartNeeds:
+    """Return the needs of a manifest and of ``volumes``, without the storages of new disks."""
+    needs = start_needs.of_hardware(want.kind, want.options, None)
+    nics, runs = [nic.properties for nic in want.nics], want.power is Power.RUNNING
+    return replace(needs, runs=runs, nics=nics, volumes=[*needs.volumes, *volumes])
+
+
+def download_command(volume: str, node: NodeName) -> str:
+    """Return root's command that puts a file on a storage."""
+    storage, _, path = volume.partition(":")
+    content, _, name = path.partition("/")
+    return (
+        f"pvesh create /nodes/{node}/storage/{storage}/download-url --content {content}"
+        f" --filename {quote(name)} --url URL"
+    )
+
+
+def _of_devices(
+    needs: StartNeeds, node: NodeName, capacity: Capacity, rivals: Sequence[ObservedGuest]
+) -> Iterator[Obstacle]:
+    if needs.ties and node != needs.home:
+        text = f"lacks {needs.ties[0]} of {needs.home}"
+        yield Obstacle(Hold.NO_DEVICE, text, "Use a shared storage or a resource mapping.")
+    for device in needs.mappings:
+        found = capacity.mapping(device)
+        if found is None:
+            yield Obstacle(Hold.NO_DEVICE, f"may lack the {device}", _READ, Weight.UNKNOWN)
+        elif text := device_check.lacks(device, node, capacity):
+            # An existing guest may have a mapping that the token does not see.
+            weight = Weight.UNKNOWN if needs.home else Weight.PASSING
+            weight = Weight.LASTING if isinstance(found, Known) else weight
+            yield Obstacle(Hold.NO_DEVICE, text, device_check.REMEDY, weight)
+    arrives = needs.runs and node != needs.home and (needs.mappings or needs.home is None)
+    if arrives and (text := device_check.taken(needs.options, node, capacity, rivals)):
+        yield Obstacle(Hold.NO_DEVICE, text, device_check.REMEDY, Weight.IN_USE)
+
+
+def _of_processor(needs: StartNeeds, node: NodeName, capacity: Capacity) -> Iterator[Obstacle]:
+    if 0 < (cores := capacity.node(node).cores) < needs.cores:
+        text = f"has {cores} processor cores, {needs.cores} are required"
+        yield Obstacle(Hold.NO_CAPACITY, text, "Give the guest fewer cores.")
+    if size := start_needs.missed_page_mib(needs.options):
+        remedy = f"Write a memory that is a multiple of {size}MiB."
+        yield Obstacle(Hold.NO_NODE, "can't divide the memory into huge pages", remedy)
+    cpu = capacity.cpu(node, ask=needs.depends_on_cpu)
+    if cpu is None or not cpu.flags:
+        if needs.depends_on_cpu:
+            yield Obstacle(Hold.NO_NODE, "has not reported its processor", _READ, Weight.UNKNOWN)
+        return
+    if needs.uses_kvm and not cpu.has_kvm:
+        remedy = f"Enable it in the firmware of {node}."
+        yield Obstacle(Hold.NO_NODE, "has no hardware virtualization", remedy)
+    if lacking := sorted(needs.cpu_flags - cpu.flags):
+        yield Obstacle(Hold.NO_NODE, f"has a processor without {', '.join(lacking[:3])}", _CPU)
+    if needs.has_other_cpu_flags and not _is_tried(needs, cpu.flags, capacity):
+        text = "has a processor on which this CPU type has not run"
+        yield Obstacle(Hold.NO_NODE, text, _CPU, Weight.UNKNOWN)
+    pages = needs.options.get("hugepages")
+    if pages == "1024" or (pages and hotplug.number(needs.options, "sockets") > cpu.sockets):
+        remedy = (
+            "PVE does not show them. Use pages of 2MiB, and no more sockets than the node has."
+        )
+        yield Obstacle(Hold.NO_NODE, "may lack free huge pages", remedy, Weight.UNKNOWN)
+
+
+def _is_tried(needs: StartNeeds, flags: frozenset[str], capacity: Capacity) -> bool:
+    """Return whether the guest runs with its CPU type on a processor with no more flags."""
+    own = capacity.cpu(needs.home, ask=True) if needs.home and needs.is_cpu_tried else None
+    return own is not None and own.flags <= flags
+
+
+def _of_storage(storage: StorageId, node: NodeName, capacity: Capacity) -> Iterator[Obstacle]:
+    found = capacity.observed.storages.get((storage, node))
+    if found is None or not found.active:
+        remedy = f"Make the storage available on {node}, or choose another storage."
+        weight = Weight.PASSING if found else Weight.LASTING
+        yield Obstacle(Hold.NO_STORAGE, f"has no active storage {storage}", remedy, weight)
+
+
+def _of_bridges(needs: StartNeeds, node: NodeName, capacity: Capacity) -> Iterator[Obstacle]:
+    site = capacity.site() if needs.nics else None
+    for nic in needs.nics:
+        if site is None or node not in site.bridges:
+            yield Obstacle(Hold.NO_BRIDGE, "has not reported its bridges", _READ, Weight.UNKNOWN)
+        elif text := bridge_problem(nic, site.bridges[node], is_new=needs.home is None):
+            # A bridge that no node lists may be a VNet that the token can't see.
+            is_seen = any(nic["bridge"] in found for found in site.bridges.values())
+            remedy = f"Create or correct the bridge on {node}. {'' if is_seen else VNET}".strip()
+            yield Obstacle(
+                Hold.NO_BRIDGE, text, remedy, Weight.LASTING if is_seen else Weight.PASSING
+            )
+        elif bridge_problem(nic, site.bridges[node], is_new=True) and _differs(
+            needs, nic, node, site
+        ):
+            text = f"may not carry the MTU or the VLAN of the guest on {nic['bridge']}"
+            remedy = f"Give the bridge the same settings as on {needs.home}."
+            yield Obstacle(Hold.NO_BRIDGE, text, remedy, Weight.UNKNOWN)
+
+
+def _differs(needs: StartNeeds, nic: Mapping[str, str], node: NodeName, site: Site) -> bool:
+    own = site.bridges.get(needs.home or node, {})
+    return own.get(nic["bridge"]) != site.bridges[node][nic["bridge"]]
+
+
+def _of_volume(volume: str, node: NodeName, capacity: Capacity) -> Iterator[Obstacle]:
+    storage, is_snippet = StorageId(volume.partition(":")[0]), ":snippets/" in volume
+    yield from _of_storage(storage, node, capacity)
+    if not (is_snippet or ":iso/" in volume or node_device.owner_of(volume)):
+        return  # PVE does not list a LUN for a token, because it has no VMID.
+    site, rights = capacity.site(volume), capacity.token_rights() if is_snippet else None
+    files = site.files.get((storage, node)) if site is not None else None
+    if files is not None and volume in files:
+        return
+    if files is None or (is_snippet and rights is None):
+        yield Obstacle(Hold.NO_STORAGE, f"may lack {volume}", _READ, Weight.UNKNOWN)
+    elif rights is not None and rights.lacks("Datastore.Allocate", f"/storage/{storage}"):
+        # ``check_volume_access`` in PVE/Storage.pm
+        remedy = f"To see snippets, the token needs Datastore.Allocate on /storage/{storage}: see docs/nodes.md#privileges."
+        yield Obstacle(Hold.NO_TEMPLATE, f"may lack {volume}", remedy, Weight.UNKNOWN)
+    elif is_snippet:
+        remedy = f"Correct its name, or copy the file to each node. `pvesm path {quote(volume)}` prints its path."
+        yield Obstacle(Hold.NO_TEMPLATE, f"lacks the file {volume}", remedy)
+    elif ":iso/" in volume:
+        command = download_command(volume, node)
+        remedy = (
+            f"Correct or empty the CD drive, or download the file as root on {node}: `{command}`."
+        )
+        yield Obstacle(Hold.NO_STORAGE, f"lacks the volume {volume}", remedy)
+    else:
+        remedy = "Correct the manifest, or add what is missing on the node."
+        yield Obstacle(Hold.NO_STORAGE, f"lacks the volume {volume}", remedy)
+
+
+def bridge_problem(
+    nic: Mapping[str, str], bridges: Mapping[str, Bridge], *, is_new: bool = False
+) -> str:
+    """Return why a node with these bridges can't connect a NIC, empty if it can.
+
+    A bridge without an MTU of its own may have that of its port, which PVE does not show. So
+    Linux's default counts only for a NIC that ``is_new`` or changed.
+    """
+    name, tag = nic.get("bridge", ""), nic.get("tag", "")
+    bridge = bridges.get(name)
+    if not name:
+        return ""
+    if bridge is None:
+        return f"has no bridge {name} that qlop may use"
+    if nic.get("trunks") and bridge.filters_vlans is False:
+        return f"has bridge {name}, which is not VLAN-aware, but trunks are configured"
+    if tag.isdecimal() and not bridge.carries(int(tag)):
+        return f"has bridge {name}, which does not carry VLAN {tag}"
+    if tag and is_new and bridge.lacks_port and not bridge.filters_vlans:
+        # ``activate_bridge_vlan`` (PVE/Network.pm) makes the VLAN on a physical port.
+        return f"has bridge {name}, which has no port and is not VLAN-aware, but a VLAN is set"
+    mtu, limit = nic.get("mtu", ""), bridge.mtu or (bridge.default_mtu if is_new else None)
+    has_mtu = mtu.isdecimal() and nic.get("model", "virtio") == "virtio"
+    if has_mtu and limit is not None and int(mtu) > limit:
+        return f"has bridge {name} with MTU {limit} (raise it to {mtu}, or write mtu: none)"
+    return ""

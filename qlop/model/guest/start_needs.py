@@ -1,0 +1,96 @@
+"""Describe what a guest needs from a node to start there."""
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+
+from qlop.model.guest import hotplug, node_device
+from qlop.model.guest.device import is_cloud_init_drive
+from qlop.model.guest.guest import Disk, GuestKind, Properties
+from qlop.model.guest.node_device import Device, Options
+from qlop.model.ids import NodeName, StorageId
+
+_V2 = "popcnt pni sse4_1 sse4_2 ssse3"
+_V3 = f"{_V2} aes avx avx2 bmi1 bmi2 f16c fma abm movbe xsave"
+_CPU_TYPES = {
+    **dict.fromkeys(("host", "max", "kvm64", "kvm32", "qemu64", "qemu32"), ""),
+    "x86-64-v2": _V2,
+    "x86-64-v2-AES": f"{_V2} aes",
+    "x86-64-v3": _V3,
+    "x86-64-v4": f"{_V3} avx512f avx512bw avx512cd avx512dq avx512vl",
+}
+"""The flags of each type (PVE/QemuServer/CPUConfig.pm). Only QEMU knows those of other types."""
+
+_LINUX_FLAGS = frozenset({"aes", "pcid", "pdpe1gb"})
+"""The additional flags that have the same name on the node."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class StartNeeds:
+    """The needs of a guest, without its memory and space."""
+
+    options: Options = field(default_factory=dict)
+    home: NodeName | None = None
+    """The node of an existing guest. None if no guest has tried these values."""
+    runs: bool = False
+    """Whether it needs its devices for itself."""
+    ties: Sequence[str] = ()
+    """Its devices and directories that only ``home`` has."""
+    mappings: Sequence[Device] = ()
+    storages: Sequence[StorageId] = ()
+    nics: Sequence[Properties] = ()
+    volumes: Sequence[str] = ()
+    """Snippets, ISO files and other volumes that must exist already."""
+    cores: int = 0
+    uses_kvm: bool = False
+    cpu_flags: frozenset[str] = frozenset()
+    has_other_cpu_flags: bool = False
+    is_cpu_tried: bool = False
+    """Whether the guest runs with this CPU type on ``home``."""
+
+    @property
+    def depends_on_cpu(self) -> bool:
+        """Return whether some usual processors can't run the guest."""
+        return bool(self.cpu_flags or self.has_other_cpu_flags or self.options.get("hugepages"))
+
+
+def of_hardware(kind: GuestKind, options: Options, disks: Sequence[Disk] | None) -> StartNeeds:
+    """Return the needs that follow from options, and from drives if they are known."""
+    is_vm, cpu = kind is GuestKind.VM, _properties(options, "cpu")
+    uses_kvm = is_vm and options.get("kvm") != "0"
+    model = cpu.get("cputype") or "kvm64"
+    if not uses_kvm or model == "host":  # PVE enforces no flag then.
+        model, cpu = "host", {}
+    added = {flag[1:] for flag in cpu.get("flags", "").split(";") if flag.startswith("+")}
+    added |= {"pdpe1gb"} if options.get("hugepages") == "1024" else set()
+    has_drive = disks is None or any(map(is_cloud_init_drive, disks))
+    volumes = (
+        *(_properties(options, "cicustom").values() if has_drive else ()),
+        str(options.get("hookscript", "")),
+        *(disk.volume for disk in disks or () if ":iso/" in disk.volume),
+    )
+    return StartNeeds(
+        options=options,
+        mappings=node_device.mappings(options),
+        storages=sorted({disk.storage for disk in disks or () if disk.storage is not None}),
+        volumes=[volume for volume in volumes if ":" in volume],
+        cores=hotplug.cores_of(options) if is_vm else 0,
+        uses_kvm=uses_kvm,
+        cpu_flags=frozenset({*_CPU_TYPES.get(model, "").split(), *(added & _LINUX_FLAGS)}),
+        has_other_cpu_flags=model not in _CPU_TYPES or not added <= _LINUX_FLAGS,
+    )
+
+
+def missed_page_mib(options: Options) -> int:
+    """Return the size of which ``memory`` must be a multiple and is not, else 0.
+
+    Each socket needs whole huge pages (``hugepages_topology``, PVE/QemuServer/Memory.pm).
+    """
+    if not options.get("hugepages") or "numa0" in options or "memory" in hotplug.features(options):
+        return 0
+    size = (1024 if options["hugepages"] == "1024" else 2) * hotplug.number(options, "sockets")
+    return size if size and hotplug.number(options, "memory") % size else 0
+
+
+def _properties(options: Options, key: str) -> Mapping[str, str]:
+    found = options.get(key, "")
+    return {} if isinstance(found, str) else found

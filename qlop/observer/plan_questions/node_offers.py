@@ -1,0 +1,90 @@
+"""Read what the nodes have for the existing guests, for the check of node failures."""
+
+from collections.abc import Mapping
+from dataclasses import replace
+from datetime import datetime
+
+from qlop.features.drain.run.read_node_limits import PERIOD, SHORT_PERIOD
+from qlop.model.evidence import Fact, ReadTimes
+from qlop.model.guest import start_needs
+from qlop.model.ids import NodeName, VmId
+from qlop.model.observed.node_offers import NodeOffers
+from qlop.model.observed.reading import Known
+from qlop.model.observed.state import ObservedGuest
+from qlop.model.plan.questions import Questions
+from qlop.observer.plan_questions.mappings import MappingReader
+from qlop.observer.plan_questions.token_rights import TokenRightsReader
+from qlop.ports import PveApi
+from qlop.pve.reads.assemble import Overview
+from qlop.pve.reads.node_offers import SiteReader
+
+
+class OfferReader:
+    """Reads the offers when they are old, or when a node or a need is new."""
+
+    def __init__(self, api: PveApi) -> None:
+        self._site, self._mappings = SiteReader(api), MappingReader(api)
+        self._rights = TokenRightsReader(api)
+        self._guests: Mapping[VmId, ObservedGuest] = {}
+        self._needs: dict[VmId, start_needs.StartNeeds] = {}
+        self._needed = self._answered = Questions()
+        self._nodes: frozenset[NodeName] = frozenset()
+        self._tried_at: datetime | None = None
+        self.read_at: ReadTimes = {}
+        self.found = NodeOffers()
+
+    async def read_due(
+        self,
+        now: datetime,
+        asked: Questions,
+        guests: Mapping[VmId, ObservedGuest],
+        overview: Overview,
+    ) -> None:
+        """Read the offers. An offline node keeps its last ones, so that HA rules stay the same."""
+        if not asked.node_limits or len(overview.online) < 2:
+            return
+        if guests is not self._guests:
+            self._note_needs(guests)
+        needed = replace(self._needed, cpus=True) if asked.ha_services else self._needed
+        has_failed = asked.ha_services and self.read_at.get(Fact.NODE_OFFERS) != self._tried_at
+        period = SHORT_PERIOD if asked.fresh_offers or has_failed else PERIOD
+        is_fresh = self._tried_at is not None and abs(now - self._tried_at) < period
+        self._nodes &= overview.online
+        if is_fresh and self._nodes == overview.online and needed.is_answered_by(self._answered):
+            return
+        self._tried_at, self._nodes, self._answered = now, frozenset(overview.online), needed
+        old, new = self.found.site, await self._site.read(needed.files, overview, cpus=needed.cpus)
+        await self._mappings.read_due(now, needed.mappings)
+        await self._rights.read_due(now, wanted=any(":snippets/" in one for one in needed.files))
+        if self._nodes <= new.bridges.keys() and (
+            not needed.cpus or self._nodes <= new.cpus.keys()
+        ):
+            self.read_at = {Fact.NODE_OFFERS: now}
+        kept = old.files if needed.files <= self.found.sought_files else {}
+        files = {place: found for place, found in kept.items() if place[1] not in self._nodes}
+        bridges, cpus = {**old.bridges, **new.bridges}, {**old.cpus, **new.cpus}
+        self.found = NodeOffers(
+            site=replace(old, bridges=bridges, cpus=cpus, files={**files, **new.files}),
+            sought_files=needed.files,
+            mappings=self._mappings.found,
+            token_rights=self._rights.found,
+        )
+
+    def _note_needs(self, guests: Mapping[VmId, ObservedGuest]) -> None:
+        for vmid, guest in guests.items():
+            if guest is not self._guests.get(vmid) and isinstance(guest.config, Known):
+                have = guest.config.value
+                disks = [*have.disks.values()]
+                self._needs[vmid] = start_needs.of_hardware(guest.kind, have.options, disks)
+        self._guests = guests
+        self._needs = {
+            vmid: one
+            for vmid, one in self._needs.items()
+            if vmid in guests and not guests[vmid].template
+        }
+        needs = self._needs.values()
+        self._needed = Questions(
+            files=frozenset(volume for one in needs for volume in one.volumes),
+            mappings=frozenset(device.kind for one in needs for device in one.mappings),
+            cpus=any(one.depends_on_cpu for one in needs),
+        )
