@@ -25,7 +25,7 @@ from qlop.guests.placement import choose_node, find_template
 from qlop.guests.preconditions import availability
 from qlop.guests.replacement import handover, predecessor, replace_guest
 from qlop.guests.restore import missing, swap, undo
-from qlop.guests.rollback import replication_base, rollback_snapshot, trial
+from qlop.guests.rollback import bad_revision, replication_base, rollback_snapshot, trial
 from qlop.model.action.action import RegenerateCloudInit, ShutdownGuest
 from qlop.model.action.action_id import action_id
 from qlop.model.desired.change_policy import POWER, UNUSED_GUEST_POLICY, ChangeMode
@@ -164,6 +164,7 @@ def _changes(
     parts.add(Proposal(held=start_hold) if start_hold else _power(builder, want, guest, have))
     parts.add(reboot.plan_reboot(builder, want, guest, have, parts))
     steps, held = trial.as_trial(builder, want, guest, have, parts.steps)
+    held = bad_revision.withdraw_requests(builder, want, guest, parts) or held
     holds = parts.holds if held is None else [held, *parts.holds]
     if not steps:
         steps += rollback_snapshot.cleanup(builder, want, guest, have)

@@ -6,6 +6,7 @@ from qlop.model.action.action import RemoveObject
 from qlop.model.active_orders import in_force
 from qlop.model.desired.backup_job import policy_of_job
 from qlop.model.desired.backup_retention import RetentionPolicy
+from qlop.model.desired.change_policy import ChangeMode
 from qlop.model.finding import Finding
 from qlop.model.guest.guest import Power
 from qlop.model.guest.impact import Impact
@@ -39,6 +40,17 @@ def check_job(
         config = known_config(source.observed.guests.get(vmid))
         if config is not None and (config.mark is None or config.mark.cluster not in names):
             yield refused(planned, "not-ours", f"backs up guest {vmid}, which is not managed")
+    is_new = any(
+        before.get(key) != after.options.get(key) for key in (backup_job.MODE, backup_job.SCHEDULE)
+    )
+    if is_new and after.options.get(backup_job.MODE) in {"stop", "suspend"}:
+        asks = any(
+            want.change_policy.of_impact(Impact.DOWNTIME) is not ChangeMode.DO
+            for want in source.desired.guests.values()
+            if want.service == planned.action.about.name
+        )
+        if asks and not is_approved(source, in_force(source.orders, source.now), planned):
+            yield refused(planned, "consent", "interrupts guests for backups without an approval")
     policy = policy_of_job(after)
     shortened = {vmid for vmid in vmids if _goes_sooner(source, planned, vmid, policy, names)}
     has_consent = planned.impact is Impact.DATA_LOSS and is_approved(

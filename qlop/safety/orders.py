@@ -6,8 +6,11 @@ This uses only the orders, the manifests and the clock, not the results of ``pla
 from collections.abc import Collection, Iterator
 
 from qlop.model.action.action import (
+    BackUpGuest,
+    ConfigureGuest,
     Creation,
     DeleteSnapshot,
+    EditObject,
     MarkForReplacement,
     MigrateGuest,
     ProvisionGuest,
@@ -28,17 +31,21 @@ from qlop.model.desired.change_policy import (
     ChangeMode,
     strictest,
 )
+from qlop.model.desired.features.backups import BackupMode
+from qlop.model.desired.schedule import pve_calendar_event
 from qlop.model.desired.scheduled_snapshot import is_scheduled
 from qlop.model.desired.site_policy import Disruption
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.finding import Finding
 from qlop.model.guest.impact import Impact
+from qlop.model.guest.owner_mark import OwnerMark
 from qlop.model.guest.software_run import RunKind
 from qlop.model.history.backup_retention import RetentionApproved
 from qlop.model.history.trial import TrialRole
 from qlop.model.ids import GuestName, ServiceName, VmId
+from qlop.model.observed import backup_job
 from qlop.model.plan.plan import Plan, PlanInput, Planned, PlannedAction
-from qlop.safety import firewall_cut_off, restores
+from qlop.safety import firewall_cut_off, limit_cuts, restores
 from qlop.safety.finding import broken, refused
 from qlop.safety.managed_guests import known_config, managed_guests
 from qlop.safety.templates import is_on_template
@@ -141,6 +148,14 @@ def _is_allowed(
     mode = _mode(source, want, planned, is_replaced=is_replaced)
     if isinstance(planned.action, ShutdownGuest) and _was_shut_down(source, planned):
         mode = want.change_policy.of_field(POWER) or ChangeMode.DO
+    if _needs_a_person(source, orders, want, planned, None if guest.vmid in marked else mark):
+        mode = strictest(mode, ChangeMode.ASK)
+    return _has_consent(source, orders, want, planned, mode)
+
+
+def _has_consent(
+    source: PlanInput, orders: Orders, want: DesiredGuest, planned: PlannedAction, mode: ChangeMode
+) -> bool:
     if mode is ChangeMode.DO:
         return True
     if mode not in {ChangeMode.WINDOW, ChangeMode.ASK}:
@@ -151,6 +166,45 @@ def _is_allowed(
         blackouts = source.desired.cluster.policy.blackouts
         return maintenance_times.is_open(want.windows, blackouts, source.cluster_now)
     return is_approved(source, orders, planned)
+
+
+def _needs_a_person(
+    source: PlanInput,
+    orders: Orders,
+    want: DesiredGuest,
+    planned: PlannedAction,
+    mark: OwnerMark | None,
+) -> bool:
+    """Return whether an action needs an approval because of its values or its time."""
+    action, policy, now = planned.action, want.change_policy, source.now
+    if isinstance(action, ConfigureGuest):
+        return any(
+            is_approved(source, orders, planned)  # It may have been a cut when it was approved.
+            or (
+                is_cut and ChangeMode.DO not in {policy.of(one, Impact.DOWNTIME) for one in fields}
+            )
+            for fields, is_cut in limit_cuts.lowered_fields(source, action)
+        )
+    if isinstance(action, BackUpGuest) and action.mode is not BackupMode.SNAPSHOT:
+        backup = source.desired.services[want.service].backup
+        times = pve_calendar_event(backup.schedule.cron) if backup else ""
+        options = {backup_job.MODE: action.mode.value, backup_job.SCHEDULE: times}
+        edit = EditObject(about=backup_job.job_of(want.service), options=options)
+        given = source.orders.approvals.get(approval_key(edit))
+        is_given = given is not None and (given.since or now) <= now
+        return not is_given and policy.of_impact(Impact.DOWNTIME) is not ChangeMode.DO
+    if not isinstance(action, ShutdownGuest) or mark is None or not mark.next_build:
+        return False
+    marking = MarkForReplacement(
+        subject=action.subject, vmid=action.vmid, kind=action.kind, node=action.node,
+        digest="", writes={}, build=mark.next_build, moved_disks=mark.moved_disks,
+    )  # fmt: skip
+    given = source.orders.approvals.get(approval_key(marking))
+    given = given or next(source.orders.approvals_before_rename(marking), None)
+    mode = policy.of(REPLACE, Impact.DOWNTIME)
+    if mode is ChangeMode.WINDOW or policy.of(REPLACE, Impact.DATA_LOSS) is not ChangeMode.ASK:
+        return False
+    return not (given.since or now) <= now < given.until if given else mode is ChangeMode.ASK
 
 
 def _prunes_a_schedule(planned: PlannedAction) -> bool:

@@ -237,7 +237,8 @@ def test_each_kind_of_action_has_its_own_mode():
         ),
         shutdown_after_a_start=SHUTDOWN.but("consent", history=ended("web/shutdown", "web/start")),
         write_after_a_shutdown=ASKS.but("consent", history=ended("web/shutdown")),
-        shutdown_of_a_replaced_guest=REPLACED,
+        shutdown_of_a_replaced_guest=REPLACED.but(wants=policy(ASK, replace=DO)),
+        approval_of_the_replacement_is_gone=REPLACED.but("consent"),
         shutdown_of_a_replaced_guest_waits=REPLACED.but(
             "consent", wants=policy(DO, replace=WINDOW)
         ),

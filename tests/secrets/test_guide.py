@@ -11,6 +11,7 @@ import pytest
 from typing_extensions import override
 
 from pvesim.messages import SimRequest, SimResponse
+from pvesim.qemu.config import stored_password
 from qlop import age
 from qlop.model.masking import spellings
 from tests.e2e import served
@@ -66,7 +67,8 @@ def checked_service(port: int) -> str:
 
 def passwords(site: Site) -> list[str]:
     guests = [*site.cluster.world.guests.values()]
-    return [one.config["cipassword"] for one in guests if "cipassword" in one.config]
+    plain = {stored_password(one, "l26"): one for one in (PASSWORD, NEW_PASSWORD)}
+    return [plain[one.config["cipassword"]] for one in guests if "cipassword" in one.config]
 
 
 def repeat_password(request: SimRequest, response: SimResponse) -> SimResponse:

@@ -24,6 +24,8 @@ class Proposal:
     note: str = ""
     warnings: tuple[str, ...] = ()
     """Differences that the manifest only reports (``changes: report``)."""
+    waiting: ProposedAction | None = None
+    """The action for which ``held`` awaits a window or an approval."""
 
     @staticmethod
     def hold(reason: Hold, message: str, remedy: str = "") -> "Proposal":

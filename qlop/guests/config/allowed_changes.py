@@ -14,6 +14,7 @@ from qlop.guests.config import (
     disk_growth,
     drives,
     existing_volumes,
+    limit_cuts,
     node_check,
     password,
     root_only,
@@ -25,9 +26,10 @@ from qlop.guests.ownership import first_boot_mark
 from qlop.guests.ownership.ownership import needs_hardware_id
 from qlop.model.action.action import Verb, nodes_of, verb_of
 from qlop.model.action.action_id import approval_key
-from qlop.model.desired.change_policy import ChangeMode, strictest
+from qlop.model.desired.change_policy import UNUSED_GUEST_POLICY, ChangeMode, strictest
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.device import CLOUD_INIT_VOLUME
+from qlop.model.guest.guest import Power
 from qlop.model.guest.impact import Impact
 from qlop.model.local_time import utc_text
 from qlop.model.observed.state import GuestConfig, ObservedGuest
@@ -48,6 +50,8 @@ class AllowedWrites:
     """Differences that the manifest only reports (``changes: report``)."""
     rebooting: set[str] = field(default_factory=set)
     """Written fields that take effect with a reboot."""
+    waiting: list[tuple[ProposedAction, Held]] = field(default_factory=list)
+    """The actions that wait for a window or an approval, with their entries in ``holds``."""
 
     def add(self, proposal: Proposal) -> None:
         """Add the result for one action."""
@@ -55,6 +59,7 @@ class AllowedWrites:
         self.warnings += proposal.warnings
         if proposal.held is not None:
             self.holds.append(proposal.held)
+            self.waiting += [(proposal.waiting, proposal.held)] if proposal.waiting else []
 
 
 def plan_writes(
@@ -68,20 +73,18 @@ def plan_writes(
     want = drives.with_source_sizes(want, have, builder.templates)
     want = drives.with_cloud_init_slot(_before_second_boot(want, have), have)
     want, holds = password.without_unusable(builder.source, without_ignored(want, have), have)
+    want, warnings = password.after_os_type(want, guest, have)
     diff = _difference(builder, want, guest, have)
-    writes = AllowedWrites(holds=holds)
+    writes = AllowedWrites(holds=holds, warnings=warnings)
     if diff.changes or diff.grow or diff.holds:
         _add_modes_by_impact(modes, want, guest, have, diff)
         _ask_before_losses(modes, diff.set.keys() & DiskData(builder, want).endangered(guest))
+        if modes or any(limit_cuts.lowered(diff, guest, have, builder.source.observed)):
+            _ask_before_cuts(builder, modes, want, guest, have)
     delayed = set(modes.values()) - {ChangeMode.DO, ChangeMode.IGNORE}
     if delayed:
-        immediate = select_fields.only_fields(
-            want, have, lambda name: _has_mode(modes, name, ChangeMode.DO)
-        )
-        diff = _difference(builder, immediate, guest, have)
-    writes.steps += config_actions.steps_for(
-        want, guest, have, diff, builder.source.history, digest=have.digest
-    )
+        diff = _difference(builder, _part(want, have, modes, ChangeMode.DO), guest, have)
+    writes.steps += _steps(builder, want, guest, have, diff, digest=have.digest)
     writes.holds += diff.holds
     writes.rebooting |= _needing_reboot(diff)
     if not needs_hardware_id(have):  # A new clone gets its hardware id before all other changes.
@@ -119,7 +122,7 @@ def _difference(
     disk_growth.hold_back(builder, diff, want, guest)
     device_check.hold_back(diff, want, guest, builder.source.observed, builder.capacity)
     existing_volumes.hold_back(builder, diff, want, guest, have)
-    root_only.hold_back(diff, want, guest, have)
+    root_only.hold_back(diff, want, guest, have, builder.capacity)
     combinations.hold_back(diff, want.kind, have)
     return diff
 
@@ -145,7 +148,7 @@ def apply_policy(
     if is_allowed_now(builder, want, step, mode):
         return Proposal(steps=(step,))
     hold = _window_hold if mode is ChangeMode.WINDOW else _approval_hold
-    return Proposal(held=hold(builder, want, step))
+    return Proposal(held=hold(builder, want, step), waiting=step)
 
 
 def require_approval(builder: PlanBuilder, want: DesiredGuest, step: ProposedAction) -> Proposal:
@@ -210,6 +213,81 @@ def _ask_before_losses(modes: dict[str, ChangeMode], slots: Collection[str]) -> 
             modes[name] = strictest(modes.get(name, ChangeMode.DO), ChangeMode.ASK)
 
 
+def _part(
+    want: DesiredGuest, have: GuestConfig, modes: Mapping[str, ChangeMode], mode: ChangeMode
+) -> DesiredGuest:
+    return select_fields.only_fields(want, have, lambda name: _has_mode(modes, name, mode))
+
+
+def _has_users(want: DesiredGuest, guest: ObservedGuest, have: GuestConfig) -> bool:
+    is_new = want.change_policy is UNUSED_GUEST_POLICY or needs_hardware_id(have)
+    return not is_new and {want.power, guest.power} != {Power.STOPPED}
+
+
+def _ask_before_cuts(
+    builder: PlanBuilder,
+    modes: dict[str, ChangeMode],
+    want: DesiredGuest,
+    guest: ObservedGuest,
+    have: GuestConfig,
+) -> None:
+    """Require an approval for a cut of a limit. A window is not enough: the harm outlasts it.
+
+    All lower limits wait together, and an answer keeps them waiting. So the request stays the same
+    while the use varies.
+    """
+    if not _has_users(want, guest, have):
+        return
+    source, asking, is_cut = builder.source, {}, False
+    for mode in {ChangeMode.DO, *modes.values()} & {ChangeMode.DO, ChangeMode.WINDOW}:
+        diff = _difference(builder, _part(want, have, modes, mode), guest, have)
+        for limit in limit_cuts.lowered(diff, guest, have, source.observed):
+            for name in limit.fields:
+                if (needed := want.change_policy.of(name, Impact.DOWNTIME)) is not ChangeMode.DO:
+                    asking[name] = strictest(needed, ChangeMode.ASK)
+                    is_cut |= bool(limit.harm)
+    if asking and not is_cut and builder.orders.approvals:
+        part = _part(want, have, modes | asking, ChangeMode.ASK)
+        steps = _steps(builder, part, guest, have, _difference(builder, part, guest, have))
+        is_cut = any(
+            approvals.approval_of(builder.orders, source.history, one.action) for one in steps
+        )
+    if is_cut:
+        modes |= asking
+
+
+def waiting_cuts(
+    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, have: GuestConfig
+) -> list[str]:
+    """Return the harm of each cut in the manifest that needs an approval."""
+    if guest.kind is not want.kind or not _has_users(want, guest, have):
+        return []
+    diff, asking = config_diff.config_diff(want, guest, have), {ChangeMode.ASK, ChangeMode.WINDOW}
+    return [
+        one.harm
+        for one in limit_cuts.lowered(diff, guest, have, builder.source.observed)
+        if one.harm
+        and asking & {want.change_policy.of(key, Impact.DOWNTIME) for key in one.fields}
+    ]
+
+
+def _steps(
+    builder: PlanBuilder,
+    want: DesiredGuest,
+    guest: ObservedGuest,
+    have: GuestConfig,
+    diff: config_diff.ConfigDiff,
+    *,
+    digest: str = "",
+) -> tuple[ProposedAction, ...]:
+    source = builder.source
+    steps = config_actions.steps_for(want, guest, have, diff, source.history, digest=digest)
+    if not steps or not _has_users(want, guest, have):
+        return steps
+    limits = [*limit_cuts.lowered(diff, guest, have, source.observed)]
+    return tuple(limit_cuts.with_harm(step, limits) for step in steps)
+
+
 def _with_losses(step: ProposedAction, stakes: Mapping[str, str]) -> ProposedAction:
     """Return a write with the impact data loss and its reason, if it has endangered disks."""
     losses = [stakes[one.field] for one in step.changes if one.field in stakes]
@@ -232,7 +310,7 @@ def _plan_delayed(
     mode: ChangeMode,
 ) -> None:
     """Add the writes of all fields with the same policy: a window, an approval, or a warning."""
-    part = select_fields.only_fields(want, have, lambda name: _has_mode(modes, name, mode))
+    part = _part(want, have, modes, mode)
     diff = _difference(builder, part, guest, have)
     if all(change.field == config_diff.OWNER_MARK for change in diff.changes):
         diff.set.clear()  # The owner mark is never delayed.
@@ -244,9 +322,7 @@ def _plan_delayed(
         return
     writes.holds += diff.holds
     digest = "" if writes.steps else have.digest
-    steps = config_actions.steps_for(
-        part, guest, have, diff, builder.source.history, digest=digest
-    )
+    steps = _steps(builder, part, guest, have, diff, digest=digest)
     stakes = DiskData(builder, want).endangered(guest)
     proposals = [apply_policy(builder, want, _with_losses(step, stakes), mode) for step in steps]
     for proposal in proposals:

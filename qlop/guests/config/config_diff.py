@@ -151,6 +151,8 @@ def compare_option(
     has_impact = diff.is_running and not is_for_new_nic
     impact = change_impact(kind, key, want, current) if has_impact else Impact.NONE
     impact = _by_hotplug(kind, key, have, impact)
+    if impact is Impact.HOT and base_of(key) == "usb" and current:
+        impact = Impact.DISCONNECT  # PVE unplugs the present device.
     if not isinstance(want, str):
         want = merged(kind, key, want, current if isinstance(current, Mapping) else {})
     elif key == "tags":  # The tags that stay keep their letter case.

@@ -3,12 +3,14 @@
 from dataclasses import replace
 
 from qlop.guests.builder.proposal import on_vmid
-from qlop.guests.config import config_diff
+from qlop.guests.config import config_diff, drives
 from qlop.model.action.action import ConfigureGuest
+from qlop.model.desired.change_policy import ChangeMode
 from qlop.model.desired.state import ArchiveSource, DesiredGuest
+from qlop.model.guest.guest import Power
 from qlop.model.guest.impact import Impact
 from qlop.model.ids import NodeName, VmId
-from qlop.model.observed.state import GuestConfig
+from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.plan.plan import PlanInput, ProposedAction
 from qlop.model.plan.verdict import Held, Hold
 from qlop.model.secret import PASSWORD_OPTION, ROOT_PASSWORD, in_option
@@ -33,6 +35,26 @@ def without_unusable(
     )
     options = {key: one for key, one in want.options.items() if key != PASSWORD_OPTION}
     return replace(want, options=options), [held]
+
+
+def after_os_type(
+    want: DesiredGuest, guest: ObservedGuest, have: GuestConfig
+) -> tuple[DesiredGuest, list[str]]:
+    """Return the guest without a new password that must wait for its OS type, and a warning.
+
+    PVE hashes a password unless the type in effect is Windows, which needs the plain text
+    (``update_vm_api``, PVE/API2/Qemu.pm).
+    """
+    value = want.options.get(PASSWORD_OPTION)
+    if not value or value == have.options.get(PASSWORD_OPTION):
+        return want, []
+    now = have.in_effect.get("ostype")
+    is_reported = want.change_policy.of("ostype", Impact.REBOOT) is ChangeMode.WARN
+    if is_reported or drives.is_windows(now) is drives.is_windows(want.options.get("ostype", now)):
+        return want, []
+    options = {key: one for key, one in want.options.items() if key != PASSWORD_OPTION}
+    warning = "the password is written when the new osType is in effect"
+    return replace(want, options=options), [] if guest.power is Power.STOPPED else [warning]
 
 
 def creation_hold(source: PlanInput, want: DesiredGuest) -> Held | None:

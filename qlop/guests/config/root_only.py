@@ -5,7 +5,9 @@ other changes of the guest, and its creation.
 """
 
 import re
+from collections.abc import Collection
 
+from qlop.guests.builder.capacity import Capacity
 from qlop.guests.config import root_command, select_fields
 from qlop.guests.config.config_diff import ConfigDiff
 from qlop.model.desired.change_policy import ChangeMode
@@ -28,12 +30,17 @@ NOT_STARTED = Held(reason=Hold.DENIED, message="The guest is not started until t
 
 
 def hold_back(
-    diff: ConfigDiff, want: DesiredGuest, guest: ObservedGuest, have: GuestConfig
+    diff: ConfigDiff,
+    want: DesiredGuest,
+    guest: ObservedGuest,
+    have: GuestConfig,
+    capacity: Capacity | None = None,
 ) -> None:
     """Hold the changes that PVE allows only to root@pam, with one command for all of them."""
     if not diff.set and not diff.delete:
         return
-    keys = {*missing(want, have)} & {*diff.set, *diff.delete}
+    written = {*diff.set, *diff.delete}
+    keys = written & {*missing(want, have), *(by_version(written, capacity) if capacity else ())}
     if not keys:
         return
     values = {key: diff.set.get(key, "") for key in keys}
@@ -58,6 +65,12 @@ def hold_back(
             f" remove {them} from the manifest.",
         ),
     )
+
+
+def by_version(keys: Collection[str], capacity: Capacity) -> tuple[str, ...]:
+    """Return the options that tokens may write only in a newer PVE (``check_rng_perm``)."""
+    rights = capacity.token_rights() if "rng0" in keys else None
+    return ("rng0",) if rights is not None and rights.version < (8, 4) else ()
 
 
 def leave_out(diff: ConfigDiff, want: DesiredGuest, have: GuestConfig) -> None:

@@ -13,7 +13,7 @@ from qlop.guests.ownership.line import was_used
 from qlop.guests.ownership.marks import config_of, mark_of
 from qlop.guests.ownership.ownership import previous
 from qlop.guests.preconditions.readiness import readiness_of
-from qlop.guests.replacement import blockers, handover
+from qlop.guests.replacement import approved_time, blockers, handover
 from qlop.model.action.action import ResumeGuest, StartGuest
 from qlop.model.desired.rollout import ReplacementOrder, RollbackMode
 from qlop.model.desired.source_name import (
@@ -203,6 +203,8 @@ def retire(
         impact=Impact.DOWNTIME,
         precondition=precondition_of(config_of(guest), Power.RUNNING),
     )
+    if _may_overlap(builder, want, guest) and name not in builder.shut_down:
+        return approved_time.within(builder, want, guest, step)
     return Proposal(steps=(step,))
 
 

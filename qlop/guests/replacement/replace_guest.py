@@ -30,7 +30,14 @@ from qlop.guests.creation import create_guest
 from qlop.guests.data.disk_data import DiskData
 from qlop.guests.ownership.marks import config_of, disks_to_move, mark_of
 from qlop.guests.ownership.ownership import generations
-from qlop.guests.replacement import blockers, cancellation, following, handover, replacement_reason
+from qlop.guests.replacement import (
+    approved_time,
+    blockers,
+    cancellation,
+    following,
+    handover,
+    replacement_reason,
+)
 from qlop.guests.replacement.replacement_reason import ReplacementReason
 from qlop.guests.rollback import bad_revision
 from qlop.model.action.action import ReassignDisk, StartGuest
@@ -87,17 +94,22 @@ def begin_replacement(
             return postponed
     reason = replacement_reason.reason_text(why, want, guest, have)
     held = blockers.begin_hold(builder, want, guest, have, reason)
+    is_restore = isinstance(want.source, BackupSource)
+    held = held or (None if is_restore else bad_revision.creation_hold(builder, want))
     if held is not None:
         return Proposal(held=held)
-    step = _mark_for_replacement(builder, newest, guest, why, reason)
-    marking = allowed_changes.apply_policy(
-        builder, want, step, want.change_policy.of(REPLACE, step.impact)
-    )
+    cuts = [] if is_restore else allowed_changes.waiting_cuts(builder, want, guest, have)
+    step = _mark_for_replacement(builder, newest, guest, why, ". ".join((reason, *cuts)))
+    mode = want.change_policy.of(REPLACE, step.impact)
+    if cuts and mode in {ChangeMode.DO, ChangeMode.WINDOW}:
+        message = "The replacement waits, because the new guest would get a much lower limit."
+        return Proposal.hold(Hold.REPLACEMENT, message, "Correct the limit, or approve it.")
+    marking = allowed_changes.apply_policy(builder, want, step, mode)
     if why.only_follows and (waiting := following.wait(builder, newest, guest, marking)):
         return waiting
     if not marking.steps:
         return marking
-    creation = _create_successor(builder, want, guest, have)
+    creation = _create_successor(builder, want, guest, have, is_beginning=True)
     if not creation.steps:
         # Root creates the successor. It counts as one only if the old guest has this mark.
         is_for_root = creation.held is not None and creation.held.reason is Hold.DENIED
@@ -138,7 +150,12 @@ def _mark_for_replacement(
 
 
 def _create_successor(
-    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, have: GuestConfig
+    builder: PlanBuilder,
+    want: DesiredGuest,
+    guest: ObservedGuest,
+    have: GuestConfig,
+    *,
+    is_beginning: bool = False,
 ) -> Proposal:
     """Return the creation of the successor and all following actions."""
     moved_disks = replacement_reason.moved_disks(want, guest, have)
@@ -160,7 +177,7 @@ def _create_successor(
     if not creation.steps or not is_stop_first or creation.held is not None:
         return creation  # The old guest keeps running until the successor is ready to start.
     steps = [step for step in creation.steps if not isinstance(step.action, StartGuest)]
-    shutdown = _shutdown(builder, want, guest, have)
+    shutdown = _shutdown(builder, want, guest, have, is_beginning=is_beginning)
     if shutdown.held is not None:
         return Proposal(steps=tuple(steps), held=shutdown.held)
     created = creation.steps[0].action
@@ -212,7 +229,8 @@ def _with_successor(
     precondition = precondition_of(config_of(successor), Power.STOPPED)
     start = _start(want, guest, successor.vmid, successor.node, precondition)
     if _order(builder, want) is ReplacementOrder.START_FIRST and not slots:
-        return Proposal(steps=(*written, *start))
+        takeover = approved_time.within(builder, want, guest, start[0])
+        return replace(takeover, steps=(*written, *takeover.steps))
     shutdown = _shutdown(builder, want, guest, have)
     moves = _disk_moves(
         want, guest, have, slots, successor.vmid, unchanged=unchanged_guest(successor)
@@ -295,12 +313,17 @@ def with_old_guest_running(
 
 
 def _shutdown(
-    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, have: GuestConfig
+    builder: PlanBuilder,
+    want: DesiredGuest,
+    guest: ObservedGuest,
+    have: GuestConfig,
+    *,
+    is_beginning: bool = False,
 ) -> Proposal:
     """Return the shutdown of a guest that is being replaced, if it runs.
 
-    The replacement was approved with the owner mark. If it depends on a window, a window has to
-    be open now.
+    The window or the approval of the replacement must still last. ``is_beginning``: this plan
+    writes the owner mark, which has just been allowed.
     """
     if guest.power is Power.STOPPED:
         return Proposal()
@@ -317,9 +340,11 @@ def _shutdown(
         prepares=want.power is Power.RUNNING,
     )
     mode = want.change_policy.of(REPLACE, step.impact)
-    return allowed_changes.apply_policy(
-        builder, want, step, ChangeMode.WINDOW if mode is ChangeMode.WINDOW else ChangeMode.DO
-    )
+    if mode is ChangeMode.WINDOW:
+        return allowed_changes.apply_policy(builder, want, step, mode)
+    if is_beginning:
+        return Proposal(steps=(step,))
+    return approved_time.within(builder, want, guest, step, is_required=mode is ChangeMode.ASK)
 
 
 def _disk_moves(

@@ -8,9 +8,11 @@ from collections.abc import Sequence
 from functools import partial
 
 from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.config.allowed_changes import AllowedWrites
 from qlop.guests.existence.interrupted_creation import never_started
 from qlop.guests.gates.rollout import is_visible
 from qlop.model.action.action import ConfigureGuest, Creation, ResizeDisk, StartGuest
+from qlop.model.action.action_id import action_id
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Power
 from qlop.model.history.trial import TrialJudged, TrialResult, TrialRole
@@ -76,6 +78,20 @@ def without_bad_revision(
     else:
         kept = [step for step in steps if not isinstance(step.action, ConfigureGuest | ResizeDisk)]
     return kept, held if len(kept) < len(steps) else None
+
+
+def withdraw_requests(
+    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, writes: AllowedWrites
+) -> Held | None:
+    """Remove the waits for actions that would apply a bad revision. Return the hold instead."""
+    found = None
+    for step, request in writes.waiting:
+        held = hold(builder, want)
+        if held is not None and without_bad_revision(builder, want, [step], guest, held)[1]:
+            builder.awaiting_approval.pop(action_id(step.action), None)
+            writes.holds.remove(request)
+            found = held
+    return found
 
 
 def hold_same_revision(builder: PlanBuilder) -> None:

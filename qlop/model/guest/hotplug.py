@@ -14,8 +14,8 @@ from qlop.model.units import MIB, format_size
 
 Options = Mapping[str, OptionValue]
 
-SIZE_OPTIONS = frozenset({"hotplug", "memory", "hugepages", "sockets", "cores"})
-"""The options of a running VM that decide how it can grow."""
+SIZE_OPTIONS = frozenset({"hotplug", "memory", "hugepages", "sockets", "cores", "ostype"})
+"""The options of a running VM that decide what PVE can add to it."""
 
 FIXED_MIB = 1024
 """The memory of a VM with memory hotplug that is not in modules."""

@@ -9,7 +9,8 @@ other changes stay pending until the next start of the guest. Defaults and defau
 ``$confdesc``, ``$net_fmt``, ``%drivedesc_base``, ``$agent_fmt`` and similar tables.
 
 An option is removed with the parameter ``delete``, a property by writing its option without it.
-Rules about several options are in ``guests/config/combinations.py``.
+Rules about several options are in ``guests/config/combinations.py``, and those about values that
+are too low in ``guests/config/limit_cuts.py``.
 """
 
 from collections.abc import Mapping
@@ -196,6 +197,12 @@ again when the guest starts, so a running guest is not affected."""
 
 _CPU_UNITS = OptionRule(form=Form.NUMBER, impact=Impact.HOT, max_value=10000)
 """``clamp_cpu_shares`` (PVE/CGroup.pm) sets the maximum, on cgroup v2."""
+
+CPU_FLAGS = (
+    "aes", "amd-no-ssb", "amd-ssbd", "hv-evmcs", "hv-tlbflush", "ibpb", "md-clear", "nested-virt",
+    "pcid", "pdpe1gb", "spec-ctrl", "ssbd", "virt-ssbd",
+)  # fmt: skip
+"""The flags that PVE allows without a custom CPU model (``validate_vm_cpu_conf``)."""
 
 VM_RULES: Mapping[str, OptionRule] = {
     "name": _rule(Form.TEXT, Impact.NONE),

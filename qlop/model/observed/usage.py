@@ -1,6 +1,6 @@
 """Describe how much CPU, memory and space is in use.
 
-These figures change in every cycle. They are for people and metrics: no plan depends on them.
+These figures change in every cycle. A plan depends on them only if it lowers a limit.
 """
 
 from collections.abc import Mapping

@@ -18,7 +18,7 @@ StorageKey = tuple[StorageId, NodeName | None]
 
 
 class GuestLoads(Mapping[VmId, Load]):
-    """The loads of the running guests. They are parsed on first use, because no plan needs them."""
+    """The loads of the running guests. They are parsed on first use, because few plans need them."""
 
     def __init__(
         self,

@@ -168,7 +168,7 @@ def test_option_that_is_fixed_at_creation_is_held(
         pytest.param(
             VM, "balloon", "0", Power.RUNNING, Impact.REBOOT, id="balloon-device-removed"
         ),
-        pytest.param(CT, "cores", "2", Power.RUNNING, Impact.HOT, id="container-cores"),
+        pytest.param(CT, "swap", "1024", Power.RUNNING, Impact.HOT, id="container-swap"),
         pytest.param(
             CT, "nameserver", "9.9.9.9", Power.RUNNING, Impact.REBOOT, id="container-dns"
         ),

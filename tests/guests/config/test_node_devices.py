@@ -48,7 +48,7 @@ def difference(spec, **options):
     ("spec", "options", "impact"),
     [
         ("usbDevices: [{mapping: key}]", {"ostype": "l26"}, Impact.HOT),
-        ("usbDevices: []", {"ostype": "win11", "usb0": {"mapping": "key"}}, Impact.HOT),
+        ("usbDevices: []", {"ostype": "win11", "usb0": {"mapping": "key"}}, Impact.DISCONNECT),
         ("usbDevices: [{mapping: key}]", {"ostype": "win7"}, Impact.REBOOT),
         ("usbDevices: [{mapping: key}]", {"ostype": "l26", "hotplug": "disk"}, Impact.REBOOT),
         ("usbDevices: [{mapping: key}]", {"ostype": "l26", "machine": {"type": "pc-q35-7.0"}}, Impact.REBOOT),

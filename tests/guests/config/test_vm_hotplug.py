@@ -46,7 +46,7 @@ def text(plan: Plan) -> str:
     ("have", "want", "impacts"),
     [
         (READY, {"memory": "4096", "vcpus": "4"}, {"memory": HOT, "vcpus": HOT}),
-        (READY, {"memory": "1024"}, {"memory": HOT}),
+        (READY, {"vcpus": "1"}, {"vcpus": HOT}),
         (READY, {"cores": "6", "vcpus": "6"}, {"cores": REBOOT}),
         (READY, {"memory": "3000", "hotplug": "cpu"}, {"hotplug": REBOOT}),
         (PLAIN, READY | {"memory": "4096"}, dict.fromkeys(READY, REBOOT)),

@@ -5,6 +5,7 @@ from dataclasses import replace
 import pytest
 
 from qlop.model.action.action import Verb
+from qlop.model.desired.change_policy import ChangeMode, ChangePolicy
 from qlop.model.desired.rollout import ReplacementOrder, Rollback, Update
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition
@@ -169,3 +170,17 @@ def test_trial_of_an_earlier_guest_does_not_apply_to_its_successor() -> None:
     )
 
     assert planning.answer(plan, "web-1") is None
+
+
+@pytest.mark.parametrize("mode", [ChangeMode.ASK, ChangeMode.WINDOW])
+@pytest.mark.parametrize("waits", ["write", "reboot"])
+def test_change_that_was_undone_is_not_offered_again(mode: ChangeMode, waits: str) -> None:
+    policy = ChangePolicy(reboot=mode, fields={"cores": mode} if waits == "write" else {})
+    want = replace(three_replicas.want(1), change_policy=policy)
+
+    plan = three_replicas.plan(
+        three_replicas.desired(want, rollback=AUTO), observed(guest(1)), BAD, three_replicas.LATER
+    )
+
+    assert (plan.actions, plan.awaiting_approval) == ((), ())
+    assert planning.held(plan, "web-1").message == BAD_REVISION

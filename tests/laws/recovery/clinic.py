@@ -25,7 +25,7 @@ _PVE = """
 base: hospital
 nodes:
   - {name: pve1, memory_gib: 32, bridges: [vmbr0, vmbr9], isolated: [vmbr9]}
-  - {name: pve2, memory_gib: 24}
+  - {name: pve2, memory_gib: 24, vlan_aware: [vmbr0]}
   - {name: pve3, memory_gib: 24}
 guests:
   - {vmid: 800, node: pve1, running: true, config: {name: test-runner, memory: 512, agent: 1,

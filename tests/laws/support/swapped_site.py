@@ -252,7 +252,7 @@ class Site(OperatedSite):
             if "/replace/" in key:
                 self._decisions.add("replace")
             else:
-                for one in self._backups.values():
+                for one in () if "/shutdown/" in key else self._backups.values():
                     one.keep = min(one.keep, self.manifest.keep)
             self._order(Approve(**self._head(), action=key))
             return

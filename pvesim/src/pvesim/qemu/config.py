@@ -4,6 +4,7 @@ As in ``update_vm_api`` of ``qemu-server src/PVE/API2/Qemu.pm``, every change fi
 pending section. Then it is applied, by hotplug if the VM runs.
 """
 
+import hashlib
 import re
 from collections.abc import Mapping
 
@@ -346,10 +347,17 @@ def _set_one(
     elif option == "tags":
         guest.pending[option] = tags.unique(call.world, value) or " "
     elif option == "cipassword":
-        guest.config[option] = value
+        guest.config[option] = stored_password(value, guest.config.get("ostype", ""))
     else:
         option_rules.check_hardware(option, value)
         guest.pending[option] = value
+
+
+def stored_password(password: str, ostype: str) -> str:
+    """Return a password as PVE stores it: as a hash, except for Windows. No login accepts this hash."""
+    if ostype.startswith("w") or re.match(r"\$([156]|2[ay])\$.+\$.", password):
+        return password
+    return f"$5$pvesim${hashlib.sha256(password.encode()).hexdigest()[:43]}"
 
 
 def _check_boot_order(guest: Guest, params: Mapping[str, str], delete: list[str]) -> None:

@@ -29,6 +29,8 @@ _HARDWARE = {
     "audio0",
     "rng0",
 }
+_ROOT_RNG = ("7.", "8.0", "8.1", "8.2", "8.3")
+"""The versions in which only root sets ``rng0``."""
 _GENERAL = {
     "agent",
     "autostart",
@@ -106,7 +108,8 @@ def check_permissions(call: Call, vmid: int, options: Iterable[str], pool: str =
     for option in sorted(options):
         if drives.is_drive(option) or option in {"cdrom", "tags"} or _UNCHECKED.fullmatch(option):
             continue
-        if (privileges := _privileges(option)) is None:
+        is_too_new = option == "rng0" and call.world.spec.nodes[0].version.startswith(_ROOT_RNG)
+        if (privileges := _privileges(option)) is None or is_too_new:
             raise ApiError(f"only root can set '{option}' config")
         if pool and call.may(f"/pool/{pool}", *privileges):
             continue

@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from dataclasses import replace
 from datetime import datetime
 
-from qlop.features.backups.plan import backup_jobs, job_retention
+from qlop.features.backups.plan import backup_jobs, backup_mode, job_retention
 from qlop.guests.builder import schedule_times
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal, on_guest, precondition_of
@@ -51,7 +51,8 @@ def plan_backups(
         return Proposal(held=held)  # `qlop backups` shows storages that do not answer.
     now, retentions = builder.source.cluster_now, builder.source.history.retentions
     approved = approved_policy(retentions, Kept.BACKUP.of(guest.vmid), policy.retention)
-    policy = replace(policy, schedule=approved.follow(policy.schedule))
+    mode = backup_mode.own_mode(builder, service, policy)
+    policy = replace(policy, mode=mode, schedule=approved.follow(policy.schedule))
     following = schedule_times.next_due(policy.schedule, now)
     if following is not None:
         builder.replan_at(following - builder.source.cluster_ahead)

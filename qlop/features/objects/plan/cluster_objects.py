@@ -8,7 +8,7 @@ object is empty, because its permissions or the backups of its guests would end 
 from collections.abc import Mapping
 from datetime import timedelta
 
-from qlop.features.backups.plan import backup_jobs, own_retention, undeclared_job
+from qlop.features.backups.plan import backup_jobs, backup_mode, own_retention, undeclared_job
 from qlop.features.backups.plan.retention import consent
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.model.action.action import AddObject, EditObject, ObjectAction, RemoveObject
@@ -169,8 +169,12 @@ def _plan_job(
             builder.set_object_verdict(name, held)
         else:
             builder.add_object_action(planned)
+    elif (
+        rest := backup_mode.without_interruption(builder, service, step.options, have)
+    ) or not step.options:
+        _plan_write(builder, want, have, rest, backup_jobs.note(builder, service))
     else:
-        _plan_write(builder, want, have, step.options, backup_jobs.note(builder, service))
+        backup_mode.request(builder, service, step.options, have)
 
 
 def _no_rights(want: DesiredObject, options: Mapping[str, str], lacking: str) -> Held:

@@ -18,6 +18,7 @@ from qlop.safety.audit import audit
 from tests import builders as b
 from tests.features.backups.plan.retention.approved import approved
 from tests.features.backups.plan.test_backup_jobs import DAILY, OPTIONS, archive, source
+from tests.planner import planning
 from tests.planner.test_existing_guest import task
 
 NO_JOBS = "Sys.Modify on /"
@@ -117,7 +118,7 @@ def test_failing_backup_is_tried_three_times() -> None:
 
 def test_backup_that_stops_the_guest_counts_as_downtime() -> None:
     stopping = replace(DAILY, mode=BackupMode.STOP)
-    (planned,) = plan_of(source(lacking=NO_JOBS, policy=stopping)).on_guests
+    (planned,) = plan_of(planning.approved(source(lacking=NO_JOBS, policy=stopping))).on_guests
 
     assert planned.impact is Impact.DOWNTIME
 

@@ -1,0 +1,131 @@
+"""Find the limits that a write lowers, and decide which of them it cuts.
+
+A *cut* leaves less than the guest uses, or less than a quarter of the present limit. Pending values
+count too, because any start applies them. PVE lists no present use of disks, networks and swap.
+"""
+
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, replace
+from math import inf
+
+from qlop.guests.config.config_diff import ConfigDiff
+from qlop.model.guest.guest import GuestKind, OptionValue
+from qlop.model.guest.impact import Impact
+from qlop.model.guest.option import canonical
+from qlop.model.observed.state import GuestConfig, Observed, ObservedGuest
+from qlop.model.plan.plan import ProposedAction
+from qlop.model.units import MIB
+
+Numbers = Mapping[str, float]
+"""The numbers in a configuration, by field: ``memory``, ``net0.rate``."""
+
+IPV6_MTU = 1280
+_CPU = ("sockets", "cores", "vcpus", "cpulimit")
+_MEMORY = ("memory",)
+_LEAST = {"MB/s": 5, "IOPS": 100, "cores": 0.5, "s": 10, "bytes": IPV6_MTU}
+"""The lowest ordinary limit where there was none, by its unit."""
+
+
+@dataclass(frozen=True, slots=True)
+class Lowered:
+    """The changed fields of a lower limit. ``harm`` is empty unless the limit is cut."""
+
+    fields: frozenset[str]
+    harm: str
+
+
+def lowered(
+    diff: ConfigDiff, guest: ObservedGuest, have: GuestConfig, observed: Observed
+) -> Iterator[Lowered]:
+    """Yield the limits that ``diff`` lowers."""
+    stored = {**have.options, **{key: one.properties for key, one in have.disks.items()}}
+    stored |= {key: one.properties for key, one in have.nics.items()}
+    written = {key: canonical(guest.kind, key, text) for key, text in diff.set.items()}
+    now, after = _numbers(stored), _numbers(stored | written | dict.fromkeys(diff.delete, ""))
+    before = _numbers({**stored, **dict.fromkeys(have.pending_new, ""), **have.running_options})
+    hot = {change.field for change in diff.changes if change.impact is Impact.HOT}
+    pairs = zip(_limits(guest, have, before), _limits(guest, have, after), strict=True)
+    for (name, unit, fields, old), (_, _, _, new) in pairs:
+        changed = frozenset(one for one in fields if now.get(one) != after.get(one))
+        if not changed or new >= old:
+            continue
+        use = _use(fields, guest, before, observed) if diff.is_running else 0.0
+        # After a reboot the guest adapts. Much of the used memory of a VM is its file cache.
+        share = 1.0 if changed & hot else 0.5
+        harm = ""
+        if old == inf and new < _LEAST[unit]:
+            harm = f"is less than {_LEAST[unit]} {unit}"
+        elif new < old / 4 < inf:
+            harm = f"is less than a quarter of the present {old:.10g} {unit}"
+        elif use is None and new < share * (old if fields == _MEMORY else old / 2):
+            harm = "may be too low, because the present use is unknown"
+        elif use is not None and new < share * use:
+            harm = "is less than the guest uses now"
+        yield Lowered(changed, harm and f"The new {name} ({new:.10g} {unit}) {harm}")
+
+
+def with_harm(step: ProposedAction, limits: list[Lowered]) -> ProposedAction:
+    """Return a write with the harm of its cuts. Those that take effect at once are downtime."""
+    cut = {name.partition(".")[0] for one in limits if one.harm for name in one.fields}
+    if not any(change.field in cut for change in step.changes):
+        return step
+    changes = tuple(
+        replace(one, impact=Impact.DOWNTIME)
+        if one.field in cut and one.impact is Impact.HOT
+        else one
+        for one in step.changes
+    )
+    reason = ". ".join((step.reason, *dict.fromkeys(one.harm for one in limits if one.harm)))
+    return replace(step, changes=changes, impact=max(one.impact for one in changes), reason=reason)
+
+
+def _limits(
+    guest: ObservedGuest, have: GuestConfig, values: Numbers
+) -> Iterator[tuple[str, str, tuple[str, ...], float]]:
+    """Yield the name, the unit, the fields and the value of each limit. No limit is ``inf``."""
+    get, memory = values.get, values.get("memory", 512)
+    yield "memory", "MiB", _MEMORY, memory
+    yield "balloon", "MiB", ("balloon",), get("balloon") or memory
+    yield "swap", "MiB", ("swap",), get("swap", 512)
+    yield "CPU limit", "cores", _CPU, min(_cores(guest, values) or inf, get("cpulimit") or inf)
+    yield "CPU weight", "units", ("cpuunits",), get("cpuunits", 100)
+    yield "shutdown timeout", "s", ("startup.down",), get("startup.down", inf)
+    for slot in sorted(have.nics):
+        yield f"rate of {slot}", "MB/s", (f"{slot}.rate",), get(f"{slot}.rate") or inf
+        mtu = get(f"{slot}.mtu", inf)  # 1 is the MTU of the bridge.
+        yield f"MTU of {slot}", "bytes", (f"{slot}.mtu",), mtu if 1 < mtu < IPV6_MTU else inf
+    for slot in sorted(have.disks):
+        for both, unit in ((f"{slot}.mbps", "MB/s"), (f"{slot}.iops", "IOPS")):
+            for way in (f"{both}_rd", f"{both}_wr"):
+                yield f"limit of {slot}", unit, (both, way), get(way) or get(both) or inf
+
+
+def _cores(guest: ObservedGuest, values: Numbers) -> float:
+    """Return the cores of which PVE lists the used share (``vmstatus``). 0: all of the node."""
+    if guest.kind is GuestKind.VM:
+        return values.get("vcpus") or values.get("sockets", 1) * values.get("cores", 1)
+    return values.get("cores") or values.get("cpulimit", 0)
+
+
+def _use(
+    fields: tuple[str, ...], guest: ObservedGuest, values: Numbers, observed: Observed
+) -> float | None:
+    """Return how much of a limit is used, None if that is unknown. 0 if PVE never lists it."""
+    if fields not in {_MEMORY, _CPU}:
+        return 0.0
+    load, node = observed.usage.guests.get(guest.vmid), observed.nodes.get(guest.node)
+    if load is None or not load.memory_used_bytes:
+        return None
+    if fields == _MEMORY:
+        return load.memory_used_bytes / MIB
+    cores = _cores(guest, values) or (node.cores if node is not None else 0)
+    return load.cpu * cores if cores else None
+
+
+def _numbers(options: Mapping[str, OptionValue]) -> Numbers:
+    return {
+        f"{key}.{name}" if name else key: float(text)
+        for key, value in options.items()
+        for name, text in ({"": value} if isinstance(value, str) else value).items()
+        if text.replace(".", "", 1).isdecimal()
+    }
