@@ -74,7 +74,10 @@ def _refusal(
         return f"{refused}: its configuration could not be read"
     if not observed.is_online(template.node):
         return f"{refused}: its node {template.node} is offline"
-    if template.lock:
+    if template.lock and not any(  # The next clone waits in the queue of the template.
+        (task.verb, task.vmid, task.exit_status) == ("vzclone", template.vmid, "")
+        for task in observed.tasks
+    ):
         return f"{refused}: it is locked ({template.lock})"
     disks = [disk for _, disk in sorted(template.config.value.disks.items())]
     for disk in disks:
