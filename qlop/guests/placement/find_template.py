@@ -78,7 +78,8 @@ def _refusal(
         (task.verb, task.vmid, task.exit_status) == ("vzclone", template.vmid, "")
         for task in observed.tasks
     ):
-        return f"{refused}: it is locked ({template.lock})"
+        hint = f"; after an interrupted clone, run `pct unlock {template.vmid}` on {template.node}"
+        return f"{refused}: it is locked ({template.lock}{hint * (template.lock == 'disk')})"
     disks = [disk for _, disk in sorted(template.config.value.disks.items())]
     for disk in disks:
         if why := _drive_refusal(template, disk, source, observed):
