@@ -151,6 +151,9 @@ async def _resolve_hold(prepared: PreparedCase, daemon: DaemonRun) -> bool:
         now = VirtualClock().now().timestamp()
         named = re.search(r"\b1000\d\b", held.message)
         vmid = int(named[0]) if named is not None else VMID
+        if template := re.search(r"`pct (unlock \d+)`", held.message):
+            commands.do(prepared.cluster, template[1], now)
+            return True
         if held.reason is Hold.LOCKED:
             commands.do(prepared.cluster, f"unlock {vmid}", now)
             return True
