@@ -104,7 +104,9 @@ VM_OPTIONS: st.SearchStrategy[Options] = st.fixed_dictionaries(
         "agent": st.sampled_from([{"enabled": "1"}, {"enabled": "0"}]),
         "cpulimit": st.sampled_from(["0", "1.5"]),
         "ciuser": st.just("admin"),
-        "sshkeys": st.just("ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIJ0v9q6R0sYk8t0aQe0 a@b"),
+        "sshkeys": st.just(
+            "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIDw9Pj9AQUJDREVGR0hJSktMTU5PUFFSU1RVVldYWVpb a@b"
+        ),
         "nameserver": st.just("9.9.9.9 1.1.1.1"),
         "startup": st.sampled_from([{"order": "1", "up": "30"}, {"order": "2"}]),
         "boot": st.sampled_from([{"order": "scsi0;net0"}, {"order": "scsi0"}]),

@@ -28,7 +28,8 @@ VALUES = {
         "tpmstate0": "local-lvm:1", "ide2": "none,media=cdrom",
         "net0": "virtio,bridge=vmbr0,tag=20", "nameserver": "9.9.9.9",
         "searchdomain": "example.org", "ciuser": "admin",
-        "sshkeys": "ssh-ed25519%20AAAAC3NzaC1lZDI1NTE5AAAAIA", "ciupgrade": "0",
+        "sshkeys": "ssh-ed25519%20AAAAC3NzaC1lZDI1NTE5AAAAIDw9Pj9AQUJDREVGR0hJSktMTU5PUFFSU1RVVldYWVpb",
+        "ciupgrade": "0",
         "citype": "nocloud", "cicustom": "", "ipconfig0": "ip=dhcp", "hookscript": "nas:snippets/x",
     },
     "lxc": {

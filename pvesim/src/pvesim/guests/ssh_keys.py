@@ -11,7 +11,8 @@ from urllib.parse import unquote
 from pvesim.messages import ApiError
 
 _LINE = re.compile(
-    r"(?:\S+ )?((?:ssh-(?:rsa|dss|ed25519)|ecdsa-sha2-nistp(?:256|384|521)|sk-\S+@openssh\.com"
+    r"""(?:(?:[^\s"]|"(?:[^"\\]|\\.)*")+ )??"""
+    r"((?:ssh-(?:rsa|dss|ed25519)|ecdsa-sha2-nistp(?:256|384|521)|sk-\S+@openssh\.com"
     r"|ssh-\S+-cert-v01@openssh\.com)) ([A-Za-z0-9+/]+={0,3})(?: .*)?"
 )
 
@@ -37,7 +38,7 @@ def check_lines(text: str) -> None:
 
 
 def _is_key(line: str) -> bool:
-    """Return whether a line has a key type, and a key that starts with the name of that type."""
+    """Return whether a line has a key type, and a whole key of that type."""
     found = _LINE.fullmatch(line)
     if found is None:
         return False
@@ -46,4 +47,9 @@ def _is_key(line: str) -> bool:
     except binascii.Error:
         return False
     kind = found[1].encode()
-    return blob.startswith(len(kind).to_bytes(4, "big") + kind) and len(blob) > len(kind) + 4
+    if not blob.startswith(len(kind).to_bytes(4, "big") + kind):
+        return False
+    at = begin = len(kind) + 4
+    while at < len(blob):
+        at += 4 + int.from_bytes(blob[at : at + 4], "big")
+    return at > begin and (at == len(blob) or b"-cert-" in kind)

@@ -219,13 +219,15 @@ def _say_link(world: World, task: Task, base: Volume, volume: Volume) -> None:
 
 def _allocate_copy(call: Call, source: Volume, copy: Guest) -> Volume:
     is_cloudinit = "cloudinit" in source.name
+    storage = volumes.on_node(call.world, call.get("storage") or source.storage, call.node)
+    format_ = volumes.copy_format(storage, call.get("format") or source.format)
     return volumes.allocate(
         call.world,
-        storage=volumes.on_node(call.world, call.get("storage") or source.storage, call.node),
+        storage=storage,
         node=call.node,
         vmid=copy.vmid,
         size=source.size_bytes,
-        format_="qcow2" if is_cloudinit else call.get("format") or source.format,
+        format_="qcow2" if is_cloudinit else format_,
         name="cloudinit" if is_cloudinit else "",
     )
 

@@ -24,6 +24,8 @@ _INSTANCE = f"{system_programs.CLOUD_STATE}/instance"
 _SCRIPTS = f"{_INSTANCE}/scripts"
 _MACHINE_ID = "/etc/machine-id"
 _HOST_KEY = "/etc/ssh/ssh_host_ed25519_key.pub"
+_SETTINGS = "/etc/cloud/cloud.cfg.d/"
+_APT = "/etc/apt/apt.conf.d"
 _PID = 600
 
 
@@ -101,7 +103,8 @@ def _start(session: Session, run: Run, seed: Mapping[str, bytes]) -> None:
     booted_at = run.booted_at
 
     def finish() -> None:
-        if run.booted_at == booted_at:
+        # systemd stops cloud-init before it writes its result.
+        if run.booted_at == booted_at and not session.ends_system:
             _write(session, system_programs.CLOUD_RESULT, result + "\n")
             if is_new:
                 _change_power(Session(world=session.world, guest=session.guest, pid=_PID), seed)
@@ -133,11 +136,11 @@ def _write(session: Session, path: str, content: str | bytes, *, appends: bool =
 
 def _parts(seed: Mapping[str, bytes], kind: bytes) -> Iterator[bytes]:
     """Yield the parts of the vendor data and the user data that have this first line or type."""
-    for text in (seed.get("vendor-data", b""), seed["user-data"]):
+    for text in (seed.get("vendor-data", b""), seed.get("user-data", b"")):
         if text.startswith(b"#cloud-config-archive"):
             with suppress(yaml.YAMLError, KeyError, TypeError):
                 for part in yaml.safe_load(text):
-                    if part["type"] == f"text/{kind[1:].decode()}":
+                    if part["type"] == f"text/{kind[1:].decode().replace('!', 'x-shellscript')}":
                         yield str(part["content"]).encode()
         elif text.startswith(kind):
             yield text
@@ -150,14 +153,14 @@ def _config(seed: Mapping[str, bytes]) -> dict[str, Any]:
 
 def _configure(session: Session, seed: Mapping[str, bytes]) -> Iterator[str]:
     """Run the modules for a new instance in cloud-init's order, and yield their errors."""
-    vendor, user = seed.get("vendor-data", b""), seed["user-data"]
     config = _config(seed)
     modules: tuple[tuple[str, Callable[[], None]], ...] = (
         ("write_files", lambda: _write_files(session, config)),
         ("ssh", lambda: _add_keys(session, config)),
+        ("apt_configure", lambda: _configure_apt(session, config)),
         ("package_update_upgrade_install", lambda: _install(session, config)),
-        ("scripts_vendor", lambda: _script(session, "part-001", vendor)),
-        ("scripts_user", lambda: _script(session, "part-001", user)),
+        ("scripts_vendor", lambda: _scripts(session, seed, "vendor-data")),
+        ("scripts_user", lambda: _scripts(session, seed, "user-data")),
         ("scripts_user", lambda: _script(session, "runcmd", _runcmd(config))),
     )
     for name, module in modules:
@@ -184,6 +187,24 @@ def _add_keys(session: Session, config: Mapping[str, Any]) -> None:
             _write(session, f"{home}/.ssh/authorized_keys", "\n".join([*keys, ""]), appends=True)
 
 
+def _configure_apt(session: Session, config: Mapping[str, Any]) -> None:
+    """Write the proxy and the options of apt. Without their keys, delete the files."""
+    present = power.installed(session.world, session.guest).files
+    paths = sorted(one for one in present if one.startswith(_SETTINGS) and one.endswith(".cfg"))
+    apt: dict[str, str] = {}
+    for one in (*(_mapping(present[path]) for path in paths), config):
+        apt |= one.get("apt") or {}
+    proxy = apt.get("http_proxy") or apt.get("proxy")
+    for name, content in (
+        ("90cloud-init-aptproxy", proxy and f'Acquire::http::Proxy "{proxy}";\n'),
+        ("94cloud-init-config", apt.get("conf")),
+    ):
+        if content:
+            _write(session, f"{_APT}/{name}", content)
+        else:
+            files.remove(session.world, session.guest, f"{_APT}/{name}")
+
+
 def _install(session: Session, config: Mapping[str, Any]) -> None:
     names = [one if isinstance(one, str) else one[0] for one in config.get("packages") or ()]
     if names and _run(session, ["apt-get", "install", *names]):
@@ -196,6 +217,11 @@ def _runcmd(config: Mapping[str, Any]) -> bytes:
         for one in config.get("runcmd") or ()
     ]
     return "\n".join(["#!/bin/sh", *lines]).encode() if lines else b""
+
+
+def _scripts(session: Session, seed: Mapping[str, bytes], file: str) -> None:
+    for number, text in enumerate(_parts({file: seed.get(file, b"")}, b"#!"), 1):
+        _script(session, f"part-{number:03}", text)
 
 
 def _script(session: Session, name: str, text: bytes) -> None:

@@ -40,6 +40,7 @@ def check_storage_access(call: Call, params: Mapping[str, str], vmid: int) -> No
                 )
         else:
             volume_access.check(call, file, vmid)
+            _check_attached(call, option, file)
         if source := drive.get("import-from"):
             _check_import(call, option, source)
             volume_access.check(call, source, vmid)
@@ -48,6 +49,14 @@ def check_storage_access(call: Call, params: Mapping[str, str], vmid: int) -> No
         if volume_access.split(file) is None:
             raise bad_parameters({option: f"not a valid volid: {file}"})
         volume_access.check(call, file, vmid, "images")
+
+
+def _check_attached(call: Call, option: str, file: str) -> None:
+    if (parts := volume_access.split(file)) is None:
+        return
+    content = volume_access.named(volumes.config_of(call.world, parts[0]), parts[1]).content
+    if content not in {"images", "iso"}:
+        raise bad_parameters({option: "content type needs to be 'images' or 'iso'"})
 
 
 def _check_import(call: Call, option: str, source: str) -> None:
@@ -199,8 +208,8 @@ def _create_new(place: _Place, drive: dict[str, str], created: Created) -> None:
         source = _source(world, origin, node)
         size = source.size_bytes
     format_ = drive.pop("format", "")
-    if source is not None and storage.has_files:
-        format_ = format_ or source.format
+    if source is not None:
+        format_ = volumes.copy_format(storage, format_ or source.format)
     volume = volumes.allocate(
         world, storage=storage, node=node, vmid=vmid, size=size, format_=format_
     )

@@ -46,11 +46,13 @@ def _order(session: Session, letter: bytes) -> None:
 
 def power_off(session: Session) -> None:
     """Power off the guest from inside."""
+    session.ends_system = True
     session.later(lambda: power.kill(session.world, session.guest), after_s=_FLUSH_S)
 
 
 def reboot(session: Session) -> None:
     """Reboot the guest from inside. Its process continues to run."""
+    session.ends_system = True
     boot_s = session.world.spec.timing.boot_s / 2
     session.later(
         lambda: power.restart_system(session.world, session.guest, boot_s=boot_s),

@@ -59,6 +59,8 @@ class Session:
     steps: int = 0
     changes: list[tuple[float, str, UnitState | None]] = field(default_factory=list)
     """When the process starts or stops each service."""
+    ends_system: bool = False
+    """Whether the process has asked for a reboot or a power-off."""
 
     @contextmanager
     def ahead(self) -> Iterator[None]:

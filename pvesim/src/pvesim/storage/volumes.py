@@ -194,6 +194,11 @@ def image_format(storage: Storage, wanted: str, kind: str) -> str:
     return "raw"
 
 
+def copy_format(storage: Storage, hint: str) -> str:
+    """Return the format of a cloned or imported disk (``resolve_format_hint``)."""
+    return hint if storage.has_files and storage.type != "btrfs" else "raw"
+
+
 def allocate(
     world: World,
     *,
@@ -314,10 +319,12 @@ def link(world: World, base: Volume, node: str, vmid: int) -> Volume:
     """Create a linked clone of a base image."""
     storage = world.storages[base.storage]
     name = free_name(world, storage, node, vmid)
-    format_ = "qcow2" if storage.has_files else base.format
+    is_snapshot = storage.type == "btrfs" and base.format in {"raw", "subvol"}
+    has_overlay = storage.has_files and not is_snapshot
+    format_ = "qcow2" if has_overlay else base.format
     plain = volid_for(storage, vmid, name, format_)
     volid = plain
-    if storage.has_files or storage.type == "zfspool":
+    if has_overlay or storage.type == "zfspool":
         volid = f"{base.volid}/{plain.partition(':')[2]}"
     if free_bytes(storage, node) <= 0:
         raise TaskError(no_space(storage, plain))
