@@ -36,7 +36,9 @@ from qlop.model.ids import (
 from qlop.model.units import GIB
 from tests.manifest.trees import CONTAINER, VM, cluster, loaded, service, tree
 
-KEY = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIOUQ me@here 100%"
+KEY = (
+    "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIDw9Pj9AQUJDREVGR0hJSktMTU5PUFFSU1RVVldYWVpb me@here 100%"
+)
 LVM = StorageId("local-lvm")
 
 

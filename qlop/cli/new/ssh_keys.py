@@ -1,6 +1,5 @@
 """Find the public SSH keys of the person who runs the command."""
 
-import base64
 import os
 import re
 from pathlib import Path
@@ -10,6 +9,7 @@ import typer
 from qlop.cli.setup.dialog import Dialog
 from qlop.cli.support import terminal
 from qlop.cli.support.terminal import CommandError
+from qlop.manifest.checks.ssh_keys import is_whole
 from qlop.manifest.schema.values.pve_limits import SSH_KEY_PATTERN
 
 NONE = "none"
@@ -56,18 +56,6 @@ def _keys_of(given: str) -> list[str]:
     keys = [line for line in lines if re.fullmatch(SSH_KEY_PATTERN, line)]
     if not keys:
         raise CommandError("This file has no public SSH key.", remedy)
-    if not all(map(_is_whole, keys)):
+    if not all(map(is_whole, keys)):
         raise CommandError("The SSH key is incomplete, so PVE would refuse it.", remedy)
     return keys
-
-
-def _is_whole(key: str) -> bool:
-    """Return whether a key has its type and more fields, each as long as it says (RFC 4251)."""
-    try:
-        rest = base64.b64decode(key.split()[1])
-    except ValueError:
-        return False
-    fields = 0
-    while rest and (end := 4 + int.from_bytes(rest[:4])) <= len(rest):
-        rest, fields = rest[end:], fields + 1
-    return not rest and fields > 1

@@ -166,7 +166,9 @@ def _volume_mismatch(
     if disk.storage is not None and current.storage != disk.storage:
         remedy = "Move the disk in PVE (Disk Action, Move Storage)"
         if is_template:
-            remedy = f"Write storage: {disk.storage} in source.clone (it applies to all disks)"
+            remedy = (
+                f"Write full: true and storage: {disk.storage} in source.clone (for all disks)"
+            )
         return (
             (
                 f"{slot} is on storage {current.storage}, should be on {disk.storage}. qlop does not"

@@ -13,6 +13,7 @@ from qlop.manifest.checks.health_and_updates import check_health_and_updates
 from qlop.manifest.checks.images import check_images
 from qlop.manifest.checks.network import check_networks
 from qlop.manifest.checks.replacement import check_replacement
+from qlop.manifest.checks.ssh_keys import check_ssh_keys
 from qlop.manifest.checks.vm import check_vm
 from qlop.manifest.convert import options, user_data
 from qlop.manifest.inherit.resolve import ValueOrigins
@@ -32,6 +33,9 @@ def check_service(
     """Yield the errors in a service. ``cluster`` is None if the Cluster document has errors."""
     yield from _check_required(origins, spec)
     yield from _check_source(origins, spec)
+    for key, value in spec.source or ():
+        yield from _check_folder(origins, key, value)
+    yield from check_ssh_keys(origins, spec)
     yield from check_images(origins, spec)
     yield from _check_name(origins, spec)
     if spec.type == "vm":
@@ -67,6 +71,17 @@ def _check_required(origins: ValueOrigins, spec: ServiceSpec) -> Iterator[Findin
         if value is None:
             message = f"{key} is missing in the service and in what it inherits"
             yield origins.error((), "missing", message, hint)
+
+
+def _check_folder(origins: ValueOrigins, key: str, value: object) -> Iterator[Finding]:
+    """Yield an error for a source in a folder from which PVE does not take it."""
+    folders = {"image": "import", "iso": "iso", "archive": "vztmpl"}
+    folder = (value if isinstance(value, str) else "").partition(":")[2].partition("/")[0]
+    if key in folders and folder in {*folders.values(), "snippets", "backup"} - {folders[key]}:
+        message = f"PVE does not take an {key} from {folder}/"
+        hint = f"use a file in {folders[key]}/ of a storage with the content type {folders[key]}"
+        hint += "; its name must end with .qcow2, .raw or .vmdk" if key == "image" else ""
+        yield origins.error(("source", key), "malformed", message, hint)
 
 
 def _check_source(origins: ValueOrigins, spec: ServiceSpec) -> Iterator[Finding]:

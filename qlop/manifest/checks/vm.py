@@ -13,6 +13,7 @@ from qlop.model.finding import Finding
 from qlop.model.guest import hotplug
 from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.option import excluding
+from qlop.model.guest.option_table import CPU_FLAGS
 from qlop.model.units import MIB, format_size
 
 
@@ -52,6 +53,10 @@ def _check_processor(origins: ValueOrigins, spec: ServiceSpec) -> Iterator[Findi
     if cpu.vcpus is not None and cpu.vcpus > (cpu.sockets or 1) * (cpu.cores or 1):
         message = f"vcpus: {cpu.vcpus} is more than sockets times cores"
         yield origins.error(("cpu", "vcpus"), "out-of-range", message)
+    if refused := [one for one in cpu.flags or () if one[1:] not in CPU_FLAGS]:
+        message = f"PVE does not allow the flag {', '.join(refused)}"
+        hint = f"choose a cpu.type that has it; cpu.flags allows {', '.join(CPU_FLAGS)}"
+        yield origins.warning(("cpu", "flags"), "out-of-range", message, hint)
 
 
 def _check_memory_hotplug(origins: ValueOrigins, spec: ServiceSpec) -> Iterator[Finding]:
@@ -99,16 +104,7 @@ def _check_new_firmware(origins: ValueOrigins, spec: ServiceSpec) -> Iterator[Fi
 
 
 def _check_files(origins: ValueOrigins, spec: ServiceSpec) -> Iterator[Finding]:
-    """Yield an error for each file in a folder from which PVE does not take it."""
-    image = spec.source.image if spec.source is not None else None
-    folder, _, name = (image if isinstance(image, str) else "").partition(":")[2].partition("/")
-    if folder in {"iso", "vztmpl", "snippets", "backup"}:
-        message = f"PVE does not import an image from {folder}/"
-        hint = (
-            f"move {name} to import/ of a storage with the content type import; its name must"
-            " end with .qcow2, .raw or .vmdk"
-        )
-        yield origins.error(("source", "image"), "malformed", message, hint)
+    """Yield an error for each file for cloud-init that is not a snippet."""
     values = devices.values_of(spec.cloud_init) if spec.cloud_init is not None else {}
     if user_data.declared(spec):
         del values["userData"]

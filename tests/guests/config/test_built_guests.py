@@ -2,7 +2,7 @@
 
 import pytest
 
-from qlop.guests.config.node_check import bridge_problem
+from qlop.guests.config.can_start import bridge_problem
 from qlop.model.observed.reading import Known
 from qlop.model.plan.verdict import Hold
 from qlop.ports import Json
@@ -59,7 +59,11 @@ def test_vm_has_one_cloud_init_drive_where_its_system_sees_it(
             "has efitype=2m,pre-enrolled-keys=0, should have efitype=4m,pre-enrolled-keys=1",
         ),
         ("tpm: {version: v2.0}", UEFI, "has version=v1.2, should have version=v2.0"),
-        ("disks: [{slot: scsi0, storage: nas}]", {}, "Write storage: nas in source.clone"),
+        (
+            "disks: [{slot: scsi0, storage: nas}]",
+            {},
+            "full: true and storage: nas in source.clone",
+        ),
         ("", {"memory": "4096", "balloon": "2048"}, "balloon 2GiB is more than memory 1GiB"),
         ("cpu: {cores: 2}", {"cores": "4", "vcpus": "4"}, "with 4 vcpus and only 2 cores"),
         ("disks: [{slot: scsi0, limits: {iops: 5, iopsRead: 3}}]", {}, "both iops and iops_rd"),

@@ -10,6 +10,7 @@ from qlop.manifest.export.names import name_for
 from qlop.manifest.export.write_manifests import Exported, cluster_text, export, fixed_vmids
 from qlop.manifest.load import load
 from qlop.model.guest.guest import Disk, GuestKind, Nic, OptionValue, Power
+from qlop.model.guest.template_boot import TEST_KEY
 from qlop.model.ids import ClusterName
 from qlop.model.observed.reading import Unknown
 from qlop.model.observed.state import ObservedGuest
@@ -118,8 +119,8 @@ def test_simple_guest_has_a_short_manifest() -> None:
         ({"rng0": {"source": "/dev/urandom", "period": "1500"}},
          {"rng": {"source": "/dev/urandom", "period": "1s500ms"}}),
         ({"vga": {"type": "serial0", "clipboard": "vnc"}}, {"display": {"type": "serial0"}}),
-        ({"ciuser": "admin", "sshkeys": "ssh-ed25519 AAAA a@b"},
-         {"cloudInit": {"user": "admin", "sshKeys": ["ssh-ed25519 AAAA a@b"]}}),
+        ({"ciuser": "admin", "sshkeys": TEST_KEY},
+         {"cloudInit": {"user": "admin", "sshKeys": [TEST_KEY]}}),
         ({"description": "one\ntwo"}, {"description": "one\ntwo"}),
         ({"description": "yes"}, {"description": "yes"}),
         ({"description": "010"}, {"description": "010"}),

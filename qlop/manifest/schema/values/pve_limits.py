@@ -26,8 +26,10 @@ DESCRIPTION_MAX = 8192
 SERIAL_PORTS = 4
 
 SSH_KEY_PATTERN = (
-    r"^(ssh-(rsa|ed25519|dss)|ecdsa-sha2-[a-z0-9-]+|sk-[a-z0-9@.-]+) [A-Za-z0-9+/=]+( .*)?$"
+    r'^(?:[A-Za-z](?:[A-Za-z0-9,=-]|"(?:[^"\\\n]|\\.)*")* )??'
+    r"(ssh-(?:rsa|ed25519|dss)|ecdsa-sha2-[a-z0-9-]+|sk-[a-z0-9@.-]+) ([A-Za-z0-9+/=]+)(?: .*)?$"
 )
+"""A line of ``authorized_keys``: options, the type, the key and a comment."""
 
 MARK_ROOM = 400
 """Characters of a description that are reserved for the owner mark."""
