@@ -12,7 +12,8 @@ from typing import assert_never
 from qlop.executor import ha_requests
 from qlop.executor.intent import EXPECTS_SIZE
 from qlop.model.action.action import Verb
-from qlop.model.guest.guest import Power
+from qlop.model.desired.features.images import CD_NAME
+from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.history.records import (
     EXPECTS_HOLDER,
     EXPECTS_SLOT,
@@ -81,6 +82,8 @@ async def wait_for_effect(
         error_kind = ErrorKind.TRANSIENT
         try:
             text = await _missing(api, intended, clock.now())
+            if text and await _has_switched_itself_off(api, intended):
+                return None
         except PortError as error:
             text = f"the guest could not be read: {error}"
             if error.kind is ErrorKind.TRANSIENT:
@@ -92,6 +95,16 @@ async def wait_for_effect(
         await clock.sleep(timedelta(seconds=pause_s))
         waited_s += pause_s
         pause_s = grown(pause_s, POLL_MAX_S)
+
+
+async def _has_switched_itself_off(api: PveApi, intended: Intended) -> bool:
+    """Return whether a start with qlop's CD has ended already. The planner judges that boot."""
+    where = (api, intended.kind, intended.node, intended.vmid)
+    if (intended.verb, intended.kind) != (Verb.START, GuestKind.VM):
+        return False
+    disks = (await live_guest.config_of(*where)).disks.values()
+    has_cd = any(":iso/qlop-" in one.volume and one.volume.endswith(CD_NAME) for one in disks)
+    return has_cd and (await live_guest.status_of(*where)).power is Power.STOPPED
 
 
 async def _wait_for_ha(api: PveApi, clock: Clock, intended: Intended) -> MissingEffect | None:

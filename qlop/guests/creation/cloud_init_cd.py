@@ -8,9 +8,11 @@ import shlex
 from collections.abc import Iterator, Sequence
 from hashlib import sha256
 
+from qlop.guests.creation import kept_settings
 from qlop.model.desired.contact_address import ip_config
 from qlop.model.desired.features.images import CD_NAME, Content, DesiredImage
 from qlop.model.desired.state import DesiredGuest
+from qlop.model.desired.user_data_text import cleaned
 from qlop.model.guest.apt import APT_GET, NO_RESTARTS
 from qlop.model.guest.guest import Properties
 
@@ -22,7 +24,7 @@ def cd(want: DesiredGuest, user_data: str, vendor_data: str) -> DesiredImage:
     """Return the CD of a VM. Each of its NICs must have a MAC."""
     name = str(want.options.get("name", want.name))
     files = (
-        ("user-data", user_data or _NO_USER_DATA),
+        ("user-data", cleaned(user_data) or _NO_USER_DATA),
         ("vendor-data", vendor_data),
         ("network-config", json.dumps({"version": 1, "config": [*_network(want)]})),
     )
@@ -32,15 +34,15 @@ def cd(want: DesiredGuest, user_data: str, vendor_data: str) -> DesiredImage:
     )
 
 
-def install_script(packages: Sequence[str]) -> str:
-    """Return the vendor data that installs the guest agent, and then ``packages``.
+def install_script(packages: Sequence[str], user_data: str = "") -> str:
+    """Return the vendor data that keeps settings, and installs the guest agent and ``packages``.
 
     A script does not collide with the keys of the user data. Without an agent, the VM can report
     a failure only by switching itself off.
     """
     names = shlex.join(packages)
     return f"""#!/bin/sh
-export DEBIAN_FRONTEND=noninteractive {NO_RESTARTS}
+{kept_settings.in_template(user_data)}export DEBIAN_FRONTEND=noninteractive {NO_RESTARTS}
 if which apt-get > /dev/null; then
   {APT_GET} -q update
   {APT_GET} -q -y install qemu-guest-agent || poweroff

@@ -1,6 +1,6 @@
 """Write the CD for the first boot of a VM with user data.
 
-The user data is on it unchanged. qlop's part is vendor data, whose keys the user data overrides.
+qlop adds nothing to the user data. Its part is vendor data, whose keys the user data overrides.
 So that part uses no ``runcmd``, ``bootcmd`` or ``write_files``.
 
 The VM switches itself off if cloud-init has ended without errors in the boot in which it began,
@@ -10,7 +10,7 @@ and reports no error. Then the VM keeps running, as after a failure.
 
 import json
 
-from qlop.guests.creation import cloud_init_cd
+from qlop.guests.creation import cloud_init_cd, kept_settings
 from qlop.model.desired.features.images import DesiredImage
 from qlop.model.desired.state import DesiredGuest
 
@@ -42,5 +42,7 @@ def cd(vm: DesiredGuest, text: str) -> DesiredImage:
         {"type": "text/cloud-boothook", "content": _AT_EACH_BOOT},
         {"type": "text/cloud-config", "content": f"#cloud-config\n{written}\n"},
     ]
+    if commands := kept_settings.in_vm(text, options["ciuser"]):
+        parts.append({"type": "text/x-shellscript", "content": f"#!/bin/sh\n{commands}"})
     archive = json.dumps(parts, ensure_ascii=False)
     return cloud_init_cd.cd(vm, text, f"#cloud-config-archive\n{archive}\n")

@@ -152,6 +152,31 @@ def test_user_data_without_a_success_is_held(steps):
     assert not any(one.status.ready for one in results)
 
 
+def test_reboot_in_the_user_data_is_no_success():
+    played, _ = play(edit("sleep 60", "reboot"), until=150, held={"web": "verifying"})
+
+    assert "cidata" in played.world.guests[10000].config["ide2"]
+
+
+def test_proxy_of_apt_survives_the_drive_of_pve():
+    proxy = edit("runcmd:", "apt: {proxy: 'http://cache.test:3142'}\n      runcmd:")
+    played, _ = play(proxy, name=IMAGE, until=150)
+    files = power.installed(played.world, played.world.guests[10000]).files
+
+    assert "has succeeded" in played.transcript
+    assert b"http://cache.test:3142" in files["/etc/apt/apt.conf.d/90cloud-init-aptproxy"]
+
+
+def test_vm_may_switch_itself_off_before_qlop_sees_it_running():
+    spec = story.read(CLONE).spec
+    fast = replace(spec, timing=replace(spec.timing, start_s=40, boot_s=0.01))
+
+    played, _ = play(edit("sleep 60", "sync"), spec=fast)
+
+    assert "failed" not in played.transcript
+    assert_done(played)
+
+
 def test_agent_shows_the_failure_at_once():
     with_files = add("files: [{path: /etc/motd, content: hello}]")
     told = story.read(CLONE)

@@ -68,7 +68,9 @@ def for_build(
         nics=tuple(replace(nic, mac=nic.mac or mac) for nic in want.nics),
     )
     cd = cloud_init_cd.cd(
-        want, template.user_data, cloud_init_cd.install_script(template.packages)
+        want,
+        template.user_data,
+        cloud_init_cd.install_script(template.packages, template.user_data),
     )
     drive = DesiredDisk(
         slot="",

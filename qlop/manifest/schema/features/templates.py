@@ -2,46 +2,15 @@
 
 from typing import Annotated
 
-import yaml
-from pydantic import AfterValidator, Field
+from pydantic import Field
 
 from qlop.manifest.schema.base import ManifestModel
 from qlop.manifest.schema.features.software import Provision
 from qlop.manifest.schema.guest import hardware, health_and_updates, images
-from qlop.manifest.schema.guest.user_data import without_secrets
+from qlop.manifest.schema.guest.user_data import TemplateUserData
 from qlop.manifest.schema.schedules import ScheduleText
 from qlop.manifest.schema.values import field_types, pve_limits
-from qlop.manifest.schema.values.value_formats import invalid_value
 
-USER_DATA_MAX = 256 * 1024
-
-
-def _user_data(text: str) -> str:
-    if len(text) > USER_DATA_MAX:
-        message = f"userData has more than {USER_DATA_MAX} characters"
-        raise invalid_value("out-of-range", message, "put large files into provision")
-    if not text.startswith(("#cloud-config", "#!")):
-        hint = "begin it with the line #cloud-config, or with #!/bin/sh"
-        raise invalid_value("malformed", "cloud-init would ignore this userData", hint)
-    if text.split(maxsplit=1)[0] == "#cloud-config":
-        _check_cloud_config(text)
-    return text
-
-
-def _check_cloud_config(text: str) -> None:
-    """Refuse text that cloud-init would skip with a mere warning."""
-    hint = "correct it; `cloud-init schema --config-file FILE` checks it"
-    try:
-        top = yaml.compose(text, yaml.SafeLoader)
-    except (yaml.YAMLError, RecursionError) as error:
-        mark, problem = getattr(error, "problem_mark", None), getattr(error, "problem", "")
-        where = f" in its line {mark.line + 1}: {problem}" if mark is not None else ""
-        raise invalid_value("malformed", f"userData has invalid YAML{where}", hint) from None
-    if top is not None and not isinstance(top, yaml.MappingNode):
-        raise invalid_value("malformed", "#cloud-config must have keys, such as runcmd", hint)
-
-
-UserData = Annotated[str, AfterValidator(without_secrets), AfterValidator(_user_data)]
 Package = Annotated[
     str, field_types.Matching(r"^[A-Za-z0-9@][A-Za-z0-9_.+:~=/-]*$", "name of a package")
 ]
@@ -69,7 +38,9 @@ class TemplateSpec(ManifestModel):
     packages: list[Package] | None = Field(
         None, description="Packages to install, besides the guest agent."
     )
-    user_data: UserData | None = Field(None, description="Text for cloud-init. No secrets.")
+    user_data: TemplateUserData | None = Field(
+        None, description="Text for cloud-init, or its file in `provision/`. No secrets."
+    )
     provision: Provision | None = Field(
         None, description="Playbooks or a script, which run last. See [software](software.md)."
     )

@@ -2,7 +2,8 @@
 
 import re
 from collections.abc import Iterator
-from typing import Annotated
+from functools import partial
+from typing import Annotated, NamedTuple
 
 import yaml
 from pydantic import AfterValidator
@@ -10,12 +11,33 @@ from pydantic import AfterValidator
 from qlop.manifest.schema.values.field_types import VOLUME_PATTERN
 from qlop.manifest.schema.values.value_formats import invalid_value
 from qlop.model.desired.manifest_files import PROVISION_FOLDER
+from qlop.model.desired.user_data_text import (
+    ARCHIVE,
+    CONFIG,
+    SCRIPT,
+    form_of,
+    parsed,
+    parts,
+    with_line_feeds,
+)
 
 USER_DATA_MAX = 256 * 1024
 
-Problem = tuple[str, str, str]
-"""The code, the message and the hint of an error."""
 
+class Problem(NamedTuple):
+    """An error in user data, or a warning if the text may still work."""
+
+    code: str
+    message: str
+    hint: str
+    is_error: bool = True
+
+
+TOO_LARGE = Problem(
+    "out-of-range",
+    f"userData has more than {USER_DATA_MAX} characters",
+    "let the guest download large files",
+)
 _SECRETS = {
     "a private key": re.compile(r"-----BEGIN [A-Z ]{0,20}PRIVATE KEY|AGE-SECRET-KEY-1\w{20}"),
     "the hash of a password": re.compile(r"\$(?:1|2[aby]|5|6|y)\$[\w./=$]{0,60}[\w./]{22}"),
@@ -28,6 +50,50 @@ _WHERE_SECRETS_GO = (
 )
 _ENDS_THE_BOOT = ("power_state", "package_reboot_if_required", "vendor_data")
 """With these keys, qlop could not see whether the user data has ended."""
+_NO_REBOOT = "remove it; the VM is restarted after its user data anyway"
+_REBOOT = re.compile(
+    r"""(?:^|[;&|({]|\b(?:then|else|do|sudo|nohup|exec) |sh -c ["']?)[ \t]*(?:/[\w/]{1,9}/)?"""
+    r"(?:systemctl (?:-[\w-]+ )*)?(?:reboot|poweroff|halt|shutdown(?! -c)|init [06])(?![\w=./:-])",
+    re.MULTILINE,
+)
+_COMMENT = re.compile(r"(?m)^[ \t]*#.*")
+_HERE_DOCUMENT = re.compile(r"""(?ms)(?<!<)<<-? ?["']?([A-Za-z_]\w*).*?(?:^\t*\1$|\Z)""")
+_UNSUPPORTED = {
+    "a Jinja template": r"\s*## ?template: ?jinja",
+    "#include": r"\s*#include",
+    "#cloud-boothook": r"\s*#cloud-boothook",
+    "#part-handler": r"\s*#part-handler",
+    "a MIME message": r".{0,4096}mime-version:",
+    "Ignition": r'\s*\{.*"ignition"|(.*\n)?variant: ',
+    "PowerShell": r"\s*(#ps1|<powershell>)",
+    "gzip": "\x1f",
+}
+"""qlop could neither check these forms, nor keep their settings."""
+_LITERAL = r"""["']?(?!(?:true|false|yes|no|null|files|compat)\b)[^\s"'$`{<(/\\-][^\s"']{2}"""
+_DOUBTFUL = {
+    r"\{ ?(?:local)?secret: ?[\w.-]+ ?\}": Problem(
+        "no-effect", "names a secret, which qlop does not replace there", _WHERE_SECRETS_GO
+    ),
+    r"""(?:(?:(?<!no)passw(?:or)?d|passphrase|_pass|_pwd|(?<!\{)(?<!local)secret|token"""
+    r"""|(?:api|auth|access|secret|private|preshared)[_-]?key)["']?(?: ?= ?|: )"""
+    r"|--(?:password|token|auth-?key) |(?:identified (?:with \w+ )?by|password) (?=')|bearer "
+    r"""|chpasswd.{0,20}<<.{0,20}?\s*["']?\w{1,32}:|://[\w.%-]{1,64}:(?=[^\s/@]{1,200}@)"""
+    rf"|(?:mysql|mariadb) [^\n;&|]{{0,80}}(?<= )(?-i:-p)|sshpass -p ?){_LITERAL}": Problem(
+        "secret-in-manifest", "seems to have a password, a token or a key", _WHERE_SECRETS_GO
+    ),
+    r"""(?:> ?|tee (?:-a )?|path: |sed -i.{0,200} )["']?/etc/hosts(?![\w.])""": Problem(
+        "no-effect",
+        "changes /etc/hosts, which cloud-init writes again at each boot",
+        "change /etc/cloud/templates/hosts.debian.tmpl (on AlmaLinux hosts.redhat.tmpl)",
+    ),
+    r"^(?:hostname|fqdn):|^manage_etc_hosts: (?!true)": Problem(
+        "no-effect",
+        "has a key that PVE's drive overrides after the first boot",
+        "remove it; a VM has the name of its guest, and the domain in dns.search",
+    ),
+    r"^[ -]*(?:\w+:?)?\xa0": Problem("malformed", "has a no-break space", "type a normal space"),
+    "\ufffd": Problem("malformed", "has a character that is not UTF-8", "save the file as UTF-8"),
+}
 
 
 def is_snippet(value: str) -> bool:
@@ -40,44 +106,92 @@ def is_path(value: str) -> bool:
     return value.startswith(PROVISION_FOLDER) and "\n" not in value
 
 
-def problems(text: str) -> Iterator[Problem]:
-    """Yield why a text can't be user data."""
+def problems(text: str, *, is_template: bool) -> Iterator[Problem]:
+    """Yield what is wrong with a text. A Template's agent reports the end, so it can bear more."""
     if len(text) > USER_DATA_MAX:
-        message = f"userData has more than {USER_DATA_MAX} characters"
-        yield "out-of-range", message, "put large files into provision"
+        yield TOO_LARGE
         return
+    text = with_line_feeds(text)
+    found = [*_errors_and_reboots(text, is_template=is_template)]
+    yield from found
+    if any(one.is_error for one in found):
+        return
+    for pattern, (code, what, hint, _) in _DOUBTFUL.items():
+        if match := re.search(pattern, _COMMENT.sub("", text), re.IGNORECASE | re.MULTILINE):
+            yield Problem(code, f"line {_line(match)} of userData {what}", hint, is_error=False)
+
+
+def _line(found: re.Match[str]) -> int:
+    return found.string.count("\n", 0, found.start()) + 1
+
+
+def _errors_and_reboots(text: str, *, is_template: bool) -> Iterator[Problem]:
     for what, pattern in _SECRETS.items():
         if found := pattern.search(text):
-            line = text.count("\n", 0, found.start()) + 1
-            yield "secret-in-manifest", f"line {line} of userData has {what}", _WHERE_SECRETS_GO
-    if text.startswith("#cloud-config"):
-        yield from _config_problems(text)
-    elif not text.startswith("#!"):
-        hint = "begin it with the line #cloud-config, or with #!/bin/sh"
-        yield "malformed", "cloud-init would ignore this userData", hint
-    elif "\r\n" in text:
-        message = "userData has Windows line endings, which a shell can't read"
-        yield "malformed", message, "save it with LF line endings"
+            message = f"line {_line(found)} of userData has {what}"
+            yield Problem("secret-in-manifest", message, _WHERE_SECRETS_GO)
+    if not form_of(text):
+        yield _unknown_form(text, is_template=is_template)
+    for number, (form, part) in enumerate(parts(text), 1):
+        name = "userData" if part == text else f"part {number} of userData"
+        if form == SCRIPT:
+            yield from _reboots(name, part, 0)
+        elif form == ARCHIVE:
+            hint = "check indentation and quotes"
+            yield Problem("malformed", f"{name} is not a YAML list of parts", hint)
+        elif form == CONFIG:
+            for one in _config_problems(name, part, is_template=is_template):
+                yield one._replace(is_error=False) if is_template and part != text else one
 
 
-def _config_problems(text: str) -> Iterator[Problem]:
-    try:
-        config = yaml.safe_load(text)
-    except (yaml.YAMLError, ValueError, RecursionError) as error:
-        mark = getattr(error, "problem_mark", None)
-        where = f"line {mark.line + 1} of " if mark is not None else ""
-        yield "malformed", f"{where}userData is not valid YAML", "check indentation and quotes"
+def _unknown_form(text: str, *, is_template: bool) -> Problem:
+    for name, pattern in _UNSUPPORTED.items():
+        if re.match(pattern, text, re.IGNORECASE | re.DOTALL):
+            hint = "put it on a storage, and write userData: STORAGE:snippets/FILE"
+            hint = "write plain #cloud-config or a script" if is_template else hint
+            return Problem("malformed", f"qlop does not support {name} in userData", hint)
+    hint = "begin it with the line #cloud-config, or with #!/bin/sh"
+    return Problem("malformed", "cloud-init would ignore this userData", hint)
+
+
+def _config_problems(name: str, text: str, *, is_template: bool) -> Iterator[Problem]:
+    config = parsed(text)
+    if isinstance(config, Exception):
+        mark = getattr(config, "problem_mark", None)
+        where = f"line {mark.line + 1} of {name}" if mark is not None else name
+        yield Problem("malformed", f"{where} is not valid YAML", "check indentation and quotes")
         return
     if not isinstance(config, dict):
         hint = "write keys such as packages below #cloud-config; in a manifest after userData: |"
-        yield "malformed", "userData has no keys, so cloud-init would ignore it", hint
+        message = f"{name} has no keys, so cloud-init would ignore it"
+        yield Problem("malformed", message, hint, config is not None or not is_template)
         return
     if _has_password(config):
-        yield "secret-in-manifest", "userData has a password", _WHERE_SECRETS_GO
-    for key in _ENDS_THE_BOOT:
-        if config.get(key):
-            hint = "remove it; the VM is restarted after its user data anyway"
-            yield "contradiction", f"{key} is not allowed in userData", hint
+        yield Problem("secret-in-manifest", f"{name} has a password", _WHERE_SECRETS_GO)
+    for key in filter(config.get, _ENDS_THE_BOOT):
+        state = config[key] if isinstance(config[key], dict) else {}
+        is_at_once = state.get("condition", True) is True and state.get("delay", "now") == "now"
+        is_error = not is_template or (is_at_once and state.get("mode") in ("poweroff", "halt"))
+        message = f"with {key} in {name}, qlop may not see the end of the first boot"
+        hint = "remove it" if key == "vendor_data" else _NO_REBOOT
+        yield Problem("contradiction", message, hint, is_error)
+    top = yaml.compose(text, yaml.SafeLoader)
+    for key, commands in top.value if top is not None else ():
+        if key.value in ("runcmd", "bootcmd") and isinstance(commands, yaml.SequenceNode):
+            for one in commands.value:
+                words = one.value if isinstance(one, yaml.SequenceNode) else [one]
+                script = " ".join(word.value for word in words if isinstance(word.value, str))
+                is_block = getattr(one, "style", "") in {"|", ">"}
+                yield from _reboots(name, script, one.start_mark.line + is_block)
+
+
+def _reboots(name: str, script: str, lines_before: int) -> Iterator[Problem]:
+    """Yield a warning for a reboot. It is no error, because the command may never run."""
+    script = _HERE_DOCUMENT.sub(lambda one: "\n" * one[0].count("\n"), _COMMENT.sub("", script))
+    if found := _REBOOT.search(script):
+        where = f"line {lines_before + _line(found)} of {name}"
+        message = f"{where} reboots or stops the VM, so qlop may not see a success"
+        yield Problem("contradiction", message, _NO_REBOOT, is_error=False)
 
 
 def _has_password(config: dict[str, object]) -> bool:
@@ -94,23 +208,21 @@ def _has_password(config: dict[str, object]) -> bool:
     )
 
 
-def without_secrets(text: str) -> str:
-    """Return user data, or refuse it if it obviously has a secret."""
-    for problem in problems(text):
-        if problem[0] == "secret-in-manifest":
-            raise invalid_value(*problem)
-    return text
-
-
-def _of_service(value: str) -> str:
-    if is_snippet(value) or is_path(value):
+def _checked(value: str, *, is_template: bool) -> str:
+    """Refuse a value with an error. ``checks/user_data.py`` has the warnings, and reads files."""
+    if is_path(value) or (is_snippet(value) and not is_template):
         return value
-    if "\n" in value or value.startswith("#"):
-        for problem in problems(value):
-            raise invalid_value(*problem)
-        return value
-    hint = f"write text that begins with #cloud-config, {PROVISION_FOLDER}FILE, or STORAGE:snippets/FILE"
-    raise invalid_value("malformed", "userData is not valid", hint)
+    hint = f"begin it with the line #cloud-config, or write {PROVISION_FOLDER}FILE"
+    if is_snippet(value):
+        raise invalid_value("malformed", "a Template can't use a snippet", hint)
+    if "\n" not in value and not value.startswith(("#", "{")):
+        hint += "" if is_template else " or STORAGE:snippets/FILE"
+        raise invalid_value("malformed", "userData is not valid", hint)
+    for one in problems(value, is_template=is_template):
+        if one.is_error:
+            raise invalid_value(one.code, one.message, one.hint)
+    return value
 
 
-ServiceUserData = Annotated[str, AfterValidator(_of_service)]
+ServiceUserData = Annotated[str, AfterValidator(partial(_checked, is_template=False))]
+TemplateUserData = Annotated[str, AfterValidator(partial(_checked, is_template=True))]

@@ -1,0 +1,82 @@
+"""Save the settings of user data in the VM, so that later runs of cloud-init don't undo them.
+
+PVE's drive has another instance id than qlop's CD. So cloud-init runs its modules again, without
+the user data. Most modules then do nothing. The others apply their default, or that of the image.
+"""
+
+import re
+from base64 import b64encode
+from collections.abc import Mapping
+
+import yaml
+
+from qlop.model.desired.user_data_text import CONFIG, cleaned, parsed, parts
+
+_REPEATED = re.compile(
+    r"apt|apt_(\w*proxy|mirror\w*|\w+_sources_list)|disable_(root|root_opts|ec2_metadata)"
+    r"|grub[_-]dpkg|ssh_genkeytypes|updates|prefer_fqdn_over_hostname|create_hostname_file"
+)
+_NOT_FOR_CLONES = ("preserve_hostname", "ssh_deletekeys", "growpart", "resize_rootfs")
+"""A clone needs its own name and host keys, and must grow its disk."""
+_SWITCHED_OFF: Mapping[str, tuple[object, str]] = {
+    "locale": (False, r"set-locale|update-locale|/etc/locale\.conf"),
+    "timezone": ("", r"set-timezone|/etc/localtime"),
+    "ssh_pwauth": (None, r"PasswordAuthentication"),
+}
+"""For each key, the value with which cloud-init changes nothing, and how a script sets the same."""
+_OWN_SOURCES = re.compile(r"/etc/apt/sources\.list(?![.\w])|\b(debian|ubuntu)\.sources")
+_FREE_MOUNTS = "sed -i s/,comment=cloudconfig// /etc/fstab\n"
+"""cloud-init removes the lines with this option if a clone has ``mounts`` or ``swap`` too."""
+
+
+def in_template(user_data: str) -> str:
+    """Return the shell commands for the build of a template, empty if it needs none."""
+    config = _config(user_data)
+    mounts = _FREE_MOUNTS if config.get("mounts") or config.get("swap") else ""
+    return mounts + _save("template", _kept(config, user_data))
+
+
+def in_vm(user_data: str, user: str) -> str:
+    """Return the shell commands for a VM whose default user is ``user``, empty if it needs none."""
+    config = _config(user_data)
+    kept = _kept(config, user_data) | {
+        key: config[key] for key in _NOT_FOR_CLONES if key in config
+    }
+    listed = found if isinstance(found := config.get("users"), list) else []
+    for one in (config.get("user"), *listed):
+        is_default = isinstance(one, dict) and one.get("name", user) == user
+        if is_default and (
+            own := {key: one[key] for key in ("sudo", "lock_passwd") if key in one}
+        ):
+            kept["system_info"] = {"default_user": own}
+    return _save("vm", kept)
+
+
+def _config(user_data: str) -> dict[str, object]:
+    found = (parsed(text) for form, text in parts(cleaned(user_data)) if form == CONFIG)
+    return {str(key): one[key] for one in found if isinstance(one, dict) for key in one}
+
+
+def _kept(config: Mapping[str, object], user_data: str) -> dict[str, object]:
+    kept = {key: value for key, value in config.items() if _REPEATED.fullmatch(key)}
+    commands = re.sub(r"(?m)^[ \t]*#.*", "", user_data)
+    for key, (value, in_script) in _SWITCHED_OFF.items():
+        if key in config or re.search(in_script, commands):
+            kept[key] = value
+    apt = found if isinstance(found := kept.pop("apt", None), dict) else {}
+    # These stay anyway, and repeating them would need the network.
+    apt = {key: one for key, one in apt.items() if key not in {"sources", "debconf_selections"}}
+    if _OWN_SOURCES.search(commands):
+        if apt or not any(key.startswith("apt_") for key in kept):
+            apt["preserve_sources_list"] = True
+        else:  # Beside `apt`, cloud-init ignores the keys of its old format.
+            kept["apt_preserve_sources_list"] = True
+    return kept | ({"apt": apt} if apt else {})
+
+
+def _save(name: str, kept: Mapping[str, object]) -> str:
+    """Return the command that writes the file. The file with the later name has priority."""
+    if not kept:
+        return ""
+    data, folder = b64encode(yaml.safe_dump(kept).encode()).decode(), "/etc/cloud/cloud.cfg.d"
+    return f"mkdir -p {folder} && echo {data} | base64 -d > {folder}/99_qlop_{name}.cfg || exit\n"
