@@ -24,6 +24,7 @@ from qlop.features.software.run.guest_runs import GuestRunner
 from qlop.features.software.run.run_records import RunReader
 from qlop.journal.ledger import Ledger
 from qlop.model.desired.site_policy import Limits
+from qlop.model.desired.state import Desired
 from qlop.model.event import Event, EventKind
 from qlop.model.history.records import (
     AnyIntended,
@@ -195,6 +196,13 @@ class Executor:
             self._launch(running, partial(self._sender.carry_out, running, planned))
             started += (one.id for one in (planned, *others))
         return tuple(started)
+
+    def end_unwanted_downloads(self, desired: Desired) -> None:
+        """End the running downloads that the manifests no longer name."""
+        if self._sender.transfers is not None and self._may_dispatch():
+            self._sender.transfers.keep_only(
+                desired, [one.intended for one in self._running.values()]
+            )
 
     def settle(
         self,

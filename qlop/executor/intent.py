@@ -17,9 +17,11 @@ from qlop.model.action.action import (
     verb_of,
 )
 from qlop.model.action.action_id import approval_key
+from qlop.model.desired.features.images import own_files_in
 from qlop.model.history.folds import software_fold
 from qlop.model.history.records import (
     EXPECTS_HOLDER,
+    EXPECTS_IMAGES,
     EXPECTS_PROTECTED,
     EXPECTS_SLOT,
     EXPECTS_SNAPSHOT,
@@ -115,8 +117,11 @@ def _expected_effect(action: GuestAction) -> Mapping[str, str]:
             }
         case act.CreateSnapshot() | act.DeleteSnapshot() | act.RollbackSnapshot():
             return {EXPECTS_SNAPSHOT: action.snapshot}
+        case act.ConfigureGuest():
+            files = own_files_in(action.set.values())
+            return {EXPECTS_IMAGES: " ".join(files)} if files else {}
         case (
-            act.CreateGuest() | act.CloneGuest() | act.RestoreGuest() | act.ConfigureGuest()
+            act.CreateGuest() | act.CloneGuest() | act.RestoreGuest()
             | act.MarkForReplacement() | act.RegenerateCloudInit() | act.AssignPool()
             | act.StartGuest() | act.ResumeGuest() | act.ShutdownGuest() | act.RebootGuest()
             | act.RestartUnit() | act.WriteFile() | act.RestartGuest() | act.ResetGuest()

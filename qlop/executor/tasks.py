@@ -120,7 +120,7 @@ class TaskWatch:
         if is_success(exit_status):
             warnings = [line for line in lines if line.lower().startswith("warn")]
             return TaskEnd(error=None, message=_shortened([exit_status, *warnings[-LOG_TAIL:]]))
-        lines = [line for line in lines if not line.startswith("TASK ERROR")]
+        lines = [line for line in lines if not _NOISE.match(line)]
         errors = [line for line in lines if _ERROR.search(line) and exit_status not in line]
         kind = port_error(_CALL, status=500, reason=exit_status).kind
         if exit_status == UNEXPECTED_STATUS:
@@ -145,6 +145,11 @@ _ERROR = re.compile(
     re.IGNORECASE,
 )
 """Finds the error in the middle of a long log. The log of a migration ends with the cleanup."""
+
+_NOISE = re.compile(
+    r"TASK ERROR|\d+K[ .,]+[ \d]|Length: |Saving to: |calculating checksum|.* saved \["
+)
+"""The exit status once more, and the progress of a download."""
 
 _LONG_COMMAND = re.compile(r"^(?>(.*?command '\S+) ).{100,}'(?= failed)")
 

@@ -10,6 +10,7 @@ from datetime import datetime, timedelta
 
 from qlop.model.action.action import Verb
 from qlop.model.action.traits import TRAITS, Effect
+from qlop.model.desired.features.images import planned_id
 from qlop.model.guest.guest import Power
 from qlop.model.guest.software_run import RunState
 from qlop.model.history.drain import ENABLE, HA_MODE
@@ -184,7 +185,7 @@ def _settle_image(
         for task in uploads
         if "!" in task.upid
     )
-    if (volume in files.value) is not (intended.verb is Verb.ADD):
+    if (planned_id(volume) in files.value) is not (intended.verb is Verb.ADD):
         return Settled(outcome=Outcome.FAILED, message=next(iter(errors), _NOT_ARRIVED))
     if uploads:
         message = "; ".join(["the upload may be incomplete", *errors[-1:]])

@@ -139,6 +139,7 @@ def _outdated_guests_seen(
         newest |= dict.fromkeys(
             (("deleted", deletion.vmid) for deletion in record.deletions), index
         )
+        newest |= dict.fromkeys((("source of", vmid) for vmid, _ in record.sources), index)
     gaps = [index for index, record in seen if record.gap or record.gap_confirmed_by]
     needed = {*newest.values(), *gaps[-1:]}
     return frozenset(

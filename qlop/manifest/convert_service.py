@@ -29,6 +29,7 @@ from qlop.manifest.convert.firewall import declared_access
 from qlop.manifest.convert.load_tests import load_test
 from qlop.manifest.convert.source import Sources
 from qlop.manifest.convert.survive import survival
+from qlop.manifest.convert.user_data_digest import meaning_of
 from qlop.manifest.inherit.resolve import Resolved, ValueOrigins
 from qlop.manifest.schema import maintenance_windows
 from qlop.manifest.schema.cluster.policy import PolicyPart
@@ -109,7 +110,7 @@ def convert_service(
     if is_valid:
         source = sources.of(spec)
         if isinstance(source, state.CloneSource | state.ImageSource):
-            source = replace(source, user_data=text)
+            source = replace(source, user_data=text, meaning=meaning_of(text))
         first = _first_guest(origins, spec, cluster, placement, source)
         root = secrets.root_password(spec, secret_files)
         first = replace(first, create_options={**first.create_options, **root})

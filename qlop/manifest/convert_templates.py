@@ -5,7 +5,10 @@ from dataclasses import dataclass, replace
 from hashlib import sha256
 
 from qlop.manifest.checks.images import check_download
+from qlop.manifest.checks.user_data import check_text
+from qlop.manifest.convert import user_data
 from qlop.manifest.convert.source import Sources, download_of
+from qlop.manifest.convert.user_data_digest import meaning_of
 from qlop.manifest.convert_service import Converted, convert_service
 from qlop.manifest.generated.service_files import Site, origins_of
 from qlop.manifest.inherit import merge
@@ -17,11 +20,12 @@ from qlop.manifest.schema.guest.images import CLOUD_IMAGES, Download
 from qlop.manifest.schema.service import ServiceSpec
 from qlop.manifest.schema.validate import Entry, error
 from qlop.manifest.yaml.positions import Yaml
-from qlop.model.desired.features.images import Content
+from qlop.model.desired.features.images import CLOUD_CPU, CLOUD_HARDWARE, Content
 from qlop.model.desired.manifest_files import SourceFile
 from qlop.model.desired.schedule import parse_schedule
 from qlop.model.desired.state import CloneSource, DesiredGuest, DesiredTemplate
-from qlop.model.finding import Finding
+from qlop.model.finding import Finding, Severity
+from qlop.model.guest.device import CLOUD_INIT_VOLUME
 from qlop.model.guest.guest import GuestKind
 
 NAME_CHARS_MAX = 50
@@ -29,14 +33,16 @@ NAME_CHARS_MAX = 50
 
 _DEFAULTS: Mapping[str, Yaml] = {
     "type": "vm",
-    "osType": "l26",
+    "osType": CLOUD_HARDWARE["ostype"],
     "memory": "1GiB",
-    "cpu": {"cores": 2, "type": "x86-64-v2-AES"},
-    "scsiController": "virtio-scsi-single",
-    "serialPorts": ["socket"],  # Without it, cloud images can panic after their disk has grown.
+    "cpu": {"cores": 2, "type": CLOUD_CPU},
+    "scsiController": CLOUD_HARDWARE["scsihw"],
+    "serialPorts": [CLOUD_HARDWARE["serial0"]],
     "agent": {"enabled": True},
     "bootOrder": ["scsi0"],
 }
+_CLOUD_INIT_SLOT = "scsi30"
+"""Some cloud kernels have no driver for other buses."""
 _OWN_KEYS = frozenset({"image", "storage", "size", "packages", "userData", "renew"})
 """The other keys of a Template mean the same as in a service."""
 _NOT_IN_DIGEST = frozenset({"networks", "dns", "renew", "provision"})
@@ -62,9 +68,14 @@ def convert_templates(
     digest = b""
     for entry, lender in _declarations(site, sources, users):
         spec = TemplateSpec.model_validate(entry.spec)
-        if errors := [*_check(entry, spec, site)]:
-            findings += errors
+        checked = [
+            *_check(entry, spec, site),
+            *check_text(origins_of(entry), spec.user_data, for_guests, is_template=True),
+        ]
+        findings += checked
+        if any(one.severity is Severity.ERROR for one in checked):
             continue
+        spec = user_data.with_text(spec, for_guests)
         resolved = _as_service(entry, spec, site)
         built = convert_service(
             resolved, site.cluster, (), site.secrets, for_guests, sources=sources
@@ -113,6 +124,29 @@ def _check_users(site: Site, sources: Sources) -> Iterator[Finding]:
             message = f"Template {converted.template} is a VM, so a container can't use it"
             hint = "write type: vm, or source: {archive: debian-13}"
             yield converted.origins.error(("source",), "contradiction", message, hint)
+        elif converted.guests and all(one.code != "no-such-device" for one in converted.findings):
+            yield from _check_drives(converted, converted.guests[0])
+
+
+def _check_drives(converted: Converted, guest: DesiredGuest) -> Iterator[Finding]:
+    """Yield a warning for each drive that a clone of a built template will not have."""
+    if not isinstance(guest.source, CloneSource) or not guest.source.is_built:
+        return
+    has = f"template {guest.source.template} has only scsi0, and cloud-init in {_CLOUD_INIT_SLOT}"
+    slots = {"scsi0", _CLOUD_INIT_SLOT}
+    for disk in guest.disks:
+        if disk.volume != CLOUD_INIT_VOLUME:
+            slots.add(disk.slot)
+        elif not disk.any_slot and disk.slot != _CLOUD_INIT_SLOT:
+            yield converted.origins.warning(
+                ("cloudInit", "slot"), "no-such-device", has, "remove slot"
+            )
+    boot = guest.options.get("boot", "")
+    for slot in () if isinstance(boot, str) else boot.get("order", "").split(";"):
+        if slot.startswith(("ide", "sata", "scsi", "virtio")) and slot not in slots:
+            message = f"the guest has no {slot} to boot from: {has}"
+            hint = f"remove {slot} from bootOrder"
+            yield converted.origins.warning(("bootOrder",), "no-such-device", message, hint)
 
 
 def _check(entry: Entry, spec: TemplateSpec, site: Site) -> Iterator[Finding]:
@@ -152,7 +186,7 @@ def _as_service(entry: Entry, spec: TemplateSpec, site: Site) -> Resolved:
                 "discard": True,
             }
         ],
-        "cloudInit": {"slot": "scsi30"},  # Some cloud kernels have no driver for other buses.
+        "cloudInit": {"slot": _CLOUD_INIT_SLOT},
     }
     if is_short:
         download = download_of(str(spec.image))
@@ -174,6 +208,10 @@ def _template(
     provision, left_out = built.service.provision, {*_NOT_IN_DIGEST}
     left_out |= {"storage"} if is_implied else set()
     content = spec.model_dump_json(exclude_none=True, exclude_unset=True, exclude=left_out)
+    is_fetched = isinstance(spec.image, Download) or spec.image in CLOUD_IMAGES
+    left_out |= {"user_data", "image"} if is_fetched else {"user_data"}
+    meaning = spec.model_dump_json(exclude_none=True, exclude_unset=True, exclude=left_out)
+    meaning += f"{provision and provision.digest}{meaning_of(spec.user_data or '')}"
     return DesiredTemplate(
         name=built.service.name,
         digest=sha256(f"{content}{provision and provision.digest}".encode()).hexdigest()[:8],
@@ -182,4 +220,5 @@ def _template(
         packages=tuple(spec.packages or ()),
         user_data=spec.user_data or "",
         renew=parse_schedule(spec.renew, zone) if spec.renew else None,
+        meaning=sha256(meaning.encode()).hexdigest()[:16],
     )

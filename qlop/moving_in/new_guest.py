@@ -8,6 +8,7 @@ from functools import partial
 from qlop.features.dumps.run import reachable_guest
 from qlop.guests.ownership.marks import config_of
 from qlop.model.desired.contact_address import static_address
+from qlop.model.desired.same_source import respelled
 from qlop.model.desired.source_name import source_name, without_version
 from qlop.model.desired.state import BackupSource, DesiredGuest, ExistingSource, WhenMissing
 from qlop.model.guest.health import Answer, Check, HttpCheck, TcpCheck
@@ -90,7 +91,8 @@ def find(source: PlanInput, name: ServiceName) -> NewGuest:
     if isinstance(guest, str):
         raise CopyError(guest)
     mark = config_of(guest).mark
-    is_built = mark is not None and without_version(mark.build) == source_name(want.source)
+    build = respelled(mark.build, want.source) if mark is not None else None
+    is_built = build is not None and without_version(build) == source_name(want.source)
     problems = {
         f"Guest {want.name} is adopted, restored or due for replacement. Use a new service.":
             not is_built or isinstance(want.source, ExistingSource | BackupSource),

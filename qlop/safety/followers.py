@@ -6,6 +6,7 @@ from dataclasses import replace
 from qlop.model.action.action import MarkForReplacement
 from qlop.model.desired.source_name import has_version
 from qlop.model.desired.state import CloneSource, DesiredGuest, WhenMissing
+from qlop.model.desired.user_data_name import split_user_data, with_user_data
 from qlop.model.finding import Finding
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition
@@ -74,7 +75,8 @@ def _refusal(
         if (found := template_of(one.mark)) and found[1].has_passed and one.guest.template
     }
     names = {one.partition("@")[0] for one in (build, old.mark.build)}
-    if names != {f"template:{source.template}"} or build not in tested - {old.mark.build}:
+    is_new = build != old.mark.build and split_user_data(build)[0] in tested
+    if names != {with_user_data(f"template:{source.template}", source.user_data)} or not is_new:
         return "replaces a guest, but not with another tested version of its template"
     if len(planned.changes) > 1 or _has_other_hardware(want, old):
         return "replaces a guest for another reason than a new version"

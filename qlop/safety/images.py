@@ -3,8 +3,9 @@
 from collections.abc import Collection, Iterator
 
 from qlop.model.action.action import AddObject
-from qlop.model.desired.features.images import is_own
+from qlop.model.desired.features.images import is_own, planned_id
 from qlop.model.finding import Finding
+from qlop.model.history.records import EXPECTS_IMAGES
 from qlop.model.ids import ClusterName, NodeName
 from qlop.model.observed import images
 from qlop.model.observed.reading import Known
@@ -27,7 +28,7 @@ def _check(
     source: PlanInput, planned: PlannedObject, names: Collection[ClusterName]
 ) -> Iterator[Finding]:
     options, listed = planned.action.options, source.observed.images
-    volume = options[images.VOLUME]
+    volume = planned_id(options[images.VOLUME])
     files = listed.on_node.get(NodeName(options[images.NODE])) if listed is not None else None
     if not is_own(volume, names):
         yield broken("not-ours", f"{planned.id} changes {volume}, which qlop has not fetched")
@@ -39,6 +40,8 @@ def _check(
     elif not _has_failed(source, planned):
         configs = map(known_config, source.observed.guests.values())
         declared = {disk.volume for want in source.desired.guests.values() for disk in want.disks}
+        for running in source.history.inflight.values():
+            declared.update(running.intended.expects.get(EXPECTS_IMAGES, "").split())
         if volume in source.desired.images | declared or any(
             one is None or volume in one.volumes for one in configs
         ):

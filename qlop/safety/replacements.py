@@ -15,8 +15,10 @@ from qlop.model.action.action import (
     MarkForReplacement,
     ReassignDisk,
 )
+from qlop.model.desired.change_policy import REPLACE, ChangeMode
 from qlop.model.desired.rollout import ReplacementOrder
 from qlop.model.desired.source_name import has_version
+from qlop.model.desired.state import CloneSource
 from qlop.model.finding import Finding
 from qlop.model.guest.guest import Power
 from qlop.model.guest.impact import Impact
@@ -176,7 +178,9 @@ def _check_marking(
         if action.moved_disks or planned.impact is not Impact.DATA_LOSS:
             yield refused(planned, "data-loss", "loses data, but its impact does not say so")
         return
-    if not old.build:
+    follows = isinstance(want.source, CloneSource) and want.source.follows
+    asks = want.change_policy.of(REPLACE, planned.impact) is ChangeMode.ASK
+    if not old.build and not (follows and asks and planned.impact is Impact.DATA_LOSS):
         yield refused(planned, "replaced", "replaces a guest whose source is unknown")
     persistent = {disk.slot for disk in want.disks if disk.persistent}
     moving = persistent & config.disks.keys() if want.kind is action.kind else set()

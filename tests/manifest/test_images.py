@@ -7,6 +7,13 @@ from tests.manifest.trees import loaded, only, service
 SUM = "ab" * 32
 VM = "type: vm, memory: 1GiB, disks: [{slot: scsi0, size: 4GiB, storage: local-lvm}]"
 CONTAINER = "type: container, memory: 1GiB, rootfs: {size: 1GiB, storage: local-lvm}"
+TEMPLATE = """
+---
+apiVersion: qlop/v1
+kind: Template
+metadata: {name: base}
+spec: {image: debian-13, storage: local-lvm, networks: [{bridge: vmbr0}]}
+"""
 
 
 def load(source):
@@ -31,7 +38,11 @@ def source_of(key, url, checksum=SUM):
             f'image: {{url: "https://me:sesame@a.example/a.qcow2", checksum: {SUM}}}',
             "without a user",
         ),
-        (f'image: {{url: "https://a.example/a.zip?sesame", checksum: {SUM}}}', "add format"),
+        (f'image: {{url: "https://a.example/a.bin?sesame", checksum: {SUM}}}', "add format"),
+        (f'image: {{url: "https://a/a.img.zip?sesame", checksum: {SUM}, format: raw}}', "archive"),
+        (f'image: {{url: "https://a/a.tar.xz", checksum: {SUM}}}', "is an archive"),
+        (f'image: {{url: "https://a/a.OVA", checksum: {SUM}}}', "is an archive"),
+        (f'iso: {{url: "https://a/a.iso.zip", checksum: {SUM}}}', "is an archive"),
         (
             f'iso: {{url: "https://a.example/a.iso", checksum: {SUM}, format: raw}}',
             "remove format",
@@ -75,3 +86,14 @@ def test_files_with_other_queries_differ():
     one, other = (source_of("image", f"https://a/a.raw?id={n}", "https://a/sums") for n in "12")
 
     assert one.volume != other.volume
+
+
+@pytest.mark.parametrize(
+    "more", ["bootOrder: [scsi0, ide2, net0]", "cloudInit: {slot: ide2, storage: local-lvm}"]
+)
+def test_drive_that_a_built_template_lacks_gets_a_warning(more):
+    keys = f"type: vm, memory: 1GiB, source: {{clone: {{template: base}}}}, {more}"
+    found = loaded(service(f"{{{keys}}}") + TEMPLATE)
+
+    assert found.desired is not None
+    assert ["scsi30" in one.text for one in found.findings] == [True]

@@ -4,13 +4,16 @@ from dataclasses import replace
 
 import pytest
 
-from qlop.model.action.action import AddObject, RemoveObject
+from qlop.model.action.action import AddObject, RemoveObject, Verb
 from qlop.model.action.action_id import action_id
 from qlop.model.desired.features.images import Content, DesiredImage, subject_of
+from qlop.model.history.folds.fold import fold
+from qlop.model.history.records import EXPECTS_IMAGES
 from qlop.model.observed.images import ObservedImages
 from qlop.model.observed.reading import Known, Unknown
 from qlop.model.plan.plan import PlannedObject
 from tests import builders as b
+from tests.journal.records import intended
 from tests.safety.one_action import WEB, codes, seen, with_guests
 
 IMAGE = DesiredImage(content=Content.ISO, name="a.iso")
@@ -35,8 +38,11 @@ def with_config(config):
 ADD, REMOVE = on_file(AddObject, OWN), on_file(RemoveObject, OWN)
 IN_USE = Known(replace(GUEST.config.value, unused={"unused0": OWN}))
 DECLARED = replace(listing(OWN), desired=replace(WEB.desired, images=frozenset({OWN})))
+INSERT = replace(intended(0, Verb.CONFIGURE), expects={EXPECTS_IMAGES: OWN})
+INSERTING = replace(listing(OWN), history=fold([INSERT]))
 
 CASES = {
+    "being-inserted": (INSERTING, REMOVE, "needed"),
     "add": (listing(), ADD, ""),
     "overwrite": (listing(OWN), ADD, "premise"),
     "storage-unread": (listing(files=Unknown("timeout")), ADD, "no-evidence"),

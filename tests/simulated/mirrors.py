@@ -17,7 +17,7 @@ def unpacker(mirrors):
     return Unpacker(mirrors=mirrors, folder=Path(tempfile.gettempdir()), in_thread=at_once)
 
 
-class _Download:
+class SimDownload:
     def __init__(self, content):
         self.size, self._left = len(content), content
 
@@ -39,4 +39,4 @@ class SimMirrors:
             raise PortError(ErrorKind.TRANSIENT, f"qlop can't read {where}: {error}") from error
         if file is None:
             raise PortError(ErrorKind.NOT_FOUND, f"qlop can't read {where}: ERROR 404")
-        yield _Download(file.content)
+        yield SimDownload(file.content)

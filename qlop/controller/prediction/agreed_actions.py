@@ -12,6 +12,7 @@ from typing import Any
 
 from qlop.model.action.action import RemoveObject, Verb, WriteFile
 from qlop.model.action.traits import TRAITS
+from qlop.model.desired.features.images import SECOND_ENDING
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.template_mark import template_in_name
 from qlop.model.ids import GuestName, NodeName
@@ -24,6 +25,7 @@ from qlop.text.json_value import Plain
 _CHOSEN_BY_PVE = (
     (re.compile(r":[^:,\s]*?(?:vm|subvol)-\d+-[\w-]+(?:\.\w+)?"), ":(volume)"),
     (re.compile(r"\b(?:[0-9A-Fa-f]{2}:){5}[0-9A-Fa-f]{2}\b"), "(mac)"),
+    (SECOND_ENDING, r"\1"),
 )
 _NOT_COMPARED = frozenset({"digest", "writes"})
 """The version of the configuration, and owner marks. Both may change before the plan is applied."""

@@ -15,6 +15,7 @@ from qlop.features.firewall.plan.predicted_rules import with_new_guest, with_rul
 from qlop.features.templates.plan.predicted_boot import with_boot
 from qlop.model.action import action as act
 from qlop.model.action.action import GuestAction
+from qlop.model.desired.features.images import planned_id
 from qlop.model.guest import guest_file
 from qlop.model.guest.device import CLOUD_INIT_VOLUME, disk_text, nic_text
 from qlop.model.guest.guest import GuestKind, Power
@@ -108,7 +109,7 @@ def _with_object(observed: Observed, planned: PlannedObject) -> Observed:
 
 
 def _with_image(observed: Observed, action: act.ObjectAction) -> Observed:
-    listed, volume = observed.images, action.options[images.VOLUME]
+    listed, volume = observed.images, planned_id(action.options[images.VOLUME])
     if listed is None:
         return observed
     added = {volume} if isinstance(action, act.AddObject) else set()
@@ -340,7 +341,8 @@ def _cloned(observed: Observed, action: act.CloneGuest) -> ObservedGuest | None:
         if disk.is_cdrom and "cloudinit" not in disk.volume:
             continue
         storage = action.storage or disk.storage
-        volume = f"{storage}:vm-{action.vmid}-{_volume_tail(slot, disk.volume)}"
+        tail = _volume_tail(slot, disk.volume + (action.format or ""))
+        volume = f"{storage}:vm-{action.vmid}-{tail}"
         raw[slot] = disk_text(volume, disk.size_bytes, disk.properties)
     for slot, nic in template.config.value.nics.items():
         raw[slot] = nic_text(action.kind, _placeholder_mac(action.vmid, slot), nic.properties)

@@ -5,6 +5,7 @@ from dataclasses import replace
 from typing import Final
 
 from qlop.controller.site_restore.site_plan import SitePlan
+from qlop.guests.existence import known_sources
 from qlop.guests.ownership import built_templates
 from qlop.model.action.action import RemoveObject, verb_of
 from qlop.model.desired.features.images import CD_NAME
@@ -50,7 +51,7 @@ class ShownWork:
             current = built_templates.current(builder.built.get(name, ()))
             users = [one for one in desired.guests.values() if _template_of(one) == name]
             ways = {self._ways.get(one.name, Way.EXISTS) for one in users}
-            if current and current[0].build.digest == template.digest:
+            if current and known_sources.is_built_from(builder, template, current[0]):
                 continue
             if name in self._templates:
                 yield f"qlop first fetches the image of template {name}, and builds the template."

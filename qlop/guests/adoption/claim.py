@@ -11,7 +11,7 @@ from collections.abc import Iterable
 from qlop.guests.adoption import mark_write
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal
-from qlop.guests.existence import unreadable_guest
+from qlop.guests.existence import last_seen, unreadable_guest
 from qlop.guests.ownership import ownership
 from qlop.guests.ownership.marks import config_of
 from qlop.guests.replacement import handover
@@ -93,7 +93,7 @@ def mark_for(
 ) -> OwnerMark:
     """Return the owner mark that gives ``guest`` to ``replica``.
 
-    An old mark of the same replica keeps its source (``OwnerMark.build``).
+    The source (``OwnerMark.build``) comes from an old mark of the replica, or from the journal.
     """
     cluster, old = builder.source.desired.cluster.name, have.mark
     is_same = old is not None and (old.service, old.index) == replica
@@ -111,6 +111,15 @@ def mark_for(
         vmid=guest.vmid,
         hardware_id=have.hardware_id,
         generation=line[-1].generation if line else 0,
-        build=old.build if is_same and old is not None else "",
+        build=old.build if is_same and old is not None else _last_build(builder, replica, guest),
         line=line,
     )
+
+
+def _last_build(builder: PlanBuilder, replica: ReplicaId, guest: ObservedGuest) -> str:
+    """Return the source that a guest had in its lost mark, if it was the guest of this replica."""
+    known = builder.source.history.sources.get(guest.vmid)
+    gone = last_seen.vanished(builder).get(replica)
+    if known is None or gone is None or gone.guest.vmid != guest.vmid:
+        return ""
+    return known.build if known.hardware_id == config_of(guest).hardware_id else ""

@@ -9,12 +9,14 @@ from dataclasses import replace
 from qlop.guests.config import combinations, config_diff, drives
 from qlop.model.desired.state import CloneSource, DesiredGuest, DesiredNic
 from qlop.model.guest.device import CLOUD_INIT_VOLUME
-from qlop.model.guest.guest import GuestKind, Nic
+from qlop.model.guest.guest import Disk, GuestKind, Nic
 from qlop.model.guest.option import merged, render
 from qlop.model.observed.reading import Known
-from qlop.model.observed.state import GuestConfig, ObservedGuest
+from qlop.model.observed.state import GuestConfig, Observed, ObservedGuest
 from qlop.model.plan.verdict import Held, Hold
 
+_FOLDERS = frozenset({"dir", "nfs", "cifs", "glusterfs"})
+"""Storage types on which only qcow2 has snapshots."""
 _FOR_CLOUD_INIT = {"ciuser", "cipassword", "sshkeys", "cicustom", "nameserver", "searchdomain"}
 
 
@@ -28,6 +30,12 @@ def hold(want: DesiredGuest, source: CloneSource, template: ObservedGuest) -> He
     # A disk that is too large (``Hold.DATA_LOSS``) does not matter: its size is a minimum.
     holds = [held for held in diff.holds if held.reason is Hold.UNSUPPORTED_CHANGE]
     holds += _empty_boot_disk(want, have)
+    if source.full and len(formats := _new_formats(want, have)) > 1:
+        message = (
+            f"PVE gives all disks of a clone one format, not {' and '.join(sorted(formats))}."
+        )
+        remedy = "Write the same format for all disks of the template."
+        holds.append(Held(reason=Hold.UNSUPPORTED_CHANGE, message=message, remedy=remedy))
     if want.create_options:
         holds.append(
             Held(
@@ -55,6 +63,41 @@ def hold(want: DesiredGuest, source: CloneSource, template: ObservedGuest) -> He
     )
 
 
+def disk_format(
+    want: DesiredGuest, source: CloneSource, template: ObservedGuest, observed: Observed
+) -> str | None:
+    """Return the format for the disks of a clone. With None, they keep that of the template.
+
+    Only a full clone of a VM takes one (``clone_vm``, PVE/API2/Qemu.pm).
+    """
+    if not (source.full and want.kind is GuestKind.VM and isinstance(template.config, Known)):
+        return None
+    have = _cloned(template.config.value, source)
+    if any(disk.format and disk.slot in have.disks for disk in want.disks):
+        return min(_new_formats(want, have), default=None)
+    folders = {one.storage for one in observed.storages.values() if one.plugin in _FOLDERS}
+    lacks_snapshots = any(
+        disk.storage in folders and not disk.is_cdrom and _format(disk) != "qcow2"
+        for disk in have.disks.values()
+    )
+    return (
+        "qcow2" if lacks_snapshots and (want.snapshots.keep or want.snapshots.schedule) else None
+    )
+
+
+def _new_formats(want: DesiredGuest, have: GuestConfig) -> set[str]:
+    """Return the declared formats of a template's disks, none if the disks have them already."""
+    declared = {
+        one.slot: one.format for one in want.disks if one.format and one.slot in have.disks
+    }
+    differs = any(_format(have.disks[slot]) != wanted for slot, wanted in declared.items())
+    return {*declared.values()} if differs else set()
+
+
+def _format(disk: Disk) -> str:
+    return disk.volume.rpartition(".")[2] if disk.volume.endswith((".qcow2", ".vmdk")) else "raw"
+
+
 def clone_diff(want: DesiredGuest, have: GuestConfig) -> config_diff.ConfigDiff:
     """Return the differences between a new clone and its manifest, without NICs."""
     diff = config_diff.ConfigDiff(sets_hardware_id=True, is_template=True)
@@ -63,7 +106,7 @@ def clone_diff(want: DesiredGuest, have: GuestConfig) -> config_diff.ConfigDiff:
 
 
 def as_cloned(want: DesiredGuest, template: ObservedGuest) -> DesiredGuest:
-    """Return the guest with the NICs and snippets of its template, and only its new disks."""
+    """Return the guest with the options and NICs of its template, and only its new disks."""
     if not isinstance(template.config, Known):
         return want
     have = template.config.value
@@ -75,7 +118,11 @@ def as_cloned(want: DesiredGuest, template: ObservedGuest) -> DesiredGuest:
     return replace(
         want,
         disks=tuple(disk for disk in want.disks if disk.slot not in have.disks),
-        options={**want.options, "cicustom": merged(want.kind, "cicustom", *snippets)},
+        options={
+            **have.options,
+            **want.options,
+            "cicustom": merged(want.kind, "cicustom", *snippets),
+        },
         nics=tuple(
             DesiredNic(slot=slot, mac=None, properties=nic.properties)
             for slot, nic in nics.items()

@@ -2,7 +2,7 @@
 
 from collections import Counter
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from qlop.guests.builder.capacity import THIN_PLUGINS, Capacity, queue_of, storage_on
 from qlop.guests.builder.proposal import Proposal, on_vmid
@@ -12,7 +12,6 @@ from qlop.guests.config import (
     config_diff,
     disk_growth,
     drives,
-    existing_volumes,
     new_guest,
     node_check,
     password,
@@ -97,7 +96,7 @@ def propose_creation(request: CreationRequest, node: NodeName) -> Proposal:
 
 def refusal(request: CreationRequest, node: NodeName) -> choose_node.Refusal:
     """Return why the guest can't be created on ``node``, None if it can."""
-    guest = request.guest
+    guest = new_guest.with_cloud_hardware(request.guest)
     if isinstance(guest.source, CloneSource):
         found = find_template.find(guest, guest.source, node, request.observed, request.templates)
         if isinstance(found, str):
@@ -115,9 +114,6 @@ def refusal(request: CreationRequest, node: NodeName) -> choose_node.Refusal:
     )
     if missing is not None:
         return missing
-    volumes = [] if isinstance(guest.source, BackupSource) else existing_volumes.required(guest)
-    if text := existing_volumes.refusal(volumes, node, request.observed, request.capacity):
-        return Hold.NO_STORAGE, text
     return _space_refusal(request, guest, node)
 
 
@@ -247,6 +243,7 @@ def _clone(request: CreationRequest, node: NodeName, source: CloneSource) -> Pro
         description=_description(request),
         storage=source.storage if source.full else None,
         pool=guest.pool,
+        format=clone_check.disk_format(guest, source, template, request.observed),
     )
     return _with_following(
         request,
@@ -283,9 +280,14 @@ def _create(request: CreationRequest, node: NodeName) -> Proposal:
     for disk in guest.disks:
         if held := drives.exclusion_hold(guest.kind, disk):
             return Proposal(held=held)
+    if isinstance(guest.source, ImageSource) and (files := request.observed.images):
+        stored = files.stored_id(node, guest.source.volume)
+        guest = replace(guest, source=replace(guest.source, volume=stored))
     storages = frozenset(_bytes_needed(request, node))
     action = CreateGuest(
-        **on_vmid(guest, request.vmid, node), params=_create_params(request), storages=storages
+        **on_vmid(guest, request.vmid, node),
+        params=_create_params(replace(request, guest=guest)),
+        storages=storages,
     )
     following = (
         *_grow_image(request, node),
@@ -361,7 +363,8 @@ def _create_params(request: CreationRequest) -> Mapping[str, str]:
             params[slot] = f"{volume},media=cdrom"
         case CloneSource() | ImageSource() | BackupSource() | EmptySource() | ExistingSource():
             pass
-    for key in (*root_only.refused_at_creation(guest), PASSWORD_OPTION):
+    too_new = root_only.by_version(params, request.capacity)
+    for key in (*root_only.refused_at_creation(guest), *too_new, PASSWORD_OPTION):
         params.pop(key, None)
     return params
 

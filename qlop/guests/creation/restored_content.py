@@ -1,6 +1,7 @@
 """Return which guest is in a backup, to restore it."""
 
 from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.model.desired.same_source import respelled
 from qlop.model.desired.source_name import source_name, without_version
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.observed.reading import Known
@@ -32,4 +33,5 @@ def kept_build(want: DesiredGuest, content: BackupContent | Held) -> str:
     """
     build = without_version(source_name(want.source))
     mark = content.config.mark if isinstance(content, BackupContent) else None
-    return mark.build if mark is not None and without_version(mark.build) == build else ""
+    old = respelled(mark.build, want.source) if mark is not None else ""
+    return old if without_version(old) == build else ""

@@ -10,7 +10,7 @@ from dataclasses import replace
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import removed_guest_name
 from qlop.guests.data.disk_data import DiskData
-from qlop.guests.existence import last_duties
+from qlop.guests.existence import known_sources, last_duties
 from qlop.guests.ownership import ha, ownership
 from qlop.guests.ownership.line import Generations
 from qlop.guests.ownership.marks import mark_of
@@ -142,6 +142,7 @@ def changes(builder: PlanBuilder) -> GuestsSeen | None:
         ),
         returned=tuple(sorted(history.vanished.keys() - missing.keys())),
         deletions=tuple(deletion for deletion in deletions if deletion is not None),
+        sources=tuple(sorted(known_sources.changes(builder).items())),
     )
     return seen if seen != GuestsSeen(at=seen.at) else None
 

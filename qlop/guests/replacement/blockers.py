@@ -14,9 +14,11 @@ from qlop.guests.preconditions import availability
 from qlop.guests.replacement import replacement_reason
 from qlop.guests.replacement.replacement_reason import ReplacementReason
 from qlop.model.action.action import ReassignDisk
+from qlop.model.desired.change_policy import REPLACE, ChangeMode
 from qlop.model.desired.source_name import is_restored
 from qlop.model.desired.state import BackupSource, CloneSource, DesiredGuest
 from qlop.model.guest.guest import Disk, GuestKind, Power
+from qlop.model.guest.impact import Impact
 from qlop.model.ids import GuestName
 from qlop.model.observed.reading import Known
 from qlop.model.observed.state import GuestConfig, ObservedGuest
@@ -31,6 +33,17 @@ def begin_hold(
     builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, have: GuestConfig, reason: str
 ) -> Held | None:
     """Return why a replacement can't begin, and no approval is requested; None if it can."""
+    is_unasked = want.change_policy.of(REPLACE, Impact.DATA_LOSS) in {
+        ChangeMode.DO,
+        ChangeMode.WINDOW,
+    }
+    if is_unasked and not mark_of(guest).build and not isinstance(want.source, BackupSource):
+        return Held(
+            reason=Hold.REPLACEMENT,
+            message="The guest can't follow its template: its source is unknown, and it may have data.",
+            remedy="Write changes: {fields: {replace: ask}}, and approve its replacement once."
+            " Or remove follow.",
+        )
     if want.vmid == guest.vmid:
         return Held(
             reason=Hold.REPLACEMENT,

@@ -10,11 +10,14 @@ from dataclasses import replace
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import on_guest, precondition_of
 from qlop.guests.config.config_diff import OWNER_MARK, change_of
+from qlop.guests.existence import known_sources
 from qlop.guests.ownership.marks import config_of, mark_of
 from qlop.guests.ownership.ownership import generations, needs_hardware_id
 from qlop.model.action.action import ConfigureGuest, MarkForReplacement
-from qlop.model.desired.source_name import guest_name
-from qlop.model.desired.state import DesiredGuest
+from qlop.model.action.action_id import action_id
+from qlop.model.desired.same_source import respelled
+from qlop.model.desired.source_name import guest_name, source_text
+from qlop.model.desired.state import CloneSource, DesiredGuest
 from qlop.model.guest.guest import Power
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.line import Line, Turn, extended
@@ -75,7 +78,35 @@ def begin_turn(
 def update_active(
     builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest
 ) -> ProposedAction | None:
-    """Return the write that gives the guest in use its line, None if it has it."""
+    """Return the write that brings the mark of the guest in use up to date, None if it is."""
+    return _line_write(builder, want, guest) or _source_write(builder, want, guest)
+
+
+def _source_write(
+    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest
+) -> ProposedAction | None:
+    """Return the write of a new spelling of the source, if only the journal knows that it is one.
+
+    A follower gets each new spelling, because its rollout compares the marks of all replicas.
+    """
+    mark = mark_of(guest)
+    build = known_sources.build_of(builder, want, mark)
+    if build == mark.build or mark.next_build or needs_hardware_id(config_of(guest)):
+        return None
+    follows = isinstance(want.source, CloneSource) and want.source.follows
+    if not follows and build == respelled(mark.build, want.source):
+        return None
+    reason = "the manifest has the same source in another spelling"
+    step = _write(want.name, guest, replace(mark, build=build), {}, reason)
+    change = change_of(OWNER_MARK, source_text(mark.build), source_text(build), Impact.NONE)
+    return (
+        None if builder.backoff_hold(action_id(step.action)) else replace(step, changes=(change,))
+    )
+
+
+def _line_write(
+    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest
+) -> ProposedAction | None:
     found, mark = builder.ownership.generations.get(want.replica), mark_of(guest)
     if found is None or needs_hardware_id(config_of(guest)):
         return None

@@ -5,6 +5,7 @@ from dataclasses import dataclass
 
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.config import config_diff, existing_volumes
+from qlop.guests.existence import known_sources
 from qlop.guests.ownership.ownership import needs_hardware_id
 from qlop.guests.replacement import following
 from qlop.model.desired.change_policy import REPLACE, ChangeMode
@@ -26,6 +27,8 @@ from qlop.model.units import format_size
 
 SOURCE, KIND = "source", "type"
 """Fields of a change: the source of the guest, and whether it is a VM or a container."""
+
+_UNKNOWN = "an unknown source"
 
 _FIRMWARE = frozenset({"efidisk0"})
 """Disks without data: the new guest gets its own boot entries. The state of a TPM counts as data,
@@ -50,8 +53,8 @@ def reason_for(
 ) -> ReplacementReason | None:
     """Return why a managed guest must be replaced; None if it can be changed.
 
-    Guests with an unknown source are never replaced: adopted ones, and guests of older
-    versions. The version of a template counts if ``want`` has one, and follows the template.
+    A guest with an unknown source, such as an adopted one, is replaced only if it follows a
+    template. The version of a template counts if ``want`` has one, and follows the template.
     """
     assert have.mark is not None, "only owned guests are compared"
     if isinstance(want.source, BackupSource) and want.source.replaces is not None:
@@ -59,13 +62,15 @@ def reason_for(
     build = source_name(want.source)
     build = build if following.follows(want) else without_version(build)
     is_ignored = want.change_policy.of_field(REPLACE) is ChangeMode.IGNORE
-    if not build or not have.mark.build or needs_hardware_id(have) or is_ignored:
+    old = known_sources.build_of(builder, want, have.mark)
+    must_follow = following.follows(want) and want.replica not in builder.orders.restores
+    if not build or not (old or must_follow) or needs_hardware_id(have) or is_ignored:
         return None
     differing: list[tuple[str, str, str]] = []
     templates = [(template.vmid, template.name) for template in builder.templates]
-    is_outdated = has_version(build) and build != have.mark.build
-    if is_outdated or not is_same_source(have.mark.build, build, templates):
-        differing.append((SOURCE, source_text(have.mark.build), source_text(build)))
+    is_outdated = has_version(build) and build != old
+    if is_outdated or not is_same_source(old, build, templates):
+        differing.append((SOURCE, source_text(old) if old else _UNKNOWN, source_text(build)))
     options: list[str] = []
     if guest.kind is not want.kind:
         differing.append((KIND, guest.kind.name.lower(), want.kind.name.lower()))
@@ -75,14 +80,12 @@ def reason_for(
     if not differing:
         return None
     is_only_version = (
-        is_outdated
-        and without_version(build) == without_version(have.mark.build)
-        and len(differing) == 1
+        is_outdated and without_version(build) == without_version(old) and len(differing) == 1
     )
     keeps_data = not _leaves_data(want, guest, have)
     only_follows = is_only_version and keeps_data
     # Without a persistent disk, the data is on the system disk, unless the guest has none.
-    is_downtime = only_follows or (keeps_data and moved_disks(want, guest, have))
+    is_downtime = only_follows or (old and keeps_data and moved_disks(want, guest, have))
     impact = Impact.DOWNTIME if is_downtime else Impact.DATA_LOSS
     changes = (Change(field=name, old=old, new=new, impact=impact) for name, old, new in differing)
     return ReplacementReason(

@@ -1,5 +1,6 @@
 """Check the files that qlop fetches for a service."""
 
+import re
 from collections.abc import Iterator
 
 from qlop.manifest.convert import devices
@@ -11,6 +12,9 @@ from qlop.manifest.yaml.positions import Path
 from qlop.model.desired.features.images import OCI, Content
 from qlop.model.finding import Finding
 
+_ARCHIVE = re.compile(
+    r"(?i)[^?#]*\.(zip|7z|rar|ova|box|t[gx]z|tbz2?|tar)(\.(gz|xz|zst|bz2))?([?#]|$)"
+)
 _CONTENTS = {"image": Content.DISK, "iso": Content.ISO, "archive": Content.ARCHIVE}
 
 
@@ -43,7 +47,11 @@ def check_download(
         if download.checksum is None:
             hint = "add checksum: and the SHA-256 of the file, or the URL of a file with checksums"
             yield origins.error(url, "missing", "the download requires a checksum", hint)
-        if image is not None and not image.name:
+        if content is not Content.ARCHIVE and _ARCHIVE.match(download.url):
+            message = "this file is an archive, and a VM can't boot from it"
+            hint = "write the URL of the image itself, which may end in .xz, .gz, .zst or .bz2"
+            yield origins.error(url, "malformed", message, hint)
+        elif image is not None and not image.name:
             hint = (
                 "add format: qcow2, raw or vmdk"
                 if content is Content.DISK

@@ -62,6 +62,7 @@ class CloneGuest(_OnGuest):
     description: str
     storage: StorageId | None = None
     pool: PoolId | None = None
+    format: str | None = field(default=None, repr=False)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -10,7 +10,7 @@ from qlop.model.ids import ActionId
 
 _LEFT_OUT = frozenset({"digest", "writes", "with_conntrack", "older"})
 """Fields that depend on the time of the decision. Ids depend only on what the action does."""
-_ONLY_IF_SET = frozenset({"leaves"})
+_ONLY_IF_SET = frozenset({"leaves", "format"})
 """Fields that ids contain only if they are set, so that stored approvals stay valid."""
 _NAMES_IN_IDS = {"successor": "heir", "moved_disks": "carries"}
 """Former names of fields. Ids keep them, so that stored approvals and journals stay valid."""

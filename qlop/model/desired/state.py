@@ -63,6 +63,8 @@ class CloneSource:
     """The current version of a template that qlop builds. Only the planner sets it."""
     user_data: str = field(default="", repr=False)
     """Text that cloud-init runs at the first boot. Another text needs another guest."""
+    meaning: str = field(default="", repr=False, compare=False)
+    """A digest of the user data without its comments and line ends."""
 
     def means(self, vmid: VmId | None, name: str | None) -> bool:
         """Return whether this is the template. Its name may be a number too, such as 2404."""
@@ -93,6 +95,8 @@ class ImageSource(FileSource):
 
     user_data: str = field(default="", repr=False)
     """Text that cloud-init runs at the first boot. Another text needs another guest."""
+    meaning: str = field(default="", repr=False, compare=False)
+    """A digest of the user data without its comments and line ends."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -375,6 +379,8 @@ class DesiredTemplate:
     """A guest of the services that use it, for each different source and set of nodes."""
     lender: ReplicaId | None = None
     """For a short name without a Template document: the guest whose network the build uses."""
+    meaning: str = field(default="", repr=False)
+    """Like ``digest``, but without the address of its image and the spelling of its user data."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -39,7 +39,7 @@ from qlop.model.ids import (
     Upid,
     VmId,
 )
-from qlop.model.observed.last_known import Deletion, KnownGuest, VanishedGuest
+from qlop.model.observed.last_known import Deletion, KnownGuest, KnownSource, VanishedGuest
 
 REPETITION_GAP_MAX = timedelta(hours=1)
 """If an action is needed again after a longer time, this does not count as a repetition."""
@@ -68,6 +68,8 @@ EXPECTS_PATHS = "paths"
 EXPECTS_ORDER = "order"
 """The order that the action carries out."""
 EXPECTS_VOLUME = "volume"
+EXPECTS_IMAGES = "images"
+"""The files of qlop that the action puts into drives, separated by spaces."""
 EXPECTS_HOLDER = "holder"
 """The node on which the storage of a backup is read."""
 EXPECTS_PROTECTED = "protected"
@@ -263,6 +265,7 @@ class GuestsSeen:
     former_confirmation: str = ""
     """An order that confirmed an earlier list. It does not close this gap."""
     failover: Failover | None = None
+    sources: tuple[tuple[VmId, KnownSource], ...] = field(default=(), repr=False)
 
 
 CommitRecord = CommitActive | CommitDone
@@ -418,6 +421,7 @@ class History:
     """The id of the last commit that was in force, empty if the manifests are in a directory."""
     incomplete_commits: Mapping[str, CommitActive] = field(default_factory=dict)
     """The commits whose changes are not complete, by id."""
+    sources: Mapping[VmId, KnownSource] = field(default_factory=dict, repr=False)
 
     @property
     def all_in_flight(self) -> tuple[Inflight[AnyIntended], ...]:

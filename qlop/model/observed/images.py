@@ -22,8 +22,14 @@ class ObservedImages:
     storage: StorageId
     read_at: datetime = field(compare=False)
     on_node: Mapping[NodeName, Known[frozenset[str]] | Unknown]
+    """The ids that the files have in plans."""
+    stored: Mapping[tuple[NodeName, str], str] = field(default_factory=dict, repr=False)
+
+    def stored_id(self, node: NodeName, volume: str) -> str:
+        """Return the id of a file in PVE, which ends with the format of its bytes."""
+        return self.stored.get((node, volume), volume)
 
 
 def may_write(upid: str, volume: str, *, is_uploaded: bool = True) -> bool:
     """Return whether a task may write a file. Only the id of a download has the file's name."""
-    return f":{volume.rpartition('/')[2]}:" in upid or (is_uploaded and ":imgcopy:" in upid)
+    return f":{volume.rpartition('/')[2]}" in upid or (is_uploaded and ":imgcopy:" in upid)

@@ -86,6 +86,20 @@ class KnownGuest:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class KnownSource:
+    """The source in the owner mark of a guest, and how its manifest last spelled this source."""
+
+    build: str
+    """For a VM of a template: the digest of the Template."""
+    hardware_id: str
+    url: str = ""
+    """Without its query, which may be secret."""
+    checksum: str = ""
+    meaning: str = ""
+    """A digest of the user data, or of the Template, that does not depend on its spelling."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Deletion:
     """The task that deleted a guest. ``by`` and ``at`` are empty if no such task was found."""
 

@@ -151,6 +151,8 @@ def _clone(action: act.CloneGuest) -> PveCall:
         params["storage"] = action.storage
     if action.pool is not None:
         params["pool"] = action.pool
+    if action.format is not None:
+        params["format"] = action.format
     return _on_guest(action, Method.POST, "/clone", params, vmid=action.source)
 
 

@@ -13,6 +13,7 @@ from qlop.model.desired.change_policy import REPLACE, ChangeMode, ChangePolicy
 from qlop.model.desired.features.load_tests import DesiredLoadTest
 from qlop.model.desired.maintenance_window import CalendarWindow
 from qlop.model.desired.site_policy import Fuse, Policy, Prune, Pruning
+from qlop.model.desired.user_data_name import with_user_data
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.health import Condition
 from qlop.model.guest.impact import Impact
@@ -79,8 +80,8 @@ def test_only_a_follower_is_replaced_for_another_version(build):
 
 
 @pytest.mark.parametrize(
-    "guests", [[guest(1, V2), version()], [guest()], [guest(1, ""), version()]],
-    ids=["current", "no-template", "adopted"],
+    "guests", [[guest(1, V2), version()], [guest()]],
+    ids=["current", "no-template"],
 )  # fmt: skip
 def test_follower_stays_without_another_version(guests):
     assert answers(plan([want()], guests)) == [None]
@@ -92,6 +93,7 @@ def test_follower_stays_without_another_version(guests):
         pytest.param(want(), guest(disks=[DATA]), id="second-disk"),
         pytest.param(want(), guest(unused={"unused0": DATA.volume}), id="unused-volume"),
         pytest.param(want(), guest(1, "template:other"), id="other-template"),
+        pytest.param(want(), guest(1, ""), id="unknown-source"),
         pytest.param(want(options={"bios": "ovmf"}), guest(), id="other-firmware"),
         pytest.param(
             want(change_policy=replace(AT_ONCE, fields={REPLACE: ChangeMode.ASK})),
@@ -105,6 +107,21 @@ def test_more_than_a_new_version_needs_an_approval(wanted, existing):
 
     assert answers(planning.audited(source)) == [Hold.APPROVAL]
     assert planning.verbs(planning.audited(planning.approved(source)), "web-1")[:2] == STEPS[:2]
+
+
+def test_no_policy_replaces_a_follower_with_an_unknown_source():
+    wanted = want(change_policy=ChangePolicy(fields={REPLACE: ChangeMode.DO}))
+
+    assert answers(plan([wanted], [guest(1, ""), version()])) == [Hold.REPLACEMENT]
+
+
+def test_follower_with_user_data_gets_a_new_version():
+    text = "#!/bin/sh\ntrue\n"
+    wanted = want(source=replace(SOURCE, user_data=text))
+
+    found = plan([wanted], [guest(1, with_user_data(V1, text)), version()])
+
+    assert new_mark(found).build == with_user_data(V2, text)
 
 
 def test_approval_for_another_template_is_valid_for_its_next_version():

@@ -65,6 +65,11 @@ class Download:
         self._verify(file.content, "")
         if self.checksums:
             task.say("calculating checksum...OK, checksum verified")
+        is_other = file.content.startswith(b"PK\3\4") or file.content[510:512] == b"\x55\xaa"
+        if is_other and self.name.endswith((".qcow2", ".vmdk")):  # Any bytes pass as raw.
+            raise TaskError(
+                "failed to verify file: failed to query file information with qemu-img"
+            )
         files.put(call, volid, call.node, size=size, data=file.content, software=file.software)
         task.say(f"download of '{self.url}' to '{path}' finished")
 

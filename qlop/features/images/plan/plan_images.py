@@ -5,12 +5,20 @@ from collections.abc import Iterator
 
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.creation import source_images
-from qlop.model.action.action import AddObject, RemoveObject
+from qlop.model.action.action import AddObject, ConfigureGuest, RemoveObject
 from qlop.model.action.action_id import action_id
 from qlop.model.action.traits import TRAITS
-from qlop.model.desired.features.images import CD_NAME, Content, DesiredImage, is_own, subject_of
+from qlop.model.desired.features.images import (
+    CD_NAME,
+    Content,
+    DesiredImage,
+    is_own,
+    own_files_in,
+    subject_of,
+)
 from qlop.model.desired.state import FileSource
 from qlop.model.guest.guest import GuestKind
+from qlop.model.history.records import EXPECTS_IMAGES
 from qlop.model.ids import NodeName
 from qlop.model.local_time import utc_clock_text
 from qlop.model.observed import images
@@ -53,6 +61,9 @@ def plan_images(builder: PlanBuilder) -> None:
         for one in sorted(listed.keys() - in_flight.keys() - builder.needed_images.keys())
     ]
     unused = [one for one in unused if one[1] not in source.desired.images]
+    if named := {one[1] for one in unused}.intersection(_named_by_actions(builder)):
+        builder.replan_at(source.now)
+        unused = [one for one in unused if one[1] not in named]
     if unused and not source.reads.is_steady(source.desired.cluster.policy.prune.settle):
         builder.awaits_manifests = True  # A manifest may be missing only for a moment.
         builder.replan_at(source.now)
@@ -109,6 +120,7 @@ def _plan_unused(builder: PlanBuilder, file: Subject, volume: str, node: NodeNam
         builder.add_object_action(_planned(removal, "nothing uses the file"))
         return
     why = doubt or "qlop lacks Datastore.Allocate"
+    volume = _stored_id(builder, volume, node)
     note = f"unused, but kept: {why}. To delete it, as root on {node}: `pvesm free {volume}`"
     builder.set_object_verdict(file.object_id, Converged(note=note))
 
@@ -139,7 +151,22 @@ def _removal(
     path, rights = f"/storage/{volume.partition(':')[0]}", builder.capacity.token_rights()
     if rights is None or rights.lacks("Datastore.Allocate", path):
         return None
+    volume = _stored_id(builder, volume, node)
     return RemoveObject(about=file, options={images.NODE: node, images.VOLUME: volume})
+
+
+def _stored_id(builder: PlanBuilder, volume: str, node: NodeName) -> str:
+    listed = builder.source.observed.images
+    return listed.stored_id(node, volume) if listed is not None else volume
+
+
+def _named_by_actions(builder: PlanBuilder) -> Iterator[str]:
+    """Yield the files that running or planned actions put into a drive."""
+    for running in builder.source.history.inflight.values():
+        yield from running.intended.expects.get(EXPECTS_IMAGES, "").split()
+    for planned in (one for actions in builder.actions.values() for one in actions):
+        if isinstance(planned.action, ConfigureGuest):
+            yield from own_files_in(planned.action.set.values())
 
 
 def _own_files(builder: PlanBuilder) -> Iterator[tuple[Subject, str, NodeName]]:

@@ -2,6 +2,7 @@
 
 import asyncio
 import re
+from posixpath import normpath
 from urllib.parse import unquote, urlsplit
 
 from qlop.ports import ErrorKind, Mirrors, PortError
@@ -37,7 +38,9 @@ async def read_checksum(mirrors: Mirrors, checksums_url: str, url: str) -> str:
     if len(body) > BYTES_MAX:
         raise PortError(ErrorKind.INVALID, f"no checksum in {where}: it is larger than 4 MiB")
     path = unquote(urlsplit(url).path)
-    found = checksum_in(body.decode("utf-8-sig", errors="replace"), path)
+    found = checksum_in(
+        body.decode("utf-8-sig", errors="replace"), path, unquote(urlsplit(checksums_url).path)
+    )
     if not found:
         name = path.rpartition("/")[2]
         message = f"no checksum in {where}: it must have one SHA-256 or SHA-512 for {name}"
@@ -45,21 +48,34 @@ async def read_checksum(mirrors: Mirrors, checksums_url: str, url: str) -> str:
     return found
 
 
-def checksum_in(text: str, path: str) -> str:
-    """Return ``ALGORITHM:DIGITS`` for the file with this path, empty if that is not clear."""
+def checksum_in(text: str, path: str, list_path: str = "") -> str:
+    """Return ``ALGORITHM:DIGITS`` for the file with this path, empty if that is not clear.
+
+    Names are relative to ``list_path``. The only name in ``FILE.sha256`` counts for ``FILE``,
+    because a link to the newest build has the checksum file of that build.
+    """
     entries = [
-        (found["digits"].lower(), (found["name"] or "").removeprefix("./"))
+        (found["digits"].lower(), _name(found["name"] or "", line))
         for line in text.splitlines()
         for pattern in _LINES
-        if len(line) < 2000 and (found := pattern.fullmatch(line.strip()))
+        if len(line) < 2000 and (found := pattern.fullmatch(line.strip().removeprefix("\\")))
     ]
     name = path.rpartition("/")[2]
+    folder, _, list_name = list_path.rpartition("/")
+    names = {one for _, one in entries}
+    is_own = len(names) == 1 and (names <= {"", "-"} or list_name.startswith(f"{name}."))
     fitting = (
-        {digits for digits, one in entries if one and path.endswith(f"/{one}")}
+        {digits for digits, one in entries if normpath(f"{folder}/{one}") == path}
+        or {digits for digits, one in entries if one and path.endswith(f"/{one}")}
         or {digits for digits, one in entries if one and one.rpartition("/")[2] == name}
-        or {digits for digits, one in entries if one in {"", "-"} and len(entries) == 1}
+        or {digits for digits, _ in entries if is_own}
     )
     for algorithm, length in (("sha512", 128), ("sha256", 64)):
         if digests := [one for one in fitting if len(one) == length]:
             return f"{algorithm}:{digests[0]}" if len(digests) == 1 else ""
     return ""
+
+
+def _name(written: str, line: str) -> str:
+    """Return the name in a line. After a backslash at its start, backslashes are doubled."""
+    return (written.replace("\\\\", "\\") if line.startswith("\\") else written).removeprefix("./")

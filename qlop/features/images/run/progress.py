@@ -3,24 +3,23 @@
 import asyncio
 import re
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
-from contextlib import asynccontextmanager, suppress
+from contextlib import asynccontextmanager
 from dataclasses import dataclass, replace
 from datetime import timedelta
 from typing import TypeVar
 
-from qlop.model.ids import SubjectId, Upid
-from qlop.model.observed.reading import Known
+from qlop.model.ids import NodeName, SubjectId, Upid
 from qlop.model.status import ObjectStatus, SubjectStatus
-from qlop.ports import Clock, PortError, PveApi
+from qlop.ports import Clock, PveApi
 from qlop.pve.calls import read_calls
 from qlop.pve.parsers.parse import parse_task_log
-from qlop.pve.parsers.upid import parse_upid
+from qlop.pve.reads.live_guest import value_of
 
 S = TypeVar("S", ObjectStatus, SubjectStatus)
 
 PERIOD = timedelta(seconds=5)
 
-_WGET = re.compile(r" *\d+K[ .,]+(\d{1,3})%")
+_WGET = re.compile(r" *(\d{1,15})K[ .,]+(?:(\d{1,3})%)?")
 
 
 @dataclass(slots=True)
@@ -48,16 +47,17 @@ class Meter:
         tenth = 10 * self.done // self.total if self.total else (self.done >> 25).bit_length()
         return self.step, tenth
 
-    async def read_task(self, api: PveApi, upid: Upid) -> None:
-        """Take the progress from the log of a download, in which wget writes a line per 32 MiB."""
-        parts = parse_upid(upid)
-        if parts is None or parts.verb != "download":
-            return
-        with suppress(PortError):
-            lines = parse_task_log(await api.call(read_calls.task_log(parts.node, upid, limit=0)))
-            for line in lines.value if isinstance(lines, Known) else ():
-                if found := _WGET.match(line):
-                    self.step, self.done, self.total = "downloading", int(found[1]), 100
+    async def read_task(self, api: PveApi, node: NodeName, upid: Upid) -> int:
+        """Take the progress from the log of a download, and return the number of its lines on that.
+
+        wget writes a line per 32 MiB. It has a percentage if the server tells the size.
+        """
+        log = value_of(parse_task_log(await api.call(read_calls.task_log(node, upid, limit=0))))
+        lines = [found for line in log if (found := _WGET.match(line))]
+        for kib, percent in (last.groups() for last in lines[-1:]):
+            self.begin("downloading", 100 if percent else None)
+            self.done = int(percent) if percent else int(kib) << 10
+        return len(lines)
 
 
 def with_progress(subjects: tuple[S, ...], progress: Mapping[SubjectId, str]) -> tuple[S, ...]:

@@ -3,7 +3,7 @@
 import asyncio
 from datetime import datetime, timedelta
 
-from qlop.model.desired.features.images import Content
+from qlop.model.desired.features.images import Content, planned_id
 from qlop.model.ids import NodeName
 from qlop.model.observed.images import ObservedImages
 from qlop.model.observed.node import ObservedStorage
@@ -54,7 +54,14 @@ class ImageReader:
         lists = await asyncio.gather(*map(self._files, read))
         on_node: dict[NodeName, Known[frozenset[str]] | Unknown] = dict.fromkeys(stores, lists[0])
         on_node |= {store.node: found for store, found in zip(read, lists, strict=True)}
-        self.found = ObservedImages(storage=first.storage, read_at=now, on_node=on_node)
+        known = {
+            node: sorted(one.value) for node, one in on_node.items() if isinstance(one, Known)
+        }
+        on_node |= {node: Known(frozenset(map(planned_id, ids))) for node, ids in known.items()}
+        stored = {(node, planned_id(one)): one for node, ids in known.items() for one in ids}
+        self.found = ObservedImages(
+            storage=first.storage, read_at=now, on_node=on_node, stored=stored
+        )
 
     async def _files(self, store: ObservedStorage) -> Known[frozenset[str]] | Unknown:
         found: set[str] = set()

@@ -1,22 +1,24 @@
 """Prepare the call that puts a file on a storage or deletes it, and check its effect."""
 
 import asyncio
-from collections.abc import AsyncIterator, Callable
-from contextlib import AbstractAsyncContextManager, asynccontextmanager, suppress
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
+from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from datetime import timedelta
-from functools import partial
+from itertools import chain
 
 from qlop.features.images.run.checksum_file import read_checksum
-from qlop.features.images.run.progress import Meter, reporting
-from qlop.features.images.run.unpack import Unpacker
+from qlop.features.images.run.file_format import read_head, stored_as
+from qlop.features.images.run.progress import PERIOD, Meter, reporting
+from qlop.features.images.run.unpack import BYTES_MAX, SECONDS_PER_MIB, TOO_SLOW, Unpacker
 from qlop.features.images.run.write_cd import cd_bytes, with_name_servers
 from qlop.model.action.action import Verb
-from qlop.model.desired.features.images import OCI, DesiredImage
-from qlop.model.history.records import ObjectIntended
+from qlop.model.desired.features.images import OCI, DesiredImage, planned_id, public
+from qlop.model.desired.state import Desired, FileSource
+from qlop.model.history.records import AnyIntended, ObjectIntended
 from qlop.model.ids import NodeName, StorageId, SubjectId, Upid
 from qlop.model.observed import images
 from qlop.model.plan.plan import PlannedObject
-from qlop.ports import Clock, ErrorKind, PortError, PveApi, PveCall, Upload
+from qlop.ports import Clock, ErrorKind, Method, PortError, PveApi, PveCall, Upload
 from qlop.pve.calls import image_calls, read_calls
 from qlop.pve.parsers.parse_images import (
     parse_appliances,
@@ -25,10 +27,13 @@ from qlop.pve.parsers.parse_images import (
     parse_name_servers,
 )
 from qlop.pve.parsers.parse_site import parse_files
+from qlop.pve.parsers.upid import parse_upid
 from qlop.pve.reads.live_guest import value_of
 
 _PAUSES_S = (1, 2, 4, 8, 15, 30, 0)
 """The pauses between the looks for a file after its task."""
+_UNWANTED = "qlop has ended the download, because no manifest names it any more"
+_LINE_TIME_MAX = timedelta(seconds=32 * SECONDS_PER_MIB)
 
 
 class Transfers:
@@ -36,8 +41,9 @@ class Transfers:
 
     def __init__(self, api: PveApi, clock: Clock, unpacker: Unpacker) -> None:
         self._api, self._clock, self._unpacker = api, clock, unpacker
-        self._unpacking = asyncio.Lock()
-        """One file at a time, because each takes memory, space, and a thread of the API."""
+        self._uploading = asyncio.Lock()
+        """One image at a time, because each takes a thread of the API."""
+        self._unwanted: set[SubjectId] = set()
         self.meters: dict[SubjectId, Meter] = {}
         """How far the running transfers are."""
 
@@ -57,24 +63,86 @@ class Transfers:
         elif image.url.startswith(OCI):
             yield image_calls.pull(node, volume, image.url.removeprefix(OCI))
         elif image.compression:
-            meter = Meter()
-            async with self._unpacking, self._shown(planned.action.subject, meter, report):
-                url, checksum = await self._origin(image, node)
-                async with self._unpacker.unpacked(
-                    url, checksum, image.compression, meter
-                ) as file:
+            async with self._unpacked(planned.action.subject, image, node, volume, report) as file:
+                stored = stored_as(image, volume, await self._unpacker.head(file))
+                async with self._uploading:
                     await self._check_space(node, volume, file.size, "no space left")
-                    yield image_calls.upload(node, volume, file)
+                    yield image_calls.upload(node, stored, file)
         else:
             url, checksum = await self._origin(image, node)
+            stored = stored_as(image, volume, await read_head(self._unpacker.mirrors, image))
             await self._check_space(node, volume, await self._size(node, url), "no space")
-            yield image_calls.download(node, volume, url, checksum)
+            yield image_calls.download(node, stored, url, checksum)
 
-    def following(
+    def keep_only(self, desired: Desired, running: Iterable[AnyIntended]) -> None:
+        """End the downloads whose address no manifest has. The query of a URL does not count."""
+        origins = {
+            one.subject: one.options[images.ORIGIN].partition("#")[0]
+            for one in running
+            if isinstance(one, ObjectIntended) and one.options.get(images.ORIGIN)
+        }
+        guests = chain(desired.guests.values(), (one.guest for one in desired.templates.values()))
+        wanted = {
+            public(image.url).partition("#")[0] or image.appliance
+            for one in (guests if origins else ())
+            if isinstance(one.source, FileSource) and (image := one.source.image)
+        }
+        self._unwanted = {subject for subject, origin in origins.items() if origin not in wanted}
+
+    @asynccontextmanager
+    async def following(
         self, subject: SubjectId, upid: Upid, report: Callable[[str], None]
-    ) -> AbstractAsyncContextManager[None]:
-        """Report the progress of a task while the block runs."""
-        return self._shown(subject, Meter(), report, upid)
+    ) -> AsyncIterator[None]:
+        """Report the progress of a task while the block runs. Stop a slow or unwanted download.
+
+        PVE then deletes the incomplete file (``download_file_from_url``, PVE/Tools.pm).
+        """
+        meter, task = Meter(), parse_upid(upid)
+        lines, quiet, stopped = 0, timedelta(), ""
+
+        async def watch() -> None:
+            nonlocal lines, quiet, stopped
+            if task is None or task.verb != "download":
+                return
+            with suppress(PortError):  # While the task runs, the next look tries again.
+                before, lines = lines, await meter.read_task(self._api, task.node, upid)
+                quiet = quiet + PERIOD if lines == before else timedelta()
+                if not stopped and (subject in self._unwanted or quiet > _LINE_TIME_MAX):
+                    await self._api.call(_stop(task.node, upid))
+                    stopped = TOO_SLOW if quiet > _LINE_TIME_MAX else _UNWANTED
+
+        async with self._shown(subject, meter, report, watch):
+            yield
+        if stopped:
+            raise PortError(ErrorKind.TRANSIENT, stopped)
+
+    @asynccontextmanager
+    async def _unpacked(
+        self,
+        subject: SubjectId,
+        image: DesiredImage,
+        node: NodeName,
+        volume: str,
+        report: Callable[[str], None],
+    ) -> AsyncIterator[Upload]:
+        """Yield the content of a compressed file. Until then, an unwanted download ends."""
+        url, checksum = await self._origin(image, node)
+        meter, free = Meter(), await self._free(node, volume)
+        file: Upload | None = None
+        unpacked = self._unpacker.unpacked(url, checksum, image.compression, meter, free)
+        limit = asyncio.timeout(None)
+
+        async def watch() -> None:
+            if file is None and subject in self._unwanted and not limit.expired():
+                limit.reschedule(0)
+
+        async with self._shown(subject, meter, report, watch), AsyncExitStack() as stack:
+            try:
+                async with limit:
+                    file = await stack.enter_async_context(unpacked)
+            except TimeoutError:
+                raise PortError(ErrorKind.TRANSIENT, _UNWANTED) from None
+            yield file
 
     async def confirm(self, intended: ObjectIntended) -> None:
         """Wait until the storage shows the effect of a task that has succeeded.
@@ -89,7 +157,8 @@ class Transfers:
         kind, problem = ErrorKind.AMBIGUOUS, ""
         for pause_s in _PAUSES_S:
             try:
-                if (volume in value_of(parse_files(await self._api.call(call)))) is is_added:
+                listed = value_of(parse_files(await self._api.call(call)))
+                if (volume in (map(planned_id, listed) if is_added else listed)) is is_added:
                     return
                 kind = ErrorKind.TRANSIENT
                 problem = f"{volume} is {'not' if is_added else 'still'} listed"
@@ -104,9 +173,8 @@ class Transfers:
         subject: SubjectId,
         meter: Meter,
         report: Callable[[str], None],
-        upid: Upid | None = None,
+        update: Callable[[], Awaitable[None]],
     ) -> AsyncIterator[None]:
-        update = partial(meter.read_task, self._api, upid) if upid else None
         self.meters[subject] = meter
         try:
             async with reporting(self._clock, meter, report, update):
@@ -141,11 +209,20 @@ class Transfers:
 
         The text of the ``error`` decides whether the next attempt comes soon.
         """
-        status = await self._api.call(image_calls.storage_status(node, volume))
-        free = value_of(parse_bytes(status, "avail"))
-        if size > free and value_of(parse_bytes(status, "total")):
+        if size > (free := await self._free(node, volume)):
             message = (
                 f"{error} on storage {volume.partition(':')[0]} of {node}: the file has"
                 f" {size >> 20} MiB, and {free >> 20} MiB are free"
             )
             raise PortError(ErrorKind.TRANSIENT, message)
+
+    async def _free(self, node: NodeName, volume: str) -> int:
+        """Return the free space on the storage of a file. Some storages report no size."""
+        status = await self._api.call(image_calls.storage_status(node, volume))
+        has_size = value_of(parse_bytes(status, "total"))
+        return value_of(parse_bytes(status, "avail")) if has_size else BYTES_MAX
+
+
+def _stop(node: NodeName, upid: Upid) -> PveCall:
+    at = {"node": node, "upid": upid}
+    return PveCall(method=Method.DELETE, route="/nodes/{node}/tasks/{upid}", at=at)

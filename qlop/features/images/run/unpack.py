@@ -4,23 +4,20 @@ Only the compressed file is stored, and without a name: the system frees it when
 """
 
 import asyncio
-import bz2
-import gzip
 import hashlib
-import importlib
-import io
-import lzma
 import shutil
-import sys
 import tempfile
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import asynccontextmanager, contextmanager
 from dataclasses import dataclass
 from functools import partial
+from itertools import islice
 from pathlib import Path
 from typing import IO
 
+from qlop.features.images.run.decompress import decompressed
+from qlop.features.images.run.file_format import HEAD_BYTES
 from qlop.features.images.run.progress import Meter
 from qlop.features.images.run.xz_size import xz_size
 from qlop.ports import ErrorKind, Mirrors, PortError, Upload
@@ -28,6 +25,11 @@ from qlop.ports import ErrorKind, Mirrors, PortError, Upload
 PART_BYTES = 1024**2
 RESERVE_BYTES = 256 * 1024**2
 """So much space stays free for the journal, which is in the same folder."""
+BYTES_MAX = 128 * 1024**3
+"""The largest file, before and after unpacking."""
+SECONDS_PER_MIB = 120
+"""The lowest rate of a download."""
+TOO_SLOW = f"the download is too slow: less than 1 MiB in {SECONDS_PER_MIB} s"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -40,16 +42,50 @@ class Unpacker:
 
     @asynccontextmanager
     async def unpacked(
-        self, url: str, checksum: str, compression: str, meter: Meter
+        self, url: str, checksum: str, compression: str, meter: Meter, free: int = BYTES_MAX
     ) -> AsyncIterator[Upload]:
-        """Yield the content of a file that has this checksum. Threads end with the block."""
+        """Yield the content of a file that has this checksum. Threads end with the block.
+
+        ``free`` is the space for the content on its storage.
+        """
         with self._storing():
             file = tempfile.TemporaryFile(dir=self.folder, buffering=0)  # noqa: SIM115
         with file:
             await self._fetch(url, checksum, file, meter)
             meter.begin("unpacking", None)
-            size = await self.in_thread(partial(_size, file, compression, meter))
+            size = await self._size(file, compression, meter, free)
             yield Upload(size=size, parts=partial(_checked, file, compression, size, meter))
+
+    async def head(self, file: Upload) -> bytes:
+        """Return the first bytes of the content."""
+        head = bytearray()
+
+        def read() -> int:
+            for part in file.parts():
+                head.extend(part)
+                if len(head) >= HEAD_BYTES:
+                    break
+            return len(head)
+
+        await self.in_thread(read)
+        return bytes(head[:HEAD_BYTES])
+
+    async def _size(self, file: IO[bytes], compression: str, meter: Meter, free: int) -> int:
+        """Return the unpacked size. PVE needs it first, and only xz has it reliably.
+
+        Each step is short, so that a huge file keeps no thread from other work.
+        """
+        parts = decompressed(file, compression, PART_BYTES)
+        sizes = map(xz_size, [file]) if compression == "xz" else map(len, parts)
+
+        def step() -> int:
+            with _unpacking():
+                return sum(islice(sizes, 16))
+
+        while more := await self.in_thread(step):
+            meter.done += more
+            _check_size(meter.done, free)
+        return meter.done
 
     async def _fetch(self, url: str, checksum: str, file: IO[bytes], meter: Meter) -> None:
         algorithm, _, expected = checksum.partition(":")
@@ -65,11 +101,20 @@ class Unpacker:
                     rest = rest[file.write(rest) :]
             return len(part)
 
-        async with self.mirrors.open(url, is_verified=True) as download:
-            meter.begin("downloading", download.size)
-            while part := await download.read():
-                left = max(len(part), (download.size or 0) - meter.done)
-                meter.done += await self.in_thread(partial(store, part, left))
+        try:
+            async with (
+                self.mirrors.open(url, is_verified=True) as download,
+                asyncio.timeout(SECONDS_PER_MIB) as limit,
+            ):
+                meter.begin("downloading", download.size)
+                while part := await download.read():
+                    left = max(len(part), (download.size or 0) - meter.done)
+                    _check_size(meter.done + left, BYTES_MAX)
+                    if (meter.done + len(part)) >> 20 > meter.done >> 20:
+                        limit.reschedule(asyncio.get_running_loop().time() + SECONDS_PER_MIB)
+                    meter.done += await self.in_thread(partial(store, part, left))
+        except TimeoutError:
+            raise PortError(ErrorKind.TRANSIENT, TOO_SLOW) from None
         if digest.hexdigest() != expected:
             message = f"checksum mismatch: got '{digest.hexdigest()}' != expect '{expected}'"
             raise PortError(ErrorKind.INVALID, message)
@@ -91,14 +136,12 @@ def _unpacking() -> Iterator[None]:
         raise PortError(ErrorKind.INVALID, f"the file can't be unpacked: {error}") from None
 
 
-def _size(file: IO[bytes], compression: str, meter: Meter) -> int:
-    """Return the unpacked size. PVE needs it first, and only xz has it reliably."""
-    if compression == "xz":
-        with _unpacking():
-            return xz_size(file)
-    for part in _parts(file, compression):
-        meter.done += len(part)
-    return meter.done
+def _check_size(size: int, free: int) -> None:
+    if size > BYTES_MAX:
+        raise PortError(ErrorKind.INVALID, f"the file is larger than {BYTES_MAX >> 30} GiB")
+    if size > free:
+        message = f"no space left on the storage: the file has more than the free {free >> 20} MiB"
+        raise PortError(ErrorKind.TRANSIENT, message)
 
 
 def _checked(file: IO[bytes], compression: str, size: int, meter: Meter) -> Iterator[bytes]:
@@ -115,21 +158,10 @@ def _checked(file: IO[bytes], compression: str, size: int, meter: Meter) -> Iter
 def _parts(file: IO[bytes], compression: str) -> Iterator[bytes]:
     """Yield the content. Another thread unpacks the next part meanwhile."""
     with _unpacking(), ThreadPoolExecutor(1, thread_name_prefix="unpack") as thread:
-        file.seek(0)
-        reader = _reader(file, compression)
-        ahead = thread.submit(reader.read, PART_BYTES)
+        read = partial(next, decompressed(file, compression, PART_BYTES), b"")
+        ahead = thread.submit(read)
         while part := ahead.result():
             if file.closed:
                 raise ValueError("qlop is stopping")
-            ahead = thread.submit(reader.read, PART_BYTES)
+            ahead = thread.submit(read)
             yield part
-
-
-def _reader(file: IO[bytes], compression: str) -> io.BufferedIOBase:
-    if compression == "zst":
-        zstd = "compression.zstd" if sys.version_info >= (3, 14) else "backports.zstd"
-        reader: io.BufferedIOBase = importlib.import_module(zstd).ZstdFile(file)
-        return reader
-    if compression == "gz":
-        return gzip.GzipFile(fileobj=file, mode="rb")
-    return lzma.LZMAFile(file) if compression == "xz" else bz2.BZ2File(file)

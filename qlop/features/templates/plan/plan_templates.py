@@ -17,7 +17,7 @@ from qlop.features.templates.plan import (
 from qlop.guests.builder import schedule_times
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal
-from qlop.guests.existence import missing_guest
+from qlop.guests.existence import known_sources, missing_guest
 from qlop.guests.gates import address_conflicts
 from qlop.guests.ownership import built_templates
 from qlop.guests.ownership.built_templates import TemplateVm
@@ -31,6 +31,7 @@ from qlop.model.local_time import utc_text
 from qlop.model.plan.verdict import Act, Converged, Held, Hold, held_in
 from qlop.model.subject import Subject, SubjectKind
 
+_REMOVED = "no longer in the manifests, and kept (policy.prune, or another Template is not built)"
 _GOES_ON = frozenset({
     Hold.VERIFYING, Hold.DEPENDENCY, Hold.IN_FLIGHT, Hold.AMBIGUOUS, Hold.TASK_RUNNING,
     Hold.POWER_UNKNOWN,
@@ -83,7 +84,9 @@ class TemplatePlan:
         stuck = {name: one for name, one in holds.items() if one and one.reason not in _GOES_ON}
         goes_on = len(stuck) < len(holds)
         if current:
-            is_built = current[0].build.digest != self.template.digest and not stuck
+            is_built = not (
+                known_sources.is_built_from(builder, self.template, current[0]) or stuck
+            )
             if not (goes_on and (is_built or self._last_steps(self.template) - stuck.keys())):
                 return
         held = Held(
@@ -211,7 +214,7 @@ class TemplatePlan:
         builder, current = self.builder, self._current
         if not current:
             return "the template does not exist"
-        if current[0].build.digest != template.digest:
+        if not known_sources.is_built_from(builder, template, current[0]):
             return "the Template has changed"
         if template.renew is None:
             return ""
@@ -266,7 +269,7 @@ class TemplatePlan:
         notes = [
             f"version {current[0].build.version} of {built}: {places}",
             *(f"version {one} is kept for linked clones" for one in older),
-            *(() if self.template else ("no longer in the manifests, and kept (policy.prune)",)),
+            *(() if self.template else (_REMOVED,)),
         ]
         return "; ".join(notes)
 

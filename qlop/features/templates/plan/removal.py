@@ -7,6 +7,7 @@ from qlop.features.templates.plan import clone_test, vm_steps
 from qlop.guests.builder import approvals
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal, in_sequence, on_guest
+from qlop.guests.existence import known_sources
 from qlop.guests.ownership import built_templates
 from qlop.guests.ownership.built_templates import TemplateVm
 from qlop.guests.ownership.marks import config_of
@@ -44,7 +45,7 @@ def reason_to_delete(
         return ""
     if vm.build.stage is Stage.COPY:
         return _useless_copy(builder, vm)
-    if vm.build.digest != template.digest:
+    if not known_sources.is_built_from(builder, template, vm):
         return "the Template has changed"
     return _useless_build(builder, vm)
 
@@ -59,6 +60,9 @@ def _is_pruned(builder: PlanBuilder, vm: TemplateVm) -> bool:
     )
     if vm.is_usable and (is_named or prune.mode is not Prune.DESTROY):
         return False
+    declared = (builder.built.get(name, ()) for name in source.desired.templates)
+    if vm.is_usable and not all(map(built_templates.current, declared)):
+        return False  # The Template may have been renamed, and the new build may fail.
     if not source.reads.is_steady(prune.settle):
         builder.awaits_manifests = True
         builder.replan_at(source.now)

@@ -89,8 +89,8 @@ class Download(ManifestModel):
     )
     format: Literal["qcow2", "raw", "vmdk"] | None = Field(
         None,
-        description="Format of a disk image; by default its ending. `.img` counts as `qcow2`, and"
-        " as `raw` if it is compressed.",
+        description="Format of a disk image whose first bytes do not show it; by default its ending."
+        " `.img` counts as `qcow2`, and as `raw` if it is compressed.",
     )
 
 

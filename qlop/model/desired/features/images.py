@@ -18,6 +18,14 @@ CD_NAME = "cidata.iso"
 OCI = "docker://"
 COMPRESSIONS = ("xz", "gz", "zst", "bz2")
 
+CLOUD_CPU = "x86-64-v2-AES"
+CLOUD_HARDWARE = {"ostype": "l26", "scsihw": "virtio-scsi-single", "serial0": "socket"}
+"""PVE's own defaults are too old: the RHEL 9 family runs neither on its CPU nor with its LSI
+controller. Without a serial port, Debian and Ubuntu can panic after their disk has grown."""
+
+SECOND_ENDING = re.compile(r"(:import/qlop-[\w-]+\.\w+)\.(?:qcow2|raw|vmdk)\b")
+"""PVE takes the format from the ending. If the bytes have another format, qlop appends that."""
+
 _OWN = re.compile(r"[^:]+:(?:import|iso|vztmpl)/qlop-([0-9a-f]{6})-[0-9a-f]{10}-[\w.-]+", re.ASCII)
 
 
@@ -74,6 +82,16 @@ def public(url: str) -> str:
     """Return a URL with a digest instead of its query, which may be secret."""
     path, _, query = url.partition("?")
     return f"{path}#{_digest(query)[:6]}" if query else path
+
+
+def planned_id(volume: str) -> str:
+    """Return the id that a stored file has in plans, which do not know its bytes."""
+    return SECOND_ENDING.sub(r"\1", volume)
+
+
+def own_files_in(values: Iterable[str]) -> list[str]:
+    """Return the files of qlop that these values of drives name."""
+    return [found[0] for value in values if (found := _OWN.match(value))]
 
 
 def is_own(volume: str, clusters: Iterable[ClusterName]) -> bool:

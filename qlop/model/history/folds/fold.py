@@ -55,7 +55,13 @@ from qlop.model.history.restore_tests import CopyChecked, RestoreTested
 from qlop.model.history.trial import TrialJudged
 from qlop.model.history.uptime import Heartbeat, Run, with_beat
 from qlop.model.ids import ActionId, GuestName, ReplicaId, Upid, VmId
-from qlop.model.observed.last_known import ALL_DISKS, KnownDisks, KnownGuest, VanishedGuest
+from qlop.model.observed.last_known import (
+    ALL_DISKS,
+    KnownDisks,
+    KnownGuest,
+    KnownSource,
+    VanishedGuest,
+)
 
 _ENDS_INTERRUPTION = frozenset({Verb.CREATE, Verb.CLONE, Verb.RESTORE, Verb.DELETE_COPY})
 """After these actions, nothing is left of an interrupted creation."""
@@ -94,6 +100,7 @@ class HistoryFold:
         self._tombstones: dict[VmId, Tombstone] = {}
         self._interrupted: dict[VmId, InterruptedCreation] = {}
         self._last_known: dict[VmId, KnownGuest] = {}
+        self._sources: dict[VmId, KnownSource] = {}
         self._vanished: dict[ReplicaId, VanishedGuest] = {}
         self._ended: dict[GuestName, Inflight] = {}
         self._replicas: set[ReplicaId] = set()
@@ -179,6 +186,7 @@ class HistoryFold:
                 tombstones=dict(self._tombstones),
                 interrupted_creations=dict(self._interrupted),
                 last_known=dict(self._last_known),
+                sources=dict(self._sources),
                 vanished=dict(self._vanished),
                 replicas=frozenset(self._replicas),
                 has_seen_guests=self._has_seen_guests,
@@ -217,6 +225,7 @@ class HistoryFold:
         for vmid in record.gone:
             self._last_known.pop(vmid, None)
         self._last_known |= {guest.vmid: guest for guest in record.guests}
+        self._sources.update(record.sources)
         for replica in record.returned:
             self._vanished.pop(replica, None)
         for guest in record.vanished:

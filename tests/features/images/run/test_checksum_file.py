@@ -1,5 +1,8 @@
 """The checksum of a download is found in the formats of the publishers."""
 
+import hashlib
+import subprocess
+
 import pytest
 
 from pvesim.cluster_spec import MirrorFileSpec
@@ -38,6 +41,19 @@ iQIzBAEBCAAdFiEE
 )
 def test_checksum_is_found(text):
     assert checksum_in(text, "/os/x86/a.img") == f"sha256:{A}"
+
+
+@pytest.mark.parametrize("option", ["--text", "--binary", "--tag"])
+def test_list_of_sha256sum_is_read(tmp_path, option):
+    names = ["a.img", "os/a.img", "a b (1).img", "a\\b.img", "./c.img"]
+    (tmp_path / "os").mkdir()
+    for name in names:
+        (tmp_path / name).write_text(name)
+    text = subprocess.check_output(["sha256sum", option, *names], cwd=tmp_path, text=True)
+
+    for name in names:
+        found = checksum_in(text, f"/os/{name.removeprefix('./')}", "/os/SHA256SUMS")
+        assert found == f"sha256:{hashlib.sha256(name.encode()).hexdigest()}", name
 
 
 def test_longer_checksum_is_preferred():
