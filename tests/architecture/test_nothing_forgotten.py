@@ -207,9 +207,7 @@ def test_every_rule_is_called():
 ONLY_GENERAL_RULES = {
     "RegenerateCloudInit": "it only applies options that were checked before",
     "CreateSnapshot": "it loses nothing",
-    "BackUpGuest": "no rule checks which older backups PVE may delete",
     "ProtectBackup": "the deletion of a backup has its own rule",
-    "EditObject": "safety/objects.py checks the owner of any object",
 }
 
 

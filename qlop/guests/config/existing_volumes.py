@@ -6,7 +6,6 @@ the guest whose VMID is in its name.
 
 from collections.abc import Collection, Iterable
 
-from qlop.guests.builder.capacity import Capacity
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import on_guest, precondition_of
 from qlop.guests.config import can_start
@@ -23,9 +22,9 @@ from qlop.model.guest.option import base_of
 from qlop.model.guest.option_table import DISK_BASES
 from qlop.model.guest.start_needs import StartNeeds
 from qlop.model.history.records import EXPECTS_DIGEST
-from qlop.model.ids import GuestName, NodeName, VmId
+from qlop.model.ids import GuestName, VmId
 from qlop.model.observed.reading import Known
-from qlop.model.observed.state import GuestConfig, Observed, ObservedGuest
+from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.plan.verdict import Held, Hold
 
@@ -38,11 +37,6 @@ def creation_hold(builder: PlanBuilder, want: DesiredGuest, vmid: VmId) -> Held 
         return None  # A restore attaches none.
     holds = (_hold(builder, want, vmid, volume) for volume in _volumes(want).values())
     return next(filter(None, holds), None)
-
-
-def refusal(volumes: Iterable[str], node: NodeName, observed: Observed, capacity: Capacity) -> str:
-    found = can_start.refusal(StartNeeds(volumes=[*volumes]), node, capacity)
-    return found.text if found else ""
 
 
 def required(want: DesiredGuest, slots: Collection[str] | None = None) -> list[str]:

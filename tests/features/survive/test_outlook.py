@@ -92,6 +92,7 @@ def test_copy_becomes_late_in_time_also_if_the_jobs_are_unreadable():
     ("reason", "state", "shown"),
     [
         (Hold.DENIED, "broken", True),
+        (Hold.HA_MANAGED, "broken", True),
         (Hold.APPROVAL, "preparing", True),
         (Hold.IN_FLIGHT, "preparing", False),
     ],

@@ -67,7 +67,7 @@ def test_restore_prefers_the_node_with_the_cd_of_the_backup(tmp_path, lacking, n
     iso = "local:iso/debian-12.8.0-amd64-netinst.iso"
     site = Clinic(tmp_path)
     site.edit("type: vm,", "type: vm, placement: {preferred: [pve1]},")
-    site.configure(10000, ide0=f"{iso},media=cdrom")
+    site.world.guests[10000].config["ide0"] = f"{iso},media=cdrom"
     site.days("monday")
     site.do("guest 10000 destroy", *(f"volume {iso}@{one} remove" for one in lacking.split()))
 

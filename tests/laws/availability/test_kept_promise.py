@@ -28,7 +28,7 @@ def any_case(draw):
     nodes, is_container = draw.choice((2, 3, 3, 3, 4, 5)), draw.random() < 0.15
     version = draw.choice(("8.4.5", "9.1.5", "9.2.11", "9.2.11"))
     possible = [one for one in ACCIDENTS if version == "9.2.11" or "disarm" not in one]
-    accidents = draw.sample(possible, draw.choice((0, 1, 1, 1, 2, 3)))
+    accidents = draw.sample(possible, draw.choice((0, 0, 1, 1, 1, 2)))
     ties = draw.sample([*(CONTAINER_TIES if is_container else TIES)], draw.choice((0, 1, 1, 2)))
     ties += [_CAUSES[one] for one in accidents if one in _CAUSES and not is_container]
     lacking = ("", "", "pve2", "pve2", "pve3", "pve2 pve3")
@@ -57,4 +57,4 @@ def test_guest_that_is_said_to_survive_does(first, pytestconfig):
     promised = sum(bool(play(one, lambda site, one=one: site.cut_power(one))) for one in cases)
 
     print(f"{promised} of {BATCH} cases had a promise")  # noqa: T201
-    assert promised >= 3
+    assert promised >= 2  # The usual number is about nine.

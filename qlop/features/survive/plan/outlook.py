@@ -78,7 +78,8 @@ def with_hold(one: SurviveStatus, held: Held | None) -> SurviveStatus:
     """Return the status with the hold of its protection. Each hold ends the promise."""
     if held is None:
         return one
-    if held.reason in _OBSTACLES:
+    is_ignored = held.reason is Hold.HA_MANAGED and one.state is SurviveState.PREPARING
+    if is_ignored or held.reason in _OBSTACLES:
         return _broken(one, held.message, held.remedy)
     is_waiting = held.reason in {Hold.IN_FLIGHT, Hold.TASK_RUNNING}
     if one.state is SurviveState.PREPARING:

@@ -135,7 +135,8 @@ async def test_job_resource_and_rule_of_others_are_adopted_after_approvals(site)
         await site.approve()
     await site.green()
     assert site.ha.of(10000).options["comment"] == "mine [qlop/v1 clinic ha/vm:10000]"
-    assert (site.ha.rules["mine"]["nodes"], site.targets()) == (ALL, ["pve2", "pve3"])
+    assert site.targets() == ["pve2", "pve3"]
+    await site.until(lambda: site.ha.rules["mine"]["nodes"] == ALL, limit=150)  # pve2 was late.
 
 
 @on_site(db=PLAIN)

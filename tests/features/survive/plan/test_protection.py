@@ -21,14 +21,15 @@ async def test_guest_of_qlop_is_protected_by_the_same_line(site):
 
 
 @on_site()
-async def test_failover_changes_no_object_and_replication_is_mended(site):
+async def test_failover_only_ranks_the_dead_node_lower_and_replication_is_mended(site):
     await site.protected()
     before = len(site.sent)
     await site.do(sim="node pve1 down")
     await asyncio.sleep(900)
     assert site.guest(10000).node != "pve1"
     assert site.guest(10000).is_running
-    assert len(site.sent) == before
+    assert site.sent[before:] == ["PUT /cluster/ha/rules/qlop-10000"]
+    assert site.allowed() == "pve1,pve2:1,pve3:1"
     await site.do(sim="node pve1 up")
     await asyncio.sleep(240)
     jobs = site.cluster.world.replications.values()
