@@ -192,6 +192,7 @@ class CycleRunner:
         if executor is not None:
             self._record_commits(executor, active, active.desired, result.status)
             self._record_failovers(executor, source, plan, result.status)
+            executor.end_unwanted_downloads(active.desired)
             if self._may_act(plan):
                 allowed = self.allow(plan)
                 noted = self._record_notes(executor, allowed)

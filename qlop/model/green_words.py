@@ -138,7 +138,10 @@ def _survivors(status: Status, now: datetime) -> Iterator[SurviveStatus]:
     vmids = {one.name: one.vmid for one in status.subjects} if status.survive else {}
     for one in status.survive:
         facts = status.facts.evidence(Word.READY, vmids.get(one.guest), one.needless)
-        doubt = first_doubt(facts, now) if one.state is SurviveState.READY else ""
-        reason = f"qlop has no proof: {doubt}."
-        unknown = replace(one, state=SurviveState.UNKNOWN, reason=reason, remedy=_REMEDY)
-        yield unknown if doubt else one
+        if not (doubt := first_doubt(facts, now)):
+            yield one
+        elif one.state is SurviveState.READY:
+            reason = f"qlop has no proof: {doubt}."
+            yield replace(one, state=SurviveState.UNKNOWN, reason=reason, remedy=_REMEDY)
+        else:  # The text of a late copy promises a start too.
+            yield replace(one, is_certain=False) if one.state is SurviveState.LATE else one

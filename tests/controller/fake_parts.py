@@ -94,6 +94,9 @@ class FakeExecutor:
         self.started.append(plan.actions[0].id)
         return (plan.actions[0].id,)
 
+    def end_unwanted_downloads(self, desired: Desired) -> None:
+        """It has none."""
+
     def note(self, notices: Iterable[object]) -> None:
         for one in notices:
             (self.heartbeats if isinstance(one, Heartbeat) else self.noted).append(one)

@@ -323,7 +323,8 @@ class SitePlan:
             found = find_template.find(want, source, node, self.source.observed, builder.templates)
             if isinstance(found, str):
                 return Hold.NO_TEMPLATE, found
-        return node_check.file_refusal(want, node, builder.capacity)
+        lacking = node_check.file_refusal(want, node, builder.capacity)
+        return lacking or node_check.refusal(want, node, builder.capacity)
 
 
 def _unseen_text(want: DesiredGuest, choice: own_backups.Choice, repair: str) -> str:
