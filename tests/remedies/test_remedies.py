@@ -395,6 +395,9 @@ IN_THE_LAW_OF_DATA = (
 )
 """Pinned cases of ``tests/laws/data_safety/test_data.py`` and ``tests/laws/recovery`` run these commands."""
 
+IN_FAULT_TRIALS = ("placement/find_template: pct unlock",)
+"""``tests/faults/trial.py`` runs it after a clone was killed."""
+
 NOT_HOLDS = (
     "changes/power: ha-manager crm-command",  # tests/features/survive/test_ready.py runs it.
     "existence/deleted_guests: qlop rename",
@@ -426,4 +429,4 @@ def test_failed_canary_of_a_new_version_can_return_to_its_predecessor() -> None:
 
 
 def test_every_command_of_the_planner_has_a_case() -> None:
-    assert sorted([*CASES, *IN_THE_LAW_OF_DATA, *NOT_HOLDS]) == sorted(offers())
+    assert sorted([*CASES, *IN_THE_LAW_OF_DATA, *IN_FAULT_TRIALS, *NOT_HOLDS]) == sorted(offers())
