@@ -140,6 +140,7 @@ def _outdated_guests_seen(
             (("deleted", deletion.vmid) for deletion in record.deletions), index
         )
         newest |= dict.fromkeys((("source of", vmid) for vmid, _ in record.sources), index)
+        newest |= dict.fromkeys(((f"cut {limit}", vmid) for vmid, limit in record.cuts), index)
     gaps = [index for index, record in seen if record.gap or record.gap_confirmed_by]
     needed = {*newest.values(), *gaps[-1:]}
     return frozenset(

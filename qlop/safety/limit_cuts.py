@@ -51,6 +51,8 @@ def _measured(
     memory, less = (_number(one, "memory", 512) for one in (old, new))
     used = load.memory_used_bytes / MIB if load else memory
     yield ("memory",), memory, less, used if "memory" in plugs else used / 2
+    least = used / 2 if _number(new, "shares", 1) or not _number(old, "balloon", 1) else used
+    yield ("balloon",), _number(old, "balloon") or memory, _number(new, "balloon") or inf, least
 
     def cores(options: Options) -> float:
         vcpus, count, sockets, limit = (_number(options, key) for key in _CPU)
@@ -68,8 +70,6 @@ def _unmeasured(slots: list[str], old: Options, new: Options) -> Iterator[_Limit
     for name, default in (("swap", 512), ("cpuunits", 100), ("startup.down", inf)):
         before = _number(old, name, default)
         yield (name,), before, _number(new, name, default), 10 if before == inf else 0
-    before = _number(old, "balloon") or _number(old, "memory", 512)
-    yield ("balloon",), before, _number(new, "balloon") or inf, 0
     for slot in slots:
         mtus = (_number(one, f"{slot}.mtu") for one in (old, new))
         before, after = (mtu if 1 < mtu < 1280 else inf for mtu in mtus)

@@ -4,10 +4,12 @@ from datetime import datetime, timedelta
 
 from qlop.features.healing.plan.heal_guests import RESTARTING_TASKS
 from qlop.model.evidence import UNSEEN_MAX
-from qlop.model.guest.health import Condition
+from qlop.model.guest.health import Check, Condition
+from qlop.model.history.records import OBSERVATION_TIME_MAX
 from qlop.model.ids import GuestName, VmId
 from qlop.model.plan.plan import PlanInput
 from qlop.model.status import SubjectStatus
+from qlop.observer.health.check_state import valid_for
 
 Guests = tuple[SubjectStatus, ...]
 
@@ -29,17 +31,19 @@ class UnseenWatch:
             new = starting(source, unseen)
             due = {one.name: source.now for one in unseen if one.vmid not in new}
         self._due = {
-            one.name: due.get(one.name) or source.now + UNSEEN_MAX + _start_period(source, one)
+            one.name: due.get(one.name) or source.now + UNSEEN_MAX + _time_to_pass(source, one)
             for one in unseen
         }
         return frozenset(name for name, at in self._due.items() if at <= source.now)
 
 
 def _is_seen(source: PlanInput, guest: SubjectStatus) -> bool:
-    """Return whether a guest works, or is stopped as planned."""
+    """Return whether a guest works, is stopped as planned, or was not created or adopted yet."""
+    if guest.health is None and (guest.service, guest.index) not in source.history.replicas:
+        return True
     if not guest.is_working:
         return guest.is_interrupted
-    return guest.health is not None or not source.desired.services[guest.service].checks
+    return guest.health is not None or not _checks(source, guest)
 
 
 def reported_unhealthy(
@@ -60,18 +64,30 @@ def starting(source: PlanInput, found: Guests) -> frozenset[VmId]:
         if task.vmid is not None
         and task.vmid in guests
         and task.verb in RESTARTING_TASKS
-        and source.cluster_now - (task.ended_at or task.started_at)
-        < _start_period(source, guests[task.vmid])
+        and _may_be_starting(source, guests[task.vmid], task.ended_at or task.started_at)
     )
 
 
-def _start_period(source: PlanInput, guest: SubjectStatus) -> timedelta:
-    """Return how long a guest may need. One check's long period excuses no other check."""
+def _may_be_starting(source: PlanInput, guest: SubjectStatus, started_at: datetime) -> bool:
+    """Return whether a start explains each failed check. One that fails late had passed before."""
+    checks, started_at = _checks(source, guest), started_at - source.cluster_ahead
+    states = zip(checks, guest.health.checks if guest.health else (), strict=False)
+    return any(source.now - started_at < check.start_period for check in checks) and all(
+        source.now - started_at < check.start_period
+        and state.since - started_at < valid_for(check) + OBSERVATION_TIME_MAX
+        for check, state in states
+        if state.condition is Condition.UNHEALTHY
+    )
+
+
+def _time_to_pass(source: PlanInput, guest: SubjectStatus) -> timedelta:
+    times = (one.start_period + one.successes * one.interval for one in _checks(source, guest))
+    return max(times, default=timedelta())
+
+
+def _checks(source: PlanInput, guest: SubjectStatus) -> tuple[Check, ...]:
     service = source.desired.services.get(guest.service)
-    periods = [check.start_period for check in service.checks] if service is not None else []
-    states = zip(periods, guest.health.checks if guest.health else (), strict=False)
-    failed = [period for period, state in states if state.condition is Condition.UNHEALTHY]
-    return min(failed) if guest.is_unhealthy and failed else max(periods, default=timedelta())
+    return service.checks if service is not None else ()
 
 
 def unhealthy(

@@ -93,6 +93,8 @@ class PlanBuilder:
         """Records to add to the journal."""
         self.seen: GuestsSeen | None = None
         """Changes of the guests that the journal does not have yet."""
+        self.cuts: set[tuple[VmId, str]] = set()
+        """New limits below the use of their guests, for the journal."""
         self.vanished: Mapping[ReplicaId, VanishedGuest] | None = None
         """The last guests of replicas that have none now, see ``last_seen.vanished``."""
         self.questions = NO_QUESTIONS

@@ -79,7 +79,7 @@ def plan_writes(
     if diff.changes or diff.grow or diff.holds:
         _add_modes_by_impact(modes, want, guest, have, diff)
         _ask_before_losses(modes, diff.set.keys() & DiskData(builder, want).endangered(guest))
-        if modes or any(limit_cuts.lowered(diff, guest, have, builder.source.observed)):
+        if modes or any(limit_cuts.lowered(diff, guest, have, builder)):
             _ask_before_cuts(builder, modes, want, guest, have)
     delayed = set(modes.values()) - {ChangeMode.DO, ChangeMode.IGNORE}
     if delayed:
@@ -241,7 +241,7 @@ def _ask_before_cuts(
     source, asking, is_cut = builder.source, {}, False
     for mode in {ChangeMode.DO, *modes.values()} & {ChangeMode.DO, ChangeMode.WINDOW}:
         diff = _difference(builder, _part(want, have, modes, mode), guest, have)
-        for limit in limit_cuts.lowered(diff, guest, have, source.observed):
+        for limit in limit_cuts.lowered(diff, guest, have, builder):
             for name in limit.fields:
                 if (needed := want.change_policy.of(name, Impact.DOWNTIME)) is not ChangeMode.DO:
                     asking[name] = strictest(needed, ChangeMode.ASK)
@@ -265,7 +265,7 @@ def waiting_cuts(
     diff, asking = config_diff.config_diff(want, guest, have), {ChangeMode.ASK, ChangeMode.WINDOW}
     return [
         one.harm
-        for one in limit_cuts.lowered(diff, guest, have, builder.source.observed)
+        for one in limit_cuts.lowered(diff, guest, have, builder)
         if one.harm
         and asking & {want.change_policy.of(key, Impact.DOWNTIME) for key in one.fields}
     ]
@@ -284,7 +284,7 @@ def _steps(
     steps = config_actions.steps_for(want, guest, have, diff, source.history, digest=digest)
     if not steps or not _has_users(want, guest, have):
         return steps
-    limits = [*limit_cuts.lowered(diff, guest, have, source.observed)]
+    limits = [*limit_cuts.lowered(diff, guest, have, builder)]
     return tuple(limit_cuts.with_harm(step, limits) for step in steps)
 
 

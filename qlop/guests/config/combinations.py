@@ -64,6 +64,7 @@ def _vm_conflicts(diff: ConfigDiff, have: GuestConfig) -> Iterator[Conflict]:
         why = "the processor type host requires hardware virtualization"
         yield {"cpu", "kvm"}, why, "Write kvm: true in the manifest, or another cpu.type."
     for key, value in sorted(after.items()):
+        yield from _low_bursts(key, value)
         is_express = isinstance(value, Mapping) and value.get("pcie") == "1"
         if is_express and not drives.is_q35(after.get("machine")):
             why = f"{key} is a PCI Express device, which requires q35"
@@ -82,6 +83,15 @@ def _vm_conflicts(diff: ConfigDiff, have: GuestConfig) -> Iterator[Conflict]:
             f"the guest has no {', '.join(lacking)} to boot from",
             "Add the device, or remove it from bootOrder.",
         )
+
+
+def _low_bursts(slot: str, disk: OptionValue) -> Iterator[Conflict]:
+    """Yield the limits of a disk that PVE accepts, and QEMU does not (``throttle_is_valid``)."""
+    values = {} if isinstance(disk, str) else disk
+    for name, limit in sorted(values.items()):
+        if (burst := values.get(f"{name}_max")) and 0 < float(burst) < float(limit):
+            why = f"the VM can't start with {name} {limit} above {name}_max {burst}"
+            yield {slot}, why, "Raise the burst under Hardware > Hard Disk > Bandwidth in PVE."
 
 
 def _memory_hotplug(after: Mapping[str, OptionValue]) -> Iterator[Conflict]:

@@ -8,6 +8,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
 from math import inf
 
+from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.config.config_diff import ConfigDiff
 from qlop.model.guest.guest import GuestKind, OptionValue
 from qlop.model.guest.impact import Impact
@@ -21,7 +22,8 @@ Numbers = Mapping[str, float]
 
 IPV6_MTU = 1280
 _CPU = ("sockets", "cores", "vcpus", "cpulimit")
-_MEMORY = ("memory",)
+_MEMORY, _BALLOON = ("memory",), ("balloon",)
+_BELOW_USE = "is less than the guest has used"
 _LEAST = {"MB/s": 5, "IOPS": 100, "cores": 0.5, "s": 10, "bytes": IPV6_MTU}
 """The lowest ordinary limit where there was none, by its unit."""
 
@@ -35,9 +37,10 @@ class Lowered:
 
 
 def lowered(
-    diff: ConfigDiff, guest: ObservedGuest, have: GuestConfig, observed: Observed
+    diff: ConfigDiff, guest: ObservedGuest, have: GuestConfig, builder: PlanBuilder
 ) -> Iterator[Lowered]:
-    """Yield the limits that ``diff`` lowers."""
+    """Yield the limits that ``diff`` lowers. A cut stays one when a restart lowers the use."""
+    observed = builder.source.observed
     stored = {**have.options, **{key: one.properties for key, one in have.disks.items()}}
     stored |= {key: one.properties for key, one in have.nics.items()}
     written = {key: canonical(guest.kind, key, text) for key, text in diff.set.items()}
@@ -52,15 +55,21 @@ def lowered(
         use = _use(fields, guest, before, observed) if diff.is_running else 0.0
         # After a reboot the guest adapts. Much of the used memory of a VM is its file cache.
         share = 1.0 if changed & hot else 0.5
-        harm = ""
+        if fields == _BALLOON and after.get("shares") != 0:
+            share = 0.5  # PVE takes the memory only if the node is short of it.
+        assumed = old / 2 if fields == _CPU else before.get("memory", 512)
+        harm, cut = "", (guest.vmid, f"{fields[0]} {old:.10g} {new:.10g}")
         if old == inf and new < _LEAST[unit]:
             harm = f"is less than {_LEAST[unit]} {unit}"
         elif new < old / 4 < inf:
             harm = f"is less than a quarter of the present {old:.10g} {unit}"
-        elif use is None and new < share * (old if fields == _MEMORY else old / 2):
+        elif cut in builder.source.history.cuts:
+            harm = _BELOW_USE
+        elif use is None and new < share * assumed:
             harm = "may be too low, because the present use is unknown"
         elif use is not None and new < share * use:
-            harm = "is less than the guest uses now"
+            harm = _BELOW_USE
+            builder.cuts.add(cut)
         yield Lowered(changed, harm and f"The new {name} ({new:.10g} {unit}) {harm}")
 
 
@@ -85,7 +94,7 @@ def _limits(
     """Yield the name, the unit, the fields and the value of each limit. No limit is ``inf``."""
     get, memory = values.get, values.get("memory", 512)
     yield "memory", "MiB", _MEMORY, memory
-    yield "balloon", "MiB", ("balloon",), get("balloon") or memory
+    yield "balloon", "MiB", _BALLOON, get("balloon") or memory
     yield "swap", "MiB", ("swap",), get("swap", 512)
     yield "CPU limit", "cores", _CPU, min(_cores(guest, values) or inf, get("cpulimit") or inf)
     yield "CPU weight", "units", ("cpuunits",), get("cpuunits", 100)
@@ -111,12 +120,12 @@ def _use(
     fields: tuple[str, ...], guest: ObservedGuest, values: Numbers, observed: Observed
 ) -> float | None:
     """Return how much of a limit is used, None if that is unknown. 0 if PVE never lists it."""
-    if fields not in {_MEMORY, _CPU}:
+    if fields not in {_MEMORY, _BALLOON, _CPU}:
         return 0.0
     load, node = observed.usage.guests.get(guest.vmid), observed.nodes.get(guest.node)
     if load is None or not load.memory_used_bytes:
         return None
-    if fields == _MEMORY:
+    if fields != _CPU:
         return load.memory_used_bytes / MIB
     cores = _cores(guest, values) or (node.cores if node is not None else 0)
     return load.cpu * cores if cores else None

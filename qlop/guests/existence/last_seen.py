@@ -142,6 +142,7 @@ def changes(builder: PlanBuilder) -> GuestsSeen | None:
         ),
         returned=tuple(sorted(history.vanished.keys() - missing.keys())),
         deletions=tuple(deletion for deletion in deletions if deletion is not None),
+        cuts=tuple(sorted(builder.cuts)),
         sources=tuple(sorted(known_sources.changes(builder).items())),
     )
     return seen if seen != GuestsSeen(at=seen.at) else None

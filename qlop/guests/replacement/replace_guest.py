@@ -69,6 +69,9 @@ def continue_replacement(
     why = replacement_reason.reason_for(builder, newest, guest, have)
     if cancelled := cancellation.reason(builder, want, guest, why):
         return cancellation.cancel(builder, want, guest, cancelled)
+    if cancellation.has_all_disks(guest) and (cut := _cut(builder, want, guest)):
+        remedy = "Write the old limit until the replacement has ended."
+        return Proposal.hold(Hold.REPLACEMENT, cut, remedy)
     if has_version(mark.next_build):
         want = replace(want, change_policy=want.change_policy.for_new_version())
     if found.successor is not None:
@@ -98,12 +101,10 @@ def begin_replacement(
     held = held or (None if is_restore else bad_revision.creation_hold(builder, want))
     if held is not None:
         return Proposal(held=held)
-    cuts = [] if is_restore else allowed_changes.waiting_cuts(builder, want, guest, have)
-    step = _mark_for_replacement(builder, newest, guest, why, ". ".join((reason, *cuts)))
+    step = _mark_for_replacement(builder, newest, guest, why, reason)
     mode = want.change_policy.of(REPLACE, step.impact)
-    if cuts and mode in {ChangeMode.DO, ChangeMode.WINDOW}:
-        message = "The replacement waits, because the new guest would get a much lower limit."
-        return Proposal.hold(Hold.REPLACEMENT, message, "Correct the limit, or approve it.")
+    if mode not in {ChangeMode.WARN, ChangeMode.IGNORE} and (cut := _cut(builder, want, guest)):
+        return Proposal.hold(Hold.REPLACEMENT, cut, "Correct the limit, or approve it.")
     marking = allowed_changes.apply_policy(builder, want, step, mode)
     if why.only_follows and (waiting := following.wait(builder, newest, guest, marking)):
         return waiting
@@ -115,6 +116,14 @@ def begin_replacement(
         is_for_root = creation.held is not None and creation.held.reason is Hold.DENIED
         return replace(creation, steps=marking.steps) if is_for_root else creation
     return Proposal(steps=(*marking.steps, *creation.steps))
+
+
+def _cut(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> str:
+    """Return why a limit stops a replacement. Its approval does not cover the manifest's values."""
+    if isinstance(want.source, BackupSource):
+        return ""
+    cuts = ". ".join(allowed_changes.waiting_cuts(builder, want, guest, config_of(guest)))
+    return cuts and f"The replacement waits: the new guest would get a much lower limit. {cuts}."
 
 
 def until_replaced(

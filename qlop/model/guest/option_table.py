@@ -141,9 +141,11 @@ _DRIVE_DEFAULTS = (
 
 
 # `parse_drive` (PVE/QemuServer/Drive.pm): a burst needs its limit, and a total limit excludes those
-# for one direction.
+# for one direction. For IOPS, only QEMU checks the burst (`throttle_is_valid`).
 _WAYS = ("", "_rd", "_wr")
-_BURSTS = {f"mbps{way}_max": (f"mbps{way}", ".+") for way in _WAYS} | {
+_BURSTS = {
+    f"{unit}{way}_max": (f"{unit}{way}", ".+") for unit in ("mbps", "iops") for way in _WAYS
+} | {
     f"{length}{way}_max_length": (f"{unit}{way}_max", ".+")
     for length, unit in (("bps", "mbps"), ("iops", "iops"))
     for way in _WAYS

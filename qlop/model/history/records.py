@@ -266,6 +266,8 @@ class GuestsSeen:
     """An order that confirmed an earlier list. It does not close this gap."""
     failover: Failover | None = None
     sources: tuple[tuple[VmId, KnownSource], ...] = field(default=(), repr=False)
+    cuts: tuple[tuple[VmId, str], ...] = field(default=(), repr=False)
+    """Changes of limits that were below the use of their guests."""
 
 
 CommitRecord = CommitActive | CommitDone
@@ -422,6 +424,7 @@ class History:
     incomplete_commits: Mapping[str, CommitActive] = field(default_factory=dict)
     """The commits whose changes are not complete, by id."""
     sources: Mapping[VmId, KnownSource] = field(default_factory=dict, repr=False)
+    cuts: frozenset[tuple[VmId, str]] = field(default=frozenset(), repr=False)
 
     @property
     def all_in_flight(self) -> tuple[Inflight[AnyIntended], ...]:

@@ -48,7 +48,9 @@ def source(text, old, new, use, policy=b.DEFAULT_CHANGE_POLICY, **state):
         (VM + MEMORY, "4GiB", "1536MiB", "1535MiB", 0.75),
         (VM + MEMORY, "4GiB", "2GiB", "2047MiB", None),
         (VM + PLUGGED, "4GiB", "3GiB", "2560MiB", 0.75),
-        (VM + "memory: 4GiB\n@", "", "balloon: 1GiB", "balloon: 16MiB", 0.75),
+        (VM + "memory: 4GiB\n@", "", "balloon: 1GiB", "balloon: 16MiB", 0.1),
+        (VM + "memory: 4GiB\n@", "", "balloon: 1536MiB", "balloon: 1535MiB", 0.75),
+        (VM + "memory: 4GiB\n@", "balloon: 3GiB", "balloon: 2GiB", "balloon: 2047MiB", None),
         (CT + "memory: 4GiB\n@", "", "swap: 128MiB", "swap: 0B", 0.1),
         (CT + CPU, "cores: 4", "cores: 3", "cores: 2", 0.75),
         (CT + CPU, "cores: 4", "cores: 2", "cores: 1", None),
@@ -138,14 +140,13 @@ def test_usb_device_is_not_unplugged_without_a_question():
     assert asked.impact is Impact.DISCONNECT
 
 
-@pytest.mark.parametrize(
-    ("policy", "verb"), [(replacement.DO, "configure"), (b.DEFAULT_CHANGE_POLICY, "replace")]
-)
-def test_replacement_does_not_bring_a_cut_unnoticed(policy, verb):
+@pytest.mark.parametrize("policy", [replacement.DO, b.DEFAULT_CHANGE_POLICY])
+def test_replacement_does_not_bring_a_cut_unnoticed(policy):
     want = replacement.want(policy, options={"memory": "40"})
 
     plan = replacement.planned(want, replacement.old(memory="4096"))
 
-    (asked,) = (one for one in plan.awaiting_approval if f"/{verb}/" in one.id)
+    (asked,) = plan.awaiting_approval
+    assert "/configure/" in asked.id
     assert plan.actions == ()
     assert "The new memory (40 MiB) is less than a quarter" in asked.reason

@@ -207,6 +207,38 @@ async def test_start_period_of_one_check_hides_no_failure_of_another():
     assert not_ok(site) == ["Guest db is unhealthy."]
 
 
+async def test_start_period_ends_when_the_guest_has_worked():
+    async with small_site() as site:
+        site.manifests = site.manifests.replace("{agent: true}", "{agent: true, startPeriod: 1h}")
+        await site.after(6)
+        await site.after(3, f"guest {DB} hang")
+
+    assert not_ok(site) == ["Guest db is unhealthy."]
+
+
+async def test_slow_check_has_time_to_pass():
+    async with small_site() as site:
+        slow = "{agent: true, interval: 5m, successes: 3}"
+        site.manifests = site.manifests.replace("{agent: true}", slow)
+        await site.after(18)
+
+    assert site.status.subjects[0].is_working
+    assert not any(one.status.unseen for one in site.results)
+
+
+@pytest.mark.parametrize("has_passed", [False, True])
+async def test_edited_check_heals_only_after_it_has_passed(has_passed):
+    checks = "[{tcp: {port: 22}}, {tcp: {port: 543}, heal: {restart: true, mode: act}}, "
+    async with small_site() as site:
+        await site.after(0, f"guest {DB} unit ssh 22", f"guest {DB} unit app 543")
+        site.manifests = site.manifests.replace("health: [", f"health: {checks}")
+        await site.after(6 * has_passed)
+        await site.after(12, f"guest {DB} crash-app app")
+
+    started = [action for one in site.results for action in one.started]
+    assert any("/restart/" in action for action in started) == has_passed
+
+
 @pytest.mark.parametrize("hangs", [False, True])
 async def test_cluster_is_not_ok_while_a_check_cannot_be_sent(hangs):
     async with small_site() as site:

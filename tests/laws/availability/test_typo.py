@@ -26,7 +26,8 @@ HARMLESS = {
     "update.* rollback.watch loadTest.* provision.* windows.* osUpdates.window.*": (
         "They pace or test other changes, which have their own approval."
     ),
-    "health.* exporters.port access.probePorts": "Nothing is written. A failed check is reported.",
+    "health.*": "An edited check heals nothing until it has passed once.",
+    "exporters.port access.probePorts": "Nothing is written. A failed check is reported.",
     "cpu.affinity container.devices.?id": "Only root writes them, by hand.",
     "disks.index *.version": "They name a disk or a secret. The old one is not deleted.",
 }

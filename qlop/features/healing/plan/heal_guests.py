@@ -213,6 +213,8 @@ def _reason_to_wait(
         return "qlop runs in this guest, and does not interrupt it"
     if power.is_in_unmanaged_ha(builder, unhealthy.guest):
         return "PVE HA controls this guest"
+    if edited := unhealthy.health.untried & {rule.check for rule in unhealthy.rules}:
+        return f"the check {min(edited)} has not passed since it was edited, so it may be wrong"
     ready_at = _ready_at(builder, unhealthy)
     if ready_at is not None:
         builder.replan_at(source.now)

@@ -101,6 +101,7 @@ class HistoryFold:
         self._interrupted: dict[VmId, InterruptedCreation] = {}
         self._last_known: dict[VmId, KnownGuest] = {}
         self._sources: dict[VmId, KnownSource] = {}
+        self._cuts: set[tuple[VmId, str]] = set()
         self._vanished: dict[ReplicaId, VanishedGuest] = {}
         self._ended: dict[GuestName, Inflight] = {}
         self._replicas: set[ReplicaId] = set()
@@ -187,6 +188,7 @@ class HistoryFold:
                 interrupted_creations=dict(self._interrupted),
                 last_known=dict(self._last_known),
                 sources=dict(self._sources),
+                cuts=frozenset(self._cuts),
                 vanished=dict(self._vanished),
                 replicas=frozenset(self._replicas),
                 has_seen_guests=self._has_seen_guests,
@@ -226,6 +228,7 @@ class HistoryFold:
             self._last_known.pop(vmid, None)
         self._last_known |= {guest.vmid: guest for guest in record.guests}
         self._sources.update(record.sources)
+        self._cuts.update(record.cuts)
         for replica in record.returned:
             self._vanished.pop(replica, None)
         for guest in record.vanished:
