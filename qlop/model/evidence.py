@@ -26,6 +26,7 @@ class Fact(Enum):
     VOTES = "state of the QDevice"
     REPLICATION = "state of the replication"
     NODE_OFFERS = "equipment of the other nodes"
+    CEPH = "state of Ceph"
 
 
 class Word(Enum):
@@ -47,7 +48,7 @@ NEEDS: Final[Mapping[Word, tuple[Fact, ...]]] = {
     Word.VERIFIED: (Fact.DUMP_FILES,),
     Word.READY: (
         *(Fact.CLUSTER, Fact.CONFIGURATION, Fact.HA_MANAGER, Fact.HA_RULES),
-        *(Fact.VOTES, Fact.REPLICATION, Fact.NODE_OFFERS),
+        *(Fact.VOTES, Fact.REPLICATION, Fact.NODE_OFFERS, Fact.CEPH),
     ),
 }
 
@@ -62,6 +63,7 @@ AGE_MAX: Final[Mapping[Fact, timedelta]] = {
     Fact.VOTES: timedelta(minutes=2),
     Fact.REPLICATION: timedelta(minutes=2),
     Fact.NODE_OFFERS: timedelta(minutes=20),
+    Fact.CEPH: timedelta(minutes=2),
 }
 """Each fact is read more often than this. ``patience`` is added, because only cycles read."""
 

@@ -1,5 +1,6 @@
 """Start guests that should run, and shut down guests that should not."""
 
+from collections.abc import Iterable
 from datetime import timedelta
 from typing import assert_never
 
@@ -10,9 +11,10 @@ from qlop.model.action.action import ResumeGuest, ShutdownGuest, StartGuest
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.impact import Impact
-from qlop.model.ids import GuestName
+from qlop.model.ids import GuestName, NodeName
 from qlop.model.observed.reading import Known
 from qlop.model.observed.state import GuestConfig, Observed, ObservedGuest
+from qlop.model.outage import offline_remedy
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.plan.verdict import Held, Hold
 
@@ -104,12 +106,49 @@ def ha_problem(observed: Observed) -> tuple[str, str] | None:
     return None
 
 
+def ha_targets(guest: ObservedGuest, observed: Observed) -> tuple[NodeName, ...]:
+    """Return the allowed nodes with the highest priority, without those of guests kept apart."""
+    limits = observed.node_limits
+    rule, priorities = limits.strict.get(guest.vmid), limits.priorities.get(guest.vmid, {})
+    ranks = {
+        name: priorities.get(name, -1)
+        for name, node in observed.nodes.items()
+        if name != guest.node and node.online and not node.maintenance
+        if rule is None or rule.allows(name)
+    }
+    best, taken = max(ranks.values(), default=0), taken_nodes(guest, observed, limits.apart)
+    return tuple(sorted({name for name, rank in ranks.items() if rank == best} - taken))
+
+
+def taken_nodes(guest: ObservedGuest, observed: Observed, rules: Iterable[str]) -> set[NodeName]:
+    """Return the nodes of the guests that these HA rules keep apart from a guest."""
+    return {
+        observed.guests[other].node
+        for rule in rules
+        if guest.vmid in (group := observed.node_limits.apart[rule])
+        for other in group & observed.guests.keys()
+    }
+
+
 def ha_remedy(guest: ObservedGuest, observed: Observed) -> str:
-    """Return ``ha_recovery``, unless PVE HA is disarmed. A dead manager is replaced by itself."""
-    found = observed.ha_services
-    if is_ha_managed(guest) and isinstance(found, Known) and not found.value.is_armed:
-        return " ".join(ha_problem(observed) or ())
-    return ha_recovery(guest)
+    """Return ``ha_recovery``, unless PVE HA can't recover the guest, or has not in time."""
+    found = observed.ha_services.value if isinstance(observed.ha_services, Known) else None
+    problem, by_hand = " ".join(ha_problem(observed) or ()), offline_remedy(guest.node)
+    if is_ha_managed(guest) and found and not found.is_armed:
+        return problem
+    if not (promise := ha_recovery(guest)):
+        return ""
+    if not ha_targets(guest, observed):
+        return f"The rules of PVE HA allow no other node that is available. {by_hand}"
+    if found and guest.node in found.long_silent:
+        why = problem or "`ha-manager status` shows its state."
+        return f"PVE HA has not recovered this guest. {why} {by_hand}"
+    if problem:  # The manager may have died with the node.
+        return (
+            "PVE HA has no manager now. Another node should take over, and start this guest within"
+            " four minutes. If not, run `systemctl start pve-ha-crm` on each node."
+        )
+    return promise if found else f"{promise} If it takes longer, it has failed."
 
 
 def ha_recovery(guest: ObservedGuest) -> str:

@@ -7,6 +7,9 @@ from qlop.model.ids import NodeName
 
 CONNECTED = "Connected"
 
+CephRisks = Mapping[NodeName, tuple[str, str]]
+"""The nodes without which Ceph would stop, each with the reason and the remedy."""
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class HaServices:
@@ -15,6 +18,10 @@ class HaServices:
     is_armed: bool
     has_manager: bool
     working: frozenset[NodeName]
+    long_silent: frozenset[NodeName] = field(default=frozenset(), repr=False)
+    """The nodes that have not reported for longer than a recovery takes."""
+    counts_guests: bool = field(default=True, repr=False)
+    """The scheduler is ``basic``. The others look at the load of the nodes."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -23,9 +30,11 @@ class Votes:
 
     of_nodes: Mapping[NodeName, int] = field(default_factory=dict)
     qdevice: str = ""
+    is_lms: bool = field(default=False, repr=False)
+    """The algorithm of the QDevice. PVE chooses it once, and keeps it when nodes join or leave."""
 
     def are_enough(self, left: Collection[NodeName], nodes: Collection[NodeName]) -> bool:
         """Return whether some nodes have the quorum. A dead QDevice still raises the total."""
         given, total = (sum(self.of_nodes.get(one, 1) for one in some) for some in (left, nodes))
-        third = 0 if not self.qdevice else total - 1 if len(nodes) % 2 else 1  # PVE/CLI/pvecm.pm
+        third = 0 if not self.qdevice else total - 1 if self.is_lms else 1  # PVE/CLI/pvecm.pm
         return 2 * (given + third * (self.qdevice == CONNECTED)) > total + third

@@ -17,7 +17,7 @@ from qlop.model.observed.backups import Archives, PruneRequest
 from qlop.model.observed.balancer import ObservedBalancer
 from qlop.model.observed.cluster_object import ObservedObjects
 from qlop.model.observed.firewall import FirewallReading, ServiceFirewall
-from qlop.model.observed.ha_services import HaServices, Votes
+from qlop.model.observed.ha_services import CephRisks, HaServices, Votes
 from qlop.model.observed.images import ObservedImages
 from qlop.model.observed.mappings import Mappings
 from qlop.model.observed.migration import MigrationCheck, NodeLimits
@@ -283,6 +283,8 @@ class Observed:
     read_at: ReadTimes = field(default_factory=dict, compare=False, repr=False)
     configs_at: Mapping[VmId, datetime] = field(default_factory=dict, compare=False, repr=False)
     """When the facts were read. Only the status uses these times."""
+    ceph: Known[CephRisks] | Unknown | None = field(default=None, repr=False)
+    """None if not read."""
 
     def with_offers(self) -> "Observed":
         """Return the observation with ``offers`` in place of the answers for a plan."""

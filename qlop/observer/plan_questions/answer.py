@@ -13,6 +13,7 @@ from qlop.features.firewall.run.read_firewalls import FirewallReader
 from qlop.features.images.run.read_images import ImageReader
 from qlop.features.objects.run.read_objects import ObjectReader
 from qlop.features.software.run.run_records import RunReader
+from qlop.features.survive.run.read_ceph_risks import CephRiskReader
 from qlop.features.survive.run.read_ha_services import HaServiceReader
 from qlop.features.survive.run.read_protection import ProtectionReader
 from qlop.features.templates.run.read_boots import read_boot
@@ -58,6 +59,7 @@ class AnswerReader:
         self._node_limits = NodeLimitReader(api)
         self._offers = OfferReader(api)
         self._ha_services = HaServiceReader(api)
+        self._ceph = CephRiskReader(api)
         self._site = SiteReader(api)
         self.firewalls = FirewallReader(api)
         self._objects = ObjectReader(api)
@@ -139,7 +141,7 @@ class AnswerReader:
         await self.balancers.read_due(now, asked.load_balancers)
         await self._migrations.read_balancer(wanted=asked.balancer)
         await self._token_rights.read_due(now, wanted=asked.token_rights)
-        await self._mappings.read_due(now, asked.mappings)
+        await self._mappings.read_due(now, asked.mappings, online)
         often = asked.ha_rules or asked.ha_services
         has_rules = often or (asked.node_limits and len(online) > 1)
         if has_rules and await self._node_limits.read_due(now, often=often):
@@ -176,10 +178,11 @@ class AnswerReader:
     async def with_search(
         self, observed: Observed, wanted: WantedReads, overview: Overview
     ) -> Observed:
-        """Return the observation with the answers that need its guests: offers and all backups."""
+        """Return the observation with the answers that need its guests: offers, Ceph, backups."""
         await self._offers.read_due(observed.taken_at, wanted.questions, observed.guests, overview)
         read_at = {**observed.read_at, **self._offers.read_at}
         observed = replace(observed, offers=self._offers.found, read_at=read_at)
+        observed = await self._ceph.added_to(observed, wanted=wanted.questions.ha_services)
         is_wanted = wanted.questions.archived
         found = await self._searcher.search(observed, wanted.cluster, wanted=is_wanted)
         return observed if found is None else replace(observed, backup_search=found)

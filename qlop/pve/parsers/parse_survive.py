@@ -4,11 +4,12 @@ import re
 
 from qlop.model.ids import NodeName
 from qlop.model.observed.cluster_object import COMMENT, ObservedObject
-from qlop.model.observed.ha_services import HaServices
+from qlop.model.observed.ha_services import HaServices, Votes
 from qlop.model.subject import Subject, SubjectKind
 from qlop.ports import Json
 from qlop.pve.parsers.payload import Row, flag, integer, name_in, reading_of, row_of, rows_of, text
 
+_RECOVERY_S = 300
 _WORKS = re.compile(r"\((active|idle|wait_for_agent_lock|maintenance|detected time drift)")
 
 
@@ -49,10 +50,11 @@ def parse_group(row: Row) -> ObservedObject:
 
 
 @reading_of("status of the QDevice")
-def parse_qdevice(payload: Json) -> str:
+def parse_qdevice(payload: Json) -> Votes:
     """Return the state of the QDevice, empty without one. A node reports a dead one too."""
     row = row_of(payload)
-    return (text(row, "State") or "unknown") if row else ""
+    state = (text(row, "State") or "unknown") if row else ""
+    return Votes(qdevice=state, is_lms=text(row, "Algorithm") == "LMS")
 
 
 @reading_of("votes of the nodes")
@@ -67,7 +69,13 @@ def parse_ha_services(payload: Json) -> HaServices:
     """Return the services. Only a text says whether one works (PVE/API2/HA/Status.pm)."""
     rows = [row for row in rows_of(payload) if row.get("type") != "service"]
     working = [row for row in rows if _WORKS.search(text(row, "status"))]
+    late = max((integer(row, "timestamp") for row in working), default=0) - _RECOVERY_S
+    silent = [row for row in rows if row not in working and integer(row, "timestamp") < late]
     return HaServices(
+        long_silent=frozenset(
+            NodeName(text(row, "node")) for row in silent if row.get("type") == "lrm"
+        ),
+        counts_guests=not any(" load CRS" in text(row, "status") for row in rows),
         is_armed=all(row.get("armed-state") in (None, "armed", "standby") for row in rows),
         has_manager=any(row.get("type") == "master" for row in working),
         working=frozenset(

@@ -57,6 +57,13 @@ ACCIDENTS = {
     "rival": {"try": "root pve2 qm create 500 --hostpci0 mapping=gpu --start 1"},
     "lost-snippet": {"try": f"volume {SNIPPET}@pve2 remove"},
     "lost-cd": {"try": f"volume {ISO} remove"},
+    "ceph-mon": {"sim": "ceph mon pve2 down"},
+    "ceph-osd": {"sim": "ceph osd pve2 down"},
+    "ceph-min-size": {"sim": "ceph min_size 3"},
+    "ceph-noout": {"sim": "ceph set noout"},
+    "ceph-nodown": {"sim": "ceph set nodown"},
+    "ceph-blind": {"sim": "fault 5xx route=*/ceph/* times=all"},
+    "pending-memory": {"try": "root pve1 qm set 10000 --memory 900000"},
     "freeze": {"order": "freeze all 1h"},
     "blind": {"sim": "fault 5xx route=*/cluster/ha/status/* times=all"},
 }
@@ -80,6 +87,13 @@ class Case:
     """Otherwise the token is that of ``qlop setup``, which sees no snippets."""
     waits_s: int = NOTICE_S
     qlop_dies_too: bool = True
+    is_tight: bool = False
+    """Each node but pve1 has memory for only one of the guests."""
+    small_guests: int = 0
+    """The number of other HA guests on the last node."""
+
+    def memory_gib(self, node):
+        return 16 if self.is_tight and node != "pve1" else 64
 
     def having(self, tie=""):
         names = (f"pve{number + 1}" for number in range(self.nodes))
@@ -99,12 +113,17 @@ class PromiseSite(SurvivingSite):
         devices = [f"node={one},id=10de:2204,path=0000:01:00" for one in case.having("device")]
         entries = "\0".join([*devices, "node=pve1,id=10de:2204,path=0000:02:00"])
         await self.do(hand=f"POST /cluster/mapping/pci id=gpu map={entries}")
+        await self.do(sim="ceph install")
         while now_s() < 240 and not (self.last and self.is_green and self._has_ha()):
             await asyncio.sleep(5)
             for one in self.last.plan.awaiting_approval[:1]:
                 await self.do(order=f"approve {one.action.subject} 1h")
         for tie in sorted(_BY_ROOT.keys() & dict(case.ties)):
             await self.do(sim=f"root pve1 qm set 10000 {_BY_ROOT[tie]}")
+        for vmid in range(600, 600 + case.small_guests):
+            await self.do(hand=f"POST /nodes/pve{case.nodes}/qemu vmid={vmid} memory=256")
+            await asyncio.sleep(5)
+            await self.do(hand=f"POST /cluster/ha/resources sid=vm:{vmid}")
         for accident in case.accidents:
             await self.do(**ACCIDENTS[accident])
         await self.after(case.waits_s)
@@ -137,7 +156,26 @@ class PromiseSite(SurvivingSite):
             loss_s = cut_at - one.copied_at.timestamp() if one.copied_at else 0
             assert failovers[vmid].lost_s <= loss_s + 0.001, f"{case}\n{said}"
             assert not failovers[vmid].missing, f"{case}\n{said}"
+            assert case.storage != "rbd" or self._ceph_works(), f"{case}\n{said}"
+            assert self._has_memory(self.guest(vmid).node, case), f"{case}\n{said}"
         return len(promises)
+
+    def _ceph_works(self):
+        """The simulator starts a guest also without Ceph, and without memory."""
+        nodes = self.cluster.world.nodes
+        ceph = nodes["pve1"].ceph
+        hung = {daemon for daemon, (_, end) in ceph.outages.items() if end > self.cluster.now}
+        monitors, osds = (
+            sum(not node.up or (kind, name) in hung for name, node in nodes.items())
+            for kind in ("mon", "osd")
+        )
+        has_copies = min(3, len(nodes)) - osds >= ceph.min_size
+        return 2 * monitors < len(nodes) and has_copies and "nodown" not in ceph.flags
+
+    def _has_memory(self, node, case):
+        guests = (one for one in self.cluster.world.guests.values() if one.node == node)
+        used_mib = sum(int(one.config.get("memory", 512)) for one in guests if one.is_running)
+        return used_mib <= 1024 * case.memory_gib(node)
 
     async def _check_no_changes(self):
         """A case ends at once."""
@@ -171,6 +209,7 @@ def _spec(case):
             "name": name,
             "version": case.version,
             "votes": case.votes_of_pve1 if name == "pve1" else 1,
+            "memory_gib": case.memory_gib(name),
             "cores": 8 if name in case.having("cores") else 4,
             "bridges": ["vmbr0", "vmbr1"] if name in case.having("bridge") else ["vmbr0"],
             "cpu_lacks": [flag for tie, flag in _FLAGS.items() if name not in case.having(tie)],
@@ -183,11 +222,12 @@ def _spec(case):
         {"volid": ISO},
     ]
     spec = cluster_spec.from_mapping({"base": "hospital", "nodes": nodes, "volumes": volumes})
+    rbd = cluster_spec.StorageSpec(name="rbd", type="rbd", content=("images",), shared=True)
     storages = [
         replace(one, content=(*one.content, "rootdir"), nodes=case.having("storage"))
         if one.name == case.storage
         else one
-        for one in STORY.spec.storages
+        for one in (*STORY.spec.storages, rbd)
     ]
     return replace(spec, guests=(), storages=storages, qdevice=case.qdevice)
 
@@ -206,6 +246,7 @@ def _manifests(case):
     spec |= {"placement": {"preferred": ["pve1"]}, "survive": {"maxDataLoss": "5m"}}
     spec |= {"ha": {"maxRelocate": 0}}  # A second attempt would hide a wrong target.
     spec |= {"power": "stopped"} if case.is_stopped else {}
+    spec |= {"memory": "10GiB"} if case.is_tight else {}
     for tie, _ in case.ties:
         spec |= TIES[tie] | {"cpu": spec["cpu"] | TIES[tie].get("cpu", {})}
     cluster = {"nodes": case.having(), "vmidRange": "10000-10999", "interval": "30s"}

@@ -28,6 +28,9 @@ def any_case(draw):
     nodes, is_container = draw.choice((2, 3, 3, 3, 4, 5)), draw.random() < 0.15
     version = draw.choice(("8.4.5", "9.1.5", "9.2.11", "9.2.11"))
     possible = [one for one in ACCIDENTS if version == "9.2.11" or "disarm" not in one]
+    storage, is_tight = draw.choice(("nas", "rbd", "tank", "tank")), draw.random() < 0.15
+    if storage != "rbd" or draw.random() < 0.6:
+        possible = [one for one in possible if one.startswith("ceph") == (storage == "rbd")]
     accidents = draw.sample(possible, draw.choice((0, 0, 1, 1, 1, 2)))
     ties = draw.sample([*(CONTAINER_TIES if is_container else TIES)], draw.choice((0, 1, 1, 2)))
     ties += [_CAUSES[one] for one in accidents if one in _CAUSES and not is_container]
@@ -37,8 +40,8 @@ def any_case(draw):
         version=version,
         qdevice=draw.random() < (0.9 if nodes == 2 else 0.15) or "dead-qdevice" in accidents,
         votes_of_pve1=2 if draw.random() < 0.05 else 1,
-        storage=draw.choice(("nas", "tank", "tank")),
-        guests=("db", "web") if draw.random() < 0.2 else ("db",),
+        storage=storage,
+        guests=("db", "web") if is_tight or draw.random() < 0.1 else ("db",),
         is_container=is_container,
         is_stopped=draw.random() < 0.05,
         ties=tuple((tie, draw.choice(lacking)) for tie in dict.fromkeys(ties)),
@@ -46,6 +49,8 @@ def any_case(draw):
         is_root=draw.random() < 0.7,
         waits_s=NOTICE_S + draw.choice((0, 30, 240 if "full" in accidents else 0)),
         qlop_dies_too=draw.random() < 0.8,
+        is_tight=is_tight,
+        small_guests=draw.choice((0, 1, 2)) * is_tight,
     )
 
 

@@ -25,6 +25,7 @@ def command(cluster: Cluster, words: list[str]) -> str:
             node.ceph = new if node.name in new.nodes else None
     elif ceph := next((node.ceph for node in nodes.values() if node.ceph), None):
         _change(ceph, words, cluster.now)
+        ceph.epoch += 1
     else:
         raise ScriptError("Ceph is not installed. Run: ceph install")
     return f"ceph {' '.join(words)}"

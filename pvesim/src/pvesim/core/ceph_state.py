@@ -15,3 +15,5 @@ class Ceph:
     """The start and end of the last failure of a daemon, by its kind and node."""
     flags: set[str] = field(default_factory=set)
     muted: set[str] = field(default_factory=set)
+    epoch: int = 1
+    """The version of the OSD map, which has the settings of the pools."""

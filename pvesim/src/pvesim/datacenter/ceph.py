@@ -89,6 +89,7 @@ def status(call: Call) -> Json:
         "monmap": {"mons": [{"rank": rank, "name": name} for rank, name in enumerate(ceph.nodes)]},
         "mgrmap": {"available": bool(managers), "active_name": min(managers, default="")},
         "osdmap": {
+            "epoch": ceph.epoch,
             "num_osds": len(ceph.nodes),
             "num_up_osds": len(_up(call, ceph, "osd")),
             "num_in_osds": len(ceph.nodes),

@@ -8,14 +8,15 @@ from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 
 from qlop.features.drain.plan import targets
+from qlop.features.drain.plan.ha_scheduler import overloaded, start_bytes
 from qlop.features.drain.plan.move import Move
-from qlop.guests.builder.capacity import promised_bytes
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.changes import power, replication_targets
 from qlop.guests.config import can_start
 from qlop.guests.ownership.marks import config_of
 from qlop.model.guest.guest import Disk, Power
 from qlop.model.ids import NodeName, VmId
+from qlop.model.observed.ceph import is_on_ceph
 from qlop.model.observed.ha_services import CONNECTED, Votes
 from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.state import Observed, ObservedGuest
@@ -32,19 +33,31 @@ def recoveries(
 ) -> dict[VmId, HaRecovery]:
     """Return the result for the HA guests among the ``moves`` of one node."""
     observed = builder.source.observed
-    chosen = {one: _nodes(one.guest, observed) for one in moves if power.is_ha_managed(one.guest)}
+    chosen = {
+        one: power.ha_targets(one.guest, observed)
+        for one in moves
+        if power.is_ha_managed(one.guest)
+    }
     needed = Counter[tuple[NodeName, ...]]()
     for move, nodes in chosen.items():
-        needed[nodes] += promised_bytes(move.guest, move.want)
-    found = {}
+        needed[nodes] += start_bytes(move)
+    found, overloads = {}, overloaded(chosen, free, observed)
     for move, nodes in chosen.items():
         certain, doubts = _of_nodes(builder, move, chosen)
+        ceph = observed.ceph if observed.ceph and is_on_ceph(move.guest, observed) else None
+        if isinstance(ceph, Unknown):
+            why = f"The state of Ceph could not be read: {ceph.reason}."
+            doubts.append((why, "Run `ceph status` on a node."))
+        elif ceph and move.guest.node in ceph.value:
+            certain.append(ceph.value[move.guest.node])
+        crowded = [one[move] for one in overloads if move in one]
         problems = (
             *_of_services(move.guest, nodes, observed),
             *_of_cluster(move.guest, nodes, observed),
             *_of_guest(move.guest, observed),
             *certain,
-            *_of_memory(promised_bytes(move.guest, move.want), nodes, needed, free),
+            *_of_memory(start_bytes(move), nodes, needed, free),
+            *(crowded if len(crowded) > 1 else ()),
         )
         reason, remedy = problems[0] if problems else ("", "")
         needs_copy = bool(local_disks(move.guest, observed))
@@ -53,7 +66,7 @@ def recoveries(
             needs_copy=needs_copy,
             reason=reason,
             remedy=remedy,
-            doubt=next(iter((*_unread(observed), *doubts)), None),
+            doubt=next(iter((*_unread(observed), *doubts, *crowded)), None),
         )
     return found
 
@@ -79,26 +92,6 @@ def local_disks(guest: ObservedGuest, observed: Observed) -> list[Disk]:
         and disk.properties.get("shared") != "1"
         and not ((found := observed.storages.get((disk.storage, guest.node))) and found.shared)
     ]
-
-
-def _nodes(guest: ObservedGuest, observed: Observed) -> tuple[NodeName, ...]:
-    """Return the allowed nodes with the highest priority, without those of guests kept apart."""
-    limits = observed.node_limits
-    rule, priorities = limits.strict.get(guest.vmid), limits.priorities.get(guest.vmid, {})
-    ranks = {
-        name: priorities.get(name, -1)
-        for name, node in observed.nodes.items()
-        if name != guest.node and node.online and not node.maintenance
-        if rule is None or rule.allows(name)
-    }
-    taken = {
-        observed.guests[other].node
-        for group in limits.apart.values()
-        if guest.vmid in group
-        for other in group & observed.guests.keys()
-    }
-    best = max(ranks.values(), default=0)
-    return tuple(sorted({name for name, rank in ranks.items() if rank == best} - taken))
 
 
 def _unread(observed: Observed) -> Iterator[tuple[str, str]]:

@@ -8,6 +8,7 @@ from qlop.features.drain.plan.move import Move, is_starting, waiting
 from qlop.guests.builder.plan_builder import REPLAN_AFTER, PlanBuilder
 from qlop.model.guest.guest import Power
 from qlop.model.ids import NodeName
+from qlop.model.observed.ceph import PLUGINS
 from qlop.model.plan.drain import BY_MANIFEST, DrainState, GuestMove, MoveState, NodeDrain
 from qlop.model.plan.plan import (
     PlanInput,
@@ -56,7 +57,7 @@ def expected_s(source: PlanInput, migrations: Iterable[tuple[int, float]]) -> in
 
 def has_ceph_storage(source: PlanInput) -> bool:
     """Return whether a storage is on Ceph, which may run on the nodes or elsewhere."""
-    return any(one.plugin in {"rbd", "cephfs"} for one in source.observed.storages.values())
+    return any(one.plugin in PLUGINS for one in source.observed.storages.values())
 
 
 def _drain(builder: PlanBuilder, node: NodeName, moves: Sequence[Move]) -> NodeDrain:

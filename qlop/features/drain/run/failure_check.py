@@ -55,13 +55,19 @@ def _state_of(source: PlanInput) -> tuple[object, ...]:
         observed.offers,
         observed.ha_services,
         observed.votes,
+        observed.ceph,
         without_times(observed.replication),
         {
             name: (one.online, one.maintenance, one.memory_bytes, one.cores)
             for name, one in observed.nodes.items()
         },
         {
-            key: (one.active, SPACE_STEPS * one.free_bytes // max(1, one.total_bytes))
+            key: (
+                one.active,
+                one.content,
+                one.shared,
+                SPACE_STEPS * one.free_bytes // max(1, one.total_bytes),
+            )
             for key, one in observed.storages.items()
         },
     )

@@ -12,6 +12,7 @@ from functools import partial
 from typing import Any, Protocol
 
 from qlop.features.drain.plan.maintenance_step import step_of
+from qlop.features.drain.plan.progress import has_ceph_storage
 from qlop.features.drain.run.maintenance_file import MaintenanceFile, Progress, Stage
 from qlop.features.drain.run.read_ceph import CephState
 from qlop.features.drain.show.drain import summary_text
@@ -34,6 +35,7 @@ TIMEOUT = timedelta(minutes=20)
 """How long a node may take to reboot, or a guest to become healthy."""
 SHUTDOWN = timedelta(minutes=5)
 """A node that still runs so long after a reboot was due has not got the command."""
+UNUSED_CEPH = "No storage of PVE is on Ceph. If nothing else uses Ceph, remove it: `pveceph purge` on its nodes."
 CEPH_TIMEOUT = timedelta(hours=2)
 CEPH_STEADY = timedelta(minutes=1)
 """Ceph reports a dead OSD or manager as healthy for half a minute."""
@@ -119,6 +121,8 @@ class Maintenance:
         waits: dict[str, None] = {}
         for index, step in enumerate(steps):
             ceph = None if step.obstacles else await self.site.ceph(step.node, _online(source))
+            if ceph and (ceph.is_lasting or ceph.is_unknown) and not has_ceph_storage(source):
+                ceph = replace(ceph, problem=f"{ceph.problem} {UNUSED_CEPH}")
             if ceph and ceph.is_lasting:
                 steps[index] = replace(step, obstacles=(ceph.problem,))
             elif ceph and ceph.problem:

@@ -1,5 +1,6 @@
 """Ask Ceph whether a node may go down."""
 
+import asyncio
 import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
@@ -10,14 +11,20 @@ from qlop.ports import Json, Method, PveApi, PveCall
 from qlop.pve.parsers.payload import FormatError, Row, flag, integer, row_of, rows_of, text
 from qlop.pve.reads import api_reads
 
+MORE_COPIES = "Each pool needs a size above its min_size: `pveceph pool ls`."
+MORE_MONITORS = "Create three: `pveceph mon create`."
+
 _NO_CEPH = re.compile("binary not installed|pveceph configuration not initialized")
 """The errors of ``check_ceph_inited`` in PVE/Ceph/Tools.pm. They are only about one node."""
-_ONLY_NOOUT = re.compile(r"noout flag\(s\) set|.* has flags noout")
+_HARMLESS_FLAGS = re.compile(
+    r"((noout|noscrub|nodeep-scrub|notieragent),?)+ flag\(s\) set|.* has flags noout"
+)
 _MAY_BE_MUTED = re.compile(
     "AUTH_|RECENT_|MGR_MODULE_|TELEMETRY_|DAEMON_OLD_VERSION|PG_NOT_(DEEP_)?SCRUBBED"
-    "|POOL_APP_|(POOL_)?TOO_(MANY|FEW)_PGS"
+    "|POOL_APP_|(POOL_)?TOO_(MANY|FEW)_PGS|MON_CLOCK_SKEW|LARGE_OMAP_OBJECTS"
+    "|BLUESTORE_(SLOW_OP_ALERT|DISK_SIZE_MISMATCH)"
 )
-"""Checks that say nothing about the copies of the data."""
+"""Checks that say nothing about the copies of the data. PVE/Ceph/Services.pm has a similar list."""
 _CLEAN = frozenset({"active", "clean"})
 _ROUTINE = frozenset({"scrubbing", "deep", "snaptrim", "snaptrim_wait"})
 
@@ -28,26 +35,45 @@ class CephState:
 
     problem: str = ""
     is_lasting: bool = False
+    is_unknown: bool = False
 
 
 async def read_ceph(api: PveApi, node: NodeName, asked: Sequence[NodeName]) -> CephState | None:
-    """Return the answer of the first node that has one. None: each says that it has no Ceph."""
-    found = None
-    for via in dict.fromkeys((node, *asked)):
+    """Return whether a node may go down. None: the nodes have no Ceph."""
+    try:
+        if (found := await first_status(api, (node, *asked))) is None:
+            return None
+        via, status = found
+        if faults := "; ".join(faults_of(status)):
+            return CephState(f"Ceph is not healthy: {faults}.")
+        monitors = [text(one, "name") for one in _rows(status.get("monmap"), "mons")]
+        # A monitor with another name than a node may run anywhere.
+        if len(monitors) < 3 and (node in monitors or {*monitors} - {*asked}):
+            why = f"Ceph stops without one of its monitors ({', '.join(monitors)})."
+            return CephState(f"{why} {MORE_MONITORS}", is_lasting=True)
+        needed = await needed_osds(api, via, [node])
+    except ValueError as error:
+        return CephState(f"The state of Ceph is unknown: {error}.", is_unknown=True)
+    return CephState(f"{needed[node]} {MORE_COPIES}", is_lasting=True) if needed else CephState()
+
+
+async def first_status(api: PveApi, asked: Sequence[NodeName]) -> tuple[NodeName, Row] | None:
+    """Return the first node that answers, and the status. None: no node has a Ceph with an OSD.
+
+    Raises:
+        FormatError: if that is not known.
+    """
+    failure = ""
+    for via in dict.fromkeys(asked):
         try:
             status = await _get(api, via, "status")
-            if faults := "; ".join(faults_of(status)):
-                return CephState(f"Ceph is not healthy: {faults}.")
-            monitors = [text(one, "name") for one in _rows(status.get("monmap"), "mons")]
-            # A monitor with another name than a node may run anywhere.
-            if len(monitors) < 3 and (node in monitors or {*monitors} - {*asked}):
-                why = f"Ceph stops without one of its monitors ({', '.join(monitors)})."
-                return CephState(f"{why} Create three: `pveceph mon create`.", is_lasting=True)
-            return await _ask_osds(api, via, node)
+            return None if row_of(status.get("osdmap")).get("num_osds") == 0 else (via, status)
         except ValueError as error:
             if not _NO_CEPH.search(str(error)):
-                found = found or CephState(f"The state of Ceph is unknown: {error}.")
-    return found
+                failure = failure or str(error) or "no answer"
+    if failure:
+        raise FormatError(failure)
+    return None
 
 
 def faults_of(status: Row) -> Iterator[str]:
@@ -56,28 +82,43 @@ def faults_of(status: Row) -> Iterator[str]:
         check = row_of(value)
         summary, is_muted = text(row_of(check.get("summary")), "message"), flag(check, "muted")
         details = [text(one, "message") for one in rows_of(check.get("detail") or [])]
-        is_noout = all(map(_ONLY_NOOUT.fullmatch, details or [summary]))
-        if not is_noout and not (is_muted and _MAY_BE_MUTED.match(code)):
+        if all(map(_HARMLESS_FLAGS.fullmatch, details or [summary])):
+            continue
+        if not _MAY_BE_MUTED.match(code):
             yield f"{summary} ({code}{', muted' * is_muted})"
+        elif not is_muted:
+            yield f"{summary} (to accept this: `ceph health mute {code} 1d --sticky`)"
     if not flag(row_of(status.get("mgrmap")), "available"):
         yield "no manager is active, so the figures are old"
-    if unclean := sum(
-        integer(one, "count")
-        for one in _rows(status.get("pgmap"), "pgs_by_state")
-        if {*text(one, "state_name").split("+")} - _ROUTINE != _CLEAN
-    ):
+    if unclean := unclean_count(status):
         yield f"placement groups that are not clean: {unclean}"
 
 
-async def _ask_osds(api: PveApi, via: NodeName, node: NodeName) -> CephState:
-    tree = _rows((await _get(api, via, "osd")).get("root"), "children")
-    for osd in _osds(tree, node):
-        answer = await _get(api, via, "cmd-safety", service="osd", id=osd, action="stop")
-        if not flag(answer, "safe"):
-            why = f"Ceph needs osd.{osd} of node {node}: {text(answer, 'status')}."
-            remedy = "Each pool needs a size above its min_size: `pveceph pool ls`."
-            return CephState(f"{why} {remedy}", is_lasting=True)
-    return CephState()
+def unclean_count(status: Row) -> int:
+    """Return the number of placement groups that lack a copy, or that move."""
+    return sum(
+        integer(one, "count")
+        for one in _rows(status.get("pgmap"), "pgs_by_state")
+        if {*text(one, "state_name").split("+")} - _ROUTINE != _CLEAN
+    )
+
+
+async def needed_osds(
+    api: PveApi, via: NodeName, nodes: Sequence[NodeName]
+) -> dict[NodeName, str]:
+    """Return the nodes with an OSD that must not stop, each with the reason."""
+    tree, found = _rows((await _get(api, via, "osd")).get("root"), "children"), {}
+
+    async def ask(node: NodeName) -> None:
+        for osd in _osds(tree, node):
+            answer = await _get(api, via, "cmd-safety", service="osd", id=osd, action="stop")
+            if not flag(answer, "safe"):
+                found[node] = f"Ceph needs osd.{osd} of node {node}: {text(answer, 'status')}."
+                return
+
+    for error in filter(None, await asyncio.gather(*map(ask, nodes), return_exceptions=True)):
+        raise error
+    return found
 
 
 def _osds(tree: Sequence[Row], node: NodeName) -> Iterator[str]:

@@ -10,6 +10,7 @@ from datetime import datetime, timedelta
 from qlop.guests.changes import power, replication_targets
 from qlop.model.evidence import Fact
 from qlop.model.ids import NodeName, VmId
+from qlop.model.observed.ceph import is_on_ceph
 from qlop.model.observed.reading import Known
 from qlop.model.observed.replication import ReplicationJob
 from qlop.model.observed.state import Observed, ObservedGuest
@@ -45,7 +46,7 @@ def judged(
     if not observed.is_online(guest.node):
         return unknown(one, f"Node {guest.node} is offline already.")
     if not power.is_ha_managed(guest):
-        needless = {Fact.HA_MANAGER, Fact.HA_RULES, Fact.VOTES, Fact.NODE_OFFERS}
+        needless = {Fact.HA_MANAGER, Fact.HA_RULES, Fact.VOTES, Fact.NODE_OFFERS, Fact.CEPH}
         return _without_ha(
             one if one.has_ha else replace(one, needless=frozenset(needless)), guest, source
         )
@@ -57,6 +58,8 @@ def judged(
     needless = set() if recovery.needs_copy else {Fact.REPLICATION}
     if isinstance(observed.votes, Known) and not observed.votes.value.qdevice:
         needless.add(Fact.VOTES)
+    if not is_on_ceph(guest, observed):
+        needless.add(Fact.CEPH)
     is_stopped = guest.ha_state in {"stopped", "request_stop"}
     one = replace(one, targets=recovery.nodes, has_ha=True)
     one = replace(one, needless=frozenset(needless), stays_stopped=is_stopped)

@@ -1,6 +1,7 @@
 """Protect a guest in use. Each cycle takes the first step that is missing.
 
 1. Nodes that can't start the guest leave the rule. Those with a late copy get a lower priority.
+   Both happen only while PVE HA has a better node that it can use.
 2. Jobs are added and corrected.
 3. After the first complete copy, the HA resource is added as ``ignored``. PVE accepts a rule only
    for an existing resource, and does nothing with an ignored one.
@@ -11,9 +12,11 @@
 
 from datetime import timedelta
 
-from qlop.features.survive.plan import jobs, obstacles, removal, rules, writes
+from qlop.features.survive.plan import apart, jobs, obstacles, removal, rules, writes
 from qlop.guests.builder import approvals
+from qlop.guests.builder.capacity import promised_bytes
 from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.changes import power
 from qlop.guests.config.can_start import Weight
 from qlop.guests.gates.ha_manager import RELEASED
 from qlop.model.desired.features.survive import MINUTE, Ha, Survival
@@ -22,6 +25,7 @@ from qlop.model.guest.guest import Power
 from qlop.model.ids import NodeName
 from qlop.model.observed import survive
 from qlop.model.observed.cluster_object import COMMENT, ObservedObject, without_mark
+from qlop.model.observed.reading import Known
 from qlop.model.observed.replication import FIRST_COPY_PERIOD
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import PlannedObject
@@ -60,7 +64,9 @@ class GuestProtection:
         self._rule = next((one for one in have.rules if writes.is_own(builder, one)), None)
         self._targets = jobs.targets(builder, want, guest, needs, found)
         self._nodes = frozenset({guest.node, *self._other_nodes()})
-        self._lower = self._last_resorts()
+        usable = self._usable()
+        self._lower = self._last_resorts(usable)
+        self._listed = self._nodes if usable else self._nodes | self._with_disks()
 
     def _other_nodes(self) -> list[NodeName]:
         """Return the other nodes on which PVE HA may start the guest."""
@@ -75,10 +81,34 @@ class GuestProtection:
             ]
         return [] if self._needs.ties else [n for n in nodes if allowed is None or n in allowed]
 
-    def _last_resorts(self) -> frozenset[NodeName]:
-        """Return the nodes with a device in use or with a late copy, if a better node is left."""
-        others, node = self._nodes - {self._guest.node}, self._builder.capacity.node
+    def _usable(self) -> set[NodeName]:
+        """Return the other nodes on which PVE HA could start the guest now."""
+        builder, observed = self._builder, self._builder.source.observed
+        others, node = self._nodes - {self._guest.node}, builder.capacity.node
         usable = {one for one in others if node(one).online and not node(one).maintenance}
+        usable -= {n for n, why in self._needs.obstacles.items() if why.weight is Weight.PASSING}
+        if isinstance(observed.ha_services, Known):
+            usable &= observed.ha_services.value.working
+        # qlop removes its own rule between replicas if their rules have too few nodes.
+        is_removed = usable == others and not builder.ownership.unread
+        names = observed.node_limits.apart
+        lasting = (one for one in names if not (is_removed and one.startswith(apart.PREFIX)))
+        return usable - power.taken_nodes(self._guest, observed, lasting)
+
+    def _with_disks(self) -> set[NodeName]:
+        """Return the nodes of the rule with the disks. A person can repair a failed start there."""
+        needs = self._needs
+        copies = {n for n, job in self._jobs.items() if job.is_current and not job.is_cut_off}
+        nodes = () if needs.ties else rules.proven(self._rule) & needs.for_copies
+        return {one for one in nodes if one in copies or not needs.volumes}
+
+    def _last_resorts(self, usable: set[NodeName]) -> frozenset[NodeName]:
+        """Return the nodes with a device in use or with a late copy, if a better node is left."""
+        others, capacity = self._nodes - {self._guest.node}, self._builder.capacity
+        size = promised_bytes(self._guest, self._want)
+        usable = {
+            n for n in usable if capacity.memory_usable(n) - capacity.memory_reserved(n) >= size
+        } or usable
         lower = {one for one, why in self._needs.obstacles.items() if why.weight is Weight.IN_USE}
         if self._needs.volumes:
             times = (self._jobs[one].state.synced_at for one in usable - lower)
@@ -114,10 +144,10 @@ class GuestProtection:
             return None
         listed = survive.nodes_in(self._rule.options)
         is_ranked = rules.last_resorts(self._rule) == self._lower & listed
-        if is_ranked and listed | rules.proven(self._rule) <= self._nodes:
+        if is_ranked and listed | rules.proven(self._rule) <= self._listed:
             return None
         return self._send(
-            rules.write(self._builder, self._guest, self._rule, self._nodes, self._lower)
+            rules.write(self._builder, self._guest, self._rule, self._listed, self._lower)
         )
 
     def _keep_jobs(self) -> Held | None:
@@ -166,7 +196,7 @@ class GuestProtection:
             )
             builder.ask(Questions(ha_rules=held is not None))
             return held
-        if step := rules.write(builder, guest, rule, self._nodes, self._lower):
+        if step := rules.write(builder, guest, rule, self._listed, self._lower):
             return writes.send(builder, step)
         if rule is None:
             return Held(

@@ -4,11 +4,12 @@ from datetime import datetime
 
 from qlop.features.survive.plan import outlook
 from qlop.model.desired.state import Desired
-from qlop.model.ids import GuestName
+from qlop.model.ids import GuestName, VmId
+from qlop.model.observed.survive import RUN_ON, vmid_of
 from qlop.model.plan.drain_node_failure import NodeFailure
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.plan.questions import NONE, Questions
-from qlop.model.plan.verdict import held_in
+from qlop.model.plan.verdict import Held, Hold, held_in
 from qlop.model.subject import Subject, SubjectKind
 from qlop.model.survive_status import SurviveState, SurviveStatus
 
@@ -86,5 +87,14 @@ class OutlookCheck:
                 one = outlook.with_doubt(
                     one, recoveries[vmid].doubt if vmid in recoveries else None
                 )
+                is_late = outlook.at_time(one, source.now).state is SurviveState.LATE
+                if is_late and verdict and _is_retry(held_in(verdict.verdict), plan, vmid):
+                    verdict = None
                 found.append(outlook.with_hold(one, held_in(verdict.verdict) if verdict else None))
         return tuple(found)
+
+
+def _is_retry(held: Held | None, plan: Plan, vmid: VmId) -> bool:
+    """Return whether a guest only waits for another run of a job, which changes no promise."""
+    runs = (one.action.about.name for one in plan.on_objects if RUN_ON in one.action.options)
+    return held is not None and held.reason is Hold.IN_FLIGHT and vmid in map(vmid_of, runs)

@@ -1,5 +1,6 @@
 """Read whether PVE HA works, and who votes."""
 
+from dataclasses import replace
 from datetime import datetime, timedelta
 
 from qlop.model.evidence import Fact
@@ -42,7 +43,7 @@ class HaServiceReader:
         nodes = await ask(api, migration.node_votes(), parse_votes, TIMEOUT_S)
         state = await ask(api, read_calls.qdevice(), parse_qdevice, TIMEOUT_S)
         if isinstance(nodes, Known) and isinstance(state, Known):
-            self.votes = Known(Votes(of_nodes=nodes.value, qdevice=state.value))
+            self.votes = Known(replace(state.value, of_nodes=nodes.value))
             self.read_at[Fact.VOTES] = now
         else:
             self.votes = next(one for one in (nodes, state) if isinstance(one, Unknown))

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from qlop.features.drain.run import maintain
+from qlop.features.drain.run import maintain, read_ceph
 from qlop.features.drain.run.read_ceph import faults_of
 from tests.scenarios import stage, story
 from tests.scenarios.maintained_site import SimSite
@@ -42,11 +42,23 @@ def test_status_of_a_real_ceph_is_understood(name, fault):
 
 
 @pytest.mark.parametrize("is_muted", [False, True])
-def test_warning_that_is_not_about_data_can_be_muted(is_muted):
-    check = {"summary": {"message": "1 daemons have recently crashed"}, "muted": is_muted}
-    status = {**REAL["healthy"], "health": {"checks": {"RECENT_CRASH": check}}}
+@pytest.mark.parametrize("code", ["RECENT_CRASH", "BLUESTORE_SLOW_OP_ALERT", "MON_CLOCK_SKEW"])
+def test_warning_that_is_not_about_data_can_be_muted(code, is_muted):
+    check = {"summary": {"message": "a warning"}, "muted": is_muted}
+    status = {**REAL["healthy"], "health": {"checks": {code: check}}}
 
-    assert any(faults_of(status)) != is_muted
+    named = [f"`ceph health mute {code} " in one for one in faults_of(status)]
+
+    assert named == ([] if is_muted else [True])
+
+
+def test_ceph_without_an_osd_needs_no_node(monkeypatch):
+    async def status(*_):
+        return {**REAL["mgr-down"], "osdmap": {"num_osds": 0}}
+
+    monkeypatch.setattr(read_ceph, "_get", status)
+
+    assert asyncio.run(read_ceph.read_ceph(None, "pve1", NODES)) is None
 
 
 def played(commands, work):
@@ -69,7 +81,7 @@ def played(commands, work):
     ("commands", "problem"),
     [
         ("", None),
-        ("ceph install; ceph set noout", ""),
+        ("ceph install; ceph set noout; ceph set noscrub; ceph set nodeep-scrub", ""),
         ("ceph install pve1 pve3", ""),
         ("ceph install pve1 pve3; ceph set pause", "pause flag"),
         ("ceph install; ceph mon pve1 down; ceph mon pve3 down", "is unknown"),
@@ -95,6 +107,7 @@ async def planned(run):
     [
         ("ceph install; ceph min_size 3", "Ceph needs osd.1 of node pve2"),
         ("ceph install pve1 pve2; ceph min_size 1", "one of its monitors (pve1, pve2)"),
+        ("ceph install pve2", "If nothing else uses Ceph, remove it"),
     ],
 )
 def test_run_does_not_begin_if_a_healthy_ceph_needs_the_node(commands, obstacle):
