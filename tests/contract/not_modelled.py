@@ -20,7 +20,7 @@ REASONS: Mapping[str, str] = {
     "/access/tfa": "second factors of users",
     "/nodes/{node}/aplinfo": "the appliance index is downloaded from the internet",
     "/nodes/{node}/apt": "packages of the host",
-    "/nodes/{node}/capabilities": "what the host's processor and QEMU can do",
+    "/nodes/{node}/capabilities": "only the machine versions are simulated",
     "/nodes/{node}/dns": "the host's own settings",
     "/nodes/{node}/hosts": "the host's own settings",
     "/nodes/{node}/hardware": "the host's hardware",

@@ -361,6 +361,7 @@ CLUSTER: Mapping[str, Parser] = {
     "HA manager": of_json(
         migration.parse_maintenance, {"manager_status": {"node_status": {"a": "maintenance"}}}
     ),
+    "machines": of_json(parse_site.parse_machines, [{"version": "9.2+pve1"}]),
     "files": of_json(parse_site.parse_files, _BACKUP),
     "pools": of_json(parse_site.parse_pools, [{"poolid": "a"}]),
     "guests of jobs": of_json(parse_site.parse_job_vmids, [{"vmid": "100,101"}]),

@@ -68,6 +68,8 @@ def _image_calls() -> Iterator[PveCall]:
 
 def _node_calls() -> Iterator[PveCall]:
     yield read_calls.node_time(NODE)
+    yield read_calls.node_machines(NODE)
+    yield from (read_calls.mapping_checks(kind, NODE) for kind in ("pci", "usb", "dir"))
     yield read_calls.node_certificates(NODE)
     yield from (ceph_call(NODE, name) for name in ("status", "osd"))
     yield ceph_call(NODE, "cmd-safety", service="osd", id="0", action="stop")

@@ -12,7 +12,13 @@ Other causes have their own rules: ``healing/`` for failed health checks and ``q
 
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal, on_guest, precondition_of
-from qlop.guests.config import allowed_changes, config_diff, undeclared_pending, vm_hotplug
+from qlop.guests.config import (
+    allowed_changes,
+    can_start,
+    config_diff,
+    undeclared_pending,
+    vm_hotplug,
+)
 from qlop.model.action.action import RebootGuest
 from qlop.model.desired.change_policy import ChangeMode, strictest
 from qlop.model.desired.state import DesiredGuest
@@ -21,6 +27,7 @@ from qlop.model.guest.impact import Impact
 from qlop.model.guest.option import render_properties
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.plan.plan import ProposedAction
+from qlop.model.plan.verdict import Held
 
 
 def plan_reboot(
@@ -58,6 +65,9 @@ def plan_reboot(
         if allowed_changes.is_allowed_now(builder, want, step, mode):
             builder.possibly_disrupted.add(want.name)
         return Proposal()
+    for found in can_start.of_contents(can_start.needs_of(guest), guest.node, builder.capacity):
+        message = f"Not rebooted, because the start would fail: node {guest.node} {found.text}."
+        return Proposal(held=Held(reason=found.reason, message=message, remedy=found.remedy))
     return allowed_changes.apply_policy(builder, want, step, mode)
 
 

@@ -14,7 +14,7 @@ from qlop.guests.builder.missing_privilege import VNET
 from qlop.guests.config import device_check
 from qlop.guests.ownership.marks import config_of
 from qlop.model.desired.state import DesiredGuest
-from qlop.model.guest import hotplug, node_device, node_ties, start_needs
+from qlop.model.guest import hotplug, node_device, node_ties, portability, start_needs
 from qlop.model.guest.guest import Power
 from qlop.model.guest.start_needs import StartNeeds
 from qlop.model.ids import NodeName, StorageId
@@ -69,26 +69,39 @@ def obstacles(
     yield from _of_processor(needs, node, capacity)
     for storage in needs.storages:
         yield from _of_storage(storage, node, capacity)
+    yield from of_contents(needs, node, capacity)
     yield from _of_bridges(needs, node, capacity)
     for volume in needs.volumes:
         yield from _of_volume(volume, node, capacity)
+    if needs.home not in {None, node}:
+        yield from _of_settings(needs, node, capacity)
+
+
+def of_contents(needs: StartNeeds, node: NodeName, capacity: Capacity) -> Iterator[Obstacle]:
+    """Yield the storages that no longer allow the guest's disks. A running guest notices nothing."""
+    for storage in needs.storages:
+        if found := _of_content(storage, needs.contents.get(storage, ""), node, capacity):
+            yield found
 
 
 def needs_of(guest: ObservedGuest, want: DesiredGuest | None = None) -> StartNeeds:
     """Return the needs of a guest with a known configuration.
 
-    Device files of a container tie it only if its manifest names no nodes for them.
+    Device files and settings that qlop can't check count only if the manifest names no nodes.
     """
     have = config_of(guest)
     paths = {slot: (disk.volume, disk.properties) for slot, disk in have.disks.items()}
     ties = sorted(node_ties.of_options(have.options) | node_ties.of_disks(paths))
     is_placed = want is None or want.placement.allowed is not None
+    settings = {**have.options, **{slot: one.properties for slot, one in have.disks.items()}}
+    settings |= {slot: one.properties for slot, one in have.nics.items()}
     return replace(
         start_needs.of_hardware(guest.kind, have.options, [*have.disks.values()]),
         home=guest.node,
         is_cpu_tried=guest.power is Power.RUNNING and "cpu" not in have.pending,
         runs=bool(promised_bytes(guest, want)),
         ties=[key for key in ties if not (is_placed and key.startswith("dev"))],
+        doubts=() if is_placed else sorted(portability.doubts(settings)),
         nics=[
             nic.properties
             for nics in (have.nics, have.running_nics)
@@ -129,9 +142,30 @@ def _of_devices(
             weight = Weight.UNKNOWN if needs.home else Weight.PASSING
             weight = Weight.LASTING if isinstance(found, Known) else weight
             yield Obstacle(Hold.NO_DEVICE, text, device_check.REMEDY, weight)
+        elif (fault := device_check.fault(device, node, capacity)) is None:
+            yield Obstacle(Hold.NO_DEVICE, f"has not checked the {device}", _READ, Weight.UNKNOWN)
+        elif fault and needs.runs:
+            remedy = f"Add the device or directory to {node}, or correct the mapping."
+            yield Obstacle(Hold.NO_DEVICE, fault, remedy)
     arrives = needs.runs and node != needs.home and (needs.mappings or needs.home is None)
     if arrives and (text := device_check.taken(needs.options, node, capacity, rivals)):
         yield Obstacle(Hold.NO_DEVICE, text, device_check.REMEDY, Weight.IN_USE)
+
+
+def _of_settings(needs: StartNeeds, node: NodeName, capacity: Capacity) -> Iterator[Obstacle]:
+    if needs.doubts:
+        text = f"may not support the guest's {', '.join(needs.doubts)}"
+        remedy = "qlop can't check this. Write the nodes on which the guest works in spec.placement.nodes."
+        yield Obstacle(Hold.NO_NODE, text, remedy, Weight.UNKNOWN)
+    if version := needs.machine_version:
+        machines = capacity.observed.offers.machines
+        if not any(version in found for found in machines.values()):
+            version = version.partition("+")[0]  # PVE does not list each of its revisions.
+        if not machines.get(node):
+            yield Obstacle(Hold.NO_NODE, "has not reported its QEMU", _READ, Weight.UNKNOWN)
+        elif version not in machines[node]:
+            remedy = f"Upgrade {node}, or choose a machine version that all nodes have."
+            yield Obstacle(Hold.NO_NODE, f"lacks the machine version {version}", remedy)
 
 
 def _of_processor(needs: StartNeeds, node: NodeName, capacity: Capacity) -> Iterator[Obstacle]:
@@ -176,6 +210,17 @@ def _of_storage(storage: StorageId, node: NodeName, capacity: Capacity) -> Itera
         yield Obstacle(Hold.NO_STORAGE, f"has no active storage {storage}", remedy, weight)
 
 
+def _of_content(
+    storage: StorageId, content: str, node: NodeName, capacity: Capacity
+) -> Obstacle | None:
+    found = capacity.observed.storages.get((storage, node))
+    if not content or found is None or content in found.content:
+        return None
+    text = f"does not allow {content} on storage {storage}"
+    remedy = f"Add this content type to {storage} (Datacenter, Storage)."
+    return Obstacle(Hold.NO_STORAGE, text, remedy, Weight.PASSING)
+
+
 def _of_bridges(needs: StartNeeds, node: NodeName, capacity: Capacity) -> Iterator[Obstacle]:
     site = capacity.site() if needs.nics else None
     for nic in needs.nics:
@@ -194,6 +239,13 @@ def _of_bridges(needs: StartNeeds, node: NodeName, capacity: Capacity) -> Iterat
             text = f"may not carry the MTU or the VLAN of the guest on {nic['bridge']}"
             remedy = f"Give the bridge the same settings as on {needs.home}."
             yield Obstacle(Hold.NO_BRIDGE, text, remedy, Weight.UNKNOWN)
+        elif (
+            nic.get("bridge")
+            and site.bridges[node][nic["bridge"]].is_down
+            and _differs(needs, nic, node, site)
+        ):
+            remedy = f"Click Apply Configuration in the network settings of {node}."
+            yield Obstacle(Hold.NO_BRIDGE, f"may lack {nic['bridge']}", remedy, Weight.UNKNOWN)
 
 
 def _differs(needs: StartNeeds, nic: Mapping[str, str], node: NodeName, site: Site) -> bool:
@@ -210,7 +262,11 @@ def _of_volume(volume: str, node: NodeName, capacity: Capacity) -> Iterator[Obst
     files = site.files.get((storage, node)) if site is not None else None
     if files is not None and volume in files:
         return
-    if files is None or (is_snippet and rights is None):
+    content = "snippets" if is_snippet else "iso" if ":iso/" in volume else ""
+    if files is not None and (unlisted := _of_content(storage, content, node, capacity)):
+        # PVE does not list such a file. It still uses a snippet, but no ISO file.
+        yield unlisted._replace(weight=Weight.UNKNOWN) if is_snippet else unlisted
+    elif files is None or (is_snippet and rights is None):
         yield Obstacle(Hold.NO_STORAGE, f"may lack {volume}", _READ, Weight.UNKNOWN)
     elif rights is not None and rights.lacks("Datastore.Allocate", f"/storage/{storage}"):
         # ``check_volume_access`` in PVE/Storage.pm
@@ -244,6 +300,8 @@ def bridge_problem(
         return ""
     if bridge is None:
         return f"has no bridge {name} that qlop may use"
+    if bridge.is_down and bridge.filters_vlans is not None:  # Open vSwitch may work while down.
+        return f"has bridge {name}, which is not active (set Autostart, and Apply Configuration)"
     if nic.get("trunks") and bridge.filters_vlans is False:
         return f"has bridge {name}, which is not VLAN-aware, but trunks are configured"
     if tag.isdecimal() and not bridge.carries(int(tag)):

@@ -34,11 +34,20 @@ def lacks(device: Device, node: NodeName, capacity: Capacity) -> str:
     return "" if found is None or found.value.devices.get(node) else f"is not in the {device}"
 
 
+def fault(device: Device, node: NodeName, capacity: Capacity) -> str | None:
+    """Return why a node of a mapping can't use it. Empty if it can, None if this is unknown."""
+    found = capacity.mapping(device)
+    error = found.value.checks.get(node) if isinstance(found, Known) else None
+    return error and f"can't use the {device} ({error})"
+
+
 def taken(
     options: Options, node: NodeName, capacity: Capacity, rivals: Sequence[ObservedGuest] = ()
 ) -> str:
     """Return which device a running guest would not get if it came to a node. Empty if none."""
-    for device, needed in sorted(node_device.exclusive(options).items()):
+    # A mediated device needs one card that no guest has for itself.
+    cards = {one: 1 for one in node_device.mappings(options) if one.kind == "pci"}
+    for device, needed in sorted({**cards, **node_device.exclusive(options)}.items()):
         users = capacity.device_users(node, device)
         users += [f"guest {one.vmid}" for one in rivals for _ in range(used_devices(one)[device])]
         if text := _shortage(device, needed, users, _supply(device, node, capacity)):
@@ -106,7 +115,10 @@ def _problem(
     observed: Observed,
     capacity: Capacity,
 ) -> str:
-    missing = (lacks(device, guest.node, capacity) for device in node_device.mappings(option))
+    missing = (
+        lacks(device, guest.node, capacity) or fault(device, guest.node, capacity)
+        for device in node_device.mappings(option)
+    )
     return next(filter(None, missing), "") or _rivals_text(
         node_device.exclusive(option), want, guest, observed, capacity
     )

@@ -1,5 +1,6 @@
 """Describe what a guest needs from a node to start there."""
 
+import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
@@ -22,6 +23,8 @@ _CPU_TYPES = {
 
 _LINUX_FLAGS = frozenset({"aes", "pcid", "pdpe1gb"})
 """The additional flags that have the same name on the node."""
+
+_MACHINE_VERSION = re.compile(r"\d+\.\d+(?:\+pve\d+)?")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -46,6 +49,11 @@ class StartNeeds:
     has_other_cpu_flags: bool = False
     is_cpu_tried: bool = False
     """Whether the guest runs with this CPU type on ``home``."""
+    contents: Mapping[StorageId, str] = field(default_factory=dict)
+    """The content type that each storage of its disks must allow."""
+    machine_version: str = ""
+    doubts: Sequence[str] = ()
+    """Its settings that may work only on ``home``."""
 
     @property
     def depends_on_cpu(self) -> bool:
@@ -61,6 +69,7 @@ def of_hardware(kind: GuestKind, options: Options, disks: Sequence[Disk] | None)
     if not uses_kvm or model == "host":  # PVE enforces no flag then.
         model, cpu = "host", {}
     added = {flag[1:] for flag in cpu.get("flags", "").split(";") if flag.startswith("+")}
+    removed = {flag[1:] for flag in cpu.get("flags", "").split(";") if flag.startswith("-")}
     added |= {"pdpe1gb"} if options.get("hugepages") == "1024" else set()
     has_drive = disks is None or any(map(is_cloud_init_drive, disks))
     volumes = (
@@ -68,6 +77,7 @@ def of_hardware(kind: GuestKind, options: Options, disks: Sequence[Disk] | None)
         str(options.get("hookscript", "")),
         *(disk.volume for disk in disks or () if ":iso/" in disk.volume),
     )
+    pinned = _MACHINE_VERSION.search(_properties(options, "machine").get("type", ""))
     return StartNeeds(
         options=options,
         mappings=node_device.mappings(options),
@@ -75,8 +85,16 @@ def of_hardware(kind: GuestKind, options: Options, disks: Sequence[Disk] | None)
         volumes=[volume for volume in volumes if ":" in volume],
         cores=hotplug.cores_of(options) if is_vm else 0,
         uses_kvm=uses_kvm,
-        cpu_flags=frozenset({*_CPU_TYPES.get(model, "").split(), *(added & _LINUX_FLAGS)}),
+        cpu_flags=(frozenset(_CPU_TYPES.get(model, "").split()) - removed)
+        | (added & _LINUX_FLAGS),
         has_other_cpu_flags=model not in _CPU_TYPES or not added <= _LINUX_FLAGS,
+        # ``check_volume_storage_type`` (PVE/QemuServer.pm). PVE/LXC.pm mounts each subvolume.
+        contents={
+            disk.storage: "images" if is_vm else "rootdir"
+            for disk in disks or ()
+            if disk.storage and ":iso/" not in disk.volume and "subvol" not in disk.volume
+        },
+        machine_version=pinned[0] if pinned else "",
     )
 
 

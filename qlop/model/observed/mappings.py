@@ -1,7 +1,7 @@
 """Describe the resource mappings of PVE: names for devices and directories of the nodes."""
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from qlop.model.ids import NodeName
 from qlop.model.observed.reading import Known, Unknown
@@ -13,6 +13,8 @@ class ResourceMapping:
 
     devices: Mapping[NodeName, int]
     moves_live: bool = False
+    checks: Mapping[NodeName, str] = field(default_factory=dict, repr=False)
+    """The error of each node that has looked for its devices, empty if it has found them."""
 
 
 Mappings = Mapping[str, Known[Mapping[str, ResourceMapping]] | Unknown]

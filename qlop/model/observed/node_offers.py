@@ -27,6 +27,8 @@ class Bridge:
     """The MTU in the configuration of the bridge."""
     is_vnet: bool = False
     """Whether it is a virtual network of the SDN."""
+    is_down: bool = field(default=False, repr=False)
+    """Whether its interface is missing or down. PVE also lists bridges that are not applied."""
 
     @property
     def default_mtu(self) -> int | None:
@@ -74,3 +76,5 @@ class NodeOffers:
     sought_files: frozenset[str] = frozenset()
     mappings: Mappings = field(default_factory=dict)
     token_rights: TokenRights | None = None
+    machines: Mapping[NodeName, frozenset[str]] = field(default_factory=dict, repr=False)
+    """The machine versions of each node's QEMU."""

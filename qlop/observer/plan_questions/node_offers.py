@@ -29,6 +29,7 @@ class OfferReader:
         self._needs: dict[VmId, start_needs.StartNeeds] = {}
         self._needed = self._answered = Questions()
         self._nodes: frozenset[NodeName] = frozenset()
+        self._versions: set[str] = set()
         self._tried_at: datetime | None = None
         self.read_at: ReadTimes = {}
         self.found = NodeOffers()
@@ -54,10 +55,13 @@ class OfferReader:
             return
         self._tried_at, self._nodes, self._answered = now, frozenset(overview.online), needed
         old, new = self.found.site, await self._site.read(needed.files, overview, cpus=needed.cpus)
-        await self._mappings.read_due(now, needed.mappings)
+        await self._mappings.read_due(now, needed.mappings, self._nodes)
         await self._rights.read_due(now, wanted=any(":snippets/" in one for one in needed.files))
-        if self._nodes <= new.bridges.keys() and (
-            not needed.cpus or self._nodes <= new.cpus.keys()
+        machines = await self._site.machines(sorted(self._nodes)) if self._versions else {}
+        if (
+            self._nodes <= new.bridges.keys()
+            and (not needed.cpus or self._nodes <= new.cpus.keys())
+            and (not self._versions or self._nodes <= machines.keys())
         ):
             self.read_at = {Fact.NODE_OFFERS: now}
         kept = old.files if needed.files <= self.found.sought_files else {}
@@ -68,6 +72,7 @@ class OfferReader:
             sought_files=needed.files,
             mappings=self._mappings.found,
             token_rights=self._rights.found,
+            machines={**self.found.machines, **machines},
         )
 
     def _note_needs(self, guests: Mapping[VmId, ObservedGuest]) -> None:
@@ -83,6 +88,10 @@ class OfferReader:
             if vmid in guests and not guests[vmid].template
         }
         needs = self._needs.values()
+        versions = {one.machine_version for one in needs if one.machine_version}
+        if not versions <= self._versions:
+            self._tried_at = None
+        self._versions = versions
         self._needed = Questions(
             files=frozenset(volume for one in needs for volume in one.volumes),
             mappings=frozenset(device.kind for one in needs for device in one.mappings),

@@ -30,6 +30,16 @@ def mappings(kind: str) -> PveCall:
     return _read(f"/cluster/mapping/{kind}")
 
 
+def mapping_checks(kind: str, node: NodeName) -> PveCall:
+    """Read whether a node finds the devices of these mappings."""
+    return _read(f"/cluster/mapping/{kind}", None, **{"check-node": node})
+
+
+def node_machines(node: NodeName) -> PveCall:
+    """Read the machine types of a node's QEMU."""
+    return _read("/nodes/{node}/capabilities/qemu/machines", {"node": node})
+
+
 def guest_permissions(account: str, vmid: VmId) -> PveCall:
     """Read the privileges of a user or token on a guest."""
     return _read("/access/permissions", userid=account, path=f"/vms/{vmid}")

@@ -18,6 +18,19 @@ def parse_mappings(payload: Json) -> Mapping[str, ResourceMapping]:
     return {text(row, "id"): _mapping(row) for row in rows_of(payload)}
 
 
+@reading_of("resource mappings")
+def parse_checks(payload: Json) -> Mapping[str, str]:
+    """Return the first error of each mapping, or an empty text, from a read with ``check-node``."""
+    return {text(row, "id"): _error(row) for row in rows_of(payload)}
+
+
+def _error(row: Row) -> str:
+    for check in rows_of(row.get("checks", row.get("errors"))):  # USB has ``errors``.
+        if text(check, "severity") == "error":
+            return text(check, "message").strip() or "invalid"
+    return ""
+
+
 def _mapping(row: Row) -> ResourceMapping:
     entries = row.get("map") or []
     if not isinstance(entries, list):

@@ -14,6 +14,7 @@ from qlop.pve.parsers.payload import (
     parse_rows,
     reading_of,
     row_of,
+    rows_of,
     text,
 )
 
@@ -60,6 +61,12 @@ def parse_cpu(payload: Json) -> Cpu:
     return Cpu(flags=flags, sockets=integer(row, "sockets"), has_kvm=has_kvm)
 
 
+@reading_of("machine versions")
+def parse_machines(payload: Json) -> frozenset[str]:
+    """Return the machine versions of a node's QEMU."""
+    return frozenset(text(row, "version") for row in rows_of(payload))
+
+
 @reading_of("pools")
 def parse_pools(payload: Json) -> frozenset[PoolId]:
     """Return the pools that the token may see."""
@@ -80,6 +87,7 @@ def _bridge(row: Row) -> Bridge:
         vlans=tuple(_ranges(text(row, "bridge_vids"))),
         is_closed=None if not is_linux or _PORTS not in row else not any(map(row.get, _WAYS_OUT)),
         lacks_port=is_linux and _PORTS in row and not row[_PORTS],
+        is_down=not is_vnet and not flag(row, "active"),
     )
 
 

@@ -136,6 +136,16 @@ class SiteReader:
             },
         )
 
+    async def machines(self, nodes: Sequence[NodeName]) -> dict[NodeName, frozenset[str]]:
+        """Return the machine versions of the nodes that answer."""
+        calls = map(read_calls.node_machines, nodes)
+        found = await asyncio.gather(*(self._ask(one, parse_site.parse_machines) for one in calls))
+        return {
+            node: one.value
+            for node, one in zip(nodes, found, strict=True)
+            if isinstance(one, Known)
+        }
+
     async def _files(
         self, storage: StorageId, node: NodeName, lists: frozenset[FileList]
     ) -> Known[frozenset[str]] | Unknown:

@@ -247,7 +247,13 @@ def test_vlan_on_a_bridge_without_a_port_requires_that_it_is_vlan_aware() -> Non
 
 
 def test_bridge_with_an_address_and_no_port_carries_no_vlan() -> None:
-    row: Json = {"iface": "vmbr0", "type": "bridge", "bridge_ports": "", "cidr": "192.0.2.1/24"}
+    row: Json = {
+        "iface": "vmbr0",
+        "type": "bridge",
+        "active": 1,
+        "bridge_ports": "",
+        "cidr": "192.0.2.1/24",
+    }
     bridges = parse_bridges([row])
     assert isinstance(bridges, Known)
     nic = {"bridge": "vmbr0", "tag": "1"}

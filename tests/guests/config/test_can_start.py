@@ -8,8 +8,10 @@ from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.config import can_start
 from qlop.guests.config.can_start import Weight
 from qlop.model.guest.guest import GuestKind
-from qlop.model.guest.start_needs import of_hardware
-from qlop.model.observed.node_offers import Cpu, Site
+from qlop.model.guest.start_needs import StartNeeds, of_hardware
+from qlop.model.observed.mappings import ResourceMapping
+from qlop.model.observed.node_offers import Bridge, Cpu, Site
+from qlop.model.observed.reading import Known
 from tests import builders as b
 from tests.features.drain.plan.clusters import cluster
 from tests.features.drain.plan.test_drain import seen
@@ -28,6 +30,8 @@ NEW = replace(OLD, flags=OLD.flags | {"aes", "pdpe1gb"})
         ({"cpu": {"cputype": "x86-64-v2-AES"}}, OLD, Weight.LASTING),
         ({"cpu": {"cputype": "x86-64-v2-AES"}, "kvm": "0"}, OLD, None),
         ({"cpu": {"cputype": "kvm64", "flags": "+aes"}}, OLD, Weight.LASTING),
+        ({"cpu": {"cputype": "x86-64-v2-AES", "flags": "-aes"}}, OLD, None),
+        ({"machine": {"type": "pc-q35-9.0"}}, OLD, Weight.UNKNOWN),
         ({"cpu": {"cputype": "Haswell"}}, OLD, Weight.UNKNOWN),
         ({"cpu": {"cputype": "Haswell"}}, NEW, None),
         ({"hugepages": "2", "memory": "2560"}, OLD, None),
@@ -46,12 +50,45 @@ def test_processor_gives_yes_no_or_unknown(options, cpu, weight):
     assert (found and found.weight) is weight
 
 
+def _obstacle(needs, **observed):
+    capacity = PlanBuilder(seen(cluster(), **observed)).capacity
+    return can_start.obstacle(replace(needs, home=b.PVE1, runs=True), b.PVE2, capacity)
+
+
+def test_snippet_on_a_storage_that_lists_none_is_unknown():
+    site = Site(files={(b.NAS, b.PVE2): frozenset()})
+
+    found = _obstacle(StartNeeds(volumes=["nas:snippets/a.yaml"]), site=site)
+
+    assert (found.weight, found.text) == (Weight.UNKNOWN, "does not allow snippets on storage nas")
+
+
+@pytest.mark.parametrize(("is_down_at_home", "weight"), [(True, None), (False, Weight.UNKNOWN)])
+def test_open_vswitch_that_is_down_only_on_the_target_is_unknown(is_down_at_home, weight):
+    states = {b.PVE1: is_down_at_home, b.PVE2: True}
+    bridges = {node: {"a": Bridge(name="a", is_down=down)} for node, down in states.items()}
+
+    found = _obstacle(StartNeeds(nics=[{"bridge": "a"}]), site=Site(bridges=bridges))
+
+    assert (found and found.weight) is weight
+
+
+def test_mapping_that_the_node_has_not_checked_is_unknown():
+    needs = of_hardware(GuestKind.VM, {"usb0": {"mapping": "key"}}, ())
+    mapping = ResourceMapping(devices={b.PVE2: 1}, checks={b.PVE1: ""})
+
+    assert _obstacle(needs, mappings={"usb": Known({"key": mapping})}).weight is Weight.UNKNOWN
+
+
 @pytest.mark.slow  # runs commands
 @pytest.mark.parametrize(
     ("line", "remedy"),
     [
         ("cdDrives: [{slot: ide0, iso: 'local:iso/no.iso'}],", "--filename no.iso --url URL"),
-        ("cloudInit: {vendorData: 'nas:snippets/a.yaml'},", "`pvesm path nas:snippets/a.yaml`"),
+        (
+            "cloudInit: {vendorData: 'local:snippets/a.yaml'},",
+            "`pvesm path local:snippets/a.yaml`",
+        ),
     ],
 )
 def test_new_guest_without_its_file_gets_the_command_for_it(tmp_path, line, remedy):

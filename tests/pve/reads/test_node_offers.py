@@ -13,8 +13,14 @@ from tests.pve.reads.test_backups import NOW, overview, store
 TWO = overview(store("nas", "pve1"), store("nas", "pve2"))
 ALL: dict[str, Json] = {"/": {"SDN.Use": 1, "Pool.Audit": 1}}
 NETWORK: list[Json] = [
-    {"iface": "vmbr0", "type": "bridge", "bridge_vlan_aware": 1, "bridge_vids": "2-99 200"},
-    {"iface": "vmbr1", "type": "OVSBridge"},
+    {
+        "iface": "vmbr0",
+        "type": "bridge",
+        "active": 1,
+        "bridge_vlan_aware": 1,
+        "bridge_vids": "2-99 200",
+    },
+    {"iface": "vmbr1", "type": "OVSBridge", "active": 1},
     "odd",
 ]
 BRIDGES = {

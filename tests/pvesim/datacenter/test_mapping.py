@@ -48,6 +48,7 @@ def test_invalid_mapping_is_refused(
 
 def test_check_node_reports_invalid_mapping(lab: Lab) -> None:
     lab.must("POST", PCI, id="gpu", map=GPU)
+    lab.cluster.world.nodes["pve1"].unplugged = frozenset({"10de:2204"})
 
     (here,) = lab.get(PCI, **{"check-node": "pve1"})
     (there,) = lab.get(PCI, **{"check-node": "pve2"})

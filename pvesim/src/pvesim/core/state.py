@@ -353,6 +353,11 @@ class Node:
     """Whether devices and mounts can be added to a running container."""
     ceph: Ceph | None = None
     """The Ceph cluster to which the node belongs. None: Ceph is not installed."""
+    unapplied: frozenset[str] = frozenset()
+    """The bridges that are only in the configuration."""
+    unplugged: frozenset[str] = frozenset()
+    """The ids of the mapped PCI and USB devices that the node lacks."""
+    qemu_major: int = 10
 
 
 Worker = Generator[float, None, None]

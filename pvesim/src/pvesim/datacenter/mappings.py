@@ -1,15 +1,15 @@
 """Store mappings of devices and directories of nodes, which guests can use by name.
 
 It follows ``PVE/API2/Cluster/Mapping/{PCI,USB,Dir}.pm`` (pve-manager) and ``PVE/Mapping``
-(pve-guest-common). A simulated node has no devices, and only the usual directories. A check with
-``check-node`` therefore reports missing ones.
+(pve-guest-common). A simulated node has only the usual directories, and each mapped device that is
+not in ``Node.unplugged``.
 """
 
 import functools
 import hashlib
 
 from pvesim.core.call import Call, Handler, Handlers, constant
-from pvesim.guests import drives
+from pvesim.guests import drives, mapped_devices
 from pvesim.messages import ApiError, Row
 from pvesim.outside import Json
 from pvesim.qemu.config import split_list
@@ -18,8 +18,6 @@ from pvesim.schema.params import ARRAY_SEPARATOR
 _NAMES = {"pci": "hardware", "usb": "hardware", "dir": "directory"}
 """The name of each kind in error texts."""
 _NUMBERS = {"mdev", "live-migration-capable"}
-_FOLDERS = {"", "etc", "home", "mnt", "opt", "root", "srv", "tmp", "usr", "var"}
-"""Top-level directories of each node."""
 
 _OPTIONAL = {"pci": {"description", *_NUMBERS}, "usb": {"description"}, "dir": {"description"}}
 _SEEN_BY = ("Mapping.Modify", "Mapping.Use", "Mapping.Audit")
@@ -67,7 +65,7 @@ def _checks(call: Call, kind: str, name: str, node: str) -> list[Json]:
     here = [one for one in map(_entry, entries) if one["node"] == node]
     if not here:
         return [{"severity": "warning", "message": f"No mapping for node {node}."}]
-    complaints = [_complaint(kind, entry) for entry in here]
+    complaints = [mapped_devices.complaint(call.world, kind, entry) for entry in here]
     return [
         {"severity": "error", "message": f"Invalid configuration: {text}\n"}
         for text in complaints
@@ -77,17 +75,6 @@ def _checks(call: Call, kind: str, name: str, node: str) -> list[Json]:
 
 def _entry(text: str) -> dict[str, str]:
     return drives.parse(text, "")
-
-
-def _complaint(kind: str, entry: dict[str, str]) -> str:
-    """Return what is wrong with an entry on its own node (``assert_valid``)."""
-    path = entry.get("path", "")
-    if kind == "dir":
-        return "" if path.split("/")[1] in _FOLDERS else f"Path {path} does not exist"
-    if kind == "usb":
-        return f"usb device '{path or entry.get('id', '')}' not found"
-    first = path.split(";")[0]
-    return f"pci device '{first if '.' in first else first + '.0'}' not found"
 
 
 def read(kind: str, call: Call) -> Json:
@@ -141,7 +128,9 @@ def _check_map(call: Call, kind: str) -> None:
     if kind != "dir" or not entries:
         return
     for entry in entries:
-        if entry["node"] == call.contacted and (complaint := _complaint(kind, entry)):
+        if entry["node"] == call.contacted and (
+            complaint := mapped_devices.complaint(call.world, kind, entry)
+        ):
             raise ApiError(complaint)
     nodes = [entry["node"] for entry in entries]
     for node in nodes:

@@ -16,6 +16,12 @@ _MISSING = {
     "usb": "USB device mapping not found for '{name}'",
     "dir": "Directory ID {name} does not exist.",
 }
+_INVALID = {
+    "pci": "PCI device mapping invalid (hardware probably changed): ",
+    "usb": "USB Mapping invalid (hardware probably changed): ",
+}
+_FOLDERS = {"", "etc", "home", "mnt", "opt", "root", "srv", "tmp", "usr", "var"}
+"""Top-level directories of each node."""
 
 
 def of(guest: Guest) -> dict[str, tuple[str, str]]:
@@ -30,7 +36,7 @@ def of(guest: Guest) -> dict[str, tuple[str, str]]:
 
 def missing(world: World, guest: Guest, node: str) -> list[str]:
     """Return the options whose mapping has no device on a node."""
-    return [key for key, mapping in of(guest).items() if not _count(world, *mapping, node)]
+    return [key for key, mapping in of(guest).items() if not _entries(world, *mapping, node)]
 
 
 def moves_live(world: World, kind: str, name: str) -> bool:
@@ -47,17 +53,34 @@ def check_at_start(world: World, guest: Guest) -> None:
         for mapping in of(other).values()
     ]
     for key, (kind, name) in of(guest).items():
-        count = _count(world, kind, name, guest.node)
-        if not count:
+        entries = _entries(world, kind, name, guest.node)
+        if not entries:
             raise TaskError(_MISSING[kind].format(name=name))
+        for entry in entries:
+            if text := complaint(world, kind, entry):
+                raise TaskError(_INVALID.get(kind, "") + text)
         if (
             kind == "pci"
             and "mdev=" not in guest.config[key]
-            and others.count((kind, name)) >= count
+            and others.count((kind, name)) >= len(entries)
         ):
             raise TaskError(f"could not find a free device for '{key}'")
 
 
-def _count(world: World, kind: str, name: str, node: str) -> int:
+def complaint(world: World, kind: str, entry: dict[str, str]) -> str:
+    """Return what is wrong with an entry on its own node (``assert_valid``)."""
+    path = entry.get("path", "")
+    if kind == "dir":
+        return "" if path.split("/")[1] in _FOLDERS else f"Path {path} does not exist"
+    node = world.nodes.get(entry["node"])
+    if node is not None and entry.get("id") not in node.unplugged:
+        return ""
+    if kind == "usb":
+        return f"usb device '{path or entry.get('id', '')}' not found"
+    first = path.split(";")[0]
+    return f"pci device '{first if '.' in first else first + '.0'}' not found"
+
+
+def _entries(world: World, kind: str, name: str, node: str) -> list[dict[str, str]]:
     entries = world.mappings.get(kind, {}).get(name, {}).get("map", "").split(ARRAY_SEPARATOR)
-    return sum(drives.parse(entry, "").get("node") == node for entry in entries)
+    return [one for entry in entries if (one := drives.parse(entry, "")).get("node") == node]

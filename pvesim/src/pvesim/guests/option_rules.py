@@ -81,7 +81,7 @@ def bridge_mtu(world: World, node: str, bridge: str) -> int | None:
     """Return the MTU of a bridge or a virtual network, None if the node has no such bridge."""
     if (vnet := vnets_of(world, node).get(bridge)) is not None:
         return int(world.zones.get(vnet.get("zone", ""), {}).get("mtu", _DEFAULT_MTU))
-    if bridge not in world.nodes[node].bridges:
+    if bridge not in world.nodes[node].bridges or bridge in world.nodes[node].unapplied:
         return None
     return set_mtus(world, node).get(bridge, _DEFAULT_MTU)
 
@@ -150,11 +150,22 @@ def check_hook_at_start(world: World, guest: Guest) -> None:
 
 
 def check_vm_at_start(world: World, guest: Guest) -> None:
-    """Refuse the start with a missing snippet or device, or with more vcpus than cores."""
+    """Refuse the start with a missing snippet, device, content type or machine, or too many vcpus."""
     mapped_devices.check_at_start(world, guest)
     if error := snippet_error(world, guest):
         raise TaskError(error)
     config = guest.config
+    for key in filter(drives.is_drive, config):
+        name, _, path = drives.parse(config[key]).get("file", "").partition(":")
+        content = "iso" if path.startswith("iso/") else "images"
+        if name in world.storages and content not in world.storages[name].content:
+            raise TaskError(f"storage '{name}' does not support content-type '{content}'")
+    machine, major = config.get("machine", ""), world.nodes[guest.node].qemu_major
+    if (pinned := re.search(r"pc-\w+-(\d+)\.[^,]+", machine)) and int(pinned[1]) > major:
+        raise TaskError(
+            f"Installed QEMU version '{major}.0.0' is too old to run machine type '{pinned[0]}',"
+            f" please upgrade node '{guest.node}'"
+        )
     cores = int(config.get("sockets", config.get("smp", "1"))) * int(config.get("cores", "1"))
     if int(config.get("vcpus", "0")) > cores:
         raise TaskError("start failed: QEMU exited with code 1")

@@ -27,8 +27,12 @@ def check_at_start(world: World, guest: Guest) -> None:
     lacking, config = {*_ALL.split()} - {*flags(world, guest.node)}, guest.config
     cpu = drives.parse(config.get("cpu", "kvm64"), "cputype")
     added = [flag[1:] for flag in cpu.get("flags", "").split(";") if flag.startswith("+")]
+    removed = {flag[1:] for flag in cpu.get("flags", "").split(";") if flag.startswith("-")}
     is_enforced = cpu.get("cputype") != "host" and config.get("kvm") != "0"
-    if is_enforced and lacking & {*_MODELS.get(cpu.get("cputype", ""), "").split(), *added}:
+    if is_enforced and (lacking - removed) & {
+        *_MODELS.get(cpu.get("cputype", ""), "").split(),
+        *added,
+    }:
         raise TaskError("start failed: QEMU exited with code 1")
     if "hugepages" not in config:
         return

@@ -102,7 +102,7 @@ def network(call: Call) -> Json:
                 "method": "static" if index == 0 else "manual",
                 "method6": "manual",
                 "families": ["inet"],
-                "active": 1,
+                **({} if bridge in node.unapplied else {"active": 1}),
                 "autostart": 1,
                 "priority": index + 3,
                 "bridge_ports": "" if bridge in node.isolated else f"eno{index + 1}",
@@ -235,6 +235,27 @@ def certificates(call: Call) -> Json:
     return [{"filename": file, **known} for file in files] if known else []
 
 
+def machines(call: Call) -> Json:
+    """Answer ``GET /nodes/{node}/capabilities/qemu/machines``, the newest first."""
+    newest = call.world.nodes[call.node].qemu_major
+    versions = [f"{newest}.0"]
+    versions += [f"{major}.{minor}" for major in range(newest - 1, 3, -1) for minor in (2, 1, 0)]
+    versions += ["4.0.1", "3.1", "3.0", *(f"2.{minor}" for minor in range(12, 3, -1))]
+    return [
+        {
+            "id": f"pc-{kind}-{version}{revision}",
+            "type": kind,
+            "version": version + revision,
+            **({"changes": "A revision of PVE."} if revision else {}),
+        }
+        for version in versions
+        for revision in (*_REVISIONS.get(version, ()), "")
+        for kind in ("i440fx", "q35")
+        if (kind, version) != ("i440fx", "4.0.1")
+    ]
+
+
+_REVISIONS = {"10.0": ("+pve1",), "9.2": ("+pve1",), "4.1": ("+pve2", "+pve1")}
 _SCANS = ("cifs", "iscsi", "lvm", "nfs", "pbs", "zfs")
 
 HANDLERS: Handlers = {
@@ -242,6 +263,7 @@ HANDLERS: Handlers = {
     "GET /nodes": nodes,
     "GET /nodes/{node}/status": node_status,
     "GET /nodes/{node}/network": network,
+    "GET /nodes/{node}/capabilities/qemu/machines": machines,
     "GET /nodes/{node}/time": time,
     "GET /nodes/{node}/dns": dns,
     "GET /nodes/{node}/certificates/info": certificates,
