@@ -180,9 +180,11 @@ class AnswerReader:
     ) -> Observed:
         """Return the observation with the answers that need its guests: offers, Ceph, backups."""
         await self._offers.read_due(observed.taken_at, wanted.questions, observed.guests, overview)
-        read_at = {**observed.read_at, **self._offers.read_at}
-        observed = replace(observed, offers=self._offers.found, read_at=read_at)
-        observed = await self._ceph.added_to(observed, wanted=wanted.questions.ha_services)
+        await self._ceph.read_due(observed, wanted=wanted.questions.ha_services)
+        read_at = {**observed.read_at, **self._offers.read_at, **self._ceph.read_at}
+        observed = replace(
+            observed, offers=self._offers.found, ceph=self._ceph.found, read_at=read_at
+        )
         is_wanted = wanted.questions.archived
         found = await self._searcher.search(observed, wanted.cluster, wanted=is_wanted)
         return observed if found is None else replace(observed, backup_search=found)

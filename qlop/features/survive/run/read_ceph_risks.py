@@ -3,7 +3,6 @@
 import asyncio
 import re
 from collections.abc import Collection, Iterator
-from dataclasses import replace
 from datetime import datetime
 
 from qlop.features.drain.run import read_ceph
@@ -29,29 +28,29 @@ class CephRiskReader:
     def __init__(self, api: PveApi) -> None:
         self._api = api
         self._tried_at: datetime | None = None
-        self._read_at: ReadTimes = {}
-        self._found: Known[CephRisks] | Unknown | None = None
+        self.read_at: ReadTimes = {}
+        self.found: Known[CephRisks] | Unknown | None = None
         self._safe_map: Json = None
         self._failures = 0
 
-    async def added_to(self, observed: Observed, *, wanted: bool) -> Observed:
-        """Return the observation with the risks, which are read if they are needed and old."""
+    async def read_due(self, observed: Observed, *, wanted: bool) -> None:
+        """Read the risks if they are needed and old; forget them if they are not needed."""
         if not (
             wanted
             and any(one.plugin in ceph.PLUGINS for one in observed.storages.values())
             and any(g.ha_state and ceph.is_on_ceph(g, observed) for g in observed.guests.values())
         ):
-            return observed
+            self.found, self.read_at, self._tried_at = None, {}, None
+            return
         now = observed.taken_at
         if self._tried_at is None or abs(now - self._tried_at) >= PERIOD:
             try:
-                self._found = Known(await asyncio.wait_for(self._read(observed), TIMEOUT_S))
-                self._read_at = {Fact.CEPH: now}
+                self.found = Known(await asyncio.wait_for(self._read(observed), TIMEOUT_S))
+                self.read_at = {Fact.CEPH: now}
             except (ValueError, TimeoutError) as error:
-                self._found = Unknown(str(error) or "no answer in time")
+                self.found = Unknown(str(error) or "no answer in time")
                 self._failures += 1
             self._tried_at = now
-        return replace(observed, ceph=self._found, read_at={**observed.read_at, **self._read_at})
 
     async def _read(self, observed: Observed) -> CephRisks:
         """Return the risks. After a failure, another node is asked first."""
