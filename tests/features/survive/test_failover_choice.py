@@ -39,7 +39,7 @@ def test_guest_on_another_storage_does_not_depend_on_ceph():
     assert play(case, lambda site: site.cut_power(case)) == 1
 
 
-@pytest.mark.parametrize("why", ["apart", "lrm"])
+@pytest.mark.parametrize("why", ["apart", "lrm", "memory"])
 def test_late_copy_keeps_its_rank_if_the_fresh_one_cannot_be_used(why):
     async def course(site):
         if why == "apart":
@@ -48,13 +48,14 @@ def test_late_copy_keeps_its_rank_if_the_fresh_one_cannot_be_used(why):
             await asyncio.sleep(5)
             await site.do(hand="POST /cluster/ha/resources sid=vm:500")
             await site.do(hand=f"POST /cluster/ha/rules {rule}")
-        else:
+        elif why == "lrm":
             await site.do(sim="node pve2 lrm down")
         await site.do(sim="storage tank@pve3 fill 100%")
         await site.after(330)
         assert site.allowed() == "pve1,pve2,pve3"
 
-    play(Case(storage="tank", waits_s=0), course)
+    more = {"guests": ("db", "web"), "is_tight": True} if why == "memory" else {}
+    play(Case(storage="tank", waits_s=0, **more), course)
 
 
 @pytest.mark.parametrize("storage", ["nas", "tank"])

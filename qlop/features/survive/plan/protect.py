@@ -12,11 +12,12 @@
 
 from datetime import timedelta
 
+from qlop.features.drain.plan.ha_recovery import free_memory
 from qlop.features.survive.plan import apart, jobs, obstacles, removal, rules, writes
 from qlop.guests.builder import approvals
 from qlop.guests.builder.capacity import promised_bytes
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.changes import power
+from qlop.guests.changes import power, replication_targets
 from qlop.guests.config.can_start import Weight
 from qlop.guests.gates.ha_manager import RELEASED
 from qlop.model.desired.features.survive import MINUTE, Ha, Survival
@@ -104,19 +105,30 @@ class GuestProtection:
 
     def _last_resorts(self, usable: set[NodeName]) -> frozenset[NodeName]:
         """Return the nodes with a device in use or with a late copy, if a better node is left."""
-        others, capacity = self._nodes - {self._guest.node}, self._builder.capacity
-        size = promised_bytes(self._guest, self._want)
-        usable = {
-            n for n in usable if capacity.memory_usable(n) - capacity.memory_reserved(n) >= size
-        } or usable
+        others = self._nodes - {self._guest.node}
         lower = {one for one, why in self._needs.obstacles.items() if why.weight is Weight.IN_USE}
         if self._needs.volumes:
             times = (self._jobs[one].state.synced_at for one in usable - lower)
             if newest := max(filter(None, times), default=None):
-                lower |= jobs.late(self._jobs, self._wanted.replication, newest)
+                late = jobs.late(self._jobs, self._wanted.replication, newest)
+                lower |= set() if self._needs_memory_of(late, usable - lower) else late
             else:  # The ages are unknown.
                 lower |= rules.last_resorts(self._rule)
         return others & lower if usable - lower else frozenset()
+
+    def _needs_memory_of(self, late: set[NodeName], usable: set[NodeName]) -> bool:
+        """Return whether the fresh nodes are too small for the replicated guests of this node."""
+        if not late & usable:
+            return False
+        observed, free = self._builder.source.observed, free_memory(self._builder)
+        needed = sum(
+            promised_bytes(one, None)
+            for one in observed.guests.values()
+            if one.node == self._guest.node and power.is_ha_managed(one)
+            if replication_targets.jobs_of(one, observed)
+        )
+        helps = any(free[one] >= self._guest.memory_bytes for one in late & usable)
+        return helps and sum(free[one] for one in usable - late) < needed
 
     def plan(self) -> Held | Converged:
         """Plan the next step."""
