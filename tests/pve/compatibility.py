@@ -69,7 +69,6 @@ def _image_calls() -> Iterator[PveCall]:
 def _node_calls() -> Iterator[PveCall]:
     yield read_calls.node_time(NODE)
     yield read_calls.node_machines(NODE)
-    yield from (read_calls.mapping_checks(kind, NODE) for kind in ("pci", "usb", "dir"))
     yield read_calls.node_certificates(NODE)
     yield from (ceph_call(NODE, name) for name in ("status", "osd"))
     yield ceph_call(NODE, "cmd-safety", service="osd", id="0", action="stop")
@@ -134,6 +133,7 @@ def every_call() -> Iterator[PveCall]:
 def optional_calls() -> Iterator[PveCall]:
     """Yield the calls that a supported version may lack. qlop then works without them."""
     yield from (read_calls.mappings(kind) for kind in ("pci", "usb", "dir"))
+    yield from (read_calls.mapping_checks(kind, NODE) for kind in ("pci", "usb", "dir"))
     yield image_calls.pull(NODE, "local:vztmpl/a.tar", "a.example/app:1")
     rule = {"type": "node-affinity", "resources": "vm:100", "nodes": "pve1", "strict": "1"}
     yield from _object_calls(SubjectKind.HA_RULE, "qlop-100", rule, {**rule, "disable": "0"})

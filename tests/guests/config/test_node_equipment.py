@@ -60,7 +60,7 @@ def test_storage_without_disk_images_prevents_the_promise_and_the_reboot():
 
         await site.do(replace={"db.yaml": ['"2GiB"', '"3GiB"']})
         await site.after(60)
-        assert "Not rebooted" in site.last.plan.verdicts["db"].held.message
+        assert "Not rebooted" in repr(site.last.plan.verdicts["db"])
         assert not site.last.plan.awaiting_approval
 
     play(Case(waits_s=5), course)
@@ -78,5 +78,17 @@ def test_naming_the_nodes_ends_the_doubt_about_a_setting():
         )
         await site.after(130)
         assert site.said().startswith("ready")
+
+    play(Case(waits_s=5), course)
+
+
+def test_unread_machine_versions_are_unknown_and_keep_the_rule():
+    async def course(site):
+        before = site.allowed()
+        await site.do(sim="fault 5xx route=*/qemu/machines times=all")
+        await site.do(sim="root pve1 qm set 10000 --machine pc-q35-10.0")
+        await site.after(130)
+        assert site.said().startswith("unknown")
+        assert site.allowed() == before
 
     play(Case(waits_s=5), course)

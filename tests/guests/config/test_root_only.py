@@ -16,7 +16,7 @@ from qlop.model.plan.verdict import Hold
 from tests import builders as b
 from tests.planner import planning
 
-HOOK = "local:snippets/hook.pl"
+HOOK = "nas:snippets/hook.pl"
 BIND = DesiredDisk(
     slot="mp0", size_bytes=None, storage=None, volume="/srv/data", properties={"mp": "/data"}
 )
@@ -122,10 +122,10 @@ def test_other_options_are_written_and_the_hold_names_the_command_for_root() -> 
     held = planning.held(plan)
     assert held.reason is Hold.DENIED
     assert held.message == (
-        "hookscript is not set, should be local:snippets/hook.pl. PVE allows this change to root@pam only, not to API tokens."
+        "hookscript is not set, should be nas:snippets/hook.pl. PVE allows this change to root@pam only, not to API tokens."
     )
     assert held.remedy == (
-        f"As root on pve1: `qm set {b.WEB_VMID} --hookscript local:snippets/hook.pl`. Or remove it"
+        f"As root on pve1: `qm set {b.WEB_VMID} --hookscript nas:snippets/hook.pl`. Or remove it"
         " from the manifest."
     )
 

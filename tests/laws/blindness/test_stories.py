@@ -42,6 +42,7 @@ IN_NO_STORY = frozenset(
         "/cluster/mapping/dir",
         "/cluster/mapping/dir/{id}",
         "/cluster/mapping/usb",
+        "/nodes/{node}/capabilities/qemu/machines",
         "/nodes/{node}/certificates/info",
         "/nodes/{node}/firewall/log",
         "/nodes/{node}/lxc/{vmid}/firewall/options",

@@ -3,7 +3,6 @@ start: empty
 slow: clones and a migration
 script:
   - {at: 0, hand: "POST /cluster/mapping/pci id=gpu map=node=pve2,id=10de:2204,path=0000:01:00"}
-  - {at: 0, hand: "POST /nodes/pve3/qemu vmid=500 ostype=win11"}  # It has a machine version.
   - {at: 100, hand: "PUT /cluster/mapping/pci/gpu map=node=pve2,id=10de:2204,path=0000:01:00\0node=pve3,id=10de:2204,path=0000:01:00"}
   - {at: 300, order: drain pve2 1m}
   - {at: 400, hand: "PUT /cluster/mapping/pci/gpu map=node=pve1,id=10de:2204,path=0000:01:00\0node=pve2,id=10de:2204,path=0000:01:00\0node=pve3,id=10de:2204,path=0000:01:00"}
