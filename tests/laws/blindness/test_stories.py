@@ -31,6 +31,7 @@ WITNESSES = (
     "mapped-device-for-one-guest",
     "drain-budget-cannot-be-met",
     "start-first",
+    "own-ha-healing",
 )
 """Short stories that together read all routes. A kind of read fails in the first that has it."""
 
@@ -43,6 +44,9 @@ IN_NO_STORY = frozenset(
         "/cluster/mapping/dir/{id}",
         "/cluster/mapping/usb",
         "/nodes/{node}/capabilities/qemu/machines",
+        "/nodes/{node}/ceph/cmd-safety",
+        "/nodes/{node}/ceph/osd",
+        "/nodes/{node}/ceph/status",
         "/nodes/{node}/certificates/info",
         "/nodes/{node}/firewall/log",
         "/nodes/{node}/lxc/{vmid}/firewall/options",
