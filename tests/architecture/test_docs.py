@@ -28,6 +28,7 @@ NO_STORY = {
     # Stories don't use HTTP.
     "| Answers of PVE never write a secret to the journal, the log or a page.",
     "| A slow server does not block qlop.",
+    "| A proxy causes no second write.",
     "| One unreadable entry does not stop qlop.",
 }
 ENDS = {"time", "cluster", "manifest", "hand", "order", "a new release"}

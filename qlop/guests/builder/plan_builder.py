@@ -93,8 +93,6 @@ class PlanBuilder:
         """Records to add to the journal."""
         self.seen: GuestsSeen | None = None
         """Changes of the guests that the journal does not have yet."""
-        self.cuts: set[tuple[VmId, str]] = set()
-        """New limits below the use of their guests, for the journal."""
         self.vanished: Mapping[ReplicaId, VanishedGuest] | None = None
         """The last guests of replicas that have none now, see ``last_seen.vanished``."""
         self.questions = NO_QUESTIONS
@@ -140,6 +138,11 @@ class PlanBuilder:
         self._next_vmid: dict[int, int] = {}
         self._reconsider_at: datetime | None = None
         self._replan_for_orders(source)
+
+    @cached_property
+    def cuts(self) -> set[tuple[VmId, str]]:
+        """Return the new limits below the use of their guests. Rules add them, for the journal."""
+        return set()
 
     def _replan_for_orders(self, source: PlanInput) -> None:
         ends = (order.until for order in self.orders if order.until != NO_END)

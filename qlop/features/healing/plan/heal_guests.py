@@ -175,7 +175,7 @@ def _hold(
     """Return the next step for a guest if it may be taken now, else the reason against it."""
     if held := ha_state.stuck_hold(builder, unhealthy.guest):
         return replace(held, message=f"{_failure(unhealthy)} {held.message}")
-    reason = _reason_to_wait(builder, unhealthy, failures)
+    reason = _untried(unhealthy) or _reason_to_wait(builder, unhealthy, failures)
     if reason:
         return _waiting(unhealthy, reason)
     chosen = next_step.next_step(unhealthy.rules, unhealthy.steps)
@@ -200,6 +200,11 @@ def _hold(
     return _step_hold(builder, unhealthy, chosen) or chosen
 
 
+def _untried(unhealthy: UnhealthyGuest) -> str:
+    edited = min(unhealthy.health.untried & {rule.check for rule in unhealthy.rules}, default="")
+    return edited and f"the check {edited} has not passed since it was edited, so it may be wrong"
+
+
 def _reason_to_wait(
     builder: PlanBuilder, unhealthy: UnhealthyGuest, failures: SharedFailures
 ) -> str:
@@ -213,8 +218,6 @@ def _reason_to_wait(
         return "qlop runs in this guest, and does not interrupt it"
     if power.is_in_unmanaged_ha(builder, unhealthy.guest):
         return "PVE HA controls this guest"
-    if edited := unhealthy.health.untried & {rule.check for rule in unhealthy.rules}:
-        return f"the check {min(edited)} has not passed since it was edited, so it may be wrong"
     ready_at = _ready_at(builder, unhealthy)
     if ready_at is not None:
         builder.replan_at(source.now)
