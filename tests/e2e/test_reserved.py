@@ -1,9 +1,11 @@
 """Options that only root@pam may set are left to root@pam."""
 
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
+from pvesim.cluster_spec import VolumeSpec
 from tests.e2e.served import serve_site, service, spec
 
 pytestmark = [
@@ -14,7 +16,8 @@ pytestmark = [
 
 
 def test_hook_script_does_not_prevent_other_changes(tmp_path: Path) -> None:
-    with serve_site(tmp_path, spec(), speed=10) as site:
+    volumes = (*spec().volumes, VolumeSpec(volid="local:snippets/hook.pl"))
+    with serve_site(tmp_path, replace(spec(), volumes=volumes), speed=10) as site:
         site.declare(
             service("web", power="running", hookScript="local:snippets/hook.pl", memory="768MiB")
         )
