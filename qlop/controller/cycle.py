@@ -181,7 +181,7 @@ class CycleRunner:
         source = await self._observe(active, active.desired, now, questions, executor)
         plan = self._plan(source)
         for _ in range(QUESTION_ROUNDS):
-            if plan.questions.is_answered_by(questions):
+            if plan.questions.is_answered_by(questions) or not source.observed.nodes:
                 break
             questions = plan.questions
             source = await self._observe(active, active.desired, now, questions, executor)

@@ -46,7 +46,9 @@ def missing(kind, today):
     ]
 
 
-def test_every_command_accepts_its_arguments_and_each_of_its_options():
+def test_every_command_accepts_its_arguments_and_each_of_its_options(tmp_path, monkeypatch):
+    (tmp_path / "1").touch()  # The value of --config must exist.
+    monkeypatch.chdir(tmp_path)
     program = get_command(main.application())
     for call, more in offered("command"):
         command, words = program, call.split()

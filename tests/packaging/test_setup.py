@@ -33,6 +33,8 @@ NEEDED = {
     "openssl": "openssl",
     "rsync": "rsync",
     "arping": "iputils-arping",
+    "bzip2": "bzip2",
+    "xz": "xz-utils",
     "zstd": "zstd",
     "age": "age",
     "fakeroot": "fakeroot",
@@ -91,6 +93,6 @@ def test_all_missing_packages_are_in_one_command(machine: Path) -> None:
     assert set_up(machine, "--test").stderr.endswith(
         "apt-get install chromium etcd-server socat lego pebble"
         " curl git openssh-client prometheus prometheus-alertmanager ansible-core sudo"
-        " man-db procps openssl rsync iputils-arping systemd postgresql mariadb-client zstd"
+        " man-db procps openssl rsync iputils-arping systemd postgresql bzip2 xz-utils mariadb-client zstd"
         " age fakeroot\n"
     )

@@ -8,6 +8,7 @@ import pytest
 from qlop.controller.prediction.lookahead import look_ahead
 from qlop.features.firewall.plan import security_group
 from qlop.model.action.action import Verb
+from qlop.model.desired.change_policy import REPLACE, ChangeMode
 from qlop.model.desired.features.balancer import Balancer, Route
 from qlop.model.desired.features.firewall import Access, AccessMode, Allowed, Network
 from qlop.model.desired.source_name import source_name
@@ -262,11 +263,19 @@ def test_new_guest_starts_with_its_rule_or_before_rules_are_enforced(source: Pla
     assert planning.actions(planning.audited(never_ran(source))) == (planning.START,)
 
 
+def may_replace(source):
+    """Return the input with a guest whose replacement needs no approval."""
+    (want,) = source.desired.guests.values()
+    policy = replace(want.change_policy, fields={REPLACE: ChangeMode.DO})
+    guests = {want.name: replace(want, change_policy=policy)}
+    return replace(source, desired=replace(source.desired, guests=guests))
+
+
 def test_old_guest_runs_until_its_successor_has_the_rule() -> None:
     old = b.guest(config=b.config(b.mark(build="old", next_build=BUILD, line="0:10000")))
     config = b.config(b.mark(vmid=10001, generation=1, build=BUILD, line="0:10000"))
     new = b.guest(10001, power=Power.STOPPED, config=config)
-    source = replace(site(old, new, rules=OPEN), desired=site(old).desired)
+    source = replace(site(old, new, rules=OPEN), desired=may_replace(site(old)).desired)
 
     assert planning.answer(planning.audited(source)) == ("shutdown", "configure", "start")
     assert planning.answer(planning.audited(never_ran(source, new.vmid))) is Hold.DEPENDENCY
@@ -289,7 +298,7 @@ def test_unreadable_firewall_does_not_prolong_the_outage_of_a_replacement(
     )
     config = b.config(b.mark(vmid=10001, generation=1, build=BUILD, line="0:10000"))
     new = b.guest(10001, power=Power.STOPPED, config=config)
-    source = never_ran(replace(site(old), observed=b.observed(old, new)), new.vmid)
+    source = never_ran(replace(may_replace(site(old)), observed=b.observed(old, new)), new.vmid)
     last = Inflight(intended=b.intended(last_action), ended_at=b.NOW)
     history = replace(source.history, ended={last.intended.subject: last})
 
