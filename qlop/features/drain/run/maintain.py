@@ -201,7 +201,7 @@ class Maintenance:
     async def _await_ceph(
         self, node: NodeName, asked: Sequence[NodeName], steady: timedelta = timedelta()
     ) -> bool:
-        """Wait until Ceph has not needed a node for the time ``steady``. Return whether it has waited."""
+        """Wait until Ceph can spare a node for all of ``steady``. Return whether qlop has waited."""
         failed_at = self.clock.now()
 
         async def problem() -> str:
