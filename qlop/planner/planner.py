@@ -56,6 +56,7 @@ from qlop.guests.gates import (
     address_conflicts,
     budgets,
     dependency,
+    failing_start,
     fuse,
     ha_manager,
     pending_rename,
@@ -107,6 +108,7 @@ def plan(source: PlanInput) -> Plan:
     tests = _test_and_heal(builder)
     predecessor.hold_unhealthy(builder)
     software.plan_routine()
+    failing_start.hold_reboots(builder)
     ha_manager.hold_stuck(builder)
     suspend.hold_suspended(builder)
     wrong_clock.hold_destructive(builder)

@@ -27,7 +27,6 @@ from qlop.model.guest.impact import Impact
 from qlop.model.guest.option import render_properties
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.plan.plan import ProposedAction
-from qlop.model.plan.verdict import Held
 
 
 def plan_reboot(
@@ -65,9 +64,9 @@ def plan_reboot(
         if allowed_changes.is_allowed_now(builder, want, step, mode):
             builder.possibly_disrupted.add(want.name)
         return Proposal()
-    for found in can_start.of_contents(can_start.needs_of(guest), guest.node, builder.capacity):
-        message = f"Not rebooted, because the start would fail: node {guest.node} {found.text}."
-        return Proposal(held=Held(reason=found.reason, message=message, remedy=found.remedy))
+    known = can_start.of_contents(can_start.needs_of(guest), guest.node, builder.capacity)
+    if held := can_start.reboot_hold(guest, known):  # The other obstacles need more reads.
+        return Proposal(held=held)
     return allowed_changes.apply_policy(builder, want, step, mode)
 
 

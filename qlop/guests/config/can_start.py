@@ -3,7 +3,7 @@
 Free memory and space are left to the caller, because they depend on all guests of a plan.
 """
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from enum import IntEnum
 from shlex import quote
@@ -21,7 +21,7 @@ from qlop.model.ids import NodeName, StorageId
 from qlop.model.observed.node_offers import Bridge, Site
 from qlop.model.observed.reading import Known
 from qlop.model.observed.state import ObservedGuest
-from qlop.model.plan.verdict import Hold
+from qlop.model.plan.verdict import Held, Hold
 
 _READ = "Check that the node answers, and run `qlop doctor`."
 _CPU = (
@@ -82,6 +82,15 @@ def of_contents(needs: StartNeeds, node: NodeName, capacity: Capacity) -> Iterat
     for storage in needs.storages:
         if found := _of_content(storage, needs.contents.get(storage, ""), node, capacity):
             yield found
+
+
+def reboot_hold(guest: ObservedGuest, among: Iterable[Obstacle]) -> Held | None:
+    """Return the hold for the first certain obstacle. A token may not see a bridge or mapping."""
+    for found in among:
+        if found.weight >= (Weight.PASSING if found.reason is Hold.NO_STORAGE else Weight.LASTING):
+            text = f"Not rebooted, because the start would fail: node {guest.node} {found.text}."
+            return Held(reason=found.reason, message=text, remedy=found.remedy)
+    return None
 
 
 def needs_of(guest: ObservedGuest, want: DesiredGuest | None = None) -> StartNeeds:
@@ -260,7 +269,7 @@ def _of_volume(volume: str, node: NodeName, capacity: Capacity) -> Iterator[Obst
         return  # PVE does not list a LUN for a token, because it has no VMID.
     site, rights = capacity.site(volume), capacity.token_rights() if is_snippet else None
     files = site.files.get((storage, node)) if site is not None else None
-    if files is not None and volume in files:
+    if files is not None and start_needs.is_among(volume, files):
         return
     content = "snippets" if is_snippet else "iso" if ":iso/" in volume else ""
     if files is not None and (unlisted := _of_content(storage, content, node, capacity)):
@@ -282,8 +291,23 @@ def _of_volume(volume: str, node: NodeName, capacity: Capacity) -> Iterator[Obst
         )
         yield Obstacle(Hold.NO_STORAGE, f"lacks the volume {volume}", remedy)
     else:
-        remedy = "Correct the manifest, or add what is missing on the node."
-        yield Obstacle(Hold.NO_STORAGE, f"lacks the volume {volume}", remedy)
+        rights, owner = capacity.token_rights(), node_device.owner_of(volume) or 0
+        yield _of_disk(volume, is_certain=bool(rights and rights.sees_disks(owner, storage)))
+
+
+def of_shared_disks(guest: ObservedGuest, capacity: Capacity) -> Iterator[Obstacle]:
+    """Yield the lost or unread disks of an HA guest. They are the same on each node."""
+    for _, disk in sorted(config_of(guest).disks.items()):
+        if not (exists := capacity.observed.offers.shared_disks.get(disk.volume, True)):
+            yield _of_disk(disk.volume, is_certain=exists is False)
+
+
+def _of_disk(volume: str, *, is_certain: bool) -> Obstacle:
+    if is_certain:
+        remedy = "Correct the name of the disk, or put it back. If a guest still runs with it, copy its data first."
+        return Obstacle(Hold.NO_STORAGE, f"lacks the volume {volume}", remedy)
+    remedy = "Check that the storage answers, and that the token has VM.Config.Disk."
+    return Obstacle(Hold.NO_STORAGE, f"may lack {volume}", remedy, Weight.UNKNOWN)
 
 
 def bridge_problem(

@@ -1,7 +1,7 @@
 """Describe what a guest needs from a node to start there."""
 
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from qlop.model.guest import hotplug, node_device
@@ -96,6 +96,19 @@ def of_hardware(kind: GuestKind, options: Options, disks: Sequence[Disk] | None)
         },
         machine_version=pinned[0] if pinned else "",
     )
+
+
+def own_disks(vmid: int, disks: Iterable[Disk]) -> list[str]:
+    """Return the volumes that PVE lists for a VMID. It makes a cloud-init drive at each start."""
+    volumes = (disk.volume for disk in disks if disk.storage and not is_cloud_init_drive(disk))
+    return sorted(one for one in volumes if node_device.owner_of(one) == vmid)
+
+
+def is_among(volume: str, listed: Collection[str]) -> bool:
+    """Return whether a list has a volume. The name of a linked clone may lack its base."""
+    if volume in listed or not node_device.owner_of(volume):
+        return volume in listed
+    return re.split("[:/]", volume)[-1] in {re.split("[:/]", one)[-1] for one in listed}
 
 
 def missed_page_mib(options: Options) -> int:

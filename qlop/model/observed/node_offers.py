@@ -78,3 +78,5 @@ class NodeOffers:
     token_rights: TokenRights | None = None
     machines: Mapping[NodeName, frozenset[str]] = field(default_factory=dict, repr=False)
     """The machine versions of each node's QEMU."""
+    shared_disks: Mapping[str, bool | None] = field(default_factory=dict, repr=False)
+    """Whether each disk of an HA guest exists on its shared storage, None if this is unknown."""

@@ -13,6 +13,7 @@ from qlop.model.observed.reading import Known
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.questions import Questions
 from qlop.observer.plan_questions.mappings import MappingReader
+from qlop.observer.plan_questions.shared_disks import SharedDiskReader
 from qlop.observer.plan_questions.token_rights import TokenRightsReader
 from qlop.ports import PveApi
 from qlop.pve.reads.assemble import Overview
@@ -24,7 +25,7 @@ class OfferReader:
 
     def __init__(self, api: PveApi) -> None:
         self._site, self._mappings = SiteReader(api), MappingReader(api)
-        self._rights = TokenRightsReader(api)
+        self._rights, self._disks = TokenRightsReader(api), SharedDiskReader(api)
         self._guests: Mapping[VmId, ObservedGuest] = {}
         self._needs: dict[VmId, start_needs.StartNeeds] = {}
         self._needed = self._answered = Questions()
@@ -46,6 +47,9 @@ class OfferReader:
             return
         if guests is not self._guests:
             self._note_needs(guests)
+        await self._disks.read_due(now, guests if asked.ha_services else {}, overview)
+        if self._disks.found != self.found.shared_disks:
+            self.found = replace(self.found, shared_disks=self._disks.found)
         needed = replace(self._needed, cpus=True) if asked.ha_services else self._needed
         has_failed = asked.ha_services and self.read_at.get(Fact.NODE_OFFERS) != self._tried_at
         period = SHORT_PERIOD if asked.fresh_offers or has_failed else PERIOD
@@ -73,6 +77,7 @@ class OfferReader:
             mappings=self._mappings.found,
             token_rights=self._rights.found,
             machines={**self.found.machines, **machines},
+            shared_disks=self._disks.found,
         )
 
     def _note_needs(self, guests: Mapping[VmId, ObservedGuest]) -> None:

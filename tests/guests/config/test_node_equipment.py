@@ -92,3 +92,34 @@ def test_unread_machine_versions_are_unknown_and_keep_the_rule():
         assert site.allowed() == before
 
     play(Case(waits_s=5), course)
+
+
+def test_lost_disk_on_a_shared_storage_ends_the_promise():
+    async def course(site):
+        await site.do(sim=f"volume {_volume(site, 'scsi0')} remove")
+        await site.after(930)
+        assert site.said().startswith("broken")
+        assert f"lacks the volume {_volume(site, 'scsi0')}" in site.said()
+
+    play(Case(waits_s=5), course)
+
+
+def _volume(site, slot):
+    return site.guest(10000).config[slot].partition(",")[0]
+
+
+@pytest.mark.parametrize("slot", ["ide0", "scsi0"])
+@pytest.mark.parametrize("cause", ["manifest", "order"])
+def test_guest_that_could_not_start_again_is_not_stopped(slot, cause):
+    async def course(site):
+        await site.do(sim=f"volume {_volume(site, slot)} remove")
+        if cause == "order":
+            await site.do(order="restart db 1h")
+        else:
+            more = '"3GiB", "changes": {"impact": {"reboot": "do"}}'
+            await site.do(replace={"db.yaml": ['"2GiB"', more]})
+        await site.after(120)
+        assert "Not rebooted" in repr(site.last.plan.verdicts["db"])
+        assert site.guest(10000).is_running
+
+    play(Case(ties=(("cd", ""),), waits_s=65), course)

@@ -165,6 +165,9 @@ def _of_nodes(
             remedy = f"{found.remedy} Or exclude {node} with spec.placement.nodes."
             into = doubts if found.weight is can_start.Weight.UNKNOWN else certain
             into.append((f"PVE HA may choose {node}, which {found.text}.", remedy))
+    for found in can_start.of_shared_disks(move.guest, builder.capacity):
+        into = doubts if found.weight is can_start.Weight.UNKNOWN else certain
+        into.append((f"The shared storage {found.text}.", found.remedy))
     return certain, doubts
 
 
