@@ -108,12 +108,7 @@ def plan(source: PlanInput) -> Plan:
     tests = _test_and_heal(builder)
     predecessor.hold_unhealthy(builder)
     software.plan_routine()
-    failing_start.hold_reboots(builder)
-    ha_manager.hold_stuck(builder)
-    suspend.hold_suspended(builder)
-    wrong_clock.hold_destructive(builder)
-    guest_running_qlop.hold_own_guest(builder)
-    restore_proof.hold_unproven(builder)
+    _hold_forbidden(builder)
     disruptions = fuse.planned_disruptions(builder)
     address_conflicts.hold_conflicts(builder)
     dependency.hold_dependents(builder)
@@ -188,6 +183,16 @@ def _plan_guests(builder: PlanBuilder) -> None:
     in_flight.hold_rest(builder)
     unreadable_guest.hold_orphans(builder)
     journal_gap.hold(builder)
+
+
+def _hold_forbidden(builder: PlanBuilder) -> None:
+    """Hold what must not happen at all now. The fuse does not count it."""
+    failing_start.hold_reboots(builder)
+    ha_manager.hold_stuck(builder)
+    suspend.hold_suspended(builder)
+    wrong_clock.hold_destructive(builder)
+    guest_running_qlop.hold_own_guest(builder)
+    restore_proof.hold_unproven(builder)
 
 
 def _test_and_heal(builder: PlanBuilder) -> LoadTests:

@@ -119,7 +119,7 @@ class PromiseSite(SurvivingSite):
             for one in self.last.plan.awaiting_approval[:1]:
                 await self.do(order=f"approve {one.action.subject} 1h")
         for tie in sorted(_BY_ROOT.keys() & dict(case.ties)):
-            await self.do(sim=f"root pve1 qm set 10000 {_BY_ROOT[tie]}")
+            await self.do(**{"try": f"root pve1 qm set 10000 {_BY_ROOT[tie]}"})
         for vmid in range(600, 600 + case.small_guests):
             await self.do(hand=f"POST /nodes/pve{case.nodes}/qemu vmid={vmid} memory=256")
             await asyncio.sleep(5)
