@@ -258,13 +258,13 @@ def _ask_before_cuts(
 
 def waiting_cuts(
     builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, have: GuestConfig
-) -> list[str]:
-    """Return the harm of each cut in the manifest that needs an approval."""
+) -> list[limit_cuts.Lowered]:
+    """Return each cut in the manifest that needs an approval."""
     if guest.kind is not want.kind or not _has_users(want, guest, have):
         return []
     diff, asking = config_diff.config_diff(want, guest, have), {ChangeMode.ASK, ChangeMode.WINDOW}
     return [
-        one.harm
+        one
         for one in limit_cuts.lowered(diff, guest, have, builder)
         if one.harm
         and asking & {want.change_policy.of(key, Impact.DOWNTIME) for key in one.fields}

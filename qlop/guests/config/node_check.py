@@ -104,6 +104,10 @@ def hold_back(
                 want.kind, options | {k: after[k] for k in group & after.keys()}, None
             )
             hold(keys, can_start.refusal(needs, node, capacity))
+    rights = capacity.token_rights() if "nested-virt" in diff.set.get("cpu", "") else None
+    if rights is not None and () < rights.version < (9,):
+        why, remedy = "needs PVE 9 for the flag nested-virt", "Remove it from cpu.flags."
+        hold({"cpu"}, can_start.Obstacle(Hold.UNSUPPORTED_CHANGE, why, remedy))
     if "memory" in diff.set and (text := memory_problem(want, node, capacity)):
         hold({"memory"}, can_start.Obstacle(Hold.NO_CAPACITY, text, _REMEDY))
     for nic in want.nics:

@@ -10,7 +10,7 @@ from dataclasses import replace
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import removed_guest_name
 from qlop.guests.data.disk_data import DiskData
-from qlop.guests.existence import known_sources, last_duties
+from qlop.guests.existence import known_sources, last_duties, passed_checks
 from qlop.guests.ownership import ha, ownership
 from qlop.guests.ownership.line import Generations
 from qlop.guests.ownership.marks import mark_of
@@ -145,6 +145,8 @@ def changes(builder: PlanBuilder) -> GuestsSeen | None:
         cuts=tuple(sorted(builder.cuts)),
         sources=tuple(sorted(known_sources.changes(builder).items())),
     )
+    passed = passed_checks.changes(builder, has_record=seen != GuestsSeen(at=seen.at))
+    seen = replace(seen, passed_checks=passed)
     return seen if seen != GuestsSeen(at=seen.at) else None
 
 

@@ -25,7 +25,7 @@ from qlop.guests.builder.proposal import (
     unchanged_guest,
 )
 from qlop.guests.changes import power
-from qlop.guests.config import allowed_changes, existing_volumes
+from qlop.guests.config import allowed_changes, existing_volumes, select_fields
 from qlop.guests.creation import create_guest
 from qlop.guests.data.disk_data import DiskData
 from qlop.guests.ownership.marks import config_of, disks_to_move, mark_of
@@ -122,7 +122,8 @@ def _cut(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> str:
     """Return why a limit stops a replacement. Its approval does not cover the manifest's values."""
     if isinstance(want.source, BackupSource):
         return ""
-    cuts = ". ".join(allowed_changes.waiting_cuts(builder, want, guest, config_of(guest)))
+    waiting = allowed_changes.waiting_cuts(builder, want, guest, config_of(guest))
+    cuts = ". ".join(one.harm for one in waiting)
     return cuts and f"The replacement waits: the new guest would get a much lower limit. {cuts}."
 
 
@@ -229,6 +230,10 @@ def _with_successor(
             replace(one, storage=None) if one.slot in restored else one for one in present.disks
         )
         present = replace(present, disks=tuple(disks))
+        if cuts := allowed_changes.waiting_cuts(builder, want, guest, have):
+            present = select_fields.only_fields(
+                present, config_of(successor), lambda key: all(key not in c.fields for c in cuts)
+            )
     writes = allowed_changes.plan_writes(builder, present, successor, config_of(successor))
     # What no write can change must not stop a restore. It is reported when the guest is in use.
     lasting = _LASTING if isinstance(want.source, BackupSource) else ()

@@ -138,8 +138,6 @@ class Health:
     """The health is unknown, because all guests are silent. The fault may be qlop's network."""
     recovered_at: datetime | None = field(default=None, repr=False)
     """When a failed check has last stopped failing. None if no check has failed."""
-    untried: frozenset[str] = field(default=frozenset(), repr=False)
-    """The checks that have not passed since they were edited. Their failure may be a typo."""
 
 
 def health_of(checks: tuple[CheckState, ...]) -> Health:

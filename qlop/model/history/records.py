@@ -268,6 +268,8 @@ class GuestsSeen:
     sources: tuple[tuple[VmId, KnownSource], ...] = field(default=(), repr=False)
     cuts: tuple[tuple[VmId, str], ...] = field(default=(), repr=False)
     """Changes of limits that were below the use of their guests."""
+    passed_checks: tuple[tuple[VmId, str], ...] = field(default=(), repr=False)
+    """Digests of health checks that have passed for the first time."""
 
 
 CommitRecord = CommitActive | CommitDone
@@ -425,6 +427,7 @@ class History:
     """The commits whose changes are not complete, by id."""
     sources: Mapping[VmId, KnownSource] = field(default_factory=dict, repr=False)
     cuts: frozenset[tuple[VmId, str]] = field(default=frozenset(), repr=False)
+    passed_checks: frozenset[tuple[VmId, str]] = field(default=frozenset(), repr=False)
 
     @property
     def all_in_flight(self) -> tuple[Inflight[AnyIntended], ...]:

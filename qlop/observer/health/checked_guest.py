@@ -60,8 +60,6 @@ class CheckedGuest:
     """The state of each check."""
     replies: dict[int, Reply] = field(default_factory=dict)
     """The last reply to each check, by its index."""
-    untried: frozenset[Check] = frozenset()
-    """See ``Health.untried``."""
     answered: tuple[datetime, timedelta] | None = None
     """The time and the validity of the answer that expires first. None before any answer."""
 
@@ -88,8 +86,6 @@ class CheckedGuest:
                 for check, progress in zip(self.checks, self.progress, strict=True)
             )
         )
-        if self.untried:
-            health = replace(health, untried=frozenset(map(check_text, self.untried)))
         return replace(health, recovered_at=self.recovered_at) if self.recovered_at else health
 
     def note_answers(self) -> None:

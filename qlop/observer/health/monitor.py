@@ -198,8 +198,6 @@ class HealthMonitor:
                     if checked.power is Power.RUNNING:
                         self._begin(known)
                 continue
-            if known is not None:
-                checked.untried = frozenset(checked.checks) - ({*known.checks} - known.untried)
             self._guests[vmid] = checked
             checked.since = self._clock.now()
             self._begin(checked)
@@ -255,8 +253,6 @@ class HealthMonitor:
         checked.replies[number] = answer.reply
         if answer.reply is not Reply.NOT_SENT:
             checked.note_answers()
-        if after.condition is Condition.HEALTHY:
-            checked.untried -= {check}
         if is_silent:
             checked.found = ""  # The guest may have another address now.
         shown = (before.condition, before.message, was_silent)

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.laws.recovery.clinic import Clinic
+from tests.laws.recovery.clinic import DAY_S, SWAP, Clinic
 
 pytestmark = pytest.mark.slow  # runs commands
 
@@ -49,3 +49,15 @@ def test_limit_of_a_disk_stays_below_its_burst(tmp_path):
 
     site.edit("mbps: 200", "mbps: 100"), site.qlop("apply")
     assert "iops" not in site.guests()[0].config["scsi1"]
+
+
+def test_swap_keeps_the_limit_of_the_backup(tmp_path):
+    site = Clinic(tmp_path)
+    site.wait(DAY_S), site.edit("memory: 1GiB", "memory: 40MiB"), site.qlop("apply", 3)
+
+    site.qlop(SWAP)
+
+    (running,) = (one for one in site.guests() if one.is_running)
+    assert running.vmid != 10000
+    assert running.config["memory"] == "1024"
+    assert "less than a quarter" in site.qlop("apply", 3)

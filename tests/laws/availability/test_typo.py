@@ -20,13 +20,13 @@ HARMLESS = {
     "startup.order startup.upDelay": "Each guest still starts with its node.",
     "display.memory container.tty": "Only the console has less.",
     "rng.*": "A kernel needs a few random bytes at its start, and has other sources.",
-    "shutdown.timeout": "Nothing is written. A shutdown has its own approval.",
+    "shutdown.timeout": "It shuts nothing down, and thenStop waits at least a minute.",
     "*.maxDataLoss backup.maxRestoreTime": "A stricter goal gives an alert sooner.",
     "replication.* ha.*": "The guest keeps running. Late copies and failed starts are reported.",
     "update.* rollback.watch loadTest.* provision.* windows.* osUpdates.window.*": (
         "They pace or test other changes, which have their own approval."
     ),
-    "health.*": "An edited check heals nothing until it has passed once.",
+    "health.*": "A new or edited check heals nothing until it has passed once.",
     "exporters.port access.probePorts": "Nothing is written. A failed check is reported.",
     "cpu.affinity container.devices.?id": "Only root writes them, by hand.",
     "disks.index *.version": "They name a disk or a secret. The old one is not deleted.",

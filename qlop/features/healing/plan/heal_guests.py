@@ -16,6 +16,7 @@ from qlop.features.healing.plan.shared_failure import COOLDOWN, SharedFailures
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal
 from qlop.guests.changes import power
+from qlop.guests.existence import passed_checks
 from qlop.guests.ownership.marks import config_of
 from qlop.guests.preconditions import ha_state
 from qlop.model.action.traits import TRAITS, Downtime
@@ -175,7 +176,7 @@ def _hold(
     """Return the next step for a guest if it may be taken now, else the reason against it."""
     if held := ha_state.stuck_hold(builder, unhealthy.guest):
         return replace(held, message=f"{_failure(unhealthy)} {held.message}")
-    reason = _untried(unhealthy) or _reason_to_wait(builder, unhealthy, failures)
+    reason = _untried(builder, unhealthy) or _reason_to_wait(builder, unhealthy, failures)
     if reason:
         return _waiting(unhealthy, reason)
     chosen = next_step.next_step(unhealthy.rules, unhealthy.steps)
@@ -200,9 +201,10 @@ def _hold(
     return _step_hold(builder, unhealthy, chosen) or chosen
 
 
-def _untried(unhealthy: UnhealthyGuest) -> str:
-    edited = min(unhealthy.health.untried & {rule.check for rule in unhealthy.rules}, default="")
-    return edited and f"the check {edited} has not passed since it was edited, so it may be wrong"
+def _untried(builder: PlanBuilder, unhealthy: UnhealthyGuest) -> str:
+    untried = passed_checks.untried(builder, unhealthy.want, unhealthy.guest)
+    edited = min(untried & {rule.check for rule in unhealthy.rules}, default="")
+    return edited and f"the check {edited} has never passed in this form, so it may be wrong"
 
 
 def _reason_to_wait(

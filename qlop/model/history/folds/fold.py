@@ -102,6 +102,7 @@ class HistoryFold:
         self._last_known: dict[VmId, KnownGuest] = {}
         self._sources: dict[VmId, KnownSource] = {}
         self._cuts: set[tuple[VmId, str]] = set()
+        self._passed_checks: set[tuple[VmId, str]] = set()
         self._vanished: dict[ReplicaId, VanishedGuest] = {}
         self._ended: dict[GuestName, Inflight] = {}
         self._replicas: set[ReplicaId] = set()
@@ -189,6 +190,7 @@ class HistoryFold:
                 last_known=dict(self._last_known),
                 sources=dict(self._sources),
                 cuts=frozenset(self._cuts),
+                passed_checks=frozenset(self._passed_checks),
                 vanished=dict(self._vanished),
                 replicas=frozenset(self._replicas),
                 has_seen_guests=self._has_seen_guests,
@@ -229,6 +231,7 @@ class HistoryFold:
         self._last_known |= {guest.vmid: guest for guest in record.guests}
         self._sources.update(record.sources)
         self._cuts.update(record.cuts)
+        self._passed_checks.update(record.passed_checks)
         for replica in record.returned:
             self._vanished.pop(replica, None)
         for guest in record.vanished:
