@@ -31,10 +31,10 @@ class TokenRightsReader:
             self._read_at = now
             api = self._api
             given = await api_reads.ask(
-                api, read_calls.permissions(), parse.parse_permissions, TIMEOUT_S
+                api, read_calls.permissions(), parse.parse_propagation, TIMEOUT_S
             )
             version = await api_reads.ask(
                 api, read_calls.version(), parse.parse_version, TIMEOUT_S
             )
             if isinstance(given, Known) and isinstance(version, Known):
-                self.found = TokenRights(by_path=given.value, version=version.value)
+                self.found = TokenRights.of(given.value, version.value)

@@ -146,6 +146,15 @@ def parse_permissions(payload: Json) -> Mapping[str, frozenset[str]]:
     }
 
 
+@reading_of("permissions")
+def parse_propagation(payload: Json) -> Mapping[str, Mapping[str, bool]]:
+    """Return the same privileges, each with whether the paths below have it too."""
+    return {
+        path: {name: str(one) == "1" for name, one in row_of(row).items() if one is not None}
+        for path, row in row_of(payload).items()
+    }
+
+
 @reading_of("storage content")
 def parse_backups(
     payload: Json, node: NodeName, storage: StorageId, *, verifies: bool

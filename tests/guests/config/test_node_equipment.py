@@ -123,3 +123,11 @@ def test_guest_that_could_not_start_again_is_not_stopped(slot, cause):
         assert site.guest(10000).is_running
 
     play(Case(ties=(("cd", ""),), waits_s=65), course)
+
+
+def test_privilege_that_does_not_propagate_proves_no_missing_snippet():
+    async def course(site):
+        assert site.guest(10000).is_running
+        assert site.said().startswith("unknown")
+
+    play(Case(version="8.4.5", is_root=False, ties=(("snippet", ""),), waits_s=65), course)

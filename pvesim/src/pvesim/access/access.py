@@ -259,7 +259,8 @@ def permissions(call: Call) -> Json:
     for each in paths:
         granted = access.privileges(who, each)
         if granted:
-            rows[each] = dict.fromkeys(sorted(granted), 1)
+            below = access.privileges(who, f"{each.rstrip('/')}/-")  # 1: it propagates.
+            rows[each] = {name: int(name in below) for name in sorted(granted)}
     return rows
 
 
