@@ -12,6 +12,7 @@ ceph mon | mgr | osd NODE down | up              a daemon hangs, or works again
 ceph set | unset FLAG                            a flag of all OSDs, such as noout
 ceph mute | unmute CHECK                         a health check, such as OSD_DOWN
 ceph min_size COPIES | recovery SECONDS          the copies that I/O needs; the time to recover
+ceph hosts SUFFIX                                name the CRUSH hosts NODE-SUFFIX
 """
 
 
@@ -43,6 +44,8 @@ def _change(ceph: Ceph, words: list[str], now: float) -> None:
             (ceph.flags if verb == "unset" else ceph.muted).discard(name)
         case ["min_size", copies]:
             ceph.min_size = int(copies)
+        case ["hosts", suffix]:
+            ceph.host_suffix = f"-{suffix}"
         case ["recovery", seconds]:
             ceph.recovery_s = float(seconds)
         case _:

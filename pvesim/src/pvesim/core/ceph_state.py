@@ -17,3 +17,5 @@ class Ceph:
     muted: set[str] = field(default_factory=set)
     epoch: int = 1
     """The version of the OSD map, which has the settings of the pools."""
+    host_suffix: str = ""
+    """Follows the name of the node in its CRUSH host, which PVE reports as the host of an OSD."""

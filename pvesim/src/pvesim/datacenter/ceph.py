@@ -107,9 +107,10 @@ def osds(call: Call) -> Json:
     """Answer ``GET …/ceph/osd``: the tree of hosts and their OSDs."""
     ceph, hosts = _connect(call), list[Json]()
     for number, name in enumerate(ceph.nodes):
-        osd: Row = {"id": str(number), "name": f"osd.{number}", "type": "osd", "host": name}
+        host = name + ceph.host_suffix
+        osd: Row = {"id": str(number), "name": f"osd.{number}", "type": "osd", "host": host}
         osd |= {"status": "up" if name in _up(call, ceph, "osd") else "down", "in": 1, "leaf": 1}
-        hosts.append({"name": name, "type": "host", "leaf": 0, "children": [osd]})
+        hosts.append({"name": host, "type": "host", "leaf": 0, "children": [osd]})
     top: Row = {"name": "default", "type": "root", "leaf": 0, "children": hosts}
     return {"root": {"leaf": 0, "children": [top]}}
 

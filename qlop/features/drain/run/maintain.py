@@ -121,7 +121,7 @@ class Maintenance:
         waits: dict[str, None] = {}
         for index, step in enumerate(steps):
             ceph = None if step.obstacles else await self.site.ceph(step.node, _online(source))
-            if ceph and (ceph.is_lasting or ceph.is_unknown) and not has_ceph_storage(source):
+            if ceph and ceph.is_lasting and not has_ceph_storage(source):
                 ceph = replace(ceph, problem=f"{ceph.problem} {UNUSED_CEPH}")
             if ceph and ceph.is_lasting:
                 steps[index] = replace(step, obstacles=(ceph.problem,))

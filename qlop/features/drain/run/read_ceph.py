@@ -22,7 +22,9 @@ _HARMLESS_FLAGS = re.compile(
 _MAY_BE_MUTED = re.compile(
     "AUTH_|RECENT_|MGR_MODULE_|TELEMETRY_|DAEMON_OLD_VERSION|PG_NOT_(DEEP_)?SCRUBBED"
     "|POOL_APP_|(POOL_)?TOO_(MANY|FEW)_PGS|MON_CLOCK_SKEW|LARGE_OMAP_OBJECTS"
-    "|BLUESTORE_(SLOW_OP_ALERT|DISK_SIZE_MISMATCH)"
+    "|BLUESTORE_(SLOW_OP_ALERT|DISK_SIZE_MISMATCH|NO_PER_|LEGACY_STATFS)|BLUEFS_SPILLOVER"
+    "|MON_DISK_(LOW|BIG)|MON_MSGR2_NOT_ENABLED|MANY_OBJECTS_PER_PG|POOL_PG_NUM_NOT_POWER_OF_TWO"
+    "|OLD_CRUSH_|OSD_UPGRADE_FINISHED"
 )
 """Checks that say nothing about the copies of the data. PVE/Ceph/Services.pm has a similar list."""
 _CLEAN = frozenset({"active", "clean"})
@@ -35,7 +37,6 @@ class CephState:
 
     problem: str = ""
     is_lasting: bool = False
-    is_unknown: bool = False
 
 
 async def read_ceph(api: PveApi, node: NodeName, asked: Sequence[NodeName]) -> CephState | None:
@@ -51,9 +52,9 @@ async def read_ceph(api: PveApi, node: NodeName, asked: Sequence[NodeName]) -> C
         if len(monitors) < 3 and (node in monitors or {*monitors} - {*asked}):
             why = f"Ceph stops without one of its monitors ({', '.join(monitors)})."
             return CephState(f"{why} {MORE_MONITORS}", is_lasting=True)
-        needed = await needed_osds(api, via, [node])
+        needed = await needed_osds(api, via, [node], asked)
     except ValueError as error:
-        return CephState(f"The state of Ceph is unknown: {error}.", is_unknown=True)
+        return CephState(f"The state of Ceph is unknown: {error}.")
     return CephState(f"{needed[node]} {MORE_COPIES}", is_lasting=True) if needed else CephState()
 
 
@@ -104,29 +105,36 @@ def unclean_count(status: Row) -> int:
 
 
 async def needed_osds(
-    api: PveApi, via: NodeName, nodes: Sequence[NodeName]
+    api: PveApi, via: NodeName, nodes: Sequence[NodeName], others: Sequence[NodeName] = ()
 ) -> dict[NodeName, str]:
-    """Return the nodes with an OSD that must not stop, each with the reason."""
-    tree, found = _rows((await _get(api, via, "osd")).get("root"), "children"), {}
+    """Return the ``nodes`` with an OSD that must not stop, each with the reason.
 
-    async def ask(node: NodeName) -> None:
-        for osd in _osds(tree, node):
+    A CRUSH host can have any name. If it is not in ``nodes`` or ``others``, it may be any node.
+    """
+    osds, found = dict(_osds(_rows((await _get(api, via, "osd")).get("root"), "children"))), {}
+
+    async def ask(host: str) -> None:
+        where = f"node {host}" if host in nodes else f"CRUSH host {host}, which may be this node"
+        for osd in (one for one in osds if osds[one] == host):
             answer = await _get(api, via, "cmd-safety", service="osd", id=osd, action="stop")
             if not flag(answer, "safe"):
-                found[node] = f"Ceph needs osd.{osd} of node {node}: {text(answer, 'status')}."
+                found[host] = f"Ceph needs osd.{osd} of {where}: {text(answer, 'status')}."
                 return
 
-    for error in filter(None, await asyncio.gather(*map(ask, nodes), return_exceptions=True)):
+    unplaced = sorted({*osds.values()} - {*nodes, *others})
+    asks = map(ask, (*nodes, *unplaced))
+    for error in filter(None, await asyncio.gather(*asks, return_exceptions=True)):
         raise error
-    return found
+    anywhere = next(filter(None, map(found.get, unplaced)), "")
+    return {node: why for node in nodes if (why := found.get(node, anywhere))}
 
 
-def _osds(tree: Sequence[Row], node: NodeName) -> Iterator[str]:
-    """Yield the OSDs of a node, and those without a host."""
+def _osds(tree: Sequence[Row]) -> Iterator[tuple[str, str]]:
+    """Yield the id and the CRUSH host of each OSD."""
     for one in tree:
-        if text(one, "type") == "osd" and text(one, "host", node) == node:
-            yield text(one, "id")
-        yield from _osds(rows_of(one.get("children") or []), node)
+        if text(one, "type") == "osd":
+            yield text(one, "id"), text(one, "host", "(none)")
+        yield from _osds(rows_of(one.get("children") or []))
 
 
 def _rows(section: Json, key: str) -> Sequence[Row]:

@@ -42,7 +42,9 @@ def test_status_of_a_real_ceph_is_understood(name, fault):
 
 
 @pytest.mark.parametrize("is_muted", [False, True])
-@pytest.mark.parametrize("code", ["RECENT_CRASH", "BLUESTORE_SLOW_OP_ALERT", "MON_CLOCK_SKEW"])
+@pytest.mark.parametrize(
+    "code", ["RECENT_CRASH", "BLUESTORE_SLOW_OP_ALERT", "MON_CLOCK_SKEW", "MON_DISK_LOW"]
+)
 def test_warning_that_is_not_about_data_can_be_muted(code, is_muted):
     check = {"summary": {"message": "a warning"}, "muted": is_muted}
     status = {**REAL["healthy"], "health": {"checks": {code: check}}}
@@ -83,6 +85,7 @@ def played(commands, work):
         ("", None),
         ("ceph install; ceph set noout; ceph set noscrub; ceph set nodeep-scrub", ""),
         ("ceph install pve1 pve3", ""),
+        ("ceph install; ceph hosts ssd", ""),
         ("ceph install pve1 pve3; ceph set pause", "pause flag"),
         ("ceph install; ceph mon pve1 down; ceph mon pve3 down", "is unknown"),
         ("ceph install pve3; node pve3 daemon down", "is unknown"),
@@ -107,6 +110,7 @@ async def planned(run):
     [
         ("ceph install; ceph min_size 3", "Ceph needs osd.1 of node pve2"),
         ("ceph install pve1 pve2; ceph min_size 1", "one of its monitors (pve1, pve2)"),
+        ("ceph install; ceph hosts ssd; ceph min_size 3", "of CRUSH host pve1-ssd"),
         ("ceph install pve2", "If nothing else uses Ceph, remove it"),
     ],
 )
@@ -135,3 +139,16 @@ def test_failure_that_ceph_has_not_noticed_stops_the_run_and_its_continuation(
     played("ceph install; ceph recovery 10; ceph osd pve3 down", work)
 
     assert said[-2:] == ["pve2" if by_hand else "Rebooting node pve2.", "Node pve2 is done."]
+
+
+@pytest.mark.parametrize("route", ["cmd-safety", "status"])
+def test_failed_read_is_no_reason_to_remove_ceph(route):
+    said = []
+
+    played(
+        f"ceph install; fault 5xx route=*/ceph/{route} times=all",
+        lambda site: planned(site.maintenance(say=said.append)),
+    )
+
+    assert "is unknown" in said[0]
+    assert "purge" not in said[0]
