@@ -1,6 +1,7 @@
 """An upload goes to its own node, because PVE does not forward it."""
 
 import asyncio
+import ssl
 import time
 from contextlib import ExitStack
 
@@ -14,6 +15,8 @@ from qlop.controller.lease.quorate_api import QuorateApi
 from qlop.model.history.records import Finished
 from qlop.ports import PortError, Upload
 from qlop.pve.calls import image_calls, read_calls
+from qlop.pve.http import no_answer
+from qlop.pve.http.adapter import TrustingAdapter
 from qlop.settings.connections import ApiSettings
 from tests import virtual_time
 from tests.features.images.site import UNPACKED, Site
@@ -70,3 +73,19 @@ def test_upload_that_pve_has_discarded_fails_with_the_error_of_its_task():
         assert "on pve1: failed to stat '/var/tmp/pveupload-" in settled.message
 
     virtual_time.run(main())
+
+
+@pytest.mark.real
+def test_last_wait_of_an_upload_grows_with_its_size(connect, monkeypatch):
+    waits = []
+    monkeypatch.setattr(TrustingAdapter, "extend", lambda _, seconds: waits.append(seconds))
+    file = Upload(size=2 << 20, parts=lambda: [bytes(1 << 20)] * 2)
+
+    asyncio.run(connect(2).call(image_calls.upload("pve2", "local:iso/a.iso", file)))
+
+    assert [one - waits[0] for one in waits] == [0, 0, 1]
+
+
+def test_failed_upload_names_its_likely_cause():
+    assert "proxy_request_buffering off" in no_answer.lost(UPLOAD, "a", TimeoutError()).message
+    assert "was closed" in no_answer.interrupted("a", ssl.SSLEOFError(8, "EOF")).message

@@ -6,6 +6,7 @@ Pure: exceptions of the libraries become a ``NoAnswerError``.
 import errno
 import os
 import socket
+import ssl
 
 from qlop.ports import ErrorKind, PortError, PveCall
 from qlop.pve.http import tls
@@ -26,7 +27,8 @@ def unsent(authority: str, error: BaseException) -> NoAnswerError:
 def lost(call: PveCall, authority: str, error: BaseException) -> NoAnswerError:
     """Return the error if the request was sent, but no complete answer came back."""
     kind = ErrorKind.AMBIGUOUS if call.is_mutation else ErrorKind.TRANSIENT
-    return NoAnswerError(kind, f"{authority}: {_brief(error)} after the request was sent")
+    hint = " (behind nginx, uploads need `proxy_request_buffering off;`)" if call.upload else ""
+    return NoAnswerError(kind, f"{authority}: {_brief(error)} after the request was sent{hint}")
 
 
 def interrupted(authority: str, error: BaseException) -> PortError:
@@ -45,7 +47,9 @@ def _brief(error: BaseException) -> str:
         if isinstance(cause, TimeoutError):
             return "no answer in time"
     for cause in causes:
+        if isinstance(cause, ssl.SSLEOFError | ssl.SSLZeroReturnError):
+            return "the connection was closed"
         number = cause.errno if isinstance(cause, OSError) else None
-        if number is not None and number in errno.errorcode:
+        if number and number in errno.errorcode and not isinstance(cause, ssl.SSLError):
             return os.strerror(number).lower()
     return f"{type(causes[-1]).__name__}: {causes[-1]}"

@@ -12,7 +12,6 @@ import threading
 import time
 import warnings
 from collections.abc import Iterator
-from functools import partial
 from http.client import HTTPException
 from typing import Any
 
@@ -58,7 +57,10 @@ class Exchanges:
         url = f"https://{authority}/api2/json{call.path}"
         resource = ProxmoxResource(base_url=url, session=session, serializer=_Received)
         send = getattr(resource, call.method.name.lower())
-        extend = partial(session.adapter.extend, timeout_s)
+
+        def extend(extra_s: float) -> None:
+            session.adapter.extend(timeout_s + extra_s)
+
         form = UploadForm(call, call.upload, extend) if call.upload is not None else None
         try:
             if form is not None:
