@@ -13,6 +13,8 @@ _AFTER_DOWNLOAD = {
     "failed to verify file": "PVE can't read this image. Correct url or format in the manifest.",
     "qemu-img: ": "PVE can't read this image. Correct url or format in the manifest.",
     "can't be unpacked": "The file does not fit the ending of its name. Correct url in the manifest.",
+    "it is a web page": "Write the url of the image itself. If the url is correct, check whether a"
+    " proxy or a web filter blocks it for the machine of qlop.",
     "can't boot from this file": "Write the url of an ISO file, or of a disk image in qcow2, raw or"
     " vmdk. If the file is compressed, its name must end in .xz, .gz, .zst or .bz2.",
     "the file is larger than": "Correct url in the manifest. Or copy the image to a storage by hand,"

@@ -42,14 +42,37 @@ def in_vm(user_data: str, user: str) -> str:
     kept = _kept(config, user_data) | {
         key: config[key] for key in _NOT_FOR_CLONES if key in config
     }
-    listed = found if isinstance(found := config.get("users"), list) else []
-    for one in (config.get("user"), *listed):
-        is_default = isinstance(one, dict) and one.get("name", user) == user
-        if is_default and (
-            own := {key: one[key] for key in ("sudo", "lock_passwd") if key in one}
-        ):
-            kept["system_info"] = {"default_user": own}
+    if own := _of_user(config, user, ("sudo", "lock_passwd")):
+        kept["system_info"] = {"default_user": own}
     return _save("vm", kept)
+
+
+def default_user(user_data: str, user: str) -> object:
+    """Return ``user`` for the first boot. In cloud-init 22, the image overrides ``users``.
+
+    The groups of the image would give sudo too.
+    """
+    own = _of_user(_config(user_data), user, ("sudo", "lock_passwd", "shell", "gecos"))
+    groups = {"groups": ""} if "sudo" in own else {}
+    return {"name": user, **own, **groups} if user and own else user
+
+
+def _of_user(config: Mapping[str, object], user: str, keys: tuple[str, ...]) -> dict[str, object]:
+    """Return the valid values that the text has for these keys of the default user."""
+    users = config.get("users")
+    listed = [users.get(user)] if isinstance(users, dict) else users
+    return {
+        key: value
+        for one in (config.get("user"), *(listed if isinstance(listed, list) else ()))
+        if isinstance(one, dict) and one.get("name", user) == user
+        for written, value in one.items()
+        if (key := str(written).replace("-", "_")) in keys and _is_plain(value)
+    }
+
+
+def _is_plain(value: object) -> bool:
+    values = value if isinstance(value, list) else [value]
+    return all(isinstance(one, str | int | None) for one in values)
 
 
 def _config(user_data: str) -> dict[str, object]:

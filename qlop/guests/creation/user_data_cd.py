@@ -33,7 +33,7 @@ def cd(vm: DesiredGuest, text: str) -> DesiredImage:
     config = {
         "hostname": options["name"].partition(".")[0],
         "manage_etc_hosts": True,
-        "user": options["ciuser"],
+        "user": kept_settings.default_user(text, options["ciuser"]),
         "ssh_authorized_keys": options["sshkeys"].splitlines(),
         "power_state": {"mode": "poweroff", "condition": _HAS_SUCCEEDED},
     }

@@ -1,6 +1,7 @@
 """Recognise a source whose spelling has changed: its mirror, its checksum, or its line ends."""
 
 import re
+from urllib.parse import unquote
 
 from qlop.model.desired.features.images import DesiredImage, public
 from qlop.model.desired.source_name import source_name
@@ -9,9 +10,13 @@ from qlop.model.desired.user_data_name import split_user_data, with_user_data
 from qlop.model.observed.last_known import KnownSource
 
 _FILE = re.compile(r"\.(img|raw|qcow2|vmdk|tar|tgz)(\.\w+)?$")
-_SELECTS = re.compile(r"[?&](v|ver|version\w*|id|ref|tag|release|build|file|path)=", re.IGNORECASE)
+_SELECTS = re.compile(
+    r"[?&](v|ver|version\w*|generation|id|ref|tag|release|build|file|path)=", re.IGNORECASE
+)
 """Keys of a query that choose the file. Other keys, such as a signature, only give access."""
 _NO_VERSION = re.compile(r"x86[_-]64|(amd|arm|aarch|x)64|qcow2|bz2|ext4")
+_TOP_FOLDER = re.compile(r"^((pub|vault|archives?|images|cdimage|mirrors?)/)+")
+"""Other folders of one server may be variants of an image, such as ``bios`` and ``uefi``."""
 _CHANNEL = re.compile(r"\b(?:stable|beta|alpha|lts|testing|daily|nightly)\b")
 
 
@@ -57,7 +62,7 @@ def is_same_file(url: str, checksum: str, image: DesiredImage) -> bool:
         return checksum == image.checksum
     if url and url == public(image.url):
         return True
-    old, new = (re.split(r"[?#]", one)[0] for one in (url, image.url))
+    old, new = (unquote(re.split(r"[?#]", one)[0]) for one in (url, image.url))
     if not all(one.startswith(("http://", "https://")) for one in (old, new)):
         return False
     return bool(_FILE.search(new)) and not _SELECTS.search(image.url) and _is_mirror(old, new)
@@ -67,7 +72,7 @@ def _is_mirror(one: str, other: str) -> bool:
     """Return whether two servers have the same file. Its version is in its name or its folders."""
     short, long = sorted((one.split("/")[2:], other.split("/")[2:]), key=len)
     if short[0] == long[0] or short[-1] != long[-1]:
-        return short == long
+        return len({_TOP_FOLDER.sub("", "/".join(parts[1:])) for parts in (short, long)}) == 1
     if {*_CHANNEL.findall(one)} != {*_CHANNEL.findall(other)}:
         return False
     first, second = ({*filter(_has_version, parts[1:-1])} for parts in (short, long))

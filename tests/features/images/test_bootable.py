@@ -9,8 +9,10 @@ import tarfile
 import pytest
 
 from pvesim.core.mirror import MirrorFile
+from qlop.ports import ErrorKind, PortError
 from tests import virtual_time
 from tests.features.images.site import CLUSTER, DOWNLOADED, FOLDER, Site, download, manifests
+from tests.simulated.mirrors import SimMirrors
 
 QCOW2 = b"QFI\xfb\0\0\0\3" + bytes(1000)
 RAW = bytes(510) + b"\x55\xaa" + bytes(512)
@@ -138,3 +140,20 @@ def test_clone_gets_the_format_that_its_manifest_needs(more, ending):
     virtual_time.run(site.run(60))
 
     assert config_of(site)["scsi0"].partition(",")[0].endswith(ending)
+
+
+@pytest.mark.parametrize(("failures", "content"), [(2, ZIP), (9, RAW)], ids=["short", "lasting"])
+def test_first_bytes_are_requested_again_after_a_failure(failures, content, monkeypatch):
+    errors, works = [PortError(ErrorKind.NOT_FOUND, "ERROR 503")] * failures, SimMirrors.open
+
+    def busy(self, url, **options):
+        if url.endswith(".raw") and errors:
+            raise errors.pop()
+        return works(self, url, **options)
+
+    monkeypatch.setattr(SimMirrors, "open", busy)
+    site = site_with("b.raw", content)
+
+    virtual_time.run(site.run(40))
+
+    assert site.is_ready if content == RAW else "zip archive" in site.held.message

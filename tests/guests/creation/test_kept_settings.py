@@ -6,7 +6,9 @@ import subprocess
 import pytest
 import yaml
 
+from qlop.guests.creation import user_data_cd
 from qlop.guests.creation.kept_settings import in_template, in_vm
+from tests import builders
 
 pytestmark = pytest.mark.real
 
@@ -69,3 +71,20 @@ def test_mounts_of_a_template_lose_the_mark_of_cloud_init(tmp_path):
     saved(in_template(CONFIG + "mounts: [['nas:/a', /a, nfs, ro]]"), tmp_path)
 
     assert (tmp_path / "fstab").read_text() == "nas:/a /a nfs ro 0 0\n"
+
+
+@pytest.mark.parametrize(
+    ("users", "user"),
+    [
+        ("[{name: ani, sudo: false}]", {"name": "ani", "sudo": False, "groups": ""}),
+        ("{ani: {lock-passwd: false}}", {"name": "ani", "lock_passwd": False}),
+        ("[{name: ani, shell: /bin/sh, gecos: 2020-01-01}]", {"name": "ani", "shell": "/bin/sh"}),
+        ("[{name: budi, sudo: false}]", "ani"),
+    ],
+)
+def test_entry_of_the_user_overrides_the_defaults_of_the_image(users, user):
+    vm = builders.desired_guest(options={"ciuser": "ani"})
+
+    files = dict(user_data_cd.cd(vm, f"{CONFIG}users: {users}").cd_files)
+
+    assert yaml.safe_load(yaml.safe_load(files["vendor-data"])[1]["content"])["user"] == user

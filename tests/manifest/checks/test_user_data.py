@@ -7,6 +7,7 @@ import pytest
 
 from qlop.guests.creation.cloud_init_cd import cd
 from qlop.manifest.load import load
+from qlop.manifest.schema.guest.user_data import problems
 from qlop.model.desired.state import user_data_of
 from qlop.model.privileges import Feature
 from qlop.planner.required_privileges import required_features
@@ -226,3 +227,40 @@ def test_file_that_was_too_large_to_read_is_called_too_large():
         tree = trees.tree(trees.CLUSTER, document)
 
         assert "more than" in trees.only(load(replace(tree, files=(*tree.files, unread)))).text
+
+
+@pytest.mark.parametrize(
+    ("text", "remedy"),
+    [
+        ("runcmd: [cp /home/a/.ssh/authorized_keys /root/.ssh/]", "disable_root: false"),
+        ("runcmd: [rm /etc/sudoers.d/90-cloud-init-users]", "users: [{name: a, sudo: false}]"),
+        ("runcmd: [usermod -p $HASH a]", "users: [{name: a, lock_passwd: false}]"),
+        (
+            "cloud_final_modules:\n- [scripts-user, always]",
+            "- scripts_vendor\n- power-state-change",
+        ),
+    ],
+)
+def test_warning_about_the_next_boot_ends_with_its_remedy(text, remedy):
+    text = f"#cloud-config\n{text}\n"
+
+    assert [one.is_error for one in problems(text, is_template=False)] == [False]
+    assert [*problems(text + remedy, is_template=False)] == []
+
+
+@pytest.mark.parametrize(
+    ("command", "count"),
+    [
+        ("touch /etc/cloud/cloud-init.disabled", 1),
+        ("cloud-init clean --logs", 1),
+        ("apt-get purge -y cloud-init", 1),
+        ("systemctl mask cloud-init.service", 1),
+        ("rm -rf /var/lib/cloud/*", 1),
+        ("rm -f /etc/cloud/cloud-init.disabled", 0),
+        ("apt-get purge cloud-initramfs-growroot", 0),
+    ],
+)
+def test_command_that_disables_cloud_init_gets_a_warning(command, count):
+    found = problems(f"#!/bin/sh\n{command}\n", is_template=False)
+
+    assert [one.is_error for one in found] == [False] * count

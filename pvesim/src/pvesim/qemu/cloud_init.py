@@ -180,7 +180,8 @@ def _write_files(session: Session, config: Mapping[str, Any]) -> None:
 
 
 def _add_keys(session: Session, config: Mapping[str, Any]) -> None:
-    default = {"name": config.get("user", "debian"), **config}
+    named = config.get("user", "debian")
+    default = {"name": named.get("name", "debian") if isinstance(named, dict) else named, **config}
     for user in [default, *(one for one in config.get("users") or () if isinstance(one, dict))]:
         home = "/root" if user["name"] == "root" else f"/home/{user['name']}"
         if keys := user.get("ssh_authorized_keys"):

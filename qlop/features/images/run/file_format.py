@@ -2,13 +2,15 @@
 
 import asyncio
 import re
-from contextlib import suppress
+from collections.abc import Callable
+from datetime import timedelta
 
 from qlop.model.desired.features.images import Content, DesiredImage
-from qlop.ports import ErrorKind, Mirrors, PortError
+from qlop.ports import Clock, ErrorKind, Mirrors, PortError
 
 HEAD_BYTES = 512
 TIMEOUT_S = 15
+_PAUSES_S = (1, 5, 0)
 
 _DISKS = {"qcow2": rb"QFI\xfb", "vmdk": rb"KDMV", "raw": rb".{510}\x55\xaa"}
 _REFUSED = {
@@ -40,17 +42,30 @@ def stored_as(image: DesiredImage, volume: str, head: bytes | None) -> str:
     return f"{volume}.{found}" if is_other else volume
 
 
-async def read_head(mirrors: Mirrors, image: DesiredImage) -> bytes | None:
+async def read_head(
+    mirrors: Mirrors, image: DesiredImage, clock: Clock, report: Callable[[str], None]
+) -> bytes | None:
     """Return the first bytes of a file that a node downloads.
 
-    None for the archive of a container, and if only the node can reach the server.
+    None for the archive of a container, and if all attempts fail: the node may still get the file.
     """
     if image.content is Content.ARCHIVE:
         return None
-    with suppress(PortError, TimeoutError):
-        async with asyncio.timeout(TIMEOUT_S), mirrors.open(image.url, is_verified=True) as file:
-            head = b""
-            while len(head) < HEAD_BYTES and (part := await file.read()):
-                head += part
-            return head[:HEAD_BYTES]
+    for pause_s in _PAUSES_S:
+        try:
+            async with (
+                asyncio.timeout(TIMEOUT_S),
+                mirrors.open(image.url, is_verified=True) as file,
+            ):
+                head = b""
+                while len(head) < HEAD_BYTES and (part := await file.read()):
+                    head += part
+                return head[:HEAD_BYTES]
+        except (PortError, TimeoutError) as error:
+            if not pause_s or re.search(r"ERROR 40[134]$", str(error)):
+                report(
+                    f"the format of the file is not checked: {str(error) or 'no answer in time'}"
+                )
+                break
+        await clock.sleep(timedelta(seconds=pause_s))
     return None

@@ -70,7 +70,8 @@ class Transfers:
                     yield image_calls.upload(node, stored, file)
         else:
             url, checksum = await self._origin(image, node)
-            stored = stored_as(image, volume, await read_head(self._unpacker.mirrors, image))
+            head = await read_head(self._unpacker.mirrors, image, self._clock, report)
+            stored = stored_as(image, volume, head)
             await self._check_space(node, volume, await self._size(node, url), "no space")
             yield image_calls.download(node, stored, url, checksum)
 

@@ -91,9 +91,28 @@ _DOUBTFUL = {
         "has a key that PVE's drive overrides after the first boot",
         "remove it; a VM has the name of its guest, and the domain in dns.search",
     ),
+    r"""(?:touch |> ?|path: |touch["']?, )["']?/etc/cloud/cloud-init\.disabled|cloud-init,? clean"""
+    r"|\b(?:purge|remove|erase|disable|mask),? (?:[\w.,-]{1,40} ){0,9}cloud-init(?![\w-])"
+    r"|\brm -\w+ /var/lib/cloud(?:/instances?)?/?(?![\w/-])": Problem(
+        "contradiction",
+        "disables or resets cloud-init, so qlop may not see a success",
+        "remove it; the next boots need cloud-init, and do not repeat the text",
+    ),
     r"^[ -]*(?:\w+:?)?\xa0": Problem("malformed", "has a no-break space", "type a normal space"),
     "\ufffd": Problem("malformed", "has a character that is not UTF-8", "save the file as UTF-8"),
 }
+_LOGINS = {
+    "disable_root": (
+        r"\b(?:cp|cat|sed|install|rsync)\b.{0,200}/root/\.ssh",
+        "disable_root: false",
+    ),
+    "sudo": (r"sudoers\.d/90-cloud-init-users", "users: [{name: USER, sudo: RULE}]"),
+    "lock[_-]passwd": (
+        r"\busermod (?:-p|-U|--password|--unlock)|\bpasswd (?:-[ud]|--stdin)|\| ?(?:ch)?passwd\b",
+        "users: [{name: USER, lock_passwd: false}]",
+    ),
+}
+"""The commands that the next boot undoes without this key, and the line to write."""
 
 
 def is_snippet(value: str) -> bool:
@@ -119,6 +138,29 @@ def problems(text: str, *, is_template: bool) -> Iterator[Problem]:
     for pattern, (code, what, hint, _) in _DOUBTFUL.items():
         if match := re.search(pattern, _COMMENT.sub("", text), re.IGNORECASE | re.MULTILINE):
             yield Problem(code, f"line {_line(match)} of userData {what}", hint, is_error=False)
+    if not is_template:
+        yield from _undone_logins(_COMMENT.sub("", text))
+
+
+def _undone_logins(text: str) -> Iterator[Problem]:
+    for key, (command, line) in _LOGINS.items():
+        if (found := re.search(command, text)) and not re.search(rf"""\b{key}["']?:""", text):
+            message = (
+                f"line {_line(found)} of userData changes a login, which the next boot may undo"
+            )
+            yield Problem("no-effect", message, f"write in #cloud-config: {line}", is_error=False)
+
+
+def _missing_modules(name: str, modules: object, *, is_template: bool) -> Iterator[Problem]:
+    if not isinstance(modules, list):
+        return
+    names = (one[0] if isinstance(one, list) and one else one for one in modules)
+    listed = {one.replace("-", "_") for one in names if isinstance(one, str)}
+    needed = ["scripts_vendor"] if is_template else ["scripts_vendor", "power_state_change"]
+    if missing := " and ".join(one for one in needed if one not in listed):
+        message = f"cloud_final_modules in {name} lacks {missing}, which qlop needs"
+        hint = f"remove cloud_final_modules, or add {missing}"
+        yield Problem("contradiction", message, hint, is_error=False)
 
 
 def _line(found: re.Match[str]) -> int:
@@ -175,6 +217,7 @@ def _config_problems(name: str, text: str, *, is_template: bool) -> Iterator[Pro
         message = f"with {key} in {name}, qlop may not see the end of the first boot"
         hint = "remove it" if key == "vendor_data" else _NO_REBOOT
         yield Problem("contradiction", message, hint, is_error)
+    yield from _missing_modules(name, config.get("cloud_final_modules"), is_template=is_template)
     top = yaml.compose(text, yaml.SafeLoader)
     for key, commands in top.value if top is not None else ():
         if key.value in ("runcmd", "bootcmd") and isinstance(commands, yaml.SequenceNode):
