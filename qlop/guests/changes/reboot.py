@@ -65,7 +65,8 @@ def plan_reboot(
             builder.possibly_disrupted.add(want.name)
         return Proposal()
     known = can_start.of_contents(can_start.needs_of(guest), guest.node, builder.capacity)
-    if held := can_start.reboot_hold(guest, known):  # The other obstacles need more reads.
+    held = can_start.reboot_hold(guest, known)  # The other obstacles need more reads.
+    if can_start.unless_emergency(builder, want.name, want.service, guest, held):
         return Proposal(held=held)
     return allowed_changes.apply_policy(builder, want, step, mode)
 

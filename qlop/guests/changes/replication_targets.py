@@ -8,6 +8,7 @@ from collections.abc import Mapping
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.ownership.marks import config_of
 from qlop.model.guest.guest import Disk, GuestKind
+from qlop.model.guest.node_device import owner_of
 from qlop.model.ids import NodeName, StorageId
 from qlop.model.observed import survive
 from qlop.model.observed.cluster_object import is_ours
@@ -48,7 +49,13 @@ def is_replicable(storage: StorageId | None, guest: ObservedGuest, observed: Obs
 
 def is_in_jobs(disk: Disk, guest: ObservedGuest, observed: Observed) -> bool:
     """Return whether the jobs of a guest, if it has any, copy a disk."""
-    return disk.properties.get("replicate") != "0" and is_replicable(disk.storage, guest, observed)
+    is_skipped = disk.properties.get("replicate") == "0" or has_other_owner(disk, guest)
+    return not is_skipped and is_replicable(disk.storage, guest, observed)
+
+
+def has_other_owner(disk: Disk, guest: ObservedGuest) -> bool:
+    """Return whether a volume has another VMID. ``get_replicatable_volumes`` of PVE skips it."""
+    return owner_of(disk.volume) not in {None, guest.vmid}
 
 
 def unread_hold(builder: PlanBuilder, guest: ObservedGuest, what: str = "moved") -> Held | None:

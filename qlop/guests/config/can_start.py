@@ -9,17 +9,18 @@ from enum import IntEnum
 from shlex import quote
 from typing import NamedTuple
 
-from qlop.guests.builder.capacity import Capacity, promised_bytes
+from qlop.guests.builder.capacity import Capacity, promised_bytes, used_devices
 from qlop.guests.builder.missing_privilege import VNET
-from qlop.guests.config import device_check
+from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.config import combinations, device_check
 from qlop.guests.ownership.marks import config_of
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest import hotplug, node_device, node_ties, portability, start_needs
-from qlop.model.guest.guest import Power
+from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.start_needs import StartNeeds
-from qlop.model.ids import NodeName, StorageId
+from qlop.model.ids import GuestName, NodeName, ServiceName, StorageId
 from qlop.model.observed.node_offers import Bridge, Site
-from qlop.model.observed.reading import Known
+from qlop.model.observed.reading import Absent, Known
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.verdict import Held, Hold
 
@@ -46,6 +47,8 @@ class Obstacle(NamedTuple):
     text: str
     remedy: str
     weight: Weight = Weight.LASTING
+    fails: bool | None = None
+    """Whether the start fails for certain, if this does not follow from the weight."""
 
 
 def obstacle(
@@ -84,13 +87,62 @@ def of_contents(needs: StartNeeds, node: NodeName, capacity: Capacity) -> Iterat
             yield found
 
 
-def reboot_hold(guest: ObservedGuest, among: Iterable[Obstacle]) -> Held | None:
-    """Return the hold for the first certain obstacle. A token may not see a bridge or mapping."""
+def of_config(guest: ObservedGuest) -> Iterator[Obstacle]:
+    """Yield the conflicts among values with which a VM does not run yet. No node can start it."""
+    have = config_of(guest)
+    if guest.kind is GuestKind.VM and (have.pending or guest.power is Power.STOPPED):
+        remedy = (
+            "Correct the values in the manifest or in PVE, or revert the pending change in PVE."
+        )
+        for why in combinations.against_start(have):
+            yield Obstacle(Hold.UNSUPPORTED_CHANGE, f"refuses its settings ({why})", remedy)
+
+
+def of_pending_devices(guest: ObservedGuest, capacity: Capacity) -> Iterator[Obstacle]:
+    """Yield the pending PCI devices with which other guests of the node run."""
+    have = config_of(guest)
+    for device in sorted(used_devices(guest) - node_device.exclusive(have.in_effect)):
+        users = [
+            vmid
+            for vmid, one in sorted(capacity.observed.guests.items())
+            if one.node == guest.node and one.power is Power.RUNNING and vmid != guest.vmid
+            if isinstance(one.config, Known)
+            for _ in range(node_device.exclusive(one.config.value.in_effect)[device])
+        ]
+        found = capacity.mapping(device) if device.is_mapped else None
+        is_raw = not device.is_mapped
+        supply = found.value.devices.get(guest.node, 0) if isinstance(found, Known) else is_raw
+        if (
+            device.kind == "pci"
+            and users
+            and 0 < supply < len(users) + used_devices(guest)[device]
+        ):
+            text = f"needs the {device} for guest {users[0]}"
+            yield Obstacle(Hold.NO_DEVICE, text, device_check.REMEDY)
+
+
+def reboot_hold(
+    guest: ObservedGuest, among: Iterable[Obstacle], lead: str = "Not rebooted, because the start"
+) -> Held | None:
+    """Return the hold for the first obstacle with which the start fails for certain."""
     for found in among:
-        if found.weight >= (Weight.PASSING if found.reason is Hold.NO_STORAGE else Weight.LASTING):
-            text = f"Not rebooted, because the start would fail: node {guest.node} {found.text}."
+        least = Weight.PASSING if found.reason is Hold.NO_STORAGE else Weight.LASTING
+        if found.weight >= least if found.fails is None else found.fails:
+            text = f"{lead} would fail: node {guest.node} {found.text}."
             return Held(reason=found.reason, message=text, remedy=found.remedy)
     return None
+
+
+def unless_emergency(
+    builder: PlanBuilder,
+    name: GuestName,
+    service: ServiceName,
+    guest: ObservedGuest,
+    held: Held | None,
+) -> Held | None:
+    """Return the hold, or None if an emergency covers the guest."""
+    scopes = (order.scope for order in builder.orders.emergencies)
+    return None if any(one.covers(name, service, (guest.node,)) for one in scopes) else held
 
 
 def needs_of(guest: ObservedGuest, want: DesiredGuest | None = None) -> StartNeeds:
@@ -150,7 +202,9 @@ def _of_devices(
             # An existing guest may have a mapping that the token does not see.
             weight = Weight.UNKNOWN if needs.home else Weight.PASSING
             weight = Weight.LASTING if isinstance(found, Known) else weight
-            yield Obstacle(Hold.NO_DEVICE, text, device_check.REMEDY, weight)
+            is_absent = node == needs.home and isinstance(found, Absent)
+            is_gone = is_absent and _may("Mapping.Use", device.path, capacity)
+            yield Obstacle(Hold.NO_DEVICE, text, device_check.REMEDY, weight, is_gone or None)
         elif (fault := device_check.fault(device, node, capacity)) is None:
             yield Obstacle(Hold.NO_DEVICE, f"has not checked the {device}", _READ, Weight.UNKNOWN)
         elif fault and needs.runs:
@@ -159,6 +213,11 @@ def _of_devices(
     arrives = needs.runs and node != needs.home and (needs.mappings or needs.home is None)
     if arrives and (text := device_check.taken(needs.options, node, capacity, rivals)):
         yield Obstacle(Hold.NO_DEVICE, text, device_check.REMEDY, Weight.IN_USE)
+
+
+def _may(privilege: str, path: str, capacity: Capacity) -> bool:
+    rights = capacity.token_rights()
+    return rights is not None and not rights.lacks(privilege, path)
 
 
 def _of_settings(needs: StartNeeds, node: NodeName, capacity: Capacity) -> Iterator[Obstacle]:
@@ -239,9 +298,13 @@ def _of_bridges(needs: StartNeeds, node: NodeName, capacity: Capacity) -> Iterat
             # A bridge that no node lists may be a VNet that the token can't see.
             is_seen = any(nic["bridge"] in found for found in site.bridges.values())
             remedy = f"Create or correct the bridge on {node}. {'' if is_seen else VNET}".strip()
-            yield Obstacle(
-                Hold.NO_BRIDGE, text, remedy, Weight.LASTING if is_seen else Weight.PASSING
-            )
+            # ``tap_plug`` (PVE/Network.pm) does not read the VLAN list of a Linux bridge.
+            open_ = {name: replace(one, vlans=()) for name, one in site.bridges[node].items()}
+            fatal = bridge_problem(nic, open_) if node == needs.home else ""
+            is_local = is_seen or nic["bridge"].startswith("vmbr")
+            fails = bool(fatal) and (is_local or _may("SDN.Use", "/sdn/zones/*", capacity))
+            weight = Weight.LASTING if is_seen else Weight.PASSING
+            yield Obstacle(Hold.NO_BRIDGE, fatal or text, remedy, weight, fails)
         elif bridge_problem(nic, site.bridges[node], is_new=True) and _differs(
             needs, nic, node, site
         ):
@@ -295,11 +358,24 @@ def _of_volume(volume: str, node: NodeName, capacity: Capacity) -> Iterator[Obst
         yield _of_disk(volume, is_certain=bool(rights and rights.sees_disks(owner, storage)))
 
 
-def of_shared_disks(guest: ObservedGuest, capacity: Capacity) -> Iterator[Obstacle]:
-    """Yield the lost or unread disks of an HA guest. They are the same on each node."""
+def of_shared_disks(
+    guest: ObservedGuest, node: NodeName, capacity: Capacity
+) -> Iterator[Obstacle]:
+    """Yield the shared disks of an HA guest, and the copies of others, that a node does not list."""
     for _, disk in sorted(config_of(guest).disks.items()):
-        if not (exists := capacity.observed.offers.shared_disks.get(disk.volume, True)):
+        exists = capacity.observed.offers.shared_disks.get((disk.volume, node), True)
+        if exists or disk.storage is None:
+            continue
+        store = capacity.observed.storages.get((disk.storage, node))
+        if exists is None or node == guest.node:
             yield _of_disk(disk.volume, is_certain=exists is False)
+        elif store and store.shared:
+            remedy = f"Connect {store.storage} on {node}, or move the disk. The option Shared does not share a local storage."
+            yield Obstacle(Hold.NO_STORAGE, f"does not see the volume {disk.volume}", remedy)
+        else:  # The next run of the job may bring it, as for a new disk.
+            remedy = "Click Schedule now under Replication of the guest in PVE, and read the log."
+            text = f"has no copy of {disk.volume}"
+            yield Obstacle(Hold.NO_STORAGE, text, remedy, Weight.UNKNOWN)
 
 
 def _of_disk(volume: str, *, is_certain: bool) -> Obstacle:

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from qlop.guests.config import combinations, config_diff, drives
-from qlop.model.desired.state import CloneSource, DesiredGuest, DesiredNic
+from qlop.model.desired.state import CloneSource, DesiredDisk, DesiredGuest, DesiredNic
 from qlop.model.guest.device import CLOUD_INIT_VOLUME
 from qlop.model.guest.guest import Disk, GuestKind, Nic
 from qlop.model.guest.option import merged, render
@@ -106,7 +106,7 @@ def clone_diff(want: DesiredGuest, have: GuestConfig) -> config_diff.ConfigDiff:
 
 
 def as_cloned(want: DesiredGuest, template: ObservedGuest) -> DesiredGuest:
-    """Return the guest with the options and NICs of its template, and only its new disks."""
+    """Return the guest with the options, NICs and CDs of its template, and only its new disks."""
     if not isinstance(template.config, Known):
         return want
     have = template.config.value
@@ -115,9 +115,21 @@ def as_cloned(want: DesiredGuest, template: ObservedGuest) -> DesiredGuest:
         found if not isinstance(found := options.get("cicustom", {}), str) else {}
         for options in (want.options, have.options)
     ]
+    cds = {
+        slot: DesiredDisk(
+            slot=slot, size_bytes=None, volume=one.volume, properties={"media": "cdrom"}
+        )
+        for slot, one in have.disks.items()
+        if ":iso/" in one.volume and all(disk.slot != slot for disk in want.disks)
+    }
+    new = (
+        disk
+        for disk in want.disks
+        if disk.slot not in have.disks or (disk.is_cd_drive and ":iso/" in (disk.volume or ""))
+    )
     return replace(
         want,
-        disks=tuple(disk for disk in want.disks if disk.slot not in have.disks),
+        disks=(*new, *cds.values()),
         options={
             **have.options,
             **want.options,

@@ -33,6 +33,14 @@ def hold_back(diff: ConfigDiff, kind: GuestKind, have: GuestConfig) -> None:
     diff.leave_out(set(_for_next_write(diff, kind, have)))
 
 
+def against_start(have: GuestConfig) -> Iterator[str]:
+    """Yield why PVE can't start a VM with its stored options. Other conflicts only stop a write."""
+    for options, why, _ in _vm_conflicts(ConfigDiff(), have):
+        is_paged = "hotplug" in options and have.options.get("hugepages")  # See ``can_start``.
+        if not is_paged and options not in ({"balloon", "memory"}, {"cpu"}, {"boot"}):
+            yield why
+
+
 def options_after(diff: ConfigDiff, have: GuestConfig) -> Mapping[str, OptionValue]:
     """Return the options of a VM after the writes."""
     kept = {key: value for key, value in have.options.items() if key not in diff.delete}

@@ -98,10 +98,10 @@ def of_hardware(kind: GuestKind, options: Options, disks: Sequence[Disk] | None)
     )
 
 
-def own_disks(vmid: int, disks: Iterable[Disk]) -> list[str]:
-    """Return the volumes that PVE lists for a VMID. It makes a cloud-init drive at each start."""
+def own_disks(disks: Iterable[Disk]) -> list[str]:
+    """Return the volumes that PVE lists by their VMID. It makes a cloud-init drive at each start."""
     volumes = (disk.volume for disk in disks if disk.storage and not is_cloud_init_drive(disk))
-    return sorted(one for one in volumes if node_device.owner_of(one) == vmid)
+    return sorted(one for one in volumes if node_device.owner_of(one) and ":iso/" not in one)
 
 
 def is_among(volume: str, listed: Collection[str]) -> bool:

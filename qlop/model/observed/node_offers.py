@@ -78,5 +78,7 @@ class NodeOffers:
     token_rights: TokenRights | None = None
     machines: Mapping[NodeName, frozenset[str]] = field(default_factory=dict, repr=False)
     """The machine versions of each node's QEMU."""
-    shared_disks: Mapping[str, bool | None] = field(default_factory=dict, repr=False)
-    """Whether each disk of an HA guest exists on its shared storage, None if this is unknown."""
+    shared_disks: Mapping[tuple[str, NodeName], bool | None] = field(
+        default_factory=dict, repr=False
+    )
+    """Whether a node lists a shared disk of an HA guest or its copy, None if this is unknown."""

@@ -179,7 +179,7 @@ class AnswerReader:
         self, observed: Observed, wanted: WantedReads, overview: Overview
     ) -> Observed:
         """Return the observation with the answers that need its guests: offers, Ceph, backups."""
-        await self._offers.read_due(observed.taken_at, wanted.questions, observed.guests, overview)
+        await self._offers.read_due(observed, wanted.questions, overview)
         await self._ceph.read_due(observed, wanted=wanted.questions.ha_services)
         read_at = {**observed.read_at, **self._offers.read_at, **self._ceph.read_at}
         observed = replace(

@@ -10,7 +10,7 @@ from qlop.model.guest import start_needs
 from qlop.model.ids import NodeName, VmId
 from qlop.model.observed.node_offers import NodeOffers
 from qlop.model.observed.reading import Known
-from qlop.model.observed.state import ObservedGuest
+from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.plan.questions import Questions
 from qlop.observer.plan_questions.mappings import MappingReader
 from qlop.observer.plan_questions.shared_disks import SharedDiskReader
@@ -35,19 +35,14 @@ class OfferReader:
         self.read_at: ReadTimes = {}
         self.found = NodeOffers()
 
-    async def read_due(
-        self,
-        now: datetime,
-        asked: Questions,
-        guests: Mapping[VmId, ObservedGuest],
-        overview: Overview,
-    ) -> None:
+    async def read_due(self, observed: Observed, asked: Questions, overview: Overview) -> None:
         """Read the offers. An offline node keeps its last ones, so that HA rules stay the same."""
         if not asked.node_limits or len(overview.online) < 2:
             return
+        now, guests = observed.taken_at, observed.guests
         if guests is not self._guests:
             self._note_needs(guests)
-        await self._disks.read_due(now, guests if asked.ha_services else {}, overview)
+        await self._disks.read_due(observed, wanted=asked.ha_services)
         if self._disks.found != self.found.shared_disks:
             self.found = replace(self.found, shared_disks=self._disks.found)
         needed = replace(self._needed, cpus=True) if asked.ha_services else self._needed

@@ -1,23 +1,27 @@
-"""Check that the disks of HA guests exist on their shared storages.
+"""Check that the disks of HA guests exist for the nodes that may have to start them.
 
 A running guest keeps a deleted file open, so only its next start would show the loss.
 """
 
 import asyncio
-from collections.abc import Mapping
+from collections.abc import Iterator
 from datetime import datetime
 
 from qlop.features.drain.run.read_node_limits import PERIOD, SHORT_PERIOD
-from qlop.model.guest import start_needs
-from qlop.model.ids import StorageId, VmId
+from qlop.model.guest import node_device, start_needs
+from qlop.model.ids import NodeName, StorageId, VmId
 from qlop.model.observed.reading import Known
-from qlop.model.observed.state import ObservedGuest
+from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.observer.plan_questions.token_rights import TokenRightsReader
 from qlop.ports import PveApi
 from qlop.pve.calls import read_calls
 from qlop.pve.parsers import parse_site
 from qlop.pve.reads import api_reads
-from qlop.pve.reads.assemble import Overview
+
+_SERVERS = frozenset({"nfs", "cifs", "glusterfs", "cephfs", "rbd", "zfs"})
+"""Storage types that are the same wherever they are active. For others, "Shared" is only a flag."""
+
+_Place = tuple[str, NodeName]
 
 
 class SharedDiskReader:
@@ -25,44 +29,59 @@ class SharedDiskReader:
 
     def __init__(self, api: PveApi) -> None:
         self._api, self._rights = api, TokenRightsReader(api)
-        self._read_at: dict[str, datetime] = {}
-        self.found: dict[str, bool | None] = {}
-        """Whether each volume exists, None if this is unknown."""
+        self._read_at: dict[_Place, datetime] = {}
+        self._synced_at: dict[_Place, datetime | None] = {}
+        self.found: dict[_Place, bool | None] = {}
+        """Whether a node lists a volume, None if this is unknown."""
 
-    async def read_due(
-        self, now: datetime, guests: Mapping[VmId, ObservedGuest], overview: Overview
-    ) -> None:
-        """Read the lists that are due."""
-        lists: dict[tuple[VmId, StorageId], list[str]] = {}
-        for vmid, guest in guests.items():
-            if guest.ha_state and isinstance(guest.config, Known):
-                for volume in start_needs.own_disks(vmid, guest.config.value.disks.values()):
-                    storage = StorageId(volume.partition(":")[0])
-                    if (store := overview.storages.get((storage, guest.node))) and store.shared:
-                        lists.setdefault((vmid, storage), []).append(volume)
-        self.found = {one: self.found.get(one) for volumes in lists.values() for one in volumes}
-        self._read_at = {one: at for one, at in self._read_at.items() if one in self.found}
-        reads = (
-            self._read(now, guests[vmid], storage, volumes)
-            for (vmid, storage), volumes in lists.items()
-            if guests[vmid].node in overview.online
-            and any(self._is_due(one, now) for one in volumes)
-        )
-        await asyncio.gather(*reads)
+    async def read_due(self, observed: Observed, *, wanted: bool) -> None:
+        """Read the lists that are due. A missing copy is also due after each run of its job."""
+        guests = (one for one in observed.guests.values() if one.ha_state) if wanted else ()
+        now, places = observed.taken_at, dict(one for g in guests for one in _places(g, observed))
+        self.found = {one: self.found.get(one) for one in places}
+        self._read_at = {
+            one: at
+            for one, at in self._read_at.items()
+            if one in places and (self.found[one] or places[one] == self._synced_at[one])
+        }
+        self._synced_at = places
+        lists: dict[tuple[NodeName, StorageId, VmId], list[str]] = {}
+        for volume, node in places:
+            if observed.is_online(node) and self._is_due((volume, node), now):
+                storage, owner = volume.partition(":")[0], node_device.owner_of(volume) or 0
+                lists.setdefault((node, StorageId(storage), VmId(owner)), []).append(volume)
+        await asyncio.gather(*(self._read(now, *key, volumes) for key, volumes in lists.items()))
 
-    def _is_due(self, volume: str, now: datetime) -> bool:
-        period = PERIOD if self.found[volume] else SHORT_PERIOD
-        return volume not in self._read_at or abs(now - self._read_at[volume]) >= period
+    def _is_due(self, place: _Place, now: datetime) -> bool:
+        period = PERIOD if self.found[place] else SHORT_PERIOD
+        return place not in self._read_at or abs(now - self._read_at[place]) >= period
 
     async def _read(
-        self, now: datetime, guest: ObservedGuest, storage: StorageId, volumes: list[str]
+        self, now: datetime, node: NodeName, storage: StorageId, owner: VmId, volumes: list[str]
     ) -> None:
-        call = read_calls.storage_volumes(guest.node, storage, guest.vmid)
+        call = read_calls.storage_volumes(node, storage, owner)
         listed = await api_reads.ask(self._api, call, parse_site.parse_files)
         for one in volumes:
             exists = start_needs.is_among(one, listed.value) if isinstance(listed, Known) else None
             if exists is False:
                 await self._rights.read_due(now, wanted=True)
-                if not (self._rights.found and self._rights.found.sees_disks(guest.vmid, storage)):
+                if not (self._rights.found and self._rights.found.sees_disks(owner, storage)):
                     exists = None
-            self.found[one], self._read_at[one] = exists, now
+            self.found[one, node], self._read_at[one, node] = exists, now
+
+
+def _places(guest: ObservedGuest, observed: Observed) -> Iterator[tuple[_Place, datetime | None]]:
+    """Yield where the volumes of a guest must be, with the time of the copy if they are copies."""
+    disks = guest.config.value.disks.values() if isinstance(guest.config, Known) else ()
+    jobs = observed.replication.value if isinstance(observed.replication, Known) else {}
+    for volume in start_needs.own_disks(disks):
+        store = observed.storages.get((StorageId(volume.partition(":")[0]), guest.node))
+        if store and store.shared:
+            for node in (guest.node,) if store.plugin in _SERVERS else observed.nodes:
+                if (store.storage, node) in observed.storages:
+                    yield (volume, node), None
+        elif store and store.plugin == "zfspool":
+            for job in jobs.get(guest.vmid, ()):
+                target = job.source if job.target == guest.node else job.target
+                if target and job.synced_at:
+                    yield (volume, target), job.synced_at

@@ -72,13 +72,13 @@ def check_new_volumes(world: World, vmid: int, config: Mapping[str, str]) -> Non
 
 
 def replicatable(world: World, guest: Guest) -> list[Volume]:
-    """Return the volumes to replicate.
+    """Return the volumes to replicate, also pending ones (``foreach_volid``).
 
     Raises:
         ApiError: a volume should be replicated, but its storage does not support it.
     """
     found = []
-    for key, value in sorted(guest.config.items()):
+    for key, value in sorted([*guest.config.items(), *guest.pending.items()]):
         if not (drives.is_drive(key) or drives.is_mount(key) or key.startswith("unused")):
             continue
         if drives.is_cdrom(value) or drives.parse(value).get("replicate") == "0":
@@ -88,7 +88,8 @@ def replicatable(world: World, guest: Guest) -> list[Volume]:
             continue
         if world.storages[volume.storage].type != "zfspool":
             raise ApiError(f"missing replicate feature on volume '{volume.volid}'")
-        found.append(volume)
+        if volume not in found:
+            found.append(volume)
     return found
 
 

@@ -6,16 +6,21 @@ Backups go on until then, in the mode that they had, or without an interruption.
 from collections.abc import Mapping
 
 from qlop.guests.builder import approvals
+from qlop.guests.builder.capacity import Capacity
 from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.config import can_start
+from qlop.guests.gates import failing_start
 from qlop.model.action.action import EditObject
 from qlop.model.action.action_id import action_id
 from qlop.model.desired.change_policy import ChangeMode
 from qlop.model.desired.features.backups import BackupMode, BackupPolicy
 from qlop.model.desired.schedule import pve_calendar_event
 from qlop.model.desired.state import DesiredService
+from qlop.model.guest.guest import Power
 from qlop.model.guest.impact import Impact
 from qlop.model.observed.backup_job import KEEP_ALL, MODE, PRUNE, SCHEDULE, job_of
 from qlop.model.observed.cluster_object import ObservedObject
+from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import Change, PlannedObject
 
 _EFFECTS = {BackupMode.STOP.value: "shuts down", BackupMode.SUSPEND.value: "pauses"}
@@ -82,6 +87,13 @@ def own_mode(builder: PlanBuilder, service: DesiredService, policy: BackupPolicy
         return policy.mode
     request(builder, service, options, None)
     return BackupMode.SNAPSHOT
+
+
+def stop_warnings(guest: ObservedGuest, capacity: Capacity) -> tuple[str, ...]:
+    """Return a warning if a backup in mode ``stop`` would leave a guest down."""
+    found = failing_start.obstacles(guest, capacity) if guest.power is Power.RUNNING else ()
+    held = can_start.reboot_hold(guest, found, "After a backup with mode: stop, the start")
+    return (f"{held.message} {held.remedy}",) if held else ()
 
 
 def _asks(builder: PlanBuilder, service: DesiredService) -> bool:

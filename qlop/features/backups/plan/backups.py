@@ -44,7 +44,9 @@ def plan_backups(
     service = builder.source.desired.services[want.service]
     policy = service.backup
     if policy is None or not backup_jobs.is_made_by_qlop_itself(builder, service, guest.vmid):
-        return Proposal()
+        if policy is None or policy.mode is not BackupMode.STOP:
+            return Proposal()
+        return Proposal(warnings=backup_mode.stop_warnings(guest, builder.capacity.for_failures))
     held = backup_jobs.hold(builder, service)
     listed = job_retention.archives_of(builder.source.observed, guest.vmid, policy.storage)
     if held is not None or not isinstance(listed, Known):
@@ -58,10 +60,14 @@ def plan_backups(
         builder.replan_at(following - builder.source.cluster_ahead)
     due = schedule_times.last_due(policy.schedule, now)
     if due is not None and not any(
-        backup.is_usable and backup.taken_at >= due - SKEW for backup in listed.value
+        backup.is_usable and backup.taken_at >= due - SKEW
+        for backup in listed.value
+        if not builder.source.is_future(backup.taken_at)
     ):
         if is_node_busy(builder, guest):
             return Proposal()
+        if mode is BackupMode.STOP and backup_mode.stop_warnings(guest, builder.capacity):
+            policy = replace(policy, mode=BackupMode.SNAPSHOT)
         return _backup(builder, want, guest, have, policy, due)
     if refusal := backup_jobs.prune_hold(builder, policy):
         is_refused = refusal.reason is Hold.DENIED

@@ -165,9 +165,14 @@ def _of_nodes(
             remedy = f"{found.remedy} Or exclude {node} with spec.placement.nodes."
             into = doubts if found.weight is can_start.Weight.UNKNOWN else certain
             into.append((f"PVE HA may choose {node}, which {found.text}.", remedy))
-    for found in can_start.of_shared_disks(move.guest, builder.capacity):
-        into = doubts if found.weight is can_start.Weight.UNKNOWN else certain
-        into.append((f"The shared storage {found.text}.", found.remedy))
+    for node in (move.guest.node, *chosen[move]):
+        who = (
+            "The shared storage" if node == move.guest.node else f"PVE HA may choose {node}, which"
+        )
+        for found in can_start.of_shared_disks(move.guest, node, builder.capacity):
+            into = doubts if found.weight is can_start.Weight.UNKNOWN else certain
+            into.append((f"{who} {found.text}.", found.remedy))
+    certain += [(f"Each node {one.text}.", one.remedy) for one in can_start.of_config(move.guest)]
     return certain, doubts
 
 

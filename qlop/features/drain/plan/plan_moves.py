@@ -12,6 +12,7 @@ from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal, in_sequence, precondition_of
 from qlop.guests.changes import ha_move, migration, power
 from qlop.guests.config import allowed_changes, can_start
+from qlop.guests.gates import failing_start
 from qlop.guests.ownership.marks import config_of
 from qlop.guests.placement import search
 from qlop.guests.preconditions import suspend
@@ -171,6 +172,10 @@ def migration_to(
 def _allowed(builder: PlanBuilder, move: Move, step: ProposedAction) -> Proposal:
     """Return the next action if it is allowed now. Without a manifest, a restart needs an approval."""
     want = move.want
+    if (move.not_live or step.impact is Impact.DOWNTIME) and (
+        failing := failing_start.move_hold(builder, move.name, move.replica[0], move.guest)
+    ):
+        return Proposal(held=failing)
     if want is None:
         if step.impact is not Impact.DOWNTIME:
             return Proposal(steps=(step,))

@@ -111,7 +111,7 @@ def needs_of(
     ties = [
         held
         for slot in sorted(local)
-        if (held := _tie(disks[slot], local[slot], wanted, is_copied=is_copied))
+        if (held := _tie(disks[slot], local[slot], wanted, guest, is_copied=is_copied))
     ]
     options = have.options if have else want.options
     paths = {slot: (disk.volume, disk.properties) for slot, disk in disks.items()}
@@ -177,7 +177,12 @@ def _is_cloud_init(disk: Disk) -> bool:
 
 
 def _tie(
-    disk: Disk, storage: ObservedStorage, wanted: Survival, *, is_copied: bool
+    disk: Disk,
+    storage: ObservedStorage,
+    wanted: Survival,
+    guest: ObservedGuest | None,
+    *,
+    is_copied: bool,
 ) -> Held | None:
     """Return why no other node gets a disk on a local storage."""
     where, reason = f"{disk.slot} is on {storage.storage}", Hold.NO_STORAGE
@@ -196,6 +201,11 @@ def _tie(
     elif storage.plugin != "zfspool":
         message = f"Disk {where} ({storage.plugin}). PVE can replicate only ZFS."
         remedy = "Move the disk to local ZFS or to a shared storage in PVE, and write this storage in the manifest."
+    elif guest is not None and replication_targets.has_other_owner(disk, guest):
+        message = (
+            f"PVE does not replicate {disk.volume} in {disk.slot}: its name has another VMID."
+        )
+        remedy = "Copy its data to a new disk of the guest, or use a volume on a shared storage."
     elif not is_copied:
         message = f"Disk {where}, and the manifest has no replication."
         remedy = "Write `survive: {maxDataLoss: 5m}`, or add `replication: {every: 15m}`."
