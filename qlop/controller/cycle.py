@@ -329,7 +329,10 @@ class CycleRunner:
         if last is not None and plan is last.plan:
             subjects, nodes = self._subjects, last.status.nodes
         else:
-            subjects = status.subjects(source.desired, observed, source.history, plan)
+            subjects = working.with_earlier_outages(
+                status.subjects(source.desired, observed, source.history, plan),
+                last.status.subjects if last else (),
+            )
             self._subjects = subjects
             nodes = self._nodes(source)
         leading = self.is_leading()

@@ -49,7 +49,6 @@ from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.ids import GuestName, NodeName, PoolId, ServiceName, VmId
 
 DEFAULT_SHUTDOWN = timedelta(minutes=3)
-LEAST_BEFORE_FORCE = timedelta(minutes=1)
 """Three times PVE's default, because a database may need time to write its data."""
 
 
@@ -250,9 +249,7 @@ def _first_guest(
         power=Power.STOPPED if spec.power == "stopped" else Power.RUNNING,
         placement=placement,
         snapshots=backups.snapshots(spec, cluster),
-        shutdown_timeout=max(
-            shutdown.timeout or DEFAULT_SHUTDOWN, LEAST_BEFORE_FORCE * bool(shutdown.then_stop)
-        ),
+        shutdown_timeout=shutdown.timeout or DEFAULT_SHUTDOWN,
         may_stop=bool(shutdown.then_stop),
         change_policy=_change_policy(spec.changes or Changes.with_defaults()),
         windows=_windows(spec, cluster),

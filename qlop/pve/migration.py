@@ -123,13 +123,27 @@ def parse_limits(payload: Json) -> NodeLimits:
         )
         for row in rows_of(payload)
     )
+    together = _merged(groups["positive"])
+    # PVE derives these rules, and does not list them (Rules/ResourceAffinity.pm).
+    apart = groups["negative"] | {
+        f"{name} (through {near}, for guest {vmid})": (others - group) | {vmid}
+        for name, others in groups["negative"].items()
+        for near, group in together.items()
+        if group & others
+        for vmid in sorted(group - others)
+    }
     return NodeLimits(
-        strict=strict,
-        priorities=priorities,
-        apart=groups["negative"],
-        together=groups["positive"],
-        rules=rules,
+        strict=strict, priorities=priorities, apart=apart, together=together, rules=rules
     )
+
+
+def _merged(groups: Mapping[str, frozenset[VmId]]) -> dict[str, frozenset[VmId]]:
+    """Return the groups, with those that share a guest as one."""
+    merged: dict[str, frozenset[VmId]] = {}
+    for name, group in groups.items():
+        joined = [other for other, vmids in merged.items() if vmids & group]
+        merged[", ".join((*joined, name))] = group.union(*map(merged.pop, joined))
+    return merged
 
 
 @reading_of("resources of PVE HA")

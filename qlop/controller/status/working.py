@@ -1,9 +1,11 @@
 """Follow from cycle to cycle which guests don't work, and which were not seen working."""
 
+from dataclasses import replace
 from datetime import datetime, timedelta
 
 from qlop.features.healing.plan.heal_guests import RESTARTING_TASKS
 from qlop.model.evidence import UNSEEN_MAX
+from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Check, Condition
 from qlop.model.history.records import OBSERVATION_TIME_MAX
 from qlop.model.ids import GuestName, VmId
@@ -44,6 +46,21 @@ def _is_seen(source: PlanInput, guest: SubjectStatus) -> bool:
     if not guest.is_working:
         return guest.is_interrupted
     return guest.health is not None or not _checks(source, guest)
+
+
+def with_earlier_outages(found: Guests, before: Guests) -> Guests:
+    """Return the guests. A backup is no planned stop of a guest that was down before it."""
+    down = {
+        one.vmid
+        for one in before
+        if one.power in {Power.STOPPED, Power.PAUSED, Power.SUSPENDED} and not one.is_interrupted
+    }
+    if not down:
+        return found
+    return tuple(
+        replace(one, is_interrupted=False) if one.has_backup_task and one.vmid in down else one
+        for one in found
+    )
 
 
 def reported_unhealthy(

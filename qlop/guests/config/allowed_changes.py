@@ -267,6 +267,7 @@ def waiting_cuts(
         one
         for one in limit_cuts.lowered(diff, guest, have, builder)
         if one.harm
+        and not one.is_mount
         and asking & {want.change_policy.of(key, Impact.DOWNTIME) for key in one.fields}
     ]
 

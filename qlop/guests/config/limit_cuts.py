@@ -4,6 +4,7 @@ A *cut* leaves less than the guest uses, or less than a quarter of the present l
 count too, because any start applies them. PVE lists no present use of disks, networks and swap.
 """
 
+import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
 from math import inf
@@ -26,6 +27,7 @@ _MEMORY, _BALLOON = ("memory",), ("balloon",)
 _BELOW_USE = "is less than the guest has used"
 _LEAST = {"MB/s": 5, "IOPS": 100, "cores": 0.5, "s": 10, "bytes": IPV6_MTU}
 """The lowest ordinary limit where there was none, by its unit."""
+_SYSTEM_PATH = re.compile(r"/*(etc|usr|var|home|root|s?bin|lib|(etc|usr|var|var/lib)/[^/]+)/*")
 
 
 @dataclass(frozen=True, slots=True)
@@ -34,6 +36,8 @@ class Lowered:
 
     fields: frozenset[str]
     harm: str
+    is_mount: bool = False
+    """A mount point hides files of the guest. It waits like a cut, but harms no new guest."""
 
 
 def lowered(
@@ -47,12 +51,15 @@ def lowered(
     now, after = _numbers(stored), _numbers(stored | written | dict.fromkeys(diff.delete, ""))
     before = _numbers({**stored, **dict.fromkeys(have.pending_new, ""), **have.running_options})
     hot = {change.field for change in diff.changes if change.impact is Impact.HOT}
+    known = builder.source.history.last_known.get(guest.vmid)
+    has_run = diff.is_running or (known is not None and known.has_run)
+    yield from _hiding_mounts(written, have) if has_run else ()
     pairs = zip(_limits(guest, have, before), _limits(guest, have, after), strict=True)
     for (name, unit, fields, old), (_, _, _, new) in pairs:
         changed = frozenset(one for one in fields if now.get(one) != after.get(one))
         if not changed or new >= old:
             continue
-        use = _use(fields, guest, before, observed) if diff.is_running else 0.0
+        use = _use(fields, guest, before, observed) if has_run else 0.0
         # After a reboot the guest adapts. Much of the used memory of a VM is its file cache.
         share = 1.0 if changed & hot else 0.5
         if fields == _BALLOON and after.get("shares") != 0:
@@ -71,6 +78,14 @@ def lowered(
             harm = _BELOW_USE
             builder.cuts.add(cut)
         yield Lowered(changed, harm and f"The new {name} ({new:.10g} {unit}) {harm}")
+
+
+def _hiding_mounts(written: Mapping[str, OptionValue], have: GuestConfig) -> Iterator[Lowered]:
+    for slot, value in written.items():
+        path, old = "" if isinstance(value, str) else value.get("mp", ""), have.disks.get(slot)
+        if _SYSTEM_PATH.fullmatch(path) and (old is None or old.properties.get("mp") != path):
+            harm = f"The mount point hides all files that the guest has in {path}"
+            yield Lowered(frozenset({f"{slot}.mp" if old else slot}), harm, is_mount=True)
 
 
 def with_harm(step: ProposedAction, limits: list[Lowered]) -> ProposedAction:

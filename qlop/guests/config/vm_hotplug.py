@@ -19,7 +19,7 @@ _CPU_OPTIONS = frozenset({"sockets", "cores", "vcpus"})
 def hold_back(
     diff: ConfigDiff, guest: ObservedGuest, have: GuestConfig, capacity: Capacity
 ) -> None:
-    """Hold the writes that PVE can't plug in."""
+    """Hold the writes that PVE can't plug in, and memory that the node lacks."""
     if guest.kind is not GuestKind.VM or not diff.set:
         return
     hot = {change.field for change in diff.changes if change.impact is Impact.HOT}
@@ -28,6 +28,9 @@ def hold_back(
         _hold_vcpus(diff, have)
     if "memory" in hot:
         _hold_memory(diff, guest, have, capacity)
+    elif diff.is_running and "memory" in diff.set:
+        free = capacity.memory_free(guest.node) + capacity.for_failover.get(guest.node, 0)
+        _hold_growth(diff, guest, have, -free if capacity.memory_usable(guest.node) else 0)
 
 
 def _hold_vcpus(diff: ConfigDiff, have: GuestConfig) -> None:
@@ -53,14 +56,19 @@ def _hold_memory(
         if "memory" not in hotplug.features(combinations.options_after(diff, have)):
             diff.leave_out({"memory"})  # PVE would round it up, until a reboot ends the hotplug.
         return
-    grows = wanted > hotplug.number(have.in_effect, "memory")
-    # The free memory is what remains when all guests match their manifests.
-    if grows and (missing := -capacity.memory_free(guest.node)) > 0:
+    _hold_growth(diff, guest, have, -capacity.memory_free(guest.node))
+
+
+def _hold_growth(diff: ConfigDiff, guest: ObservedGuest, have: GuestConfig, missing: int) -> None:
+    """Hold more memory if bytes are ``missing`` when all guests match their manifests."""
+    grows = hotplug.number(diff.set, "memory") > hotplug.number(have.in_effect, "memory")
+    if grows and missing > 0:
         held = Held(
             reason=Hold.NO_CAPACITY,
             message=f"memory not changed: node {guest.node} would lack {missing / GIB:.1f}GiB"
             " for its guests.",
-            remedy="Move a guest to another node, or write less memory in the manifest.",
+            remedy="Move a guest to another node, or write less memory in the manifest."
+            " If the guests use less than they have, raise policy.memoryOvercommit.",
         )
         diff.hold_back({"memory"}, held)
 

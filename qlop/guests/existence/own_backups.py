@@ -32,6 +32,7 @@ READ_AHEAD = 8
 NOT_IN_USE = "it was made while its guest was not in use"
 NOT_LISTED = "not listed yet"
 DAMAGED = "it failed its verification"
+FUTURE = "its date is in the future, so its age is unknown"
 
 Backup = TypeVar("Backup", Archive, ObservedBackup)
 
@@ -148,7 +149,7 @@ class OwnBackups:
             (
                 Judged(backup=backup, vmid=vmid, refusal=DAMAGED)
                 if backup.verification is Verification.FAILED
-                else self._judge(vmid, backup)
+                else self._judge(vmid, backup, at)
                 for vmid in sorted(self.vmids)
                 if isinstance(listed := readings.get(vmid), Known)
                 for backup in listed.value
@@ -166,9 +167,9 @@ class OwnBackups:
         found = next((one for one in listed if one.counts), None)
         better = listed[: listed.index(found)] if found is not None else listed
         doubts = (
-            doubt_text(one.backup.volume, one.backup.taken_at, one.doubt)
+            doubt_text(one.backup.volume, one.backup.taken_at, one.doubt or FUTURE)
             for one in better
-            if one.doubt
+            if one.doubt or one.refusal == FUTURE
         )
         is_waiting = any(one.doubt == NOT_READ for one in better) or NOT_LISTED in gaps
         elsewhere = () if is_waiting else self._unseen_elsewhere(found, at)
@@ -293,7 +294,9 @@ class OwnBackups:
             if one.counts or not unread:
                 return
 
-    def _judge(self, vmid: VmId, backup: Backup) -> Judged[Backup]:
+    def _judge(self, vmid: VmId, backup: Backup, at: datetime | None = None) -> Judged[Backup]:
+        if at is None and self._builder.source.is_future(backup.taken_at):
+            return Judged(backup=backup, vmid=vmid, refusal=FUTURE)
         owner = self._builder.catalogue.owner(backup.volume, vmid, backup.notes)
         in_use = in_use_at(self.line, backup.taken_at)
         if not isinstance(owner, Unreadable):

@@ -73,6 +73,7 @@ def judge(
         one for one in reading.value if one.kind is kind and cluster_in(one.notes) in clusters
     ]
     recent = [backup for backup in listed if backup.taken_at > tombstone.at + SKEW]
+    recent = [backup for backup in recent if not builder.source.is_future(backup.taken_at)]
     builder.ask(Questions(backup_contents=frozenset(backup.volume for backup in recent)))
     contents = {backup: observed.backup_contents.get(backup.volume) for backup in recent}
     unread = [backup for backup, found in contents.items() if not isinstance(found, Known)]

@@ -26,6 +26,8 @@ from qlop.manifest.yaml.positions import Path
 from qlop.model.finding import Finding
 from qlop.model.units import counted
 
+_SHORT_SHUTDOWN_S = 30
+
 
 def check_service(
     origins: ValueOrigins, spec: ServiceSpec, cluster: ClusterSpec | None
@@ -47,6 +49,7 @@ def check_service(
     yield from check_each_guest(origins, spec)
     yield from _check_own_range(origins, spec)
     yield from _check_hook(origins, spec)
+    yield from _check_shutdown(origins, spec)
     yield from _check_placement(origins, spec)
     yield from check_changes(origins, spec, cluster)
     yield from check_health_and_updates(origins, spec)
@@ -145,6 +148,14 @@ def _check_own_range(origins: ValueOrigins, spec: ServiceSpec) -> Iterator[Findi
             f" vmidRange {first}-{last}"
         )
         yield origins.error(("vmid",), "vmid-outside-range", message, "remove one of them")
+
+
+def _check_shutdown(origins: ValueOrigins, spec: ServiceSpec) -> Iterator[Finding]:
+    timeout = spec.shutdown.timeout if spec.shutdown and spec.shutdown.then_stop else None
+    if timeout and (seconds := timeout.total_seconds()) < _SHORT_SHUTDOWN_S:
+        message = f"thenStop stops the guest by force after only {seconds:g}s, which can lose data"
+        hint = f"write a timeout of at least {_SHORT_SHUTDOWN_S}s, or remove thenStop"
+        yield origins.warning(("shutdown", "timeout"), "out-of-range", message, hint)
 
 
 def _check_hook(origins: ValueOrigins, spec: ServiceSpec) -> Iterator[Finding]:

@@ -78,6 +78,10 @@ class PlanInput:
         """Return the time by the cluster's clock, which maintenance windows follow."""
         return self.now + self.cluster_ahead
 
+    def is_future(self, at: datetime) -> bool:
+        """Return whether a date is from a wrong clock. A long cycle can see a new backup."""
+        return at > max(self.now, self.cluster_now) + timedelta(minutes=15)
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Change:

@@ -58,6 +58,39 @@ def test_late_copy_keeps_its_rank_if_the_fresh_one_cannot_be_used(why):
     play(Case(storage="tank", waits_s=0, **more), course)
 
 
+def test_late_copy_loses_its_rank_under_a_stale_lock():
+    async def course(site):
+        await site.do(sim="lock 10000 snapshot-delete")
+        await site.do(sim="storage tank@pve2 fill 100%")
+        await site.after(400)
+        await site.do(sim="node pve1 down")
+        await site.after(300)
+        assert site.guest(10000).node == "pve3"
+
+    play(Case(storage="tank", waits_s=0), course)
+
+
+def test_guests_that_stay_together_share_their_rules_to_stay_apart():
+    async def course(site):
+        for vmid, node in ((500, "pve1"), (501, "pve2"), (502, "pve3"), (503, "pve1")):
+            await site.do(hand=f"POST /nodes/{node}/qemu vmid={vmid} memory=256")
+            await asyncio.sleep(5)
+            await site.do(hand=f"POST /cluster/ha/resources sid=vm:{vmid}")
+        for rule in (
+            "apart affinity=negative resources=vm:500,vm:501,vm:502",
+            "near affinity=positive resources=vm:500,vm:503",
+            "close affinity=positive resources=vm:503,vm:10000",
+        ):
+            await site.do(hand=f"POST /cluster/ha/rules type=resource-affinity rule={rule}")
+        await site.after(200)
+        assert site.outlook().state.value == "broken"
+        await site.do(sim="node pve1 down")
+        await site.after(300)
+        assert site.guest(10000).node == "pve1"
+
+    play(Case(waits_s=0), course)
+
+
 @pytest.mark.parametrize("storage", ["nas", "tank"])
 def test_lost_file_does_not_lock_the_guest_onto_its_node(storage):
     async def course(site):

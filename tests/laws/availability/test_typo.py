@@ -20,16 +20,24 @@ HARMLESS = {
     "startup.order startup.upDelay": "Each guest still starts with its node.",
     "display.memory container.tty": "Only the console has less.",
     "rng.*": "A kernel needs a few random bytes at its start, and has other sources.",
-    "shutdown.timeout": "It shuts nothing down, and thenStop waits at least a minute.",
-    "*.maxDataLoss backup.maxRestoreTime": "A stricter goal gives an alert sooner.",
+    "shutdown.timeout": "It shuts nothing down. With thenStop, less than 30s gives a warning.",
+    "backup.maxDataLoss backup.maxRestoreTime": "A stricter goal gives an alert sooner.",
+    "survive.maxDataLoss": "Copies are made more often, and count as late sooner.",
     "replication.* ha.*": "The guest keeps running. Late copies and failed starts are reported.",
-    "update.* rollback.watch loadTest.* provision.* windows.* osUpdates.window.*": (
-        "They pace or test other changes, which have their own approval."
+    "update.* rollback.watch loadTest.*": (
+        "They change no guest in use. A later change is held, or is watched and tested less."
     ),
-    "health.*": "A new or edited check heals nothing until it has passed once.",
-    "exporters.port access.probePorts": "Nothing is written. A failed check is reported.",
+    "windows.* osUpdates.window.*": "Changes have less time to begin.",
+    "provision.*": "Checks run more often. A run that is ended too early is reported as failed.",
+    "health.http.* health.tcp.*": "An edited check heals nothing until it has passed once.",
+    "health.failures health.successes health.interval health.timeout health.startPeriod": (
+        "The check must pass once. Then a failing guest is healed sooner, by the declared steps."
+    ),
+    "health.heal.notDuring.duration": "Only an unhealthy guest is healed in the remaining hours.",
+    "exporters.port access.probePorts": "Only monitoring uses them. A failed check is reported.",
     "cpu.affinity container.devices.?id": "Only root writes them, by hand.",
-    "disks.index *.version": "They name a disk or a secret. The old one is not deleted.",
+    "disks.index": "It names another disk. The old one is not deleted.",
+    "*.version": "The guest gets the secret that its manifest names again.",
 }
 OWN_RULES = {
     "source.clone.template vmid": "tests/guests/replacement/test_replace_guest.py",
@@ -131,6 +139,14 @@ def test_snapshots_are_not_kept_for_long(key):
     spec = VM | {"snapshots": {"schedule": "hourly", "retain": {key.split(".")[-1]: 10}}}
 
     assert trees.is_error(trees.only(trees.loaded(trees.service(json.dumps(spec)))))
+
+
+def test_short_time_before_a_forced_stop_gives_a_warning_and_is_kept():
+    spec = VM | {"shutdown": {"timeout": "18s", "thenStop": True}}
+    loaded = trees.loaded(trees.service(json.dumps(spec)))
+
+    assert "by force after only 18s" in trees.only(loaded).message
+    assert [one.shutdown_timeout.seconds for one in loaded.desired.guests.values()] == [18]
 
 
 @pytest.mark.parametrize("name", GUESTS)

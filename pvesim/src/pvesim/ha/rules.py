@@ -107,7 +107,10 @@ def choose(world: World, service: Service, *, elsewhere: bool = False) -> str:
             return ""
     if elsewhere:
         allowed -= set(service.failed_nodes)
-    allowed -= _used_by(world, companions(world, service.sid, "negative"))
+    group = [service.sid]
+    while joined := {o for one in group for o in companions(world, one, "positive")} - {*group}:
+        group += joined
+    allowed -= _used_by(world, [o for one in group for o in companions(world, one, "negative")])
     together = _nodes_of(world, companions(world, service.sid, "positive")) & allowed
     allowed = together or allowed
     if service.left_for_maintenance in allowed:

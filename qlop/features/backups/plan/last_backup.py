@@ -80,7 +80,8 @@ def _last_backup(
         return Proposal()  # The guest of a cancelled replacement has no data of its own.
     ends = [tombstone.at + SKEW] if tombstone is not None else []
     ends += [*_power_changes(builder, guest), *_turn_ends(builder, replica, guest)]
-    newest = next((one for one in reversed(listed.value) if one.is_usable), None)
+    past = [one for one in listed.value if not source.is_future(one.taken_at)]
+    newest = next((one for one in reversed(past) if one.is_usable), None)
     is_last = newest is not None and (tombstone is not None or newest.notes.startswith(NOTE))
     if newest is not None and is_last and all(newest.taken_at > end for end in ends):
         return Proposal()

@@ -119,7 +119,9 @@ def _plan_guest(
         first_boot_mark.is_pending(config_of(guest))
         or (guest.power is Power.STOPPED and (bool(chain) or want.replica in builder.in_flight))
     )
-    if is_new or guest.ha_state in _MOVING or guest.lock not in {"", "backup"}:
+    is_locked = guest.lock not in {"", "backup"}
+    is_changed = is_locked and (builder.is_busy(guest) or want.replica in builder.in_flight)
+    if is_new or guest.ha_state in _MOVING or is_changed:
         return protect.waiting("The protection is checked after the current change of the guest.")
     needs = obstacles.needs_of(builder, want, guest)
     found = jobs.jobs_of(builder, guest, have, needs)
@@ -127,7 +129,8 @@ def _plan_guest(
         builder.replan_at(builder.source.now)
         return protect.waiting("The replication jobs have changed, and are read again.")
     before = set(builder.object_actions)
-    verdict = protect.GuestProtection(builder, want, guest, have, found=found, needs=needs).plan()
+    protection = protect.GuestProtection(builder, want, guest, have, found=found, needs=needs)
+    verdict = protection.plan_locked() if is_locked else protection.plan()
     if paused := suspend.hold_of_guest(builder.orders, want, (guest.node,)):
         for name in builder.object_actions.keys() - before:
             builder.set_object_verdict(name, paused)

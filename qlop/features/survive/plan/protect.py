@@ -151,6 +151,14 @@ class GuestProtection:
         note = f"PVE HA may use {others}" if wanted.ha else f"copied to {others or 'no node'}"
         return held or Converged(note=note)
 
+    def plan_locked(self) -> Held:
+        """Plan only the first step. A lock without a task may stay, and does not cover the rule."""
+        return self._narrow() or Held(
+            reason=Hold.TASK_RUNNING,
+            message=f"The guest is locked ({self._guest.lock}), so only its HA rule is updated.",
+            remedy=f"If the lock stays, see `qlop explain {self._want.name}`.",
+        )
+
     def _narrow(self) -> Held | None:
         if self._rule is None or self._wanted.ha is None or self._have.resource is None:
             return None
