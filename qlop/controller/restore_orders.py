@@ -138,7 +138,7 @@ def choose(
     builder = PlanBuilder(seen.source)
     own, repair = own_backups.OwnBackups(builder, want), builder.catalogue.repair(want)
     choice, who = own.choice(at), f"{want.name} ({own.line[-1].vmid})"
-    found, unseen = choice.found, choice.unseen
+    found, unseen, repair = choice.found, choice.unseen, choice.repair(repair)
     if found is None and unseen:
         raise CommandError(
             f"qlop can't see all backups of {who}: {summary(unseen)}. Nothing was changed.", repair

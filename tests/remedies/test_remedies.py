@@ -153,6 +153,10 @@ CASES = {
     ),
     "config/allowed_changes: qlop approve": Case("reboot-approved"),
     "config/allowed_changes: qlop approve --emergency": Case("reboot-waits-for-its-window"),
+    "config/can_start: qlop approve --emergency": web(
+        (10, "hand", "PUT /nodes/pve1/qemu/10000/config numa=1 numa0=cpus=0,memory=512"),
+        (60, "order", "restart web 1h"),
+    ),
     "config/disk_growth: pct rescan": Case("container-disk-rescanned"),
     "config/node_check: pvesh create": web(add("pool: wards")),
     "config/root_only: commands": web(

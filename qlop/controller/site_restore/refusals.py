@@ -157,8 +157,9 @@ def _new_backups(plan: SitePlan) -> Iterator[str]:
         listed = plan.source.observed.backups.get(gone.guest.vmid) if gone else None
         if row.way is not Way.RESTORE or not isinstance(listed, Known) or not listed.value:
             continue
-        newest = max(backup.taken_at for backup in listed.value)
-        if plan.source.cluster_now - newest < SILENCE:
+        times = (backup.taken_at for backup in listed.value)
+        newest = max((at for at in times if not plan.source.is_future(at)), default=None)
+        if newest and plan.source.cluster_now - newest < SILENCE:
             yield (
                 f"A backup of {row.name} began at {utc_text(newest)}. qlop waits for more until"
                 f" {utc_text(newest + SILENCE)}."

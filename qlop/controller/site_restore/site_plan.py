@@ -156,7 +156,7 @@ class SitePlan:
         ):
             return self._restore(want, gone, same[0].backup, (), given)
         if choice.unseen and (choice.found is None or not self.wishes.ignores_unreadable):
-            note = _unseen_text(want, choice, builder.catalogue.repair(want))
+            note = _unseen_text(want, choice, choice.repair(builder.catalogue.repair(want)))
             return replace(row, way=Way.LOST, hold=Hold.MISSING, note=note)
         if choice.found is None or gone is None:
             return replace(row, way=Way.LOST, note=self._none_text(want, choice))

@@ -51,16 +51,20 @@ def _is_seen(source: PlanInput, guest: SubjectStatus) -> bool:
 def with_earlier_outages(found: Guests, before: Guests) -> Guests:
     """Return the guests. A backup is no planned stop of a guest that was down before it."""
     down = {
-        one.vmid
+        one.vmid: one
         for one in before
         if one.power in {Power.STOPPED, Power.PAUSED, Power.SUSPENDED} and not one.is_interrupted
     }
     if not down:
         return found
-    return tuple(
-        replace(one, is_interrupted=False) if one.has_backup_task and one.vmid in down else one
-        for one in found
-    )
+    return tuple(_still_down(one, down[one.vmid]) if one.vmid in down else one for one in found)
+
+
+def _still_down(guest: SubjectStatus, before: SubjectStatus) -> SubjectStatus:
+    # During its backup, a stopped VM has QEMU's state ``prelaunch``.
+    if guest.power is Power.UNKNOWN and (guest.is_in_backup or before.is_in_backup):
+        guest = replace(guest, power=before.power)
+    return replace(guest, is_interrupted=False) if guest.has_backup_task else guest
 
 
 def reported_unhealthy(

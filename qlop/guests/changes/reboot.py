@@ -66,7 +66,7 @@ def plan_reboot(
         return Proposal()
     known = can_start.of_contents(can_start.needs_of(guest), guest.node, builder.capacity)
     held = can_start.reboot_hold(guest, known)  # The other obstacles need more reads.
-    if can_start.unless_emergency(builder, want.name, want.service, guest, held):
+    if held := can_start.unless_emergency(builder, want.name, want.service, guest, held):
         return Proposal(held=held)
     return allowed_changes.apply_policy(builder, want, step, mode)
 

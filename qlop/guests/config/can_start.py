@@ -75,7 +75,7 @@ def obstacles(
     yield from of_contents(needs, node, capacity)
     yield from _of_bridges(needs, node, capacity)
     for volume in needs.volumes:
-        yield from _of_volume(volume, node, capacity)
+        yield from _of_volume(volume, node, capacity, is_new=needs.home is None)
     if needs.home not in {None, node}:
         yield from _of_settings(needs, node, capacity)
 
@@ -140,9 +140,12 @@ def unless_emergency(
     guest: ObservedGuest,
     held: Held | None,
 ) -> Held | None:
-    """Return the hold, or None if an emergency covers the guest."""
+    """Return the hold with the command that passes it, or None if an emergency covers the guest."""
     scopes = (order.scope for order in builder.orders.emergencies)
-    return None if any(one.covers(name, service, (guest.node,)) for one in scopes) else held
+    if held is None or any(one.covers(name, service, (guest.node,)) for one in scopes):
+        return None
+    skip = f"To skip this check: `qlop approve {name} --emergency --for 1h -r REASON`."
+    return replace(held, remedy=f"{held.remedy} {skip} The guest may then stay down.")
 
 
 def needs_of(guest: ObservedGuest, want: DesiredGuest | None = None) -> StartNeeds:
@@ -167,6 +170,12 @@ def needs_of(guest: ObservedGuest, want: DesiredGuest | None = None) -> StartNee
             nic.properties
             for nics in (have.nics, have.running_nics)
             for _, nic in sorted(nics.items())
+        ],
+        bridges_in_use=[
+            nic.properties.get("bridge", "")
+            for slot, nic in {**have.nics, **have.running_nics}.items()
+            if guest.power is Power.RUNNING
+            if slot in have.running_nics or slot not in have.pending
         ],
     )
 
@@ -303,6 +312,8 @@ def _of_bridges(needs: StartNeeds, node: NodeName, capacity: Capacity) -> Iterat
             fatal = bridge_problem(nic, open_) if node == needs.home else ""
             is_local = is_seen or nic["bridge"].startswith("vmbr")
             fails = bool(fatal) and (is_local or _may("SDN.Use", "/sdn/zones/*", capacity))
+            # PVE does not list the bridges of /etc/network/interfaces.d, but a start finds them.
+            fails &= is_seen or nic["bridge"] not in needs.bridges_in_use
             weight = Weight.LASTING if is_seen else Weight.PASSING
             yield Obstacle(Hold.NO_BRIDGE, fatal or text, remedy, weight, fails)
         elif bridge_problem(nic, site.bridges[node], is_new=True) and _differs(
@@ -325,7 +336,9 @@ def _differs(needs: StartNeeds, nic: Mapping[str, str], node: NodeName, site: Si
     return own.get(nic["bridge"]) != site.bridges[node][nic["bridge"]]
 
 
-def _of_volume(volume: str, node: NodeName, capacity: Capacity) -> Iterator[Obstacle]:
+def _of_volume(
+    volume: str, node: NodeName, capacity: Capacity, *, is_new: bool
+) -> Iterator[Obstacle]:
     storage, is_snippet = StorageId(volume.partition(":")[0]), ":snippets/" in volume
     yield from _of_storage(storage, node, capacity)
     if not (is_snippet or ":iso/" in volume or node_device.owner_of(volume)):
@@ -345,7 +358,7 @@ def _of_volume(volume: str, node: NodeName, capacity: Capacity) -> Iterator[Obst
         remedy = f"To see snippets, the token needs Datastore.Allocate on /storage/{storage}: see docs/nodes.md#privileges."
         yield Obstacle(Hold.NO_TEMPLATE, f"may lack {volume}", remedy, Weight.UNKNOWN)
     elif is_snippet:
-        remedy = f"Correct its name, or copy the file to each node. `pvesm path {quote(volume)}` prints its path."
+        remedy = f"Correct its name, or copy the file to each node. `pvesm path {quote(volume)}` prints its path. A hook script also needs chmod +x."
         yield Obstacle(Hold.NO_TEMPLATE, f"lacks the file {volume}", remedy)
     elif ":iso/" in volume:
         command = download_command(volume, node)
@@ -355,7 +368,11 @@ def _of_volume(volume: str, node: NodeName, capacity: Capacity) -> Iterator[Obst
         yield Obstacle(Hold.NO_STORAGE, f"lacks the volume {volume}", remedy)
     else:
         rights, owner = capacity.token_rights(), node_device.owner_of(volume) or 0
-        yield _of_disk(volume, is_certain=bool(rights and rights.sees_disks(owner, storage)))
+        sees = bool(rights and rights.sees_disks(owner, storage))
+        found = _of_disk(volume, node, capacity, is_certain=sees)
+        # An unlisted volume is not attached, because its name may be mistyped.
+        least = Weight.PASSING if is_new and sees else Weight.UNKNOWN
+        yield found._replace(weight=max(found.weight, least))
 
 
 def of_shared_disks(
@@ -368,7 +385,7 @@ def of_shared_disks(
             continue
         store = capacity.observed.storages.get((disk.storage, node))
         if exists is None or node == guest.node:
-            yield _of_disk(disk.volume, is_certain=exists is False)
+            yield _of_disk(disk.volume, node, capacity, is_certain=exists is False)
         elif store and store.shared:
             remedy = f"Connect {store.storage} on {node}, or move the disk. The option Shared does not share a local storage."
             yield Obstacle(Hold.NO_STORAGE, f"does not see the volume {disk.volume}", remedy)
@@ -378,7 +395,12 @@ def of_shared_disks(
             yield Obstacle(Hold.NO_STORAGE, text, remedy, Weight.UNKNOWN)
 
 
-def _of_disk(volume: str, *, is_certain: bool) -> Obstacle:
+def _of_disk(volume: str, node: NodeName, capacity: Capacity, *, is_certain: bool) -> Obstacle:
+    storage, owner = StorageId(volume.partition(":")[0]), node_device.owner_of(volume) or 0
+    if content := capacity.observed.unlisted_content(storage, node, owner):
+        text = f"can't list {volume} without the content type {content}"
+        remedy = f"Add this content type to {storage} (Datacenter, Storage)."
+        return Obstacle(Hold.NO_STORAGE, text, remedy, Weight.UNKNOWN)
     if is_certain:
         remedy = "Correct the name of the disk, or put it back. If a guest still runs with it, copy its data first."
         return Obstacle(Hold.NO_STORAGE, f"lacks the volume {volume}", remedy)

@@ -4,6 +4,7 @@ The other option may be from the template, so the check of the manifest can't fi
 PVE refuses such a write as a whole, or accepts it and can't start the guest any more.
 """
 
+import re
 from collections.abc import Iterator, Mapping
 
 from qlop.guests.config import drives
@@ -18,6 +19,8 @@ from qlop.model.units import MIB, format_size
 
 Conflict = tuple[set[str], str, str]
 """The options that do not fit together, the reason, and the remedy."""
+
+_32_BIT = re.compile(r"486|pentium[23]?|coreduo|athlon|kvm32|qemu32")
 
 
 def hold_back(diff: ConfigDiff, kind: GuestKind, have: GuestConfig) -> None:
@@ -84,6 +87,8 @@ def _vm_conflicts(diff: ConfigDiff, have: GuestConfig) -> Iterator[Conflict]:
         why = "PVE can't start a VM unless each socket has whole huge pages"
         remedy = f"Write a memory that is a multiple of {format_size(size * MIB)}."
         yield {"memory", "sockets", "hugepages", "hotplug"}, why, remedy
+    yield from _numa_memory(after)
+    yield from _old_hardware(after)
     devices = {*after, *have.disks, *have.nics} - {*diff.delete}
     if lacking := [name for name in boot_order(after) if name not in devices]:
         yield (
@@ -91,6 +96,36 @@ def _vm_conflicts(diff: ConfigDiff, have: GuestConfig) -> Iterator[Conflict]:
             f"the guest has no {', '.join(lacking)} to boot from",
             "Add the device, or remove it from bootOrder.",
         )
+
+
+def _numa_memory(after: Mapping[str, OptionValue]) -> Iterator[Conflict]:
+    """Yield a conflict unless the NUMA nodes add up to the memory (PVE/QemuServer/Memory.pm)."""
+    if after.get("numa") != "1":
+        return
+    nodes = ",".join(str(value) for key, value in after.items() if re.fullmatch(r"numa\d", key))
+    total = sum(map(float, re.findall(r"memory=(\d+(?:\.\d+)?)", nodes)))
+    memory, sockets = hotplug.number(after, "memory"), hotplug.number(after, "sockets") or 1
+    if total and total != memory:
+        why = f"PVE can't start a VM with {memory} MiB of memory and {total:.0f} MiB in its NUMA nodes"
+        remedy = "Change memory, numa0 and the other NUMA nodes together with qm set, as root."
+        yield {"memory", "numa"}, why, remedy
+    static = hotplug.FIXED_MIB if "memory" in hotplug.features(after) else memory
+    if not nodes and not after.get("hugepages") and static * MIB % sockets:
+        why = f"NUMA can't divide {static} MiB of initial memory among {sockets} sockets"
+        yield {"memory", "numa", "sockets", "hotplug"}, why, "Write 1, 2 or 4 cpu.sockets."
+
+
+def _old_hardware(after: Mapping[str, OptionValue]) -> Iterator[Conflict]:
+    cpu = after.get("cpu", "")
+    model = "" if isinstance(cpu, str) else cpu.get("cputype", "")
+    if after.get("bios") == "ovmf" and _32_BIT.fullmatch(model):
+        why = f"PVE can't start OVMF with the 32-bit processor type {model}"
+        yield {"bios", "cpu"}, why, "Write a 64-bit cpu.type in the manifest."
+    for key in sorted(after):
+        if re.fullmatch(r"usb([5-9]|1\d)", key) and not hotplug.has_new_usb(after):
+            why = f"{key} requires machine version 7.1 or later, and osType l26, win8 or later"
+            remedy = "Use only usb0 to usb4, or change osType or machine."
+            yield {key, "ostype", "machine"}, why, remedy
 
 
 def _low_bursts(slot: str, disk: OptionValue) -> Iterator[Conflict]:

@@ -66,6 +66,18 @@ class Choice:
     unseen: tuple[str, ...]
     notes: tuple[str, ...]
     """What a person has to know about ``found``, or why there is none."""
+    future: datetime | None = None
+    """The latest date of the backups that were passed because it is in the future."""
+
+    def repair(self, other: str) -> str:
+        """Return the remedy for a future date, or else ``other``."""
+        if self.future is None:
+            return other
+        at = self.future + timedelta(days=1)  # Other guests may have later backups.
+        return (
+            "Check the clock and the time zone of the nodes."
+            f" If the backup with the latest date is the newest, add `--at {at.isoformat()}`."
+        )
 
 
 class OwnBackups:
@@ -178,6 +190,9 @@ class OwnBackups:
             found=found,
             unseen=tuple(dict.fromkeys((*gaps, *doubts, *elsewhere))),
             notes=(*self._notes(found, passed, listed), *self._with_more_disks(found, listed)),
+            future=max(
+                (one.backup.taken_at for one in better if one.refusal == FUTURE), default=None
+            ),
         )
 
     def before(self, volume: str) -> ObservedBackup | None:

@@ -51,11 +51,14 @@ def feature_for(key: str) -> str:
 
 def can_plug(feature: str, options: Options) -> bool:
     """Return whether PVE makes a change of this kind while the VM runs."""
-    if feature != "usb":
-        return feature in features(options)
+    return feature in features(options) and (feature != "usb" or has_new_usb(options))
+
+
+def has_new_usb(options: Options) -> bool:
+    """Return whether a VM gets the USB controller for hotplug and more than five devices."""
     pinned = _VERSION.search(str(options.get("machine", "")))
     is_recent = pinned is None or (int(pinned[1]), int(pinned[2])) >= _USB_MACHINE
-    return "usb" in features(options) and options.get("ostype") in _USB_SYSTEMS and is_recent
+    return options.get("ostype") in _USB_SYSTEMS and is_recent
 
 
 def number(options: Options, key: str) -> int:

@@ -54,6 +54,8 @@ class StartNeeds:
     machine_version: str = ""
     doubts: Sequence[str] = ()
     """Its settings that may work only on ``home``."""
+    bridges_in_use: Collection[str] = field(default=(), repr=False)
+    """The bridges with which the guest runs on ``home``."""
 
     @property
     def depends_on_cpu(self) -> bool:

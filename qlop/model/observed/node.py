@@ -33,6 +33,12 @@ class ObservedStorage:
     used_bytes: int = 0
 
     @property
+    def is_same_everywhere(self) -> bool:
+        """Return whether all nodes list the same volumes. For other types, Shared is only a flag."""
+        servers = {"nfs", "cifs", "glusterfs", "cephfs", "rbd", "zfs", "pbs"}
+        return self.shared and self.plugin in servers
+
+    @property
     def holds_files(self) -> bool:
         """Return whether its type can have images, ISO files and archives."""
         return self.plugin in {"dir", "nfs", "cifs", "cephfs", "btrfs", "glusterfs"}

@@ -305,3 +305,12 @@ class Observed:
         """Return whether a node exists and is online."""
         node = self.nodes.get(name)
         return node is not None and node.online
+
+    def unlisted_content(self, storage: StorageId, node: NodeName, owner: int) -> str:
+        """Return the content type that a storage lacks to list the disks of a VMID, else empty.
+
+        The type follows from the VMID alone (``list_volumes``, PVE/Storage/Plugin.pm).
+        """
+        guest, store = self.guests.get(VmId(owner)), self.storages.get((storage, node))
+        content = "rootdir" if guest and guest.kind is GuestKind.CONTAINER else "images"
+        return content if store and store.active and content not in store.content else ""

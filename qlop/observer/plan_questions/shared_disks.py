@@ -18,9 +18,6 @@ from qlop.pve.calls import read_calls
 from qlop.pve.parsers import parse_site
 from qlop.pve.reads import api_reads
 
-_SERVERS = frozenset({"nfs", "cifs", "glusterfs", "cephfs", "rbd", "zfs"})
-"""Storage types that are the same wherever they are active. For others, "Shared" is only a flag."""
-
 _Place = tuple[str, NodeName]
 
 
@@ -49,6 +46,9 @@ class SharedDiskReader:
         for volume, node in places:
             if observed.is_online(node) and self._is_due((volume, node), now):
                 storage, owner = volume.partition(":")[0], node_device.owner_of(volume) or 0
+                if observed.unlisted_content(StorageId(storage), node, owner):
+                    self.found[volume, node] = None
+                    continue
                 lists.setdefault((node, StorageId(storage), VmId(owner)), []).append(volume)
         await asyncio.gather(*(self._read(now, *key, volumes) for key, volumes in lists.items()))
 
@@ -77,7 +77,7 @@ def _places(guest: ObservedGuest, observed: Observed) -> Iterator[tuple[_Place, 
     for volume in start_needs.own_disks(disks):
         store = observed.storages.get((StorageId(volume.partition(":")[0]), guest.node))
         if store and store.shared:
-            for node in (guest.node,) if store.plugin in _SERVERS else observed.nodes:
+            for node in (guest.node,) if store.is_same_everywhere else observed.nodes:
                 if (store.storage, node) in observed.storages:
                     yield (volume, node), None
         elif store and store.plugin == "zfspool":

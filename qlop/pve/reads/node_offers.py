@@ -89,7 +89,7 @@ class SiteReader:
             if store.storage in storages and store.active and store.node in nodes
         }
         for storage, node in readers:
-            if overview.storages[storage, node].shared:
+            if overview.storages[storage, node].is_same_everywhere:
                 readers[storage, node] = next(one for one in readers if one[0] == storage)
         stores = sorted({*readers.values()})
         statuses = [image_calls.node_status(node) for node in nodes if cpus]

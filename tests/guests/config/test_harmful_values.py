@@ -45,3 +45,20 @@ def test_crashed_guest_starts_without_the_cut(tmp_path):
     site.qlop("apply", None)
 
     assert [(one.is_running, one.config["memory"]) for one in site.guests()] == [(True, "4096")]
+
+
+@pytest.mark.parametrize(
+    ("options", "new", "text"),
+    [
+        ("numa=1 numa0=cpus=0,memory=1024", "memory: 2GiB", "NUMA nodes"),
+        ("bios=ovmf", "memory: 1GiB, cpu: {type: kvm32}", "32-bit"),
+        ("usb5=spice", "memory: 1GiB, osType: other", "usb5 requires"),
+        ("numa=1", "memory: 1GiB, cpu: {sockets: 3, cores: 1}", "3 sockets"),
+    ],
+)
+def test_value_that_prevents_the_start_is_not_written(tmp_path, options, new, text):
+    site = Clinic(tmp_path)
+    site.do(f"guest 10000 set {options}"), site.edit("memory: 1GiB", new)
+
+    assert text in site.qlop("apply", None)
+    assert not site.guests()[0].pending.keys() - {"cores"}

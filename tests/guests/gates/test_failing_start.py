@@ -21,6 +21,7 @@ async def _restart(site):
     ("step", "text"),
     [
         ({"sim": "root pve1 qm set 10000 --vcpus 4"}, "4 vcpus"),
+        ({"sim": "root pve1 qm set 10000 --numa 1 --numa0 cpus=0,memory=512"}, "NUMA nodes"),
         ({"hand": "DELETE /cluster/mapping/pci/gpu"}, "has no PCI mapping gpu"),
         (
             {
@@ -74,8 +75,11 @@ def test_lost_bridge_holds_a_restart_until_an_emergency(tmp_path):
     site = Clinic(tmp_path, vm().replace("vmbr0", "vmbr9"))
     node = site.world.nodes["pve1"]
     node.bridges = [one for one in node.bridges if one != "vmbr9"]
+    site.world.nodes["pve2"].bridges = ["vmbr0", "vmbr9"]
     site.qlop("restart db", None)
-    assert "has no bridge vmbr9" in site.qlop("apply", None)
+    held = site.qlop("apply", None)
+    assert "has no bridge vmbr9" in held
+    assert "`qlop approve db --emergency --for 1h -r REASON`" in held
     assert site.guests()[0].is_running
 
     site.qlop("approve db --emergency --for 1h --reason test", None)
@@ -128,3 +132,54 @@ def test_pending_memory_beyond_the_node_holds_a_restart(tmp_path):
     site.qlop("restart db", None)
 
     assert "has less memory than is pending" in site.qlop("apply", None)
+
+
+def _change_rows(monkeypatch, change):
+    real = InProcessApi.call
+
+    async def changed(self, call):
+        rows = await real(self, call)
+        if not isinstance(rows, list):
+            return rows
+        return [new for one in rows if (new := change(one))]
+
+    monkeypatch.setattr(InProcessApi, "call", changed)
+
+
+@pytest.mark.slow  # runs commands
+@pytest.mark.parametrize(
+    "change",
+    [
+        lambda row: row | {"shared": 1} if row.get("storage") == "local-lvm" else row,
+        lambda row: None if row.get("iface") == "vmbr0" else row,
+    ],
+    ids=["marked-shared", "sourced-bridge"],
+)
+def test_incomplete_list_holds_no_restart(tmp_path, monkeypatch, change):
+    site = Clinic(tmp_path, vm(more="placement: {nodes: [pve2]},"))
+    _change_rows(monkeypatch, change)
+    site.qlop("restart db", None)
+
+    assert "would fail" not in site.qlop("apply")
+
+
+def test_unlisted_content_type_is_a_doubt_and_holds_no_restart(monkeypatch):
+    def only_containers(row):
+        if row.get("storage") == "nas":
+            return row | {"content": "rootdir"}
+        return None if "-999-" in row.get("volid", "") else row
+
+    async def course(site):
+        name = "vm-999-disk-0.raw"
+        await site.do(
+            hand=f"POST /nodes/pve1/storage/nas/content vmid=999 filename={name} size=1G"
+        )
+        _change_rows(monkeypatch, only_containers)
+        await site.do(sim=f"root pve1 pct set 10000 --mp0 nas:999/{name},mp=/photos")
+        await site.do(qlop="kill"), await site.do(qlop="start")  # It reads the guest at once.
+        await site.after(130)
+        assert site.said().startswith("unknown")
+        assert "content type images" in site.said()
+        assert "Converged" in await _restart(site)
+
+    play(Case(is_container=True, waits_s=0), course)

@@ -142,6 +142,7 @@ def deletable(
         backup.taken_at: backup
         for backup in listed.value
         if backup.is_usable and not backup.is_protected and backups.is_made_by_qlop(backup, names)
+        if not builder.source.is_future(backup.taken_at)
     }
 
 
