@@ -49,6 +49,14 @@ def obstacles(guest: ObservedGuest, capacity: Capacity) -> Iterator[can_start.Ob
         yield can_start.Obstacle(Hold.NO_CAPACITY, "has less memory than is pending", remedy)
 
 
+def start_hold(
+    builder: PlanBuilder, name: GuestName, service: ServiceName, guest: ObservedGuest, lead: str
+) -> Held | None:
+    """Return why a guest could not start on its node. The message begins with ``lead``."""
+    held = can_start.reboot_hold(guest, obstacles(guest, builder.capacity), lead)
+    return can_start.unless_emergency(builder, name, service, guest, held)
+
+
 def move_hold(
     builder: PlanBuilder, name: GuestName, service: ServiceName, guest: ObservedGuest
 ) -> Held | None:
@@ -81,5 +89,4 @@ def _hold(
         return None
     if is_move:
         return move_hold(builder, name, planned.service, guest)
-    held = can_start.reboot_hold(guest, obstacles(guest, builder.capacity), lead)
-    return can_start.unless_emergency(builder, name, planned.service, guest, held)
+    return start_hold(builder, name, planned.service, guest, lead)

@@ -17,13 +17,14 @@ from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal
 from qlop.guests.changes import power
 from qlop.guests.existence import passed_checks
+from qlop.guests.gates import failing_start
 from qlop.guests.ownership.marks import config_of
-from qlop.guests.preconditions import ha_state
+from qlop.guests.preconditions import ha_state, suspend
 from qlop.model.action.traits import TRAITS, Downtime
 from qlop.model.desired import maintenance_times
 from qlop.model.desired.features.healing import HealingMode, HealingRule, StepKind
 from qlop.model.desired.state import DesiredGuest
-from qlop.model.guest.guest import Power
+from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.health import Condition, Health
 from qlop.model.history.healing import HealingCase, Recovered, StepDue, StepTaken
 from qlop.model.history.records import EXPECTS_HEALING
@@ -75,13 +76,18 @@ def heal_guests(builder: PlanBuilder) -> None:
             _hold_guest(builder, unhealthy, held)
         elif unhealthy.mode is HealingMode.OBSERVE:
             _note_due(builder, unhealthy, held)
+        elif paused := suspend.hold_of_guest(
+            builder.orders, unhealthy.want, (unhealthy.guest.node,)
+        ):
+            _hold_guest(builder, unhealthy, paused)
         else:
-            being_healed = unhealthy.want.name
             step = healing_action(unhealthy.want, unhealthy.guest, unhealthy.health, held)
             replica = unhealthy.want.replica
             builder.add_actions(
                 unhealthy.want.name, unhealthy.guest.vmid, replica, Proposal(steps=(step,))
             )
+            if unhealthy.want.name in builder.actions:  # A step in backoff takes no turn.
+                being_healed = unhealthy.want.name
 
 
 def _note_recoveries(builder: PlanBuilder) -> None:
@@ -198,7 +204,23 @@ def _hold(
     if unhealthy.mode is HealingMode.ACT and being_healed not in {None, unhealthy.want.name}:
         builder.replan_at(builder.source.now)
         return _waiting(unhealthy, f"{being_healed} is being healed first")
+    if chosen.step.kind is StepKind.RESTART and (held := _start_hold(builder, unhealthy)):
+        # A reset needs no new start.
+        reset = next_step.next_step(unhealthy.rules, unhealthy.steps, without=StepKind.RESTART)
+        return held if reset is None or _step_hold(builder, unhealthy, reset) else reset
     return _step_hold(builder, unhealthy, chosen) or chosen
+
+
+def _start_hold(builder: PlanBuilder, unhealthy: UnhealthyGuest) -> Held | None:
+    """Return why a restart would leave the guest down. A report restarts nothing."""
+    if unhealthy.mode is HealingMode.OBSERVE:
+        return None
+    want, lead = unhealthy.want, f"{_failure(unhealthy)} Not restarted, because the start"
+    held = failing_start.start_hold(builder, want.name, want.service, unhealthy.guest, lead)
+    if held is None or want.kind is not GuestKind.VM:
+        return held
+    reset = f"A reset needs no new start: `qlop restart {want.name} --reset`."
+    return replace(held, remedy=f"{held.remedy} {reset}")
 
 
 def _untried(builder: PlanBuilder, unhealthy: UnhealthyGuest) -> str:

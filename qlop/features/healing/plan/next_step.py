@@ -41,7 +41,9 @@ def steps_in(case: HealingCase | None, mode: HealingMode, since: datetime) -> Se
     return [step for step in case.steps if step.is_observed is is_observed]
 
 
-def next_step(rules: Sequence[HealingRule], steps: Sequence[StepTaken]) -> NextStep | None:
+def next_step(
+    rules: Sequence[HealingRule], steps: Sequence[StepTaken], *, without: StepKind | None = None
+) -> NextStep | None:
     """Return the next step of the rules whose checks have failed, None if all were tried.
 
     ``steps`` are the earlier steps of the case.
@@ -49,7 +51,7 @@ def next_step(rules: Sequence[HealingRule], steps: Sequence[StepTaken]) -> NextS
     tries = Counter(step.step for step in steps)
     failed = {step.step for step in steps if not step.has_helped}
     choices = sorted(
-        ((rule, step) for rule in rules for step in rule.steps),
+        ((rule, step) for rule in rules for step in rule.steps if step.kind is not without),
         key=lambda choice: _ORDER.index(choice[1].kind),
     )
     for rule, step in choices:
