@@ -118,7 +118,7 @@ def _difference(
     diff = config_diff.config_diff(want, guest, have)
     node_check.hold_back_disks(diff, want, guest, have, builder.source.observed)
     node_check.hold_back(diff, want, guest, have, builder.capacity)
-    vm_hotplug.hold_back(diff, guest, have, builder.capacity)
+    vm_hotplug.hold_back(builder, diff, want, guest, have)
     disk_growth.hold_back(builder, diff, want, guest)
     device_check.hold_back(diff, want, guest, builder.source.observed, builder.capacity)
     existing_volumes.hold_back(builder, diff, want, guest, have)
@@ -267,7 +267,6 @@ def waiting_cuts(
         one
         for one in limit_cuts.lowered(diff, guest, have, builder)
         if one.harm
-        and not one.is_mount
         and asking & {want.change_policy.of(key, Impact.DOWNTIME) for key in one.fields}
     ]
 

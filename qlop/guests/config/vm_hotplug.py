@@ -2,9 +2,11 @@
 
 from collections.abc import Collection
 
-from qlop.guests.builder.capacity import Capacity
-from qlop.guests.config import combinations
+from qlop.guests.builder.capacity import promised_bytes
+from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.config import can_start, combinations
 from qlop.guests.config.config_diff import ConfigDiff
+from qlop.guests.ownership.marks import config_of
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest import hotplug
 from qlop.model.guest.guest import GuestKind
@@ -17,7 +19,11 @@ _CPU_OPTIONS = frozenset({"sockets", "cores", "vcpus"})
 
 
 def hold_back(
-    diff: ConfigDiff, guest: ObservedGuest, have: GuestConfig, capacity: Capacity
+    builder: PlanBuilder,
+    diff: ConfigDiff,
+    want: DesiredGuest,
+    guest: ObservedGuest,
+    have: GuestConfig,
 ) -> None:
     """Hold the writes that PVE can't plug in, and memory that the node lacks."""
     if guest.kind is not GuestKind.VM or not diff.set:
@@ -27,10 +33,14 @@ def hold_back(
     if "vcpus" in hot:
         _hold_vcpus(diff, have)
     if "memory" in hot:
-        _hold_memory(diff, guest, have, capacity)
+        _hold_memory(builder, diff, want, guest, have)
     elif diff.is_running and "memory" in diff.set:
-        free = capacity.memory_free(guest.node) + capacity.for_failover.get(guest.node, 0)
-        _hold_growth(diff, guest, have, -free if capacity.memory_usable(guest.node) else 0)
+        # The reserves may be used: the VM may return to a size that it had before.
+        capacity, node = builder.capacity, guest.node
+        if usable := capacity.memory_usable(node):
+            free = capacity.memory_free(node) + capacity.for_failover.get(node, 0)
+            reserve = max(0, capacity.node(node).memory_bytes - usable)
+            _hold_growth(builder, diff, want, guest, free + reserve)
 
 
 def _hold_vcpus(diff: ConfigDiff, have: GuestConfig) -> None:
@@ -49,20 +59,38 @@ def _hold_vcpus(diff: ConfigDiff, have: GuestConfig) -> None:
 
 
 def _hold_memory(
-    diff: ConfigDiff, guest: ObservedGuest, have: GuestConfig, capacity: Capacity
+    builder: PlanBuilder,
+    diff: ConfigDiff,
+    want: DesiredGuest,
+    guest: ObservedGuest,
+    have: GuestConfig,
 ) -> None:
     wanted = hotplug.number(diff.set, "memory")
     if hotplug.plugged_mib({**have.in_effect, "memory": str(wanted)}) != wanted:
         if "memory" not in hotplug.features(combinations.options_after(diff, have)):
             diff.leave_out({"memory"})  # PVE would round it up, until a reboot ends the hotplug.
         return
-    _hold_growth(diff, guest, have, -capacity.memory_free(guest.node))
+    _hold_growth(builder, diff, want, guest, builder.capacity.memory_free(guest.node))
 
 
-def _hold_growth(diff: ConfigDiff, guest: ObservedGuest, have: GuestConfig, missing: int) -> None:
-    """Hold more memory if bytes are ``missing`` when all guests match their manifests."""
-    grows = hotplug.number(diff.set, "memory") > hotplug.number(have.in_effect, "memory")
-    if grows and missing > 0:
+def _hold_growth(
+    builder: PlanBuilder, diff: ConfigDiff, want: DesiredGuest, guest: ObservedGuest, free: int
+) -> None:
+    """Hold more memory if nothing is ``free`` when all guests match their manifests.
+
+    A neighbour's growth that can't fit even alone does not count. An emergency passes.
+    """
+    before = hotplug.number(config_of(guest).in_effect, "memory")
+    if free >= 0 or hotplug.number(diff.set, "memory") <= before:
+        return
+    growths = {
+        vmid: max(0, promised_bytes(one, manifest) - one.memory_bytes)
+        for vmid, manifest in builder.capacity.manifests.items()
+        if (one := builder.source.observed.guests[vmid]).node == guest.node
+    }
+    room = free + sum(growths.values())
+    missing = -free - sum(n for vmid, n in growths.items() if n > room and vmid != guest.vmid)
+    if missing > 0:
         held = Held(
             reason=Hold.NO_CAPACITY,
             message=f"memory not changed: node {guest.node} would lack {missing / GIB:.1f}GiB"
@@ -70,7 +98,8 @@ def _hold_growth(diff: ConfigDiff, guest: ObservedGuest, have: GuestConfig, miss
             remedy="Move a guest to another node, or write less memory in the manifest."
             " If the guests use less than they have, raise policy.memoryOvercommit.",
         )
-        diff.hold_back({"memory"}, held)
+        if kept := can_start.unless_emergency(builder, want.name, want.service, guest, held):
+            diff.hold_back({"memory"}, kept)
 
 
 def reboot_hints(

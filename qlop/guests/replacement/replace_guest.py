@@ -123,7 +123,7 @@ def _cut(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> str:
     if isinstance(want.source, BackupSource):
         return ""
     waiting = allowed_changes.waiting_cuts(builder, want, guest, config_of(guest))
-    cuts = ". ".join(one.harm for one in waiting)
+    cuts = ". ".join(one.harm for one in waiting if not one.is_mount)
     return cuts and f"The replacement waits: the new guest would get a much lower limit. {cuts}."
 
 
@@ -231,8 +231,9 @@ def _with_successor(
         )
         present = replace(present, disks=tuple(disks))
         if cuts := allowed_changes.waiting_cuts(builder, want, guest, have):
+            waiting = {name for one in cuts for name in one.fields}
             present = select_fields.only_fields(
-                present, config_of(successor), lambda key: all(key not in c.fields for c in cuts)
+                present, config_of(successor), lambda key: not waiting & {key, key.split(".")[0]}
             )
     writes = allowed_changes.plan_writes(builder, present, successor, config_of(successor))
     # What no write can change must not stop a restore. It is reported when the guest is in use.

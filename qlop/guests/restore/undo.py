@@ -13,6 +13,7 @@ from qlop.guests.changes import power
 from qlop.guests.creation import create_guest
 from qlop.guests.data.disk_data import DiskData
 from qlop.guests.existence import missing_guest
+from qlop.guests.gates import failing_start
 from qlop.guests.ownership.marks import config_of, mark_of
 from qlop.guests.preconditions import availability
 from qlop.guests.replacement import blockers, cancellation, handover
@@ -63,7 +64,11 @@ def plan_undo(
             remedy=f"`qlop revoke {order.id}`",
         )
     held = availability.hold(builder, want.name, previous) or blockers.ha_hold(builder, guest)
-    if lacking := DiskData(builder, want).undo_hold(previous):
+    lacking = DiskData(builder, want).undo_hold(previous)
+    if not (held or lacking) and guest.power is want.power is Power.RUNNING:
+        lead = f"Not shut down, because the start of the previous guest {previous.vmid}"
+        lacking = failing_start.start_hold(builder, want.name, want.service, previous, lead)
+    if lacking:
         revoke = f"To stay with guest {guest.vmid}: `qlop revoke {order.id}`."
         held = held or replace(lacking, remedy=f"{lacking.remedy} {revoke}")
     if held is not None:
