@@ -132,3 +132,9 @@ def test_build_is_not_awaited_if_a_plan_file_lacks_its_next_step(left_out, waits
     found = apply_state.may_continue(result(building), except_for={left_out}, quiet_for=LONG)
 
     assert found is waits
+
+
+def test_failures_of_a_subject_that_is_no_longer_wanted_do_not_count() -> None:
+    other = subject(Held(reason=Hold.NO_CAPACITY, message="x"), name="db")
+
+    assert apply_state.final_failures(result(other, history=failed(3))) == {}

@@ -21,6 +21,7 @@ def test_future_backup_needs_a_choice(tmp_path, choice, data):
     site.days("new"), site.do("guest 10000 destroy"), site.qlop("apply", None)
 
     assert "in the future" in site.qlop(RESTORE, 1)
+    assert "default for" not in site.qlop("backups db", None)
     site.qlop(f"{RESTORE} {choice}")
 
     assert site.in_use() == [data]

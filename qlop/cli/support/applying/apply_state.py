@@ -87,11 +87,14 @@ def final_failures(result: CycleResult) -> dict[str, str]:
         return {}
     history = result.source.history
     ready = {subject.name for subject in result.status.everything if subject.is_ready}
-    return {
+    listed = {subject.name for subject in result.status.everything}
+    failed = {
         subject_and_verb(action)[0]: failure.message
         for action, failure in sorted([*history.unsent.items(), *history.failures.items()])
         if failure.count >= FAILURES_MAX and subject_and_verb(action)[0] not in ready
     }
+    # The journal also has failures of subjects that are gone. The VM of a build may be unlisted.
+    return {name: why for name, why in failed.items() if name in listed or template_in_name(name)}
 
 
 def _acted_on(name: str) -> str:

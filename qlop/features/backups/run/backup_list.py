@@ -2,7 +2,7 @@
 
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.existence import deleted_guests
-from qlop.guests.existence.own_backups import Judged, OwnBackups
+from qlop.guests.existence.own_backups import FUTURE, Judged, OwnBackups
 from qlop.guests.ownership.catalogue import summary
 from qlop.model.backup_status import GuestBackups, ListedBackup
 from qlop.model.desired.state import DesiredGuest
@@ -77,7 +77,8 @@ def questions(source: PlanInput, plan: Plan, want: DesiredGuest) -> Questions:
 def backups_of(source: PlanInput, plan: Plan, want: DesiredGuest) -> GuestBackups:
     """Return all backups of the guests that a replica has had, the newest first."""
     found = _with_other_guests(source, plan, want)
-    best = next((one for one in found if one.backup.is_usable and not one.refusal), None)
+    usable = (one for one in found if one.backup.is_usable)
+    best = next((one for one in usable if not one.refusal or one.refusal == FUTURE), None)
     tests = source.history.restore_tests.get(want.replica, ())
     results = {test.backup: test for test in tests}
     listed = (
