@@ -11,7 +11,7 @@ import time
 from typing import Any
 
 from pvesim.real.network import Network, closed_network
-from qlop.model.guest.balancer_server import Server
+from qlop.model.features.balancer import Server
 from tests.features.balancer.machines import WEB, RealBalancer
 from tests.features.balancer.manifests import SINGLE, desired
 

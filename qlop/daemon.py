@@ -30,7 +30,6 @@ from qlop.controller.prediction.unread import UnreadError
 from qlop.controller.uptime_file import UptimeFile
 from qlop.journal import orderbook
 from qlop.journal.orderbook import SqliteOrderBook
-from qlop.model.backup_status import OfferedRestore
 from qlop.model.command_error import CommandError
 from qlop.model.desired.manifest_files import SourceTree
 from qlop.model.event import Event, EventKind
@@ -39,15 +38,15 @@ from qlop.model.green_words import proven
 from qlop.model.history.records import JournalRecord
 from qlop.model.ids import GuestName
 from qlop.model.masking import Masker
-from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.observed.usage import UsageSeries
 from qlop.model.order_head import Head
 from qlop.model.orders import Order
 from qlop.model.plan.preview import Preview
 from qlop.model.plan.questions import NONE as NO_QUESTIONS
+from qlop.model.reading import Known, Unknown
 from qlop.model.status import BEFORE_FIRST_CYCLE
-from qlop.model.view import View
+from qlop.model.view import OfferedRestore, View
 from qlop.notify.notifier import Notifier
 from qlop.ports import ErrorKind, PortError
 from qlop.render.commit_report import CommitReport

@@ -15,10 +15,10 @@ from urllib.parse import quote
 
 from typing_extensions import override
 
+from qlop.model.features.firewall import ProbePath
+from qlop.model.guest.guest_run import RunPlace
 from qlop.model.guest.health import Answer, NetworkCheck
-from qlop.model.guest.software_run import RunPlace
 from qlop.model.history.records import JournalRecord
-from qlop.model.plan.firewall import ProbePath
 
 Json = bool | int | float | str | list["Json"] | dict[str, "Json"] | None
 """Any value in a JSON document, for example an answer of PVE before it is parsed."""

@@ -7,6 +7,7 @@ from datetime import UTC, datetime, timedelta
 from qlop.model.action.action import Verb
 from qlop.model.action.action_id import subject_and_verb
 from qlop.model.active_orders import fold as fold_orders
+from qlop.model.archives import Verification
 from qlop.model.desired.change_policy import ChangeMode, ChangePolicy
 from qlop.model.desired.rollout import Update
 from qlop.model.desired.site_policy import Policy
@@ -24,7 +25,7 @@ from qlop.model.desired.state import (
 )
 from qlop.model.finding import Origin
 from qlop.model.guest.guest import Disk, GuestKind, Nic, OptionValue, Power
-from qlop.model.guest.line import parse_line
+from qlop.model.guest.lineage import parse_line
 from qlop.model.guest.owner_mark import OwnerMark, derived_mac, derived_uuid, signed_description
 from qlop.model.history.records import (
     Finished,
@@ -47,9 +48,7 @@ from qlop.model.ids import (
     StorageId,
     VmId,
 )
-from qlop.model.observed.backup_verification import Verification
 from qlop.model.observed.node import ObservedNode, ObservedStorage
-from qlop.model.observed.reading import Known, Reading
 from qlop.model.observed.state import (
     BackupContent,
     BackupSearch,
@@ -64,6 +63,7 @@ from qlop.model.observed.unmanaged import Unmanaged
 from qlop.model.observed.vmid_uses import StoredVolume, VmidUses
 from qlop.model.orders import Order, Undelete
 from qlop.model.plan.plan import PlanInput
+from qlop.model.reading import Known, Reading
 from qlop.model.units import GIB
 
 NOW = datetime(2026, 11, 24, 8, 0, tzinfo=UTC)

@@ -9,7 +9,7 @@ from qlop.model import active_orders, orders
 from qlop.model.action.action import nodes_of
 from qlop.model.action.action_id import approval_key
 from qlop.model.desired.commit import Commit
-from qlop.model.guest.restore_test_copy import original_service
+from qlop.model.guest.purpose import original_service
 from qlop.model.history.records import AnyIntended, Finished, History
 from qlop.model.ids import ActionId, Revision
 from qlop.model.plan import write_group

@@ -16,8 +16,8 @@ from typing import Final
 
 import structlog
 
-from qlop.model.dump_status import DumpRequest, TakeRequest
 from qlop.model.event import Event, EventKind
+from qlop.model.features.dumps import DumpRequest, TakeRequest
 from qlop.model.masking import MASK, Masker, is_secret_name
 from qlop.model.orders import Order
 from qlop.render.order import order_document

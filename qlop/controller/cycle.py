@@ -21,9 +21,9 @@ from qlop.features.load_tests.run.runner import LoadTestRunner, failed_tests
 from qlop.features.survive.run.failover_watch import FailoverWatch
 from qlop.features.survive.run.outlook_check import OutlookCheck
 from qlop.guests.removal import backup_check
-from qlop.model.backup_status import BackupStatus
 from qlop.model.desired.state import Desired
 from qlop.model.event import Event
+from qlop.model.features.backups import BackupStatus
 from qlop.model.finding import Finding
 from qlop.model.green_words import proven
 from qlop.model.history.observation_lag import as_of_observation
@@ -31,11 +31,11 @@ from qlop.model.history.records import GuestsSeen, History
 from qlop.model.history.uptime import HEARTBEAT_INTERVAL, first_beat, next_beat
 from qlop.model.ids import ActionId, CycleId, GuestName, NodeName, VmId
 from qlop.model.observed.own_machine import OwnMachine
-from qlop.model.observed.reading import Known
 from qlop.model.observed.state import Observed, ObservedTask
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.plan.questions import FIRST, Questions
 from qlop.model.plan.questions import NONE as NO_QUESTIONS
+from qlop.model.reading import Known
 from qlop.model.secret import SecretRef
 from qlop.model.status import NodeStatus, Status, SubjectStatus
 from qlop.observer.health.monitor import HealthMonitor

@@ -7,7 +7,7 @@ from qlop.model.command_error import CommandError
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.outage import offline_remedy
-from qlop.model.plan.verdict import Hold, held_in
+from qlop.model.verdict import Hold, held_in
 
 
 def check_cluster(seen: CycleResult, name: str) -> None:

@@ -8,7 +8,7 @@ from functools import partial
 from qlop.features.dumps.run import reachable_guest
 from qlop.features.software.run.run_records import read_through_agent
 from qlop.model.guest.guest import GuestKind
-from qlop.model.guest.software_run import RunPlace
+from qlop.model.guest.guest_run import RunPlace
 from qlop.model.ids import GuestName
 from qlop.model.plan.plan import PlanInput
 from qlop.ports import ErrorKind, GuestLogins, GuestShell, PortError, PveApi

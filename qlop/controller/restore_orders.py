@@ -16,21 +16,21 @@ from qlop.guests.existence import last_seen, own_backups
 from qlop.guests.ownership.catalogue import summary
 from qlop.guests.ownership.marks import config_of, mark_of
 from qlop.guests.ownership.ownership import previous, unread_hold
-from qlop.model.backup_status import OfferedRestore
 from qlop.model.command_error import CommandError
 from qlop.model.desired.source_name import may_return_to
 from qlop.model.desired.state import DesiredGuest
-from qlop.model.guest.restore_test_copy import Purpose, service_of_copy
-from qlop.model.history.restore_tests import TestResult
+from qlop.model.features.restore_tests import TestResult
+from qlop.model.guest.purpose import Purpose, service_of_copy
 from qlop.model.ids import GuestName
 from qlop.model.local_time import utc_text
 from qlop.model.observed.last_known import VanishedGuest
-from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.state import ObservedBackup
 from qlop.model.order_head import Head
 from qlop.model.orders import MakeCopy, Restore, UndoRestore
 from qlop.model.plan.questions import Questions
-from qlop.model.plan.verdict import Hold
+from qlop.model.reading import Known, Unknown
+from qlop.model.verdict import Hold
+from qlop.model.view import OfferedRestore
 
 LISTED_MAX = 10
 """How many backups a message lists, the newest first."""

@@ -12,8 +12,8 @@ from typing import assert_never
 from qlop.executor import ha_requests
 from qlop.executor.intent import EXPECTS_SIZE
 from qlop.model.action.action import Verb
-from qlop.model.desired.features.images import CD_NAME
 from qlop.model.guest.guest import GuestKind, Power
+from qlop.model.guest.source_file import CD_NAME
 from qlop.model.history.records import (
     EXPECTS_HOLDER,
     EXPECTS_SLOT,

@@ -15,10 +15,10 @@ from qlop.model.action.action import (
     RestoreGuest,
     StartGuest,
 )
+from qlop.model.archives import Verification
 from qlop.model.guest.guest import Power
 from qlop.model.history.records import EXPECTS_HEALING, EXPECTS_OWNER
 from qlop.model.ids import VmId
-from qlop.model.observed.backup_verification import Verification
 from qlop.model.observed.state import GuestConfig, ObservedBackup
 from qlop.model.plan.plan import OtherGuest, Planned, PlannedAction, PlannedObject, Precondition
 from qlop.model.subject import SubjectKind

@@ -17,7 +17,7 @@ from qlop.model.action.action import (
     verb_of,
 )
 from qlop.model.action.action_id import approval_key
-from qlop.model.desired.features.images import own_files_in
+from qlop.model.guest.source_file import own_files_in
 from qlop.model.history.folds import software_fold
 from qlop.model.history.records import (
     EXPECTS_HOLDER,

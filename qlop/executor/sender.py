@@ -37,7 +37,9 @@ from qlop.model.action.action import (
 )
 from qlop.model.action.traits import TRAITS, Channel, Effect, traits_of
 from qlop.model.event import EventKind
-from qlop.model.history.drain import HA_MODE
+from qlop.model.features import images
+from qlop.model.features.drain import HA_MODE
+from qlop.model.features.firewall import AccessChange
 from qlop.model.history.records import (
     AnyIntended,
     Finished,
@@ -48,8 +50,6 @@ from qlop.model.history.records import (
     Outcome,
 )
 from qlop.model.ids import GuestName, Upid
-from qlop.model.observed import images
-from qlop.model.plan.firewall import AccessChange
 from qlop.model.plan.plan import Planned, PlannedAction, PlannedObject
 from qlop.model.subject import SubjectKind
 from qlop.model.units import counted

@@ -10,10 +10,13 @@ from datetime import datetime, timedelta
 
 from qlop.model.action.action import Verb
 from qlop.model.action.traits import TRAITS, Effect
-from qlop.model.desired.features.images import planned_id
+from qlop.model.features import images
+from qlop.model.features.balancer import digest_of
+from qlop.model.features.drain import ENABLE, HA_MODE
+from qlop.model.features.firewall import RULES, FirewallReading, service_of
 from qlop.model.guest.guest import Power
-from qlop.model.guest.software_run import RunState
-from qlop.model.history.drain import ENABLE, HA_MODE
+from qlop.model.guest.guest_run import RunState
+from qlop.model.guest.source_file import planned_id
 from qlop.model.history.folds import software_fold
 from qlop.model.history.records import (
     EXPECTS_DIGEST,
@@ -28,12 +31,8 @@ from qlop.model.history.records import (
 )
 from qlop.model.ids import NodeName, Upid, VmId
 from qlop.model.masking import without_queries
-from qlop.model.observed import images
-from qlop.model.observed.balancer import digest_of
-from qlop.model.observed.firewall import FirewallReading, service_of
-from qlop.model.observed.reading import Known
 from qlop.model.observed.state import Observed, ObservedGuest, ObservedTask
-from qlop.model.plan.firewall import RULES
+from qlop.model.reading import Known
 from qlop.model.subject import SubjectKind, parse_subject
 
 SETTLE = timedelta(seconds=60)

@@ -4,9 +4,9 @@ from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.existence import interrupted_creation
 from qlop.guests.ownership.marks import config_of
 from qlop.model.ids import GuestName
-from qlop.model.observed.reading import Known
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.observed.unmanaged import Unmanaged
+from qlop.model.reading import Known
 
 
 def unmanaged(builder: PlanBuilder) -> tuple[Unmanaged, ...]:

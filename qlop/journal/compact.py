@@ -13,11 +13,12 @@ import structlog
 
 from qlop.model.action.action import Verb
 from qlop.model.action.traits import TRAITS
-from qlop.model.history.drain import HA_MODE
+from qlop.model.features.drain import HA_MODE
+from qlop.model.features.firewall import service_of
+from qlop.model.features.images import VOLUME
 from qlop.model.history.folds.fold import fold
 from qlop.model.history.folds.outcomes import FAILS_BY_TARGET
 from qlop.model.history.folds.software_fold import CHANGING_RUNS, fingerprint_of
-from qlop.model.history.lifetime import Lifetime
 from qlop.model.history.records import (
     EXPECTS_CLOUD_INIT,
     EXPECTS_COMPLETION,
@@ -37,8 +38,7 @@ from qlop.model.history.records import (
 )
 from qlop.model.history.trial import TrialRole, is_visible
 from qlop.model.ids import ActionId, ServiceName, VmId
-from qlop.model.observed.firewall import service_of
-from qlop.model.observed.images import VOLUME
+from qlop.model.lifetime import Lifetime
 
 log = structlog.get_logger()
 

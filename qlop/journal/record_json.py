@@ -17,13 +17,13 @@ from qlop.journal.json_values import (
     to_line,
 )
 from qlop.model.action.traits import TRAITS
+from qlop.model.features.drain import Home
+from qlop.model.features.firewall import AccessProbed
+from qlop.model.features.healing import Recovered, StepDue
+from qlop.model.features.load_tests import LoadTested
+from qlop.model.features.restore_tests import CopyChecked, RestoreTested
 from qlop.model.guest.impact import Impact
-from qlop.model.history.backup_retention import RetentionApproved
 from qlop.model.history.commits import CommitActive, CommitDone
-from qlop.model.history.drain import Home
-from qlop.model.history.firewall import AccessProbed
-from qlop.model.history.healing import Recovered, StepDue
-from qlop.model.history.load_tests import LoadTested
 from qlop.model.history.records import (
     Dispatched,
     Finished,
@@ -34,9 +34,9 @@ from qlop.model.history.records import (
     Tombstone,
     TombstoneCleared,
 )
-from qlop.model.history.restore_tests import CopyChecked, RestoreTested
 from qlop.model.history.trial import TrialJudged
 from qlop.model.history.uptime import Heartbeat
+from qlop.model.retention import RetentionApproved
 
 FORMAT = 6
 """The newest format. It changes with each new kind of record that an older qlop would misread."""

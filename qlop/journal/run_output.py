@@ -3,7 +3,7 @@
 from datetime import datetime
 from pathlib import Path
 
-from qlop.model.guest.software_run import RunKind, RunState
+from qlop.model.guest.guest_run import RunKind, RunState
 
 KEPT = 10
 """Outputs of each guest and kind of run. So checks never displace the output of a change."""

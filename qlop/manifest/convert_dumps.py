@@ -12,16 +12,11 @@ from qlop.manifest.schema.documents import DatabaseDump
 from qlop.manifest.schema.features.dumps import DatabaseDumpSpec, Destination
 from qlop.manifest.schema.schedules import Keep
 from qlop.manifest.schema.validate import Entry, error
-from qlop.model.desired.features import dumps as database_dump
-from qlop.model.desired.features.dumps import (
-    DatabaseEngine,
-    DesiredDump,
-    LocalFolder,
-    RemoteFolder,
-)
-from qlop.model.desired.schedule import parse_schedule
+from qlop.model.features import dumps as database_dump
+from qlop.model.features.dumps import DatabaseEngine, DesiredDump, LocalFolder, RemoteFolder
 from qlop.model.finding import Finding
 from qlop.model.ids import GuestName
+from qlop.model.schedule import parse_schedule
 
 DEFAULT_MAX_DATA_LOSS: Final = timedelta(hours=24)
 _SSH_PORT: Final = 22

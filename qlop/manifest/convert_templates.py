@@ -20,13 +20,13 @@ from qlop.manifest.schema.guest.images import CLOUD_IMAGES, Download
 from qlop.manifest.schema.service import ServiceSpec
 from qlop.manifest.schema.validate import Entry, error
 from qlop.manifest.yaml.positions import Yaml
-from qlop.model.desired.features.images import CLOUD_CPU, CLOUD_HARDWARE, Content
 from qlop.model.desired.manifest_files import SourceFile
-from qlop.model.desired.schedule import parse_schedule
 from qlop.model.desired.state import CloneSource, DesiredGuest, DesiredTemplate
 from qlop.model.finding import Finding, Severity
 from qlop.model.guest.device import CLOUD_INIT_VOLUME
 from qlop.model.guest.guest import GuestKind
+from qlop.model.guest.source_file import CLOUD_CPU, CLOUD_HARDWARE, Content
+from qlop.model.schedule import parse_schedule
 
 NAME_CHARS_MAX = 50
 """The names of its VMs are longer, and a host name has at most 63 characters."""

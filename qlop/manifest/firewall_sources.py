@@ -7,8 +7,8 @@ from qlop.manifest.convert.firewall_networks import convert_networks
 from qlop.manifest.convert_service import Converted
 from qlop.manifest.generated.balancer.published import HTTP_PORT, HTTPS_PORT
 from qlop.manifest.generated.service_files import Site, origins_of, with_findings
-from qlop.model.desired.features.balancer import Route
-from qlop.model.desired.features.firewall import (
+from qlop.model.features.balancer import Route
+from qlop.model.features.firewall import (
     EVERY_ADDRESS,
     INTERNET,
     OWN_NETWORK,

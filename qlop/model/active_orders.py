@@ -10,7 +10,7 @@ from itertools import chain
 
 from qlop.model import orders as kind
 from qlop.model.action.action import Action
-from qlop.model.guest.restore_test_copy import Purpose
+from qlop.model.guest.purpose import Purpose
 from qlop.model.ids import ActionId, OrderId, ServiceName, VmId
 from qlop.model.orders import Order
 from qlop.model.renames import former_approval_keys, with_new_names

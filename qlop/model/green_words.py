@@ -8,16 +8,16 @@ from collections.abc import Iterator
 from dataclasses import replace
 from datetime import datetime
 
-from qlop.model.backup_status import BackupState, BackupStatus
-from qlop.model.dump_status import DumpStatus
 from qlop.model.evidence import Evidence, Fact, Facts, Word, first_doubt
+from qlop.model.features.backups import BackupState, BackupStatus
+from qlop.model.features.drain import DrainState, NodeDrain
+from qlop.model.features.dumps import DumpStatus
+from qlop.model.features.survive import SurviveState, SurviveStatus
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition, Health
 from qlop.model.observed.usage import Usage
-from qlop.model.plan.drain import DrainState, NodeDrain
-from qlop.model.plan.verdict import Held, Hold
 from qlop.model.status import Status, SubjectStatus
-from qlop.model.survive_status import SurviveState, SurviveStatus
+from qlop.model.verdict import Held, Hold
 
 _REMEDY = "Run `qlop doctor`, and look at the log of qlop."
 

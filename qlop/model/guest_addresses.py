@@ -6,8 +6,8 @@ from qlop.model.desired.contact_address import ip_config
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import GuestKind, Properties
 from qlop.model.observed.last_known import AddressClaim
-from qlop.model.observed.reading import Known
 from qlop.model.observed.state import ObservedGuest
+from qlop.model.reading import Known
 
 
 def desired_addresses(want: DesiredGuest | None) -> Iterator[AddressClaim]:

@@ -8,11 +8,11 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 
 from qlop.model.ids import ReplicaId, VmId
-from qlop.model.observed.reading import Known
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import Plan, PlanInput
-from qlop.model.plan.verdict import Hold, held_in
+from qlop.model.reading import Known
 from qlop.model.subject import SURVIVE_KINDS, SubjectKind, parse_subject
+from qlop.model.verdict import Hold, held_in
 
 
 class AmbiguousNameError(ValueError):

@@ -10,7 +10,7 @@ from datetime import UTC, datetime
 from enum import Enum
 
 from qlop.model.desired.tried_commit import TriedCommit
-from qlop.model.guest.restore_test_copy import Purpose, Recovery
+from qlop.model.guest.purpose import Purpose, Recovery
 from qlop.model.ids import (
     ActionId,
     ClusterName,

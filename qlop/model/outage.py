@@ -5,12 +5,12 @@ from dataclasses import dataclass
 from datetime import datetime
 from enum import Enum
 
+from qlop.model.features.drain import DrainState
 from qlop.model.guest.guest import Power
 from qlop.model.ids import NodeName
-from qlop.model.plan.drain import DrainState
-from qlop.model.plan.verdict import Hold, held_in
 from qlop.model.status import ObjectStatus, Status, SubjectStatus
 from qlop.model.subject import Subject, SubjectKind
+from qlop.model.verdict import Hold, held_in
 
 CLUSTER = "cluster"
 

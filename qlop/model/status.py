@@ -3,28 +3,27 @@
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 
-from qlop.model.backup_status import BackupStatus
 from qlop.model.desired.commit import Commit
 from qlop.model.desired.exporter import Exporter
-from qlop.model.desired.maintenance_window import Opening
-from qlop.model.dump_status import DumpStatus
 from qlop.model.evidence import Facts
+from qlop.model.features.backups import BackupStatus
+from qlop.model.features.drain import NodeDrain, NodeFailure
+from qlop.model.features.dumps import DumpStatus
+from qlop.model.features.firewall import AccessStatus
+from qlop.model.features.gateways import GatewayStatus
+from qlop.model.features.survive import SurviveStatus
 from qlop.model.finding import Finding
+from qlop.model.guest.build_mark import template_in_name
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.health import Condition, Health
-from qlop.model.guest.template_mark import template_in_name
 from qlop.model.history.records import Inflight, ObjectIntended
 from qlop.model.ids import CycleId, GuestName, NodeName, ObjectId, Revision, ServiceName, VmId
-from qlop.model.observed.gateway import GatewayStatus
 from qlop.model.observed.unmanaged import Unmanaged
 from qlop.model.observed.usage import Usage
 from qlop.model.orders import Order
-from qlop.model.plan.drain import NodeDrain
-from qlop.model.plan.drain_node_failure import NodeFailure
-from qlop.model.plan.firewall import AccessStatus
 from qlop.model.plan.plan import Planned, TrippedFuse
-from qlop.model.plan.verdict import Converged, Verdict
-from qlop.model.survive_status import SurviveStatus
+from qlop.model.verdict import Converged, Verdict
+from qlop.model.windows import Opening
 
 STANDBY_NOT_READY = "standby-not-ready"
 NOTIFICATION_FAILED = "notification-failed"

@@ -5,24 +5,32 @@ from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from typing import Protocol
 
-from qlop.model.backup_status import OfferedRestore
 from qlop.model.desired.manifest_files import SourceTree
-from qlop.model.dump_status import DumpStatus, DumpWork
 from qlop.model.event import Event
-from qlop.model.fleet.report import FleetStatus
+from qlop.model.features.dumps import DumpStatus, DumpWork
+from qlop.model.fleet_report import FleetStatus
 from qlop.model.guest_names import Named, resolve
 from qlop.model.history.records import JournalRecord
 from qlop.model.ids import GuestName, VmId
 from qlop.model.local_time import with_local_times
-from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.observed.usage import UsageSeries
 from qlop.model.order_head import Head
-from qlop.model.orders import Order
+from qlop.model.orders import Order, Restore
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.plan.preview import Preview
+from qlop.model.reading import Known, Unknown
 from qlop.model.service_uptime import ServiceUptime
 from qlop.model.status import Status
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class OfferedRestore:
+    """The order that would restore a missing guest, and what a person has to know before."""
+
+    order: Restore
+    taken_at: datetime
+    warnings: tuple[str, ...]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

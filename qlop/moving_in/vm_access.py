@@ -13,7 +13,7 @@ from qlop.model.action.action import (
     ShutdownGuest,
     StartGuest,
 )
-from qlop.model.desired.features.backups import BackupMode
+from qlop.model.features.backups import BackupMode
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.ids import GuestName, NodeName, StorageId, VmId
 from qlop.model.observed.state import GuestConfig, ObservedTask

@@ -8,8 +8,8 @@ from itertools import takewhile
 
 from qlop.model.guest.guest import Power
 from qlop.model.ids import ClusterName, NodeName, VmId
-from qlop.model.observed.reading import Known
 from qlop.model.observed.state import Observed
+from qlop.model.reading import Known
 from qlop.moving_in.failure import CopyError
 from qlop.moving_in.vm_access import Vm
 from qlop.moving_in.vm_record import VmRecord, VmStep, identity_of

@@ -13,11 +13,11 @@ from qlop.model import guest_addresses
 from qlop.model.guest.device import is_local_path
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.ids import NodeName, StorageId, VmId
-from qlop.model.observed.reading import Known
 from qlop.model.observed.state import BackupContent, Observed, ObservedGuest
 from qlop.model.observed.vmid_uses import NOT_READ
 from qlop.model.orders import ScopeKind
 from qlop.model.plan.plan import PlanInput
+from qlop.model.reading import Known
 from qlop.model.units import rounded_size
 from qlop.moving_in.failure import CopyError
 from qlop.moving_in.vm_record import VmRecord, identity_of

@@ -10,15 +10,15 @@ from typing import Final, assert_never
 from qlop.features.backups.show.backups import HARMLESS
 from qlop.model import outage
 from qlop.model.action.action_id import approval_key
+from qlop.model.features.drain import DrainState
+from qlop.model.features.survive import SurviveState
 from qlop.model.finding import Severity
-from qlop.model.fleet.report import REPORTS_FAILED
+from qlop.model.fleet_report import REPORTS_FAILED
 from qlop.model.orders import BreakGlass, approval_id
-from qlop.model.plan.drain import DrainState
-from qlop.model.plan.verdict import Act, Hold, held_in
 from qlop.model.problem import SLOW, FindProblems, Problem, Problems, Proof, Topic
 from qlop.model.status import STANDBY_NOT_READY, Status, SubjectStatus
-from qlop.model.survive_status import SurviveState
 from qlop.model.text import sentence
+from qlop.model.verdict import Act, Hold, held_in
 from qlop.render.action import action_text
 from qlop.render.order import order_text
 

@@ -13,13 +13,13 @@ from datetime import datetime, timedelta
 from typing import NoReturn
 
 from qlop.model.action.action import Verb
+from qlop.model.features.firewall import service_of
 from qlop.model.guest.impact import Impact
 from qlop.model.history.records import EXPECTS_PATHS, AnyIntended, ObjectIntended
 from qlop.model.ids import VmId
-from qlop.model.observed.firewall import service_of
-from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.observed.usage import UsageSeries
+from qlop.model.reading import Known, Unknown
 from qlop.model.units import counted
 from qlop.observer.cluster.change_log import ChangeLog
 from qlop.observer.cluster.guest_cache import GuestCache

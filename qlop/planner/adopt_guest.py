@@ -22,12 +22,12 @@ from qlop.model.guest.guest import OptionValue, Power
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.owner_mark import OWN_TAG, OwnerMark, parse_mark, signed_description
 from qlop.model.ids import ClusterName, GuestName
-from qlop.model.observed.reading import Known
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.plan.adoption_preview import AdoptionPreview
 from qlop.model.plan.plan import PlanInput, PlannedAction, ProposedAction
-from qlop.model.plan.verdict import Held, Hold
+from qlop.model.reading import Known
 from qlop.model.text import sentence
+from qlop.model.verdict import Held, Hold
 from qlop.planner import existing_guest
 
 _TEMPORARY = frozenset(

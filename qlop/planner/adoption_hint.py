@@ -5,8 +5,8 @@ from dataclasses import replace
 
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.model.desired.state import DesiredGuest
-from qlop.model.plan.verdict import Held, Hold
 from qlop.model.text import after_colon
+from qlop.model.verdict import Held, Hold
 from qlop.planner import adopt_guest
 
 

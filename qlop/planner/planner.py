@@ -76,11 +76,11 @@ from qlop.guests.replacement import duties, failed_start, following, predecessor
 from qlop.guests.restore import missing as restore_missing
 from qlop.guests.restore import undo
 from qlop.guests.rollback import bad_revision
-from qlop.model.observed.reading import Known
-from qlop.model.plan.load_tests import LoadTests
+from qlop.model.features.load_tests import LoadTests
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.plan.questions import FIRST
-from qlop.model.plan.verdict import Held, Hold
+from qlop.model.reading import Known
+from qlop.model.verdict import Held, Hold
 from qlop.planner import adopt_guest, adoption_hint, existing_guest, removed_guest
 
 

@@ -30,7 +30,7 @@ from qlop.model.local_time import utc_text
 from qlop.model.observed.state import GuestConfig, ObservedBackup, ObservedGuest
 from qlop.model.orders import Undelete
 from qlop.model.plan.plan import ProposedAction
-from qlop.model.plan.verdict import Held, Hold
+from qlop.model.verdict import Held, Hold
 
 SHUTDOWN_TIMEOUT = timedelta(seconds=180)
 """How long an orphaned guest may take to shut down: PVE's default. Its own timeout was in its

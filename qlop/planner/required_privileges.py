@@ -5,12 +5,12 @@ from dataclasses import dataclass, replace
 
 from qlop.model import privileges
 from qlop.model.desired.contact_address import static_address
-from qlop.model.desired.features.healing import StepKind
-from qlop.model.desired.features.images import DEFAULT_STORAGE
 from qlop.model.desired.state import Desired, DesiredGuest, ExistingSource, user_data_of
+from qlop.model.features.healing import StepKind
 from qlop.model.guest import node_device
 from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.health import AgentCheck, HttpCheck, TcpCheck
+from qlop.model.guest.source_file import DEFAULT_STORAGE
 from qlop.model.privileges import MAPPING_PATH, RUNNER_PATH, STORAGE_PATH, Feature, Grant
 from qlop.model.subject import OBJECT_KINDS, SubjectKind
 

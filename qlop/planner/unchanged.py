@@ -8,12 +8,12 @@ from collections.abc import Callable
 from dataclasses import fields
 from operator import attrgetter
 
-from qlop.model.observed.cluster_object import ObservedObjects
+from qlop.model.cluster_object import ObservedObjects
 from qlop.model.observed.node import ObservedNode, ObservedStorage
-from qlop.model.observed.replication_times import without_times
+from qlop.model.observed.replication import without_times
 from qlop.model.observed.state import Observed
 from qlop.model.plan.plan import Plan, PlanInput
-from qlop.model.plan.verdict import Converged
+from qlop.model.verdict import Converged
 
 
 def _all_but(kind: type, *left_out: str) -> Callable[[object], tuple[object, ...]]:

@@ -8,21 +8,21 @@ from typing import assert_never
 from qlop.model.action import action as act
 from qlop.model.action.action import Action, verb_of
 from qlop.model.desired.source_name import source_text
-from qlop.model.guest.guest import GuestKind
-from qlop.model.guest.template_mark import template_in_name
-from qlop.model.history.drain import HA_MODE
+from qlop.model.features import images
+from qlop.model.features.drain import HA_MODE
+from qlop.model.features.firewall import service_of
+from qlop.model.guest.build_mark import template_in_name
+from qlop.model.guest.guest import GuestKind, MigrationMode
 from qlop.model.history.records import AnyIntended, Finished, Intended, Outcome
-from qlop.model.observed import images
-from qlop.model.observed.firewall import service_of
-from qlop.model.observed.survive import RUN_ON
+from qlop.model.observed.ha_objects import RUN_ON
 from qlop.model.units import format_size
 from qlop.text.duration import duration_text
 
 _KINDS = {GuestKind.VM: "VM", GuestKind.CONTAINER: "container"}
 _MODES = {
-    act.MigrationMode.ONLINE: "live",
-    act.MigrationMode.OFFLINE: "stopped",
-    act.MigrationMode.RESTART: "by restarting it",
+    MigrationMode.ONLINE: "live",
+    MigrationMode.OFFLINE: "stopped",
+    MigrationMode.RESTART: "by restarting it",
 }
 
 

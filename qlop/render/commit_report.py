@@ -16,8 +16,8 @@ from qlop.model.history.records import (
 )
 from qlop.model.ids import ActionId, GuestName, ServiceName
 from qlop.model.local_time import utc_text, with_local_times
-from qlop.model.plan.verdict import held_in
 from qlop.model.status import Status, SubjectStatus
+from qlop.model.verdict import held_in
 from qlop.render import history
 from qlop.render.commit import commit_text
 from qlop.render.history import Attempt

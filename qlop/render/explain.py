@@ -7,32 +7,32 @@ from typing import assert_never
 
 from qlop.features.backups.show.backups import backup_row
 from qlop.features.survive.show.outlook import outlook_document, outlook_lines
-from qlop.model.backup_status import BackupStatus
-from qlop.model.desired.backup_job import declared_job
+from qlop.model.cluster_object import DesiredObject
 from qlop.model.desired.state import (
     DesiredGuest,
     DesiredService,
     DesiredTemplate,
     ImageSource,
+    declared_job,
 )
 from qlop.model.evidence import Evidence
+from qlop.model.features.backups import BackupStatus
+from qlop.model.features.firewall import access_of
+from qlop.model.features.survive import SurviveStatus
 from qlop.model.green_words import evidence_of
+from qlop.model.guest.build_mark import template_in_name
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition, Health
-from qlop.model.guest.template_mark import template_in_name
 from qlop.model.history.records import JournalRecord
 from qlop.model.ids import GuestName, ObjectId, ServiceName, SubjectId
-from qlop.model.observed.cluster_object import DesiredObject
-from qlop.model.observed.firewall import access_of
-from qlop.model.observed.reading import Absent, Known, Unknown
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.plan.plan import Plan, PlanInput, Planned
-from qlop.model.plan.verdict import Act, Converged, Held, SubjectVerdict
+from qlop.model.reading import Absent, Known, Unknown
 from qlop.model.status import Status, SubjectStatus
 from qlop.model.subject import IN_GUEST_KINDS, OBJECT_KINDS, Subject, SubjectKind, parse_subject
-from qlop.model.survive_status import SurviveStatus
 from qlop.model.text import after_colon
 from qlop.model.units import format_size
+from qlop.model.verdict import Act, Converged, Held, SubjectVerdict
 from qlop.render.action import action_text
 from qlop.render.evidence import evidence_document, evidence_lines
 from qlop.render.explain_manifest import manifest_fields

@@ -1,12 +1,12 @@
 """Show what the manifests declare for a guest, with their own keys."""
 
-from qlop.model.desired.features.healing import HealingRule
 from qlop.model.desired.state import (
     DesiredDisk,
     DesiredGuest,
     DesiredService,
     Placement,
 )
+from qlop.model.features.healing import HealingRule
 from qlop.model.guest import manifest_keys
 from qlop.model.guest.guest import GuestKind, Properties
 from qlop.model.guest.health import check_text

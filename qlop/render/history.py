@@ -8,12 +8,13 @@ from typing import assert_never
 
 from qlop.features.load_tests.show.report import record_text
 from qlop.features.survive.show.outlook import failover_text
-from qlop.model.history.backup_retention import RetentionApproved
+from qlop.model.features.drain import Home
+from qlop.model.features.firewall import AccessProbed, access_of
+from qlop.model.features.healing import Recovered, StepDue
+from qlop.model.features.load_tests import LoadTested
+from qlop.model.features.restore_tests import CopyChecked, RestoreTested
+from qlop.model.features.survive import Failover
 from qlop.model.history.commits import CommitActive, CommitDone
-from qlop.model.history.drain import Home
-from qlop.model.history.firewall import AccessProbed
-from qlop.model.history.healing import Recovered, StepDue
-from qlop.model.history.load_tests import LoadTested
 from qlop.model.history.records import (
     EXPECTS_OWNER,
     OURS,
@@ -30,15 +31,13 @@ from qlop.model.history.records import (
     Tombstone,
     TombstoneCleared,
 )
-from qlop.model.history.restore_tests import CopyChecked, RestoreTested
-from qlop.model.history.survive import Failover
 from qlop.model.history.trial import TrialJudged
 from qlop.model.history.uptime import Heartbeat
 from qlop.model.ids import ActionId, ServiceName, Upid
 from qlop.model.local_time import utc_seconds_text
-from qlop.model.observed.firewall import access_of
 from qlop.model.orders import Order, Revoke
 from qlop.model.renames import with_new_names
+from qlop.model.retention import RetentionApproved
 from qlop.render.commit import commit_text
 from qlop.render.lost_guests import LostGuest, lost_guests
 from qlop.render.order import names_of, order_document, order_text

@@ -10,7 +10,7 @@ from qlop.model.action.action import (
     SetServers,
     verb_of,
 )
-from qlop.model.guest.template_mark import template_in_name
+from qlop.model.guest.build_mark import template_in_name
 from qlop.model.plan.plan import Plan, Planned
 from qlop.render.action import action_text
 from qlop.render.plan import change_lines, impact_span

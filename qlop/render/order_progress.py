@@ -9,17 +9,17 @@ from typing import Final, assert_never
 from qlop.model.action.action import Verb
 from qlop.model.action.action_id import subject_and_verb
 from qlop.model.desired.state import DesiredGuest
+from qlop.model.features.restore_tests import TestResult
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition
-from qlop.model.guest.restore_test_copy import Purpose, name_of_copy, service_of_copy
+from qlop.model.guest.purpose import Purpose, name_of_copy, service_of_copy
 from qlop.model.history.records import EXPECTS_ORDER, Finished, JournalRecord, Outcome
-from qlop.model.history.restore_tests import TestResult
 from qlop.model.ids import GuestName
 from qlop.model.local_time import utc_text
 from qlop.model.orders import BackUp, DeleteCopy, MakeCopy, Recreate, Restart, Restore, UndoRestore
 from qlop.model.plan.plan import PlanInput
-from qlop.model.plan.verdict import TEMPORARY_HOLDS, Act, Hold, held_in
 from qlop.model.status import Status, SubjectStatus
+from qlop.model.verdict import TEMPORARY_HOLDS, Act, Hold, held_in
 from qlop.render import history
 from qlop.text.duration import duration_text
 

@@ -19,15 +19,15 @@ from qlop.model.action.action import (
     verb_of,
 )
 from qlop.model.action.action_id import approval_key, subject_and_verb
+from qlop.model.guest.build_mark import template_in_name
 from qlop.model.guest.impact import Impact
-from qlop.model.guest.template_mark import template_in_name
 from qlop.model.ids import ActionId, SubjectId
 from qlop.model.local_time import before_time
 from qlop.model.orders import approval_id
 from qlop.model.plan.plan import Change, Plan, Planned, PlannedAction, TrippedFuse
-from qlop.model.plan.verdict import Act, Converged, Held, Hold, SubjectVerdict, held_in
 from qlop.model.text import names_text
 from qlop.model.units import counted
+from qlop.model.verdict import Act, Converged, Held, Hold, SubjectVerdict, held_in
 from qlop.render.action import action_text
 from qlop.render.finding import finding_document, findings_lines
 from qlop.text.json_value import Document, json_value

@@ -11,8 +11,8 @@ from qlop.model.orders import approval_id
 from qlop.model.plan.plan import Plan, Planned
 from qlop.model.plan.preview import Preview
 from qlop.model.plan.refusal import refuses
-from qlop.model.plan.verdict import Hold, held_in
 from qlop.model.text import names_text, sentence
+from qlop.model.verdict import Hold, held_in
 from qlop.render.action import action_text
 from qlop.render.lookahead import new_actions
 from qlop.render.plan import IMPACT_WORDS, plan_lines, short

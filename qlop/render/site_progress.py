@@ -8,15 +8,15 @@ from typing import Final
 from qlop.model.action.action import Verb
 from qlop.model.action.action_id import subject_and_verb
 from qlop.model.desired.state import DesiredGuest
-from qlop.model.dump_status import DumpStatus, DumpTask
+from qlop.model.features.dumps import DumpStatus, DumpTask
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition
 from qlop.model.ids import GuestName
 from qlop.model.orders import Restore
 from qlop.model.plan.plan import PlanInput
-from qlop.model.plan.verdict import TEMPORARY_HOLDS, Act, Hold, held_in
 from qlop.model.status import ObjectStatus, Status, SubjectStatus
 from qlop.model.subject import IN_GUEST_KINDS, parse_subject
+from qlop.model.verdict import TEMPORARY_HOLDS, Act, Hold, held_in
 from qlop.render.order_progress import ROUTINE, Stage
 
 PATIENCE: Final = timedelta(minutes=3)

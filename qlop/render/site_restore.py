@@ -9,8 +9,8 @@ from qlop.model.desired.state import Desired
 from qlop.model.ids import GuestName
 from qlop.model.local_time import utc_text
 from qlop.model.plan.site_restore import Comeback, Way
-from qlop.model.plan.verdict import TEMPORARY_HOLDS, Hold
 from qlop.model.units import rounded_size
+from qlop.model.verdict import TEMPORARY_HOLDS, Hold
 from qlop.render.order_progress import Stage
 from qlop.render.site_progress import GuestProgress, SiteProgress
 from qlop.text.duration import age_text

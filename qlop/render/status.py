@@ -10,6 +10,7 @@ from qlop.features.drain.show.node_failure import failure_lines
 from qlop.features.dumps.show.dumps import summary_document, summary_rows
 from qlop.features.gateways.show import gateways
 from qlop.features.survive.show.outlook import outlook_document, outlook_lines
+from qlop.model.features.drain import DrainState
 from qlop.model.finding import Severity
 from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.health import Condition
@@ -17,10 +18,9 @@ from qlop.model.ids import NodeName, VmId
 from qlop.model.local_time import local_text
 from qlop.model.observed.unmanaged import Unmanaged
 from qlop.model.outage import CLUSTER, Cause, outages
-from qlop.model.plan.drain import DrainState
-from qlop.model.plan.verdict import SubjectVerdict
 from qlop.model.status import ObjectStatus, Status, SubjectStatus
 from qlop.model.units import counted
+from qlop.model.verdict import SubjectVerdict
 from qlop.render import status_problems as problems
 from qlop.render import status_tables as tables
 from qlop.render.commit import commit_text, short_revision

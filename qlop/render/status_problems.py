@@ -11,9 +11,9 @@ from qlop.model.local_time import utc_text
 from qlop.model.orders import approval_id
 from qlop.model.outage import CLUSTER, with_guests
 from qlop.model.plan.plan import Planned
-from qlop.model.plan.verdict import Hold, held_in
 from qlop.model.status import SubjectStatus
 from qlop.model.text import names_text, sentence
+from qlop.model.verdict import Hold, held_in
 from qlop.render.action import action_text
 from qlop.render.page import attention
 from qlop.render.page.attention import Item

@@ -6,9 +6,9 @@ from typing import assert_never
 
 from qlop.model.guest.health import Condition
 from qlop.model.observed.unmanaged import Unmanaged
-from qlop.model.plan.verdict import Act, Converged, Held, Hold, held_in
 from qlop.model.status import NodeStatus, ObjectStatus, Status, SubjectStatus
 from qlop.model.units import GIB, counted
+from qlop.model.verdict import Act, Converged, Held, Hold, held_in
 from qlop.render.page.situation import GuestState, Situation, lasting_hold
 from qlop.text.line import Line, Span, Tone, line
 from qlop.text.wrap import narrow_table

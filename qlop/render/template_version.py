@@ -3,11 +3,11 @@
 from qlop.model.desired.change_policy import REPLACE
 from qlop.model.desired.source_name import has_version, source_name, source_text, without_version
 from qlop.model.desired.state import CloneSource, DesiredGuest
+from qlop.model.guest.build_mark import template_of
 from qlop.model.guest.owner_mark import OwnerMark, is_ours
-from qlop.model.guest.template_mark import template_of
-from qlop.model.observed.reading import Known
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import PlanInput
+from qlop.model.reading import Known
 from qlop.render.change_policy import mode_word
 
 

@@ -11,6 +11,7 @@ from typing import TypeVar
 
 from qlop.model.action.action import ConfigureGuest, Creation, DestroyGuest, ShutdownGuest
 from qlop.model.action.traits import traits_of
+from qlop.model.archives import Verification
 from qlop.model.desired.site_policy import BackupNeed, Prune
 from qlop.model.finding import Finding
 from qlop.model.guest.guest import Power
@@ -19,11 +20,10 @@ from qlop.model.guest.owner_mark import OWN_TAG, OwnerMark, is_ours, parse_mark,
 from qlop.model.history.records import EXPECTS_HARDWARE_ID
 from qlop.model.history.uptime import protection_end
 from qlop.model.ids import GuestName, ObjectId, SubjectId, VmId
-from qlop.model.observed.backup_verification import Verification
-from qlop.model.observed.reading import Known
 from qlop.model.observed.state import GuestConfig
 from qlop.model.plan.plan import Plan, PlanInput, PlannedAction, Precondition
-from qlop.model.plan.verdict import Act, Held, Hold, SubjectVerdict
+from qlop.model.reading import Known
+from qlop.model.verdict import Act, Held, Hold, SubjectVerdict
 from qlop.safety import renames
 from qlop.safety.addresses import check_addresses
 from qlop.safety.backup_deletions import check_deleted_copies

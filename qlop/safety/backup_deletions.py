@@ -4,15 +4,14 @@ from collections.abc import Iterator
 
 from qlop.model.action.action import DeleteBackup, DeleteSnapshot
 from qlop.model.active_orders import in_force
-from qlop.model.desired.backup_retention import kept
-from qlop.model.desired.scheduled_snapshot import AGE_MAX, is_scheduled
+from qlop.model.archives import Archive, is_made_by_qlop
+from qlop.model.features.backups import AGE_MAX, is_scheduled
 from qlop.model.finding import Finding
-from qlop.model.history.backup_retention import Kept
 from qlop.model.ids import StorageId
-from qlop.model.observed.backups import Archive, is_made_by_qlop
-from qlop.model.observed.reading import Known
 from qlop.model.orders import RenameCluster
 from qlop.model.plan.plan import Plan, PlanInput, PlannedAction
+from qlop.model.reading import Known
+from qlop.model.retention import Kept, kept
 from qlop.safety.finding import refused
 
 

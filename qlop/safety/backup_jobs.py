@@ -2,20 +2,19 @@
 
 from collections.abc import Collection, Iterator
 
+from qlop.model import backup_job
 from qlop.model.action.action import RemoveObject
 from qlop.model.active_orders import in_force
-from qlop.model.desired.backup_job import policy_of_job
-from qlop.model.desired.backup_retention import RetentionPolicy
+from qlop.model.archives import is_made_by_qlop
+from qlop.model.backup_job import policy_of_job
+from qlop.model.cluster_object import ObservedObject, is_ours
 from qlop.model.desired.change_policy import ChangeMode
 from qlop.model.finding import Finding
 from qlop.model.guest.guest import Power
 from qlop.model.guest.impact import Impact
-from qlop.model.history.backup_retention import Kept
 from qlop.model.ids import ClusterName, VmId
-from qlop.model.observed import backup_job
-from qlop.model.observed.backups import is_made_by_qlop
-from qlop.model.observed.cluster_object import ObservedObject, is_ours
 from qlop.model.plan.plan import PlanInput, PlannedObject
+from qlop.model.retention import Kept, RetentionPolicy
 from qlop.safety import backup_retention
 from qlop.safety.finding import refused
 from qlop.safety.managed_guests import known_config

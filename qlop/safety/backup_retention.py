@@ -4,19 +4,18 @@ from collections.abc import Collection, Iterator
 from dataclasses import astuple
 from datetime import datetime
 
-from qlop.model.desired.backup_job import policy_of_job
-from qlop.model.desired.backup_retention import RetentionPolicy, kept
-from qlop.model.desired.maintenance_window import parse_cron
-from qlop.model.desired.scheduled_snapshot import is_scheduled
+from qlop.model import backup_job
+from qlop.model.archives import Archive, is_made_by_qlop
+from qlop.model.backup_job import policy_of_job
+from qlop.model.cluster_object import ObservedObject
+from qlop.model.features.backups import is_scheduled
 from qlop.model.finding import Finding
-from qlop.model.history.backup_retention import Kept, RetentionApproved
 from qlop.model.ids import ActionId, StorageId, VmId
-from qlop.model.observed import backup_job
-from qlop.model.observed.backups import Archive, is_made_by_qlop
-from qlop.model.observed.cluster_object import ObservedObject
-from qlop.model.observed.reading import Known
 from qlop.model.plan.plan import Plan, PlanInput
+from qlop.model.reading import Known
+from qlop.model.retention import Kept, RetentionApproved, RetentionPolicy, kept
 from qlop.model.subject import SubjectKind
+from qlop.model.windows import parse_cron
 from qlop.safety.finding import broken
 
 

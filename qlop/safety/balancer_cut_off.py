@@ -1,13 +1,13 @@
 """Find the writes that change a setting of a load balancer, unless the change is surely harmless."""
 
 from qlop.model.action.action import WriteFile
-from qlop.model.desired.features.waf import DEFAULT_BODY_BYTES, SERVICE_FILE
-from qlop.model.guest.balancer_settings import OFF, ON, Key, Setting, parse_file
-from qlop.model.guest.guest_file import FileLocation, ObservedFile
+from qlop.model.features.balancer import OFF, ON, Key, Setting, parse_file
+from qlop.model.features.files import FileLocation, ObservedFile
+from qlop.model.features.gateways import DEFAULT_BODY_BYTES, SERVICE_FILE
 from qlop.model.guest.health import NetworkCheck
 from qlop.model.ids import ServiceName
-from qlop.model.observed.reading import Absent, Known
 from qlop.model.plan.plan import PlanInput
+from qlop.model.reading import Absent, Known
 from qlop.safety import renames
 
 _HARMLESS = {(Key.STICKY, ON), (Key.ACME, OFF), (Key.WAF, OFF), (Key.WAF_MODE, "report")}

@@ -9,13 +9,13 @@ from qlop.model.action.traits import takes_down
 from qlop.model.desired.state import DesiredService
 from qlop.model.finding import Finding
 from qlop.model.guest.guest import Power
+from qlop.model.guest.guest_run import RunKind
 from qlop.model.guest.health import Condition
-from qlop.model.guest.software_run import RunKind
 from qlop.model.history.trial import Trial
 from qlop.model.ids import ReplicaId, VmId
-from qlop.model.observed.reading import Known
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import Plan, PlanInput, PlannedAction
+from qlop.model.reading import Known
 from qlop.safety.finding import broken, refused
 from qlop.safety.managed_guests import managed_guests
 

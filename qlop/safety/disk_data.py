@@ -10,8 +10,8 @@ from qlop.model.finding import Finding
 from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.owner_mark import parse_mark
-from qlop.model.observed.reading import Known
 from qlop.model.plan.plan import Plan, PlanInput, PlannedAction
+from qlop.model.reading import Known
 from qlop.safety.finding import refused
 from qlop.safety.managed_guests import is_data, known_config
 from qlop.safety.orders import is_approved

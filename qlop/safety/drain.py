@@ -6,17 +6,11 @@ This uses only the observation, the journal, the manifests and the orders.
 from collections import Counter
 from collections.abc import Collection, Iterator
 
-from qlop.model.action.action import (
-    Creation,
-    MigrateGuest,
-    MigrationMode,
-    Verb,
-    destination,
-)
+from qlop.model.action.action import Creation, MigrateGuest, Verb, destination
 from qlop.model.active_orders import in_force
+from qlop.model.features.drain import ENABLE, HA_MODE
 from qlop.model.finding import Finding
-from qlop.model.guest.guest import GuestKind, Power
-from qlop.model.history.drain import ENABLE, HA_MODE
+from qlop.model.guest.guest import GuestKind, MigrationMode, Power
 from qlop.model.ids import NodeName
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.plan.plan import (

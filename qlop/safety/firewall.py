@@ -4,15 +4,21 @@ from collections.abc import Collection, Iterator
 
 from qlop.model.action.action import RemoveObject, StartGuest, Verb
 from qlop.model.active_orders import in_force
-from qlop.model.desired.features.firewall import OWN_NETWORK, AccessMode
+from qlop.model.cluster_object import is_ours
+from qlop.model.features.firewall import (
+    OWN_NETWORK,
+    AccessChange,
+    AccessMode,
+    GroupContent,
+    group_name,
+    group_rule,
+    includes,
+)
 from qlop.model.finding import Finding
 from qlop.model.guest.impact import Impact
 from qlop.model.history.records import Intended
 from qlop.model.ids import ClusterName, GuestName, ServiceName, VmId
-from qlop.model.observed.cluster_object import is_ours
-from qlop.model.observed.firewall import group_name
 from qlop.model.orders import Rename
-from qlop.model.plan.firewall import AccessChange, GroupContent, group_rule, includes
 from qlop.model.plan.plan import Plan, PlanInput, PlannedObject
 from qlop.safety import firewall_cut_off, renames
 from qlop.safety.finding import refused

@@ -5,15 +5,25 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from qlop.model.action.action import WriteFile
-from qlop.model.desired.features.balancer import CONFIG_FILE, Route
-from qlop.model.desired.features.firewall import Allowed, contains, permits
-from qlop.model.guest import balancer_endpoints, vpn_peer, vpn_routing
-from qlop.model.guest.guest_file import FileLocation, ObservedFile
+from qlop.model.features import balancer as balancer_endpoints
+from qlop.model.features import gateways
+from qlop.model.features.balancer import CONFIG_FILE, Route
+from qlop.model.features.files import FileLocation, ObservedFile
+from qlop.model.features.firewall import (
+    AccessChange,
+    Allowed,
+    GroupContent,
+    GuestFirewall,
+    ServiceFirewall,
+    Version,
+    contains,
+    group_name,
+    includes,
+    permits,
+)
 from qlop.model.ids import ServiceName
-from qlop.model.observed.firewall import GuestFirewall, ServiceFirewall, Version, group_name
-from qlop.model.observed.reading import Known
-from qlop.model.plan.firewall import AccessChange, GroupContent, includes
 from qlop.model.plan.plan import PlanInput
+from qlop.model.reading import Known
 from qlop.safety import balancer_cut_off, renames
 
 
@@ -70,9 +80,9 @@ def write_cuts_off(source: PlanInput, service: ServiceName, action: WriteFile) -
     if balancer and path == CONFIG_FILE:
         return bool(balancer_endpoints.ended(old.endpoints, content))
     if old.peers is not None:
-        return vpn_peer.needs_approval(old.peers, vpn_peer.parse_list(content), source.cluster_now)
+        return gateways.needs_approval(old.peers, gateways.parse_list(content), source.cluster_now)
     if old.routing is not None:
-        return bool(vpn_routing.risk_of(old.routing, content))
+        return bool(gateways.risk_of(old.routing, content))
     return any(_loses_clients(source, route, old, content) for route in routes)
 
 

@@ -8,9 +8,9 @@ from qlop.model.desired.source_name import has_version
 from qlop.model.desired.state import CloneSource, DesiredGuest, WhenMissing
 from qlop.model.desired.user_data_name import split_user_data, with_user_data
 from qlop.model.finding import Finding
+from qlop.model.guest.build_mark import template_of
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition
-from qlop.model.guest.template_mark import template_of
 from qlop.model.ids import VmId
 from qlop.model.observed.state import GuestConfig
 from qlop.model.plan.plan import Plan, PlanInput, PlannedAction

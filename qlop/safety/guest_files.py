@@ -4,13 +4,13 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from qlop.model.action.action import WriteFile
-from qlop.model.desired.features.balancer import Route
-from qlop.model.desired.features.firewall import contains
+from qlop.model.features.balancer import Route
+from qlop.model.features.files import FileLocation, is_ours
+from qlop.model.features.firewall import contains
 from qlop.model.finding import Finding
-from qlop.model.guest.guest_file import FileLocation, is_ours
-from qlop.model.guest.restore_test_copy import Purpose, original_service, purpose_of
-from qlop.model.observed.reading import Absent, Known
+from qlop.model.guest.purpose import Purpose, original_service, purpose_of
 from qlop.model.plan.plan import Plan, PlanInput
+from qlop.model.reading import Absent, Known
 from qlop.safety import firewall_cut_off, renames
 from qlop.safety.finding import refused
 

@@ -5,7 +5,7 @@ from datetime import timedelta
 
 from qlop.model.action.action import ResetGuest, RestartGuest, RestartUnit
 from qlop.model.active_orders import in_force
-from qlop.model.desired.features.healing import HealingMode
+from qlop.model.features.healing import HealingMode
 from qlop.model.finding import Finding
 from qlop.model.guest.health import Condition
 from qlop.model.history.records import EXPECTS_CHECK, EXPECTS_HEALING

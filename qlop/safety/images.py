@@ -3,13 +3,13 @@
 from collections.abc import Collection, Iterator
 
 from qlop.model.action.action import AddObject
-from qlop.model.desired.features.images import is_own, planned_id
+from qlop.model.features import images
 from qlop.model.finding import Finding
+from qlop.model.guest.source_file import is_own, planned_id
 from qlop.model.history.records import EXPECTS_IMAGES
 from qlop.model.ids import ClusterName, NodeName
-from qlop.model.observed import images
-from qlop.model.observed.reading import Known
 from qlop.model.plan.plan import Plan, PlanInput, PlannedObject
+from qlop.model.reading import Known
 from qlop.model.subject import SubjectKind
 from qlop.safety.finding import broken, refused
 from qlop.safety.managed_guests import known_config

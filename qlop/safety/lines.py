@@ -10,7 +10,7 @@ from qlop.model.active_orders import in_force
 from qlop.model.desired.source_name import is_restored
 from qlop.model.finding import Finding
 from qlop.model.guest.guest import Power
-from qlop.model.guest.line import Turn
+from qlop.model.guest.lineage import Turn
 from qlop.model.guest.owner_mark import OwnerMark, parse_mark
 from qlop.model.plan.plan import Plan, PlanInput, PlannedAction
 from qlop.safety.finding import refused

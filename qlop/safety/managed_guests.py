@@ -5,9 +5,9 @@ from dataclasses import dataclass
 from qlop.model.desired.state import DesiredGuest, WhenMissing
 from qlop.model.guest.owner_mark import OwnerMark, is_ours
 from qlop.model.ids import VmId
-from qlop.model.observed.reading import Known
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.plan.plan import PlanInput
+from qlop.model.reading import Known
 
 
 @dataclass(frozen=True, slots=True)

@@ -4,14 +4,14 @@ from collections.abc import Iterator
 
 from qlop.model.action.action import AddObject, RemoveObject
 from qlop.model.active_orders import in_force
+from qlop.model.backup_job import ENABLED, VMIDS
+from qlop.model.cluster_object import COMMENT, ObservedObject, is_ours
 from qlop.model.desired.site_policy import Prune
 from qlop.model.finding import Finding
 from qlop.model.ids import ClusterName
-from qlop.model.observed.backup_job import ENABLED, VMIDS
-from qlop.model.observed.cluster_object import COMMENT, ObservedObject, is_ours
-from qlop.model.observed.reading import Known
 from qlop.model.orders import RenameCluster
 from qlop.model.plan.plan import Plan, PlanInput, PlannedObject
+from qlop.model.reading import Known
 from qlop.model.subject import SURVIVE_KINDS, Subject, SubjectKind
 from qlop.safety.backup_jobs import check_job, has_successor
 from qlop.safety.finding import broken, refused

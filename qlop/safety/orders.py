@@ -5,6 +5,8 @@ This uses only the orders, the manifests and the clock, not the results of ``pla
 
 from collections.abc import Collection, Iterator
 
+from qlop.model import backup_job
+from qlop.model import windows as maintenance_times
 from qlop.model.action.action import (
     BackUpGuest,
     ConfigureGuest,
@@ -22,7 +24,6 @@ from qlop.model.action.action import (
 )
 from qlop.model.action.action_id import approval_key, subject_and_verb
 from qlop.model.active_orders import Orders, in_force
-from qlop.model.desired import maintenance_times
 from qlop.model.desired.change_policy import (
     PLACEMENT,
     POWER,
@@ -31,20 +32,18 @@ from qlop.model.desired.change_policy import (
     ChangeMode,
     strictest,
 )
-from qlop.model.desired.features.backups import BackupMode
-from qlop.model.desired.schedule import pve_calendar_event
-from qlop.model.desired.scheduled_snapshot import is_scheduled
 from qlop.model.desired.site_policy import Disruption
 from qlop.model.desired.state import DesiredGuest
+from qlop.model.features.backups import BackupMode, is_scheduled
 from qlop.model.finding import Finding
+from qlop.model.guest.guest_run import RunKind
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.owner_mark import OwnerMark
-from qlop.model.guest.software_run import RunKind
-from qlop.model.history.backup_retention import RetentionApproved
 from qlop.model.history.trial import TrialRole
 from qlop.model.ids import GuestName, ServiceName, VmId
-from qlop.model.observed import backup_job
 from qlop.model.plan.plan import Plan, PlanInput, Planned, PlannedAction
+from qlop.model.retention import RetentionApproved
+from qlop.model.schedule import pve_calendar_event
 from qlop.safety import firewall_cut_off, limit_cuts, restores
 from qlop.safety.finding import broken, refused
 from qlop.safety.managed_guests import known_config, managed_guests

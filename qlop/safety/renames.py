@@ -5,17 +5,23 @@ from dataclasses import replace
 
 from qlop.model.action.action import Creation, WriteFile
 from qlop.model.desired.contact_address import static_address
-from qlop.model.desired.features.balancer import CONFIG_FILE
-from qlop.model.desired.features.firewall import AccessMode
+from qlop.model.features.balancer import CONFIG_FILE, saving_command
+from qlop.model.features.files import FileLocation
+from qlop.model.features.firewall import (
+    AccessChange,
+    AccessMode,
+    GuestFirewall,
+    ServiceFirewall,
+    Version,
+    group_name,
+    group_rule,
+    includes,
+)
 from qlop.model.finding import Finding
-from qlop.model.guest.guest_file import FileLocation
 from qlop.model.ids import ServiceName
-from qlop.model.observed.balancer import saving_command
-from qlop.model.observed.firewall import GuestFirewall, ServiceFirewall, Version, group_name
-from qlop.model.observed.reading import Known
 from qlop.model.orders import Rename
-from qlop.model.plan.firewall import AccessChange, group_rule, includes
 from qlop.model.plan.plan import Plan, PlanInput
+from qlop.model.reading import Known
 from qlop.safety.finding import refused
 from qlop.safety.managed_guests import is_data
 

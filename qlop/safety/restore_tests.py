@@ -5,13 +5,13 @@ This uses only the owner marks, the Cluster document, the observation and the jo
 
 from collections.abc import Iterator, Mapping
 
+from qlop.model import windows as maintenance_times
 from qlop.model.action.action import DeleteCopy, RebootGuest, RestoreGuest, StartGuest, StopCopy
-from qlop.model.desired import maintenance_times
-from qlop.model.desired.features.restore_tests import TestNetwork
+from qlop.model.features.load_tests import Measurement
+from qlop.model.features.restore_tests import TestNetwork
 from qlop.model.finding import Finding, Severity
-from qlop.model.guest.restore_test_copy import original_service, purpose_of
+from qlop.model.guest.purpose import original_service, purpose_of
 from qlop.model.observed.state import GuestConfig
-from qlop.model.plan.load_tests import Measurement
 from qlop.model.plan.plan import Plan, PlanInput, PlannedAction
 from qlop.model.renames import former_names
 from qlop.safety.finding import broken, refused

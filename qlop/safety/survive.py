@@ -8,15 +8,15 @@ from collections.abc import Iterator, Mapping
 from qlop.model.action.action import AddObject, RemoveObject
 from qlop.model.action.action_id import action_id, approval_key
 from qlop.model.active_orders import in_force
+from qlop.model.cluster_object import COMMENT, ObservedObject, is_ours
 from qlop.model.finding import Finding
 from qlop.model.guest.guest import Power
 from qlop.model.guest.owner_mark import is_ours as is_managed
 from qlop.model.ids import ClusterName, NodeName
-from qlop.model.observed import survive
-from qlop.model.observed.cluster_object import COMMENT, ObservedObject, is_ours
-from qlop.model.observed.reading import Known
+from qlop.model.observed import ha_objects
 from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.plan.plan import PlanInput, PlannedObject
+from qlop.model.reading import Known
 from qlop.model.subject import Subject, SubjectKind
 from qlop.safety.finding import broken, refused
 
@@ -33,7 +33,7 @@ def check_survive(
     if have is not None and not (is_adopted or is_ours(have, names)):
         yield broken("not-ours", f"{planned.id} changes an object that qlop does not manage")
     options = {**(have.options if have else {}), **action.options}
-    if options.get("type") == survive.RESOURCE_RULE:
+    if options.get("type") == ha_objects.RESOURCE_RULE:
         return
     guest = _guest_of(observed, action.about, options)
     if isinstance(action, RemoveObject):
@@ -66,9 +66,9 @@ def _check_write(
         known = set(before.replace(",", " ").split())
         with_jobs = _with_disks(observed, guest, is_synced=False)
         safe = _with_disks(observed, guest) | {node for node in with_jobs if node in known}
-        if not _is_strict(options) or not survive.nodes_in(options) <= safe:
+        if not _is_strict(options) or not ha_objects.nodes_in(options) <= safe:
             yield refused(planned, "no-data", "lets PVE HA use a node without the guest's disks")
-    elif kind is SubjectKind.HA_RESOURCE and written.get("state", "") != survive.IGNORED:
+    elif kind is SubjectKind.HA_RESOURCE and written.get("state", "") != ha_objects.IGNORED:
         if "state" not in written and planned.found is not None:
             return
         if not _allowed(observed, guest, options) <= _with_disks(observed, guest, is_synced=False):
@@ -81,8 +81,8 @@ def _check_removal(
     source: PlanInput, planned: PlannedObject, guest: ObservedGuest, *, is_approved: bool
 ) -> Iterator[Finding]:
     observed, about = source.observed, planned.action.about
-    name = survive.resource_of(guest).object_id
-    resource = survive.objects_of(observed, SubjectKind.HA_RESOURCE).get(name)
+    name = ha_objects.resource_of(guest).object_id
+    resource = ha_objects.objects_of(observed, SubjectKind.HA_RESOURCE).get(name)
     if resource is None:
         return
     if about.kind is SubjectKind.HA_RESOURCE:
@@ -108,7 +108,7 @@ def _check_removal(
 def _guest_of(
     observed: Observed, subject: Subject, options: Mapping[str, str]
 ) -> ObservedGuest | None:
-    vmid = survive.vmid_of(options.get("resources") or subject.name.removeprefix("qlop-"))
+    vmid = ha_objects.vmid_of(options.get("resources") or subject.name.removeprefix("qlop-"))
     return observed.guests.get(vmid) if vmid is not None else None
 
 
@@ -123,13 +123,13 @@ def _allowed(
     """Return the nodes on which PVE HA may start a guest."""
     nodes = set(observed.nodes)
     for kind in (SubjectKind.HA_RULE, SubjectKind.HA_GROUP):
-        for rule in survive.objects_of(observed, kind).values():
+        for rule in ha_objects.objects_of(observed, kind).values():
             options = rule.options
-            applies = survive.sid_of(guest) in survive.resources_in(options) or (
+            applies = ha_objects.sid_of(guest) in ha_objects.resources_in(options) or (
                 kind is SubjectKind.HA_GROUP and rule.subject.name == resource.get("group")
             )
             if applies and _is_strict(options) and "errors" not in options:
-                listed = survive.nodes_in(options)
+                listed = ha_objects.nodes_in(options)
                 nodes = nodes - listed if options.get("affinity") == "negative" else nodes & listed
     return nodes
 

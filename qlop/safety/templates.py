@@ -14,8 +14,8 @@ from qlop.model.action.action import (
 )
 from qlop.model.desired.site_policy import Prune
 from qlop.model.finding import Finding
-from qlop.model.guest.restore_test_copy import Purpose, purpose_of
-from qlop.model.guest.template_mark import Build, Stage, template_of
+from qlop.model.guest.build_mark import Build, Stage, template_of
+from qlop.model.guest.purpose import Purpose, purpose_of
 from qlop.model.ids import VmId
 from qlop.model.plan.plan import Plan, PlanInput, PlannedAction
 from qlop.safety.finding import broken, refused

@@ -10,7 +10,7 @@ from urllib.parse import urlsplit
 
 from pydantic import TypeAdapter, ValidationError
 
-from qlop.model.fleet.report import ClusterReport, Reports
+from qlop.model.fleet_report import ClusterReport, Reports
 from qlop.model.local_time import is_usable
 from qlop.settings.git import FLEET_NAME, FleetSettings, GitSettings
 from qlop.sources.git_command import GitError

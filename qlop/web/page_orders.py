@@ -5,7 +5,6 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 
 from qlop.model.action.action_id import approval_key
-from qlop.model.backup_status import OfferedRestore
 from qlop.model.command_error import CommandError
 from qlop.model.guest.guest import Power
 from qlop.model.guest.impact import Impact
@@ -32,7 +31,7 @@ from qlop.model.orders import (
 )
 from qlop.model.status import Status
 from qlop.model.units import parse_span
-from qlop.model.view import Control
+from qlop.model.view import Control, OfferedRestore
 from qlop.render.page.approvals import tonight
 from qlop.telemetry.clock import SystemIds
 from qlop.text.json_value import iso_text

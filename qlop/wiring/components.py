@@ -12,7 +12,7 @@ from qlop.controller.loop import Loop
 from qlop.controller.triggers import Triggers
 from qlop.journal.orderbook import SqliteOrderBook
 from qlop.model.desired.state import Desired
-from qlop.model.dump_status import DumpWork
+from qlop.model.features.dumps import DumpWork
 from qlop.model.finding import Finding
 from qlop.model.history.records import JournalRecord
 from qlop.model.plan.plan import PlanInput

@@ -28,9 +28,8 @@ from qlop.features.restore_tests.show import in_daemon as restore_tests
 from qlop.features.software.show import in_daemon as software
 from qlop.features.survive.show import in_daemon as survive
 from qlop.features.templates.show import in_daemon as templates
-from qlop.model.history.firewall import AccessProbed
-from qlop.model.history.load_tests import LoadTested
-from qlop.model.plan.firewall import AccessStatus
+from qlop.model.features.firewall import AccessProbed, AccessStatus
+from qlop.model.features.load_tests import LoadTested
 from qlop.model.problem import FindProblems
 from qlop.text.gauge import StatusGauge
 from qlop.text.json_value import json_value

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from qlop.model.plan.verdict import Hold
+from qlop.model.verdict import Hold
 from tests.guides.blocks import anchor
 
 ROOT = Path(__file__).parents[2]

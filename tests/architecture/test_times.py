@@ -13,7 +13,7 @@ ROOT = Path(qlop.__file__).parent
 
 FOR_PROGRAMS = {
     "model/local_time.py",
-    "model/desired/scheduled_snapshot.py",
+    "model/features/backups.py",
     "model/guest/owner_mark.py",
     "journal/run_output.py",
     "features/load_tests/run/k6_script.py",

@@ -16,8 +16,8 @@ from qlop.model.history.records import (
 )
 from qlop.model.ids import ActionId, GuestName, VmId
 from qlop.model.plan.plan import Plan, PlanInput
-from qlop.model.plan.verdict import Act, Converged, Held
 from qlop.model.status import SubjectStatus
+from qlop.model.verdict import Act, Converged, Held
 from qlop.observer.observer import ObserverCache
 from qlop.settings.connections import ApiSettings
 from qlop.settings.settings import Settings

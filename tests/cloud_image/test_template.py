@@ -8,7 +8,7 @@ from qlop.features.images.run.write_cd import cd_bytes
 from qlop.features.templates.plan.clone_test import GROWTH
 from qlop.guests.creation import cloud_init_cd
 from qlop.model.desired.state import DesiredNic
-from qlop.model.guest.template_boot import TEST_KEY, TEST_USER
+from qlop.model.features.templates import TEST_KEY, TEST_USER
 from qlop.pve.calls.template_scripts import CLEAN, REPORT
 from qlop.pve.parsers.parse_template_boot import parse_boot_report
 from tests import builders

@@ -7,7 +7,7 @@ import pytest
 from qlop.features.images.run.write_cd import cd_bytes
 from qlop.guests.creation import user_data_cd
 from qlop.model.desired.state import DesiredNic
-from qlop.model.guest.template_boot import TEST_KEY, TEST_USER
+from qlop.model.features.templates import TEST_KEY, TEST_USER
 from tests import builders
 from tests.cloud_image import vm as vms
 from tests.cloud_image.test_template import ADDRESS, MAC, UNTIL_FINISHED, _drive_of_pve

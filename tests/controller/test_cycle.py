@@ -19,11 +19,11 @@ from qlop.model.history.records import (
     Outcome,
 )
 from qlop.model.ids import ActionId, OrderId, ServiceName, Upid, VmId
-from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.state import Observed, ObservedTask
 from qlop.model.orders import Claim
 from qlop.model.plan.questions import FIRST, Questions
-from qlop.model.plan.verdict import Converged, Held, Hold
+from qlop.model.reading import Known, Unknown
+from qlop.model.verdict import Converged, Held, Hold
 from qlop.pve.reads.limits import WantedReads
 from tests import builders as b
 from tests.controller.fake_parts import Setup

@@ -1,7 +1,7 @@
 """What the page on installing grants is enough, and a hold says what is not granted."""
 
 from pvesim.cluster_spec import hospital
-from qlop.model.plan.verdict import Converged, Held, Hold, held_in
+from qlop.model.verdict import Converged, Held, Hold, held_in
 from tests.laws.support.closed_loop import Simulation, run
 from tests.laws.support.guest_strategies import FOUR_GUESTS, vm, wanted
 from tests.pvesim.documented import CREDENTIAL, OPTIONAL, ROLES, granted

@@ -11,7 +11,7 @@ from qlop.model.event import EventKind
 from qlop.model.guest.guest import Power
 from qlop.model.ids import OrderId
 from qlop.model.orders import EVERYTHING, BreakGlass, Freeze
-from qlop.model.plan.verdict import Held, Hold
+from qlop.model.verdict import Held, Hold
 from qlop.telemetry.clock import SystemClock
 from tests import builders as b
 from tests.controller.fake_parts import Setup

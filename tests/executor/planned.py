@@ -5,14 +5,14 @@ from dataclasses import replace
 from functools import partial
 
 from qlop.model.action import action as act
-from qlop.model.action.action import GuestAction, MigrationMode, Verb, verb_of
-from qlop.model.desired.features.backups import BackupMode
-from qlop.model.desired.features.software import DesiredProvision
-from qlop.model.guest.guest import GuestKind, Power
-from qlop.model.guest.guest_file import DesiredFile
+from qlop.model.action.action import GuestAction, Verb, verb_of
+from qlop.model.features.backups import BackupMode
+from qlop.model.features.files import DesiredFile
+from qlop.model.features.software import DesiredProvision
+from qlop.model.guest.guest import GuestKind, MigrationMode, Power
+from qlop.model.guest.guest_run import RunKind
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.owner_mark import OwnerMark, signed_description
-from qlop.model.guest.software_run import RunKind
 from qlop.model.ids import (
     ActionId,
     ClusterName,

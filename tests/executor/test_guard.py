@@ -6,12 +6,12 @@ from dataclasses import replace
 import pytest
 
 from qlop.model.action.action import EditObject, Verb
+from qlop.model.cluster_object import ObservedObject
 from qlop.model.guest.guest import Power
 from qlop.model.history.records import EXPECTS_HEALING, EXPECTS_OWNER, OURS, Outcome
 from qlop.model.ids import NodeName, StorageId, VmId
-from qlop.model.observed.cluster_object import ObservedObject
-from qlop.model.observed.reading import Known
 from qlop.model.plan.plan import PlannedAction, Precondition
+from qlop.model.reading import Known
 from qlop.model.subject import Subject, SubjectKind
 from qlop.ports import ErrorKind, Json
 from qlop.pve.parsers import parse

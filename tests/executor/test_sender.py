@@ -4,7 +4,7 @@ import pytest
 
 from qlop.model.action.action import EditObject, Verb
 from qlop.model.history.records import Outcome
-from qlop.model.observed.survive import RUN_ON
+from qlop.model.observed.ha_objects import RUN_ON
 from qlop.model.subject import Subject, SubjectKind
 from qlop.ports import ErrorKind, PortError
 from tests.executor.executor_harness import SUCCEEDED, Harness, result_of

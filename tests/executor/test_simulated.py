@@ -16,8 +16,8 @@ from pvesim.cluster_spec import GuestSpec, hospital
 from pvesim.core.faults import Effect, Fault, Match
 from qlop.journal.memory import MemoryJournal
 from qlop.model.action import action as act
-from qlop.model.action.action import GuestAction, MigrationMode, Verb
-from qlop.model.guest.guest import GuestKind
+from qlop.model.action.action import GuestAction, Verb
+from qlop.model.guest.guest import GuestKind, MigrationMode
 from qlop.model.guest.owner_mark import OwnerMark, signed_description
 from qlop.model.history.records import Outcome
 from qlop.model.ids import ClusterName, PoolId, ServiceName, StorageId, Upid, VmId

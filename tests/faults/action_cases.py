@@ -9,7 +9,7 @@ from qlop.model.action.action import Verb
 from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import OrderId, ServiceName, VmId
 from qlop.model.orders import Restart
-from qlop.model.plan.verdict import Hold
+from qlop.model.verdict import Hold
 from qlop.ports import Method, PveApi, PveCall
 from tests.faults.watched_cluster import CONTAINER_TEMPLATE, VMID, WatchedCluster
 from tests.virtual_time import VirtualClock

@@ -11,10 +11,10 @@ from pvesim.core.faults import Effect, Fault
 from pvesim.core.state import Guest
 from qlop.journal.memory import MemoryJournal
 from qlop.model.action.action import Verb
-from qlop.model.guest import line
+from qlop.model.guest import lineage
 from qlop.model.guest.guest import GuestKind
 from qlop.model.history.folds.fold import fold
-from qlop.model.plan.verdict import Held, Hold
+from qlop.model.verdict import Held, Hold
 from qlop.ports import Method, PveCall
 from tests import virtual_time
 from tests.faults.action_cases import ActionCase, prepare
@@ -284,7 +284,7 @@ def state_of_guests(cluster: WatchedCluster) -> list[tuple[object, ...]]:
 def _state_of(guest: Guest) -> tuple[object, ...]:
     random_keys = ("vmgenid", "meta", "digest")
     config = {key: value for key, value in guest.config.items() if key not in random_keys}
-    config["description"] = line.TIME.sub("", config.get("description", ""))
+    config["description"] = lineage.TIME.sub("", config.get("description", ""))
     if "net0" in config and guest.kind.value == "qemu":
         config["net0"] = config["net0"].partition(",")[2]
     snapshots = tuple(sorted(guest.snapshots))

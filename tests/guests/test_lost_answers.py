@@ -7,13 +7,13 @@ import pytest
 
 from qlop.guests.lost_answers import FollowTask, Settled, settle, settle_object
 from qlop.model.action.action import Verb
+from qlop.model.cluster_object import ObservedObject, ObservedObjects
 from qlop.model.guest.guest import Power
 from qlop.model.guest.owner_mark import OPEN_HARDWARE_ID
 from qlop.model.history.records import Inflight, Intended, Outcome
 from qlop.model.ids import Upid, VmId
-from qlop.model.observed.cluster_object import ObservedObject, ObservedObjects
-from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.state import Observed, ObservedGuest, ObservedTask
+from qlop.model.reading import Known, Unknown
 from qlop.model.subject import Subject, SubjectKind
 from tests import builders as b
 from tests.executor.planned import GUEST_VERBS

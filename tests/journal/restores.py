@@ -2,10 +2,10 @@
 
 from datetime import timedelta
 
-from qlop.model.guest.restore_test_copy import Purpose
-from qlop.model.history.load_tests import Figures, LoadTested, Stage
+from qlop.model.features.load_tests import Figures, LoadTested, Stage
+from qlop.model.features.restore_tests import CopyChecked, RestoreTested, TestResult
+from qlop.model.guest.purpose import Purpose
 from qlop.model.history.records import JournalRecord
-from qlop.model.history.restore_tests import CopyChecked, RestoreTested, TestResult
 from qlop.model.ids import GuestName, OrderId, ServiceName, VmId
 from qlop.model.orders import DeleteCopy, MakeCopy, Order, Restore, RunLoadTest, UndoRestore
 from tests.journal.records import at

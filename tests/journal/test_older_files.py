@@ -13,12 +13,11 @@ import pytest
 from qlop.journal import order_json, record_json
 from qlop.model.action.action import Verb
 from qlop.model.desired.commit import Commit
+from qlop.model.features.drain import Home
+from qlop.model.features.firewall import AccessProbed
+from qlop.model.features.healing import Recovered, StepDue
 from qlop.model.guest.impact import Impact
-from qlop.model.history.backup_retention import RetentionApproved
 from qlop.model.history.commits import CommitActive, CommitDone
-from qlop.model.history.drain import Home
-from qlop.model.history.firewall import AccessProbed
-from qlop.model.history.healing import Recovered, StepDue
 from qlop.model.history.records import GuestsSeen, JournalRecord, Outcome
 from qlop.model.history.trial import TrialJudged, TrialResult, TrialRole
 from qlop.model.history.uptime import Heartbeat
@@ -36,6 +35,7 @@ from qlop.model.orders import (
     Restart,
     kind_of,
 )
+from qlop.model.retention import RetentionApproved
 from tests.journal import restores
 from tests.journal.records import (
     at,

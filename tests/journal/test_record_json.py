@@ -8,12 +8,11 @@ import pytest
 from qlop.journal import record_json
 from qlop.journal.json_values import RecordError
 from qlop.model.action.action import Verb
-from qlop.model.desired.backup_retention import Retention, RetentionPolicy
 from qlop.model.desired.commit import Commit
-from qlop.model.history.backup_retention import RetentionApproved
 from qlop.model.history.commits import CommitActive, CommitDone
 from qlop.model.history.records import JournalRecord, Outcome
 from qlop.model.ids import ObjectId, ServiceName
+from qlop.model.retention import Retention, RetentionApproved, RetentionPolicy
 from tests.executor.planned import GUEST_VERBS
 from tests.journal.records import (
     at,

@@ -6,7 +6,6 @@ import pytest
 
 from qlop.manifest.load import load
 from qlop.model.desired.change_policy import ChangeMode, ChangePolicy
-from qlop.model.desired.maintenance_window import CronWindow, parse_cron
 from qlop.model.desired.site_policy import BackupNeed, Fuse, Limits, Policy, Prune, Pruning
 from qlop.model.desired.state import (
     ArchiveSource,
@@ -34,6 +33,7 @@ from qlop.model.ids import (
     VmId,
 )
 from qlop.model.units import GIB
+from qlop.model.windows import CronWindow, parse_cron
 from tests.manifest.trees import CONTAINER, VM, cluster, loaded, service, tree
 
 KEY = (

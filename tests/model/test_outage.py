@@ -4,12 +4,12 @@ from dataclasses import replace
 
 import pytest
 
+from qlop.model.features.drain import DrainState, NodeDrain
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import NO_GUEST_ANSWERS, Condition, Health
 from qlop.model.outage import Cause, outages
-from qlop.model.plan.drain import DrainState, NodeDrain
-from qlop.model.plan.verdict import Converged, Held, Hold
 from qlop.model.status import Status, SubjectStatus
+from qlop.model.verdict import Converged, Held, Hold
 from tests.render.worlds import DB, NOW, PVE2, STATUS, subject
 
 RUNNING = replace(subject(DB, 100, Converged()), is_in_service=True)

@@ -13,18 +13,18 @@ from qlop.journal import order_json
 from qlop.journal.ledger import Ledger
 from qlop.journal.memory import MemoryJournal
 from qlop.model.active_orders import fold
-from qlop.model.guest.guest_file import ObservedFile
+from qlop.model.cluster_object import ObservedObject
+from qlop.model.features.balancer import ObservedBalancer
+from qlop.model.features.dumps import StoredDump
+from qlop.model.features.files import ObservedFile
+from qlop.model.features.restore_tests import CopyChecked
 from qlop.model.guest.owner_mark import OwnerMark
 from qlop.model.history.folds.fold import fold as history_of
 from qlop.model.history.records import History, JournalRecord
 from qlop.model.history.renamed_records import renamed_records
-from qlop.model.history.restore_tests import CopyChecked
 from qlop.model.ids import ClusterName, GuestName, ObjectId, OrderId, ServiceName
-from qlop.model.observed.balancer import ObservedBalancer
-from qlop.model.observed.cluster_object import ObservedObject
 from qlop.model.orders import Order, Rename, RenameCluster, Revoke, Scope, ScopeKind, Suspend
 from qlop.model.renames import cluster_names, former_names, with_new_names
-from qlop.model.stored_dump import StoredDump
 from tests import builders as b
 from tests.planner.planning import ORDER
 

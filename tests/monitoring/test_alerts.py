@@ -8,13 +8,13 @@ from pathlib import Path
 import pytest
 
 from pvesim.cluster_spec import Timing
-from qlop.model.backup_status import BackupState
-from qlop.model.history.firewall import AccessProbed
+from qlop.model.features.backups import BackupState
+from qlop.model.features.drain import DrainState, NodeDrain
+from qlop.model.features.firewall import AccessProbed
+from qlop.model.features.survive import SurviveState, SurviveStatus
 from qlop.model.ids import NodeName, ObjectId, StorageId
-from qlop.model.plan.drain import DrainState, NodeDrain
-from qlop.model.plan.verdict import Held, Hold
 from qlop.model.status import ObjectStatus, Status
-from qlop.model.survive_status import SurviveState, SurviveStatus
+from qlop.model.verdict import Held, Hold
 from qlop.ports import Method, PveCall
 from qlop.telemetry.metrics import Metrics
 from qlop.wiring import features

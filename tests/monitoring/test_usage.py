@@ -5,8 +5,8 @@ from collections.abc import Callable
 import pytest
 
 from qlop.model.ids import VmId
-from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.usage import DAY_S, FileSystem, Load, daily_growth
+from qlop.model.reading import Known, Unknown
 from qlop.observer.cluster.guest_cache import GuestCache
 from qlop.ports import Json
 from qlop.pve.parsers.parse_usage import (

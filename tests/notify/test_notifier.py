@@ -8,18 +8,18 @@ from pathlib import Path
 import pytest
 
 from qlop.controller.background import in_background
-from qlop.model.backup_status import BackupState, BackupStatus
-from qlop.model.dump_status import DumpStatus
+from qlop.model.features.backups import BackupState, BackupStatus
+from qlop.model.features.dumps import DumpStatus
+from qlop.model.features.restore_tests import RESTORE_TEST_FAILED
 from qlop.model.finding import Severity, titled_warning
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition, Health
-from qlop.model.history.restore_tests import RESTORE_TEST_FAILED
 from qlop.model.ids import GuestName, OrderId
 from qlop.model.orders import EVERYTHING, BreakGlass
 from qlop.model.plan.plan import TrippedFuse
-from qlop.model.plan.verdict import Held, Hold
 from qlop.model.problem import Problem, Topic
 from qlop.model.status import BEFORE_FIRST_CYCLE, Status, SubjectStatus
+from qlop.model.verdict import Held, Hold
 from qlop.notify import outbox
 from qlop.notify.destination import Destination
 from qlop.notify.message import Message, Sender, compose

@@ -11,8 +11,8 @@ from typing_extensions import override
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.owner_mark import OwnerMark, mark_text
 from qlop.model.ids import ClusterName, NodeName, ServiceName, VmId
-from qlop.model.observed.reading import Known
 from qlop.model.observed.state import GuestConfig, Observed
+from qlop.model.reading import Known
 from qlop.observer.observer import Observer
 from qlop.ports import ErrorKind, Json, PortError, PveApi, PveCall, RemoteShell
 from qlop.pve.reads.limits import ObserverLimits, WantedReads

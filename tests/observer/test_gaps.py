@@ -9,7 +9,7 @@ from typing_extensions import override
 
 from qlop.model.guest.guest import Power
 from qlop.model.ids import VmId
-from qlop.model.observed.reading import Known, Unknown
+from qlop.model.reading import Known, Unknown
 from qlop.observer.cluster.guest_reader import FAILURES_MAX
 from qlop.ports import ErrorKind, Json, PortError, PveCall, RemoteShell
 from tests.observer.fake_cluster import (

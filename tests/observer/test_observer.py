@@ -6,9 +6,9 @@ import pytest
 
 from qlop.model.guest.guest import Power
 from qlop.model.ids import StorageId, VmId
-from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.questions import Questions
+from qlop.model.reading import Known, Unknown
 from qlop.observer.cluster.guest_reader import REREADS_MAX
 from qlop.ports import Json
 from tests.observer.fake_cluster import (

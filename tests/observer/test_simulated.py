@@ -11,8 +11,8 @@ from qlop.model.action.action import CloneGuest, ConfigureGuest, ShutdownGuest, 
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.owner_mark import OwnerMark, mark_text
 from qlop.model.ids import GuestName, NodeName, ServiceName, VmId
-from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.state import GuestConfig, Observed
+from qlop.model.reading import Known, Unknown
 from qlop.observer.observer import Observer
 from qlop.ports import RemoteShell
 from qlop.pve.calls.action_calls import call_for

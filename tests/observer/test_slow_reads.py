@@ -7,8 +7,8 @@ from typing_extensions import override
 
 from qlop.model.guest.guest import Power
 from qlop.model.ids import NodeName, VmId
-from qlop.model.observed.reading import Known, Reading, Unknown
 from qlop.model.observed.state import GuestConfig, Observed
+from qlop.model.reading import Known, Reading, Unknown
 from qlop.ports import Json, PveCall
 from qlop.pve.reads.limits import ObserverLimits
 from tests.observer.fake_cluster import (

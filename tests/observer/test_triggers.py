@@ -7,8 +7,8 @@ import pytest
 
 from qlop.model.guest.owner_mark import parse_mark, signed_description
 from qlop.model.ids import ClusterName, VmId
-from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.state import ObservedSnapshot
+from qlop.model.reading import Known, Unknown
 from qlop.observer.observer import Observer
 from qlop.ports import ErrorKind, Json, PortError
 from qlop.pve.calls.read_calls import LOG_LINES

@@ -4,22 +4,19 @@ from dataclasses import replace
 from datetime import timedelta
 
 from qlop.controller.status import status
-from qlop.model.backup_status import BackupState, BackupStatus
-from qlop.model.desired.backup_retention import Retention
-from qlop.model.desired.features.backups import BackupPolicy
-from qlop.model.desired.features.balancer import Balancer, Route
-from qlop.model.desired.features.firewall import Access, AccessMode, Allowed
-from qlop.model.desired.features.survive import Survival
-from qlop.model.desired.schedule import parse_schedule
+from qlop.model.features.backups import BackupPolicy, BackupState, BackupStatus
+from qlop.model.features.balancer import Balancer, Route
+from qlop.model.features.firewall import Access, AccessMode, AccessStatus, Allowed
+from qlop.model.features.survive import Survival, SurviveState, SurviveStatus
 from qlop.model.finding import Origin
 from qlop.model.history.commits import CommitActive
 from qlop.model.history.folds.fold import fold
 from qlop.model.observed.usage import Load, Usage
-from qlop.model.plan.firewall import AccessStatus
-from qlop.model.plan.verdict import Converged
+from qlop.model.retention import Retention
+from qlop.model.schedule import parse_schedule
 from qlop.model.service_uptime import ServiceState, ServiceUptime
 from qlop.model.status import ObjectStatus
-from qlop.model.survive_status import SurviveState, SurviveStatus
+from qlop.model.verdict import Converged
 from qlop.planner import planner
 from tests import builders as b
 from tests.page.fixed_daemon import QUIET

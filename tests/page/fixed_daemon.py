@@ -7,11 +7,11 @@ from concurrent.futures import Future, ThreadPoolExecutor
 from dataclasses import replace
 from pathlib import Path
 
-from qlop.model.backup_status import BackupState, BackupStatus
+from qlop.model.features.backups import BackupState, BackupStatus
 from qlop.model.ids import GuestName, NodeName, VmId
 from qlop.model.observed.usage import Load, Usage
-from qlop.model.plan.verdict import Converged, Held, Hold
 from qlop.model.units import GIB
+from qlop.model.verdict import Converged, Held, Hold
 from qlop.model.view import Control, View
 from qlop.settings.values import Address
 from qlop.web import server

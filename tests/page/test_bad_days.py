@@ -7,7 +7,7 @@ import pytest
 from playwright.sync_api import Browser, Page, expect
 
 from qlop.model.guest.guest import Power
-from qlop.model.plan.verdict import Held, Hold
+from qlop.model.verdict import Held, Hold
 from tests.page.browser import PHONE, visiting
 from tests.page.fixed_daemon import QUIET, serving
 from tests.render import worlds

@@ -7,7 +7,7 @@ import pytest
 
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.orders import Rename
-from qlop.model.plan.verdict import Held, Hold
+from qlop.model.verdict import Held, Hold
 from qlop.render.page import approvals, guests, services
 from qlop.render.page.situation import GuestState, situation_of
 from tests import builders as b

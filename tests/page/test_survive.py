@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 from playwright.sync_api import Browser, expect
 
-from qlop.model.survive_status import SurviveState, SurviveStatus
+from qlop.model.features.survive import SurviveState, SurviveStatus
 from tests.page.browser import visiting
 from tests.page.fixed_daemon import QUIET, serving
 from tests.web.views import VIEW, Obedient

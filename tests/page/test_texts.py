@@ -10,7 +10,7 @@ import pytest
 from qlop.model import outage
 from qlop.model.event import EventKind
 from qlop.model.local_time import with_local_times
-from qlop.model.plan.verdict import Hold
+from qlop.model.verdict import Hold
 from qlop.render.event import event_document
 from qlop.render.plan import IMPACT_WORDS
 from qlop.web.page import STATIC

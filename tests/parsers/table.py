@@ -20,15 +20,15 @@ from qlop.guests.builder import missing_privilege
 from qlop.journal import order_json, record_json
 from qlop.journal.json_values import RecordError
 from qlop.manifest.load import load
-from qlop.model import local_time, masking, units
-from qlop.model.desired import backup_retention, maintenance_window, schedule
+from qlop.model import local_time, masking, retention, schedule, units, windows
+from qlop.model.cluster_object import ObservedObject
 from qlop.model.desired.manifest_files import MAX_FILE_BYTES, SourceFile, SourceTree
-from qlop.model.guest import balancer_settings, damaged_mark, guest_file, owner_mark
-from qlop.model.guest.balancer_request import RouteRequest
+from qlop.model.features import balancer, files
+from qlop.model.features.balancer import RouteRequest
+from qlop.model.guest import damaged_mark, owner_mark
 from qlop.model.guest.guest import GuestKind
 from qlop.model.history.records import Failure
 from qlop.model.ids import NodeName, ServiceName, StorageId, VmId
-from qlop.model.observed.cluster_object import ObservedObject
 from qlop.model.privileges import LEASE_MAP
 from qlop.model.subject import Subject, SubjectKind, parse_subject
 from qlop.ports import CommandResult, Json, PortError
@@ -89,13 +89,13 @@ def _mark(text: str) -> object:
 
 def _guest_file(path: str, content: str) -> Parser:
     example = f"# [qlop/v1 {path} 0123abcd]\n{content}"
-    return Parser(lambda text: guest_file.observed_file(as_bytes(text)), example)
+    return Parser(lambda text: files.observed_file(as_bytes(text)), example)
 
 
 def _balancer_file(path: str, example: str) -> Parser:
     def parse(text: str) -> object:
-        settings = balancer_settings.parse_file(path, as_bytes(text))
-        return balancer_settings.port_of(settings, "a") or settings
+        settings = balancer.parse_file(path, as_bytes(text))
+        return balancer.port_of(settings, "a") or settings
 
     return Parser(parse, example)
 
@@ -158,9 +158,9 @@ PEOPLE: Mapping[str, Parser] = {
     ),
     "size": Parser(units.parse_size, "1.5 GiB", (ValueError,)),
     "duration": Parser(lambda text: NOW + units.parse_span(text), "1 h 30m", (ValueError,)),
-    "cron line": Parser(maintenance_window.parse_cron, "0,5 1-3 */2 jan sun-fri", (ValueError,)),
+    "cron line": Parser(windows.parse_cron, "0,5 1-3 */2 jan sun-fri", (ValueError,)),
     "schedule": Parser(schedule.parse_schedule, "mon-fri 22:00", (ValueError,)),
-    "date": Parser(maintenance_window.parse_date, "2026-12-24", (ValueError,)),
+    "date": Parser(windows.parse_date, "2026-12-24", (ValueError,)),
     "typed time": Parser(
         lambda text: local_time.parse_typed(text, lambda: ZoneInfo(ZONE), next_after=NOW),
         "2026-11-25 08:00 WIB",
@@ -309,7 +309,7 @@ CLUSTER: Mapping[str, Parser] = {
     "Date": Parser(answer.date_of, "Tue, 24 Nov 2026 00:00:00 GMT", limit=64 * 1024),
     "size in PVE": Parser(units.parse_pve_size, "1.5G", (ValueError,)),
     "schedule in PVE": Parser(schedule.cron_line, "mon..fri 2,3:00"),
-    "retention": Parser(backup_retention.parse_retention, "keep-last=1,keep-daily=2"),
+    "retention": Parser(retention.parse_retention, "keep-last=1,keep-daily=2"),
     "UPID": Parser(upid.find_upid, f"a {test_invalid_answers.UPID}"),
     "head of versions": Parser(vmlist.parse_head, '{"starttime": [1]} {"version": 1}'),
     "firewall log": Parser(

@@ -12,11 +12,11 @@ from qlop.model.guest.owner_mark import OwnerMark
 from qlop.model.history.folds.fold import fold
 from qlop.model.history.records import History, JournalRecord
 from qlop.model.ids import GuestName
-from qlop.model.observed.reading import Known
 from qlop.model.observed.state import GuestConfig, Observed, ObservedGuest
 from qlop.model.orders import NO_END, Approve, Order
 from qlop.model.plan.plan import Plan, PlanInput, Precondition
-from qlop.model.plan.verdict import Act, Converged, Held, Hold, Verdict
+from qlop.model.reading import Known
+from qlop.model.verdict import Act, Converged, Held, Hold, Verdict
 from qlop.planner import planner
 from qlop.safety.audit import audit
 from tests import builders as b

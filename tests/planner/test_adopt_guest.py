@@ -22,11 +22,11 @@ from qlop.model.guest.owner_mark import signed_description
 from qlop.model.history.folds.fold import fold
 from qlop.model.history.records import History
 from qlop.model.ids import ClusterName, NodeName, OrderId, ServiceName, Upid, VmId
-from qlop.model.observed.reading import Unknown
 from qlop.model.observed.state import ObservedGuest, ObservedTask
 from qlop.model.orders import Adopt, Order, Release
 from qlop.model.plan.plan import Plan, PlanInput, PlannedAction, Precondition
-from qlop.model.plan.verdict import Converged, Hold
+from qlop.model.reading import Unknown
+from qlop.model.verdict import Converged, Hold
 from qlop.planner import adopt_guest, planner
 from qlop.pve.parsers.parse_config import parse_config
 from qlop.safety.audit import audit

@@ -7,7 +7,7 @@ import pytest
 from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import ClusterName
 from qlop.model.observed.state import ObservedGuest
-from qlop.model.plan.verdict import Hold
+from qlop.model.verdict import Hold
 from tests import builders as b
 from tests.planner import planning
 

@@ -14,10 +14,10 @@ from qlop.model.desired.state import (
 )
 from qlop.model.guest.guest import Disk, GuestKind, Power
 from qlop.model.ids import Upid, VmId
-from qlop.model.observed.reading import Absent, Known, Reading
 from qlop.model.observed.state import Observed, ObservedGuest, ObservedTask
-from qlop.model.plan.verdict import Converged, Hold
+from qlop.model.reading import Absent, Known, Reading
 from qlop.model.units import GIB
+from qlop.model.verdict import Converged, Hold
 from tests import builders as b
 from tests.planner import planning
 

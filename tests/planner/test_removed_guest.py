@@ -7,17 +7,17 @@ from datetime import datetime, timedelta
 import pytest
 
 from qlop.model.action.action import DestroyGuest, ShutdownGuest, StartGuest, Verb
+from qlop.model.archives import Verification
 from qlop.model.desired.site_policy import BackupNeed, Policy, Prune, Pruning
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.impact import Impact
 from qlop.model.history.records import JournalRecord, TombstoneCleared
 from qlop.model.ids import GuestName, NodeName, VmId
-from qlop.model.observed.backup_verification import Verification
-from qlop.model.observed.reading import Known, Reading, Unknown
 from qlop.model.observed.state import Observed, ObservedBackup, ObservedGuest
 from qlop.model.orders import Order
 from qlop.model.plan.plan import Plan
-from qlop.model.plan.verdict import Hold
+from qlop.model.reading import Known, Reading, Unknown
+from qlop.model.verdict import Hold
 from tests import builders as b
 from tests.guests.ownership.test_ownership import journal_of_clone
 from tests.planner import planning

@@ -9,9 +9,9 @@ from qlop.model.desired.state import EmptySource, Placement
 from qlop.model.history.folds.fold import fold
 from qlop.model.history.records import History
 from qlop.model.observed.node import ObservedNode, ObservedStorage
-from qlop.model.observed.reading import Unknown
 from qlop.model.observed.state import Observed
 from qlop.model.plan.plan import Plan, PlanInput
+from qlop.model.reading import Unknown
 from qlop.planner import planner
 from qlop.planner.unchanged import is_unchanged
 from tests import builders as b

@@ -15,9 +15,9 @@ from qlop.model.history.folds.fold import fold
 from qlop.model.history.records import Dispatched, Finished, History, JournalRecord, Outcome
 from qlop.model.history.trial import TrialJudged, TrialResult, TrialRole
 from qlop.model.ids import ActionId, GuestName, ServiceName, VmId
-from qlop.model.observed.reading import Known
 from qlop.model.observed.state import Observed, ObservedGuest, ObservedSnapshot
 from qlop.model.plan.plan import Plan
+from qlop.model.reading import Known
 from tests import builders as b
 from tests.planner import planning
 

@@ -30,14 +30,13 @@ from qlop.model.action.action import (
     StartGuest,
     StopCopy,
 )
+from qlop.model.archives import PruneRequest
+from qlop.model.features.firewall import GuestPlace, group_rule
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.option_table import RULES
 from qlop.model.ids import NodeName, StorageId, Upid, VmId
-from qlop.model.observed.backups import PruneRequest
-from qlop.model.observed.firewall import GuestPlace
+from qlop.model.observed.ha_objects import RUN_ON
 from qlop.model.observed.migration import MigrationQuestion
-from qlop.model.observed.survive import RUN_ON
-from qlop.model.plan.firewall import group_rule
 from qlop.model.subject import Subject, SubjectKind
 from qlop.ports import PveCall, Scalar, Upload
 from qlop.pve import migration

@@ -5,7 +5,7 @@ from typing import TypeVar
 
 import orjson
 
-from qlop.model.observed.reading import Known, Unknown
+from qlop.model.reading import Known, Unknown
 from qlop.ports import Json
 
 T = TypeVar("T")

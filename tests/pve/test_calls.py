@@ -23,7 +23,6 @@ from qlop.model.action.action import (
     MakeTemplate,
     MarkForReplacement,
     MigrateGuest,
-    MigrationMode,
     OlderBackups,
     ProtectBackup,
     ProvisionGuest,
@@ -45,10 +44,10 @@ from qlop.model.action.action import (
     UpdatePackages,
     WriteFile,
 )
-from qlop.model.desired.features.backups import BackupMode
-from qlop.model.guest.guest import GuestKind
-from qlop.model.guest.guest_file import DesiredFile
-from qlop.model.guest.software_run import RunKind
+from qlop.model.features.backups import BackupMode
+from qlop.model.features.files import DesiredFile
+from qlop.model.guest.guest import GuestKind, MigrationMode
+from qlop.model.guest.guest_run import RunKind
 from qlop.model.ids import GuestName, NodeName, PoolId, StorageId, VmId
 from qlop.model.subject import Subject, SubjectKind
 from qlop.ports import Scalar

@@ -9,8 +9,8 @@ from pathlib import Path
 import pytest
 
 from qlop.model.action.action import WriteFile
+from qlop.model.features.files import DesiredFile, observed_file, with_mark
 from qlop.model.guest.guest import GuestKind
-from qlop.model.guest.guest_file import DesiredFile, observed_file, with_mark
 from qlop.model.ids import GuestName, NodeName, VmId
 from qlop.pve.calls.file_script import command_for
 

@@ -9,11 +9,10 @@ from qlop.model.action.action import (
     CloneGuest,
     ConfigureGuest,
     MigrateGuest,
-    MigrationMode,
     ShutdownGuest,
     Verb,
 )
-from qlop.model.guest.guest import GuestKind
+from qlop.model.guest.guest import GuestKind, MigrationMode
 from qlop.model.history.records import Outcome
 from qlop.render.action import action_text, outcome_text, started_text
 from tests.executor.planned import GUEST_VERBS, OLD_BACKUP, action_of

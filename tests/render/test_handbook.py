@@ -6,15 +6,13 @@ from datetime import timedelta
 
 import pytest
 
-from qlop.model.backup_status import BackupState, BackupStatus
-from qlop.model.desired.features.backups import BackupPolicy
-from qlop.model.desired.features.restore_tests import DesiredRestoreTest
-from qlop.model.desired.schedule import parse_schedule
+from qlop.model.archives import Archives
+from qlop.model.features.backups import BackupPolicy, BackupState, BackupStatus
+from qlop.model.features.restore_tests import DesiredRestoreTest, RestoreTested, TestResult
 from qlop.model.history.records import History
-from qlop.model.history.restore_tests import RestoreTested, TestResult
 from qlop.model.ids import ServiceName, StorageId
-from qlop.model.observed.backups import Archives
-from qlop.model.observed.reading import Known, Unknown
+from qlop.model.reading import Known, Unknown
+from qlop.model.schedule import parse_schedule
 from qlop.render.handbook import book
 from qlop.render.handbook.facts import Facts
 from tests import builders

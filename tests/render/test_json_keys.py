@@ -11,9 +11,9 @@ from typing import get_args, get_origin, get_type_hints
 
 from qlop.model.action.action import Action
 from qlop.model.desired.state import DesiredGuest
+from qlop.model.features.firewall import AccessProbed
+from qlop.model.features.load_tests import LoadTested
 from qlop.model.guest.health import Health
-from qlop.model.history.firewall import AccessProbed
-from qlop.model.history.load_tests import LoadTested
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.orders import Order
 from qlop.model.plan.adoption_preview import AdoptionPreview

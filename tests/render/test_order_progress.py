@@ -8,9 +8,10 @@ import pytest
 
 from qlop.model.action.action import Verb
 from qlop.model.active_orders import fold
+from qlop.model.features.restore_tests import CopyChecked, CopyRun, RestoreTested, TestResult
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import AgentCheck, Condition, Health
-from qlop.model.guest.restore_test_copy import Purpose
+from qlop.model.guest.purpose import Purpose
 from qlop.model.history.records import (
     EXPECTS_ORDER,
     Failure,
@@ -19,12 +20,11 @@ from qlop.model.history.records import (
     JournalRecord,
     Outcome,
 )
-from qlop.model.history.restore_tests import CopyChecked, CopyRun, RestoreTested, TestResult
 from qlop.model.ids import ActionId, GuestName, OrderId, ServiceName, VmId
 from qlop.model.order_head import Head
 from qlop.model.orders import BackUp, DeleteCopy, MakeCopy, Restart, Restore
-from qlop.model.plan.verdict import Act, Converged, Held, Hold
 from qlop.model.status import BEFORE_FIRST_CYCLE, SubjectStatus
+from qlop.model.verdict import Act, Converged, Held, Hold
 from qlop.render.order_progress import Followed, OrderProgress, Stage, progress
 from tests import builders as b
 from tests.render.worlds import INTENDED

@@ -8,7 +8,7 @@ import pytest
 from qlop.model.finding import Finding, Origin, Severity
 from qlop.model.ids import GuestName
 from qlop.model.plan.preview import Preview
-from qlop.model.plan.verdict import Held, Hold
+from qlop.model.verdict import Held, Hold
 from qlop.render.preview import preview_document, preview_lines
 from qlop.render.preview_markdown import preview_markdown
 from qlop.text.line import plain

@@ -6,11 +6,11 @@ from datetime import timedelta
 
 import pytest
 
+from qlop.model.features.drain import NodeFailure
 from qlop.model.guest.health import Condition, Health
 from qlop.model.ids import GuestName, ObjectId
-from qlop.model.plan.drain_node_failure import NodeFailure
-from qlop.model.plan.verdict import Converged, Held, Hold
 from qlop.model.status import ObjectStatus
+from qlop.model.verdict import Converged, Held, Hold
 from qlop.render.page.guests import Filter
 from qlop.render.page.overview import overview
 from qlop.render.page.situation import situation_of

@@ -8,9 +8,8 @@ import pytest
 
 from qlop.features.firewall.show import firewall
 from qlop.features.gateways.show import gateways, vpn, waf
-from qlop.model.guest.vpn_peer import Peer
-from qlop.model.history.firewall import AccessProbed
-from qlop.model.observed.gateway import Cause, GatewayKind, GatewayReport, SeenPeer
+from qlop.model.features.firewall import AccessProbed
+from qlop.model.features.gateways import Cause, GatewayKind, GatewayReport, Peer, SeenPeer
 from qlop.text.line import Line, plain
 from tests.builders import NOW, WEB
 from tests.features.firewall.clinic import UNPROBED

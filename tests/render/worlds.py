@@ -13,7 +13,6 @@ from qlop.model.action.action import (
 )
 from qlop.model.desired.change_policy import ChangeMode, ChangePolicy
 from qlop.model.desired.commit import Commit
-from qlop.model.desired.features.dumps import DatabaseEngine
 from qlop.model.desired.site_policy import Policy
 from qlop.model.desired.state import (
     CloneSource,
@@ -26,8 +25,15 @@ from qlop.model.desired.state import (
     Placement,
     Snapshots,
 )
-from qlop.model.dump_status import DumpStatus
 from qlop.model.event import Event, EventKind
+from qlop.model.features.dumps import (
+    DatabaseEngine,
+    DumpStatus,
+    RestoreTest,
+    StoredDatabase,
+    StoredDump,
+    StoredFile,
+)
 from qlop.model.finding import Finding, Origin, Severity
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.impact import Impact
@@ -55,13 +61,12 @@ from qlop.model.ids import (
     VmId,
 )
 from qlop.model.observed.node import ObservedNode
-from qlop.model.observed.reading import Absent, Known, Unknown
 from qlop.model.observed.state import GuestConfig, Observed, ObservedGuest
 from qlop.model.orders import Approve, BreakGlass, Freeze, Order, Scope, ScopeKind
 from qlop.model.plan.plan import Change, Plan, PlanInput, PlannedAction, TrippedFuse
-from qlop.model.plan.verdict import Act, Converged, Held, Hold, SubjectVerdict
+from qlop.model.reading import Absent, Known, Unknown
 from qlop.model.status import NodeStatus, Status, SubjectStatus
-from qlop.model.stored_dump import RestoreTest, StoredDatabase, StoredDump, StoredFile
+from qlop.model.verdict import Act, Converged, Held, Hold, SubjectVerdict
 from tests import builders as b
 
 NOW = datetime(2026, 3, 1, 8, 0, tzinfo=UTC)

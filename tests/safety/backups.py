@@ -3,14 +3,13 @@
 from dataclasses import replace
 from datetime import timedelta
 
-from qlop.model.desired.backup_retention import Retention, RetentionPolicy
-from qlop.model.desired.features.backups import BackupPolicy
+from qlop.model.archives import Archive, Archives, by_guest, notes_template
+from qlop.model.backup_job import job_of
+from qlop.model.cluster_object import ObservedObject, ObservedObjects, mark_text
+from qlop.model.features.backups import BackupPolicy
 from qlop.model.guest.guest import GuestKind
-from qlop.model.history.backup_retention import RetentionApproved
-from qlop.model.observed.backup_job import job_of
-from qlop.model.observed.backups import Archive, Archives, by_guest, notes_template
-from qlop.model.observed.cluster_object import ObservedObject, ObservedObjects, mark_text
-from qlop.model.observed.reading import Known
+from qlop.model.reading import Known
+from qlop.model.retention import Retention, RetentionApproved, RetentionPolicy
 from qlop.model.subject import SubjectKind
 from tests import builders as b
 from tests.safety.one_action import recorded, seen

@@ -9,7 +9,6 @@ from datetime import time, timedelta
 from typing import Any
 
 from qlop.model.desired.change_policy import ChangeMode
-from qlop.model.desired.maintenance_window import CalendarWindow
 from qlop.model.desired.site_policy import Policy
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.impact import Impact
@@ -17,9 +16,10 @@ from qlop.model.guest.owner_mark import mark_text
 from qlop.model.history.records import History, Reservation
 from qlop.model.history.trial import Trial, TrialJudged, TrialResult
 from qlop.model.observed.last_known import KnownGuest, VanishedGuest
-from qlop.model.observed.reading import Known, Unknown
 from qlop.model.orders import NO_END, ReplicaOrder
 from qlop.model.plan.plan import Plan, PlannedAction, Precondition
+from qlop.model.reading import Known, Unknown
+from qlop.model.windows import CalendarWindow
 from qlop.safety.audit import audit
 from tests import builders as b
 

@@ -11,24 +11,23 @@ from qlop.model.action.action import (
     DestroyGuest,
     GuestAction,
     MigrateGuest,
-    MigrationMode,
     RebootGuest,
     ShutdownGuest,
     StartGuest,
     Verb,
 )
+from qlop.model.archives import Verification
 from qlop.model.desired.site_policy import BackupNeed, Policy, Prune, Pruning
 from qlop.model.desired.state import Desired
 from qlop.model.finding import Finding, Severity
-from qlop.model.guest.guest import GuestKind, OptionValue, Power
+from qlop.model.guest.guest import GuestKind, MigrationMode, OptionValue, Power
 from qlop.model.guest.impact import Impact
 from qlop.model.history.records import EXPECTS_HARDWARE_ID, JournalRecord
 from qlop.model.ids import ActionId, ClusterName, GuestName, Revision, ServiceName, VmId
-from qlop.model.observed.backup_verification import Verification
-from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.state import Observed, ObservedBackup, ObservedGuest
 from qlop.model.plan.plan import Plan, PlannedAction, Precondition
-from qlop.model.plan.verdict import Hold
+from qlop.model.reading import Known, Unknown
+from qlop.model.verdict import Hold
 from qlop.planner import planner
 from qlop.safety.audit import audit, checked, dropped
 from tests import builders as b

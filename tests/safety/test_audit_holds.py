@@ -4,7 +4,7 @@ from qlop.model.action.action import ShutdownGuest, StartGuest
 from qlop.model.guest.impact import Impact
 from qlop.model.history.records import GuestsSeen
 from qlop.model.orders import Freeze
-from qlop.model.plan.verdict import Act, Converged, Held, SubjectVerdict
+from qlop.model.verdict import Act, Converged, Held, SubjectVerdict
 from qlop.safety.audit import checked
 from tests import builders as b
 from tests.safety.cases import OFF, WEB, A, B, Case, on_trial, order, step, vm, want

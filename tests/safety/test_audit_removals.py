@@ -3,16 +3,16 @@
 from datetime import timedelta
 
 from qlop.model.action.action import ConfigureGuest, DestroyGuest, ShutdownGuest, StartGuest
+from qlop.model.archives import Verification
 from qlop.model.desired.manifest_reads import ManifestReads
 from qlop.model.desired.site_policy import Prune, Pruning
 from qlop.model.desired.state import DesiredDisk
 from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.impact import Impact
 from qlop.model.history.uptime import Heartbeat, Run
-from qlop.model.observed.backup_verification import Verification
-from qlop.model.observed.reading import Known
 from qlop.model.observed.state import BackupContent
 from qlop.model.orders import Undelete
+from qlop.model.reading import Known
 from tests import builders as b
 from tests.safety.cases import OFF, UNREAD, A, B, Case, assert_refusals, order, step, vm, want
 

@@ -6,7 +6,7 @@ from qlop.model.action.action import AddObject, EditObject, RemoveObject
 from qlop.model.desired.site_policy import Policy, Prune, Pruning
 from qlop.model.guest.guest import Power
 from qlop.model.guest.impact import Impact
-from qlop.model.observed.reading import Unknown
+from qlop.model.reading import Unknown
 from tests import builders as b
 from tests.safety.backups import BACKUP, archive, job, keeping, listed, policy, stored
 from tests.safety.one_action import (

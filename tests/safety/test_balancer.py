@@ -3,14 +3,12 @@
 from dataclasses import replace
 
 from qlop.model.action.action import RegenerateCloudInit, RestartGuest, SetServers
-from qlop.model.desired.features.balancer import CONFIG_FILE
-from qlop.model.guest.balancer_settings import Key, Setting
+from qlop.model.features.balancer import CONFIG_FILE, Key, Setting, Slot
+from qlop.model.features.files import FileLocation, ObservedFile
 from qlop.model.guest.guest import Power
-from qlop.model.guest.guest_file import FileLocation, ObservedFile
 from qlop.model.guest.impact import Impact
-from qlop.model.observed.balancer import Slot
-from qlop.model.observed.reading import Known
 from qlop.model.orders import EVERYTHING, BreakGlass
+from qlop.model.reading import Known
 from qlop.planner import planner
 from tests import builders as b
 from tests.features.balancer.test_plans import (

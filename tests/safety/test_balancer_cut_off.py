@@ -6,15 +6,19 @@
 from dataclasses import replace
 
 from qlop.model.action.action import WriteFile
-from qlop.model.desired.features.balancer import CONFIG_FILE
-from qlop.model.desired.features.waf import SERVICE_FILE
-from qlop.model.guest.balancer_endpoints import parse_config
-from qlop.model.guest.balancer_settings import parse_file
-from qlop.model.guest.guest_file import DesiredFile, ObservedFile
+from qlop.model.features.balancer import (
+    CONFIG_FILE,
+    ObservedBalancer,
+    Slot,
+    parse_config,
+    parse_file,
+    saving_command,
+)
+from qlop.model.features.files import DesiredFile, ObservedFile
+from qlop.model.features.gateways import SERVICE_FILE
 from qlop.model.guest.health import AgentCheck, TcpCheck
-from qlop.model.observed.balancer import ObservedBalancer, Slot, saving_command
-from qlop.model.observed.reading import Absent, Known, Unknown
 from qlop.model.orders import Rename
+from qlop.model.reading import Absent, Known, Unknown
 from tests.features.balancer.test_plans import (
     DRAINED,
     LB,

@@ -3,15 +3,15 @@
 from dataclasses import replace
 
 from qlop.model.action.action import ConfigureGuest, RebootGuest, RollbackSnapshot
-from qlop.model.desired.features.software import OsUpdates
 from qlop.model.desired.rollout import Rollback
 from qlop.model.desired.site_policy import Budget
+from qlop.model.features.software import OsUpdates
+from qlop.model.guest.guest_run import RunKind
 from qlop.model.guest.health import Condition, Health
 from qlop.model.guest.impact import Impact
-from qlop.model.guest.software_run import RunKind
 from qlop.model.history.trial import RunOnTrial
-from qlop.model.observed.reading import Known
 from qlop.model.observed.state import ObservedSnapshot
+from qlop.model.reading import Known
 from tests import builders as b
 from tests.safety.cases import (
     OFF,

@@ -3,13 +3,13 @@
 from dataclasses import replace
 
 from qlop.model.action.action import ConfigureGuest, CreateGuest, DeleteBackup
+from qlop.model.archives import Archive, Archives
 from qlop.model.desired.state import DesiredDisk, WhenMissing
 from qlop.model.guest.impact import Impact
-from qlop.model.observed.backups import Archive, Archives
 from qlop.model.observed.last_known import KnownDisks
-from qlop.model.observed.reading import Known
 from qlop.model.orders import Approve, Claim, Recreate
 from qlop.model.plan.plan import Change
+from qlop.model.reading import Known
 from qlop.safety.disk_data import check_disk_data
 from tests import builders as b
 from tests.safety.cases import (

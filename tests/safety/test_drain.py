@@ -2,21 +2,14 @@
 
 from dataclasses import replace
 
-from qlop.model.action.action import (
-    CreateGuest,
-    EditObject,
-    MigrateGuest,
-    MigrationMode,
-    StartGuest,
-    Verb,
-)
+from qlop.model.action.action import CreateGuest, EditObject, MigrateGuest, StartGuest, Verb
 from qlop.model.desired.site_policy import Policy
-from qlop.model.guest.guest import GuestKind, Power
-from qlop.model.history.drain import DISABLE, ENABLE, HA_MODE, DrainHistory, Home
+from qlop.model.features.drain import DISABLE, ENABLE, HA_MODE, DrainHistory, Home
+from qlop.model.guest.guest import GuestKind, MigrationMode, Power
 from qlop.model.history.records import Inflight
 from qlop.model.observed.own_machine import OwnMachine
-from qlop.model.observed.reading import Unknown
 from qlop.model.plan.plan import Precondition
+from qlop.model.reading import Unknown
 from qlop.model.subject import Subject, SubjectKind
 from tests import builders as b
 from tests.features.drain.plan.clusters import DRAIN, cluster, ours, theirs

@@ -12,13 +12,20 @@ from qlop.model.action.action import (
     StartGuest,
     Verb,
 )
+from qlop.model.cluster_object import ObservedObject
+from qlop.model.features.firewall import (
+    AccessChange,
+    FirewallQuestion,
+    GuestEdit,
+    GuestFirewall,
+    GuestPlace,
+    access_of,
+    group_rule,
+)
 from qlop.model.guest.impact import Impact
 from qlop.model.history.records import Inflight, Reservation
-from qlop.model.observed.cluster_object import ObservedObject
-from qlop.model.observed.firewall import FirewallQuestion, GuestFirewall, GuestPlace, access_of
-from qlop.model.observed.reading import Known, Unknown
 from qlop.model.orders import Rename, RenameCluster, Scope, ScopeKind, Suspend
-from qlop.model.plan.firewall import AccessChange, GuestEdit, group_rule
+from qlop.model.reading import Known, Unknown
 from tests import builders as b
 from tests.features.firewall import test_rename
 from tests.features.firewall.test_plans import (

@@ -3,10 +3,9 @@
 from dataclasses import replace
 
 from qlop.model.action.action import WriteFile
-from qlop.model.guest.guest_file import DesiredFile, FileLocation
-from qlop.model.observed.firewall import GuestFirewall
-from qlop.model.observed.reading import Known
-from qlop.model.plan.firewall import group_rule
+from qlop.model.features.files import DesiredFile, FileLocation
+from qlop.model.features.firewall import GuestFirewall, group_rule
+from qlop.model.reading import Known
 from tests import builders as b
 from tests.features.firewall.test_plans import (
     ENFORCED,

@@ -3,10 +3,9 @@
 from dataclasses import replace
 
 from qlop.model.action.action import RegenerateCloudInit, WriteFile
-from qlop.model.desired.features.balancer import CONFIG_FILE, Balancer, Route
-from qlop.model.guest.guest_file import DesiredFile, FileLocation
-from qlop.model.observed.balancer import Slot
-from qlop.model.observed.reading import Absent, Unknown
+from qlop.model.features.balancer import CONFIG_FILE, Balancer, Route, Slot
+from qlop.model.features.files import DesiredFile, FileLocation
+from qlop.model.reading import Absent, Unknown
 from tests import builders as b
 from tests.features.balancer.test_plans import ONE, haproxy
 from tests.features.firewall import test_plans as firewall

@@ -1,12 +1,7 @@
 """The audit refuses to interrupt the guest in which qlop runs."""
 
-from qlop.model.action.action import (
-    ConfigureGuest,
-    MarkForReplacement,
-    MigrateGuest,
-    MigrationMode,
-    RebootGuest,
-)
+from qlop.model.action.action import ConfigureGuest, MarkForReplacement, MigrateGuest, RebootGuest
+from qlop.model.guest.guest import MigrationMode
 from qlop.model.guest.impact import Impact
 from qlop.model.observed.own_machine import OwnMachine
 from qlop.model.plan.plan import Change

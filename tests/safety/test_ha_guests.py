@@ -4,18 +4,17 @@ from dataclasses import replace
 
 from qlop.model.action.action import (
     MigrateGuest,
-    MigrationMode,
     RebootGuest,
     RollbackSnapshot,
     ShutdownGuest,
     StartGuest,
 )
-from qlop.model.guest.guest import Power
-from qlop.model.observed.cluster_object import ObservedObject, ObservedObjects, mark_text
-from qlop.model.observed.reading import Known
+from qlop.model.cluster_object import ObservedObject, ObservedObjects, mark_text
+from qlop.model.guest.guest import MigrationMode, Power
+from qlop.model.observed.ha_objects import resource_of
 from qlop.model.observed.replication import ReplicationJob
-from qlop.model.observed.survive import resource_of
 from qlop.model.plan.plan import Plan
+from qlop.model.reading import Known
 from qlop.safety.ha_guests import check_ha_guests
 from tests import builders as b
 from tests.safety.one_action import on_guest, seen, table

@@ -4,9 +4,15 @@ from dataclasses import replace
 from datetime import timedelta
 
 from qlop.model.action.action import ResetGuest, RestartGuest, RestartUnit, StartGuest
-from qlop.model.desired.features.healing import HealingMode, HealingRule, HealingStep, StepKind
+from qlop.model.features.healing import (
+    HealingCase,
+    HealingMode,
+    HealingRule,
+    HealingStep,
+    StepKind,
+    StepTaken,
+)
 from qlop.model.guest.health import Condition, Health
-from qlop.model.history.healing import HealingCase, StepTaken
 from qlop.model.history.records import EXPECTS_CHECK, EXPECTS_HEALING
 from qlop.model.orders import Restart
 from tests import builders as b

@@ -6,12 +6,12 @@ import pytest
 
 from qlop.model.action.action import AddObject, RemoveObject, Verb
 from qlop.model.action.action_id import action_id
-from qlop.model.desired.features.images import Content, DesiredImage, subject_of
+from qlop.model.features.images import ObservedImages
+from qlop.model.guest.source_file import Content, DesiredImage, subject_of
 from qlop.model.history.folds.fold import fold
 from qlop.model.history.records import EXPECTS_IMAGES
-from qlop.model.observed.images import ObservedImages
-from qlop.model.observed.reading import Known, Unknown
 from qlop.model.plan.plan import PlannedObject
+from qlop.model.reading import Known, Unknown
 from tests import builders as b
 from tests.journal.records import intended
 from tests.safety.one_action import WEB, codes, seen, with_guests

@@ -3,7 +3,7 @@
 from dataclasses import replace
 
 from qlop.model.action.action import ConfigureGuest, CreateGuest, ResumeGuest, StartGuest
-from qlop.model.guest.line import parse_line
+from qlop.model.guest.lineage import parse_line
 from qlop.model.orders import Claim, Recreate, Restore
 from tests.safety.cases import (
     EARLIER,

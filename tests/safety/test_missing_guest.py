@@ -2,7 +2,7 @@
 
 import pytest
 
-from qlop.model.observed.reading import Unknown
+from qlop.model.reading import Unknown
 from tests import builders as b
 from tests.executor.planned import CREATING, GUEST_VERBS, planned
 from tests.safety.one_action import (

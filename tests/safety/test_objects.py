@@ -3,15 +3,10 @@
 from dataclasses import replace
 
 from qlop.model.action.action import AddObject, EditObject, RemoveObject
+from qlop.model.cluster_object import DesiredObject, ObservedObject, ObservedObjects, mark_text
 from qlop.model.desired.manifest_reads import ManifestReads
-from qlop.model.observed.cluster_object import (
-    DesiredObject,
-    ObservedObject,
-    ObservedObjects,
-    mark_text,
-)
-from qlop.model.observed.reading import Unknown
 from qlop.model.orders import Rename, RenameCluster
+from qlop.model.reading import Unknown
 from qlop.model.subject import Subject, SubjectKind
 from tests import builders as b
 from tests.safety.backups import job, listed

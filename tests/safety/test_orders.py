@@ -10,7 +10,6 @@ from qlop.model.action.action import (
     DeleteSnapshot,
     MarkForReplacement,
     MigrateGuest,
-    MigrationMode,
     ProvisionGuest,
     RebootGuest,
     ShutdownGuest,
@@ -19,14 +18,13 @@ from qlop.model.action.action import (
 )
 from qlop.model.action.action_id import approval_key
 from qlop.model.desired.change_policy import ChangeMode
-from qlop.model.desired.features.software import DesiredProvision, OsUpdates
-from qlop.model.desired.maintenance_window import Blackout
-from qlop.model.guest.guest_file import DesiredFile, FileLocation
+from qlop.model.features.files import DesiredFile, FileLocation
+from qlop.model.features.software import DesiredProvision, OsUpdates
+from qlop.model.guest.guest import MigrationMode
+from qlop.model.guest.guest_run import RunKind
 from qlop.model.guest.impact import Impact
-from qlop.model.guest.software_run import RunKind
 from qlop.model.history.records import EXPECTS_HARDWARE_ID, Repetition
 from qlop.model.history.trial import RunOnTrial, TrialRole
-from qlop.model.observed.reading import Absent, Known
 from qlop.model.observed.state import ObservedSnapshot
 from qlop.model.orders import (
     EVERYTHING,
@@ -39,6 +37,8 @@ from qlop.model.orders import (
     Suspend,
 )
 from qlop.model.plan.plan import Change
+from qlop.model.reading import Absent, Known
+from qlop.model.windows import Blackout
 from tests import builders as b
 from tests.safety.cases import (
     CLOSED,

@@ -8,27 +8,28 @@ from qlop.model.action.action import (
     ShutdownGuest,
     StartGuest,
 )
-from qlop.model.desired.backup_retention import Retention, RetentionPolicy
-from qlop.model.desired.features.firewall import Access, AccessMode
 from qlop.model.desired.site_policy import Disruption, Fuse, FuseLimit
-from qlop.model.guest.guest import GuestKind
-from qlop.model.guest.impact import Impact
-from qlop.model.history.backup_retention import RetentionApproved
-from qlop.model.observed.firewall import (
+from qlop.model.features.firewall import (
+    Access,
+    AccessChange,
+    AccessMode,
     FirewallQuestion,
     FirewallReading,
+    GuestEdit,
     GuestFirewall,
     GuestPlace,
     ServiceFirewall,
     access_of,
 )
-from qlop.model.observed.reading import Known
+from qlop.model.guest.guest import GuestKind
+from qlop.model.guest.impact import Impact
 from qlop.model.orders import (
     Acknowledge,
     Approve,
 )
-from qlop.model.plan.firewall import AccessChange, GuestEdit
 from qlop.model.plan.plan import PlannedObject
+from qlop.model.reading import Known
+from qlop.model.retention import Retention, RetentionApproved, RetentionPolicy
 from tests import builders as b
 from tests.safety.cases import (
     A,

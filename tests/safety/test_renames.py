@@ -8,25 +8,33 @@ import pytest
 from qlop.features.firewall.plan.security_group import content_of
 from qlop.model.action.action import CreateGuest, EditObject, RemoveObject, StartGuest, WriteFile
 from qlop.model.active_orders import orders_of
-from qlop.model.desired.features.balancer import CONFIG_FILE, Balancer, Route
+from qlop.model.cluster_object import COMMENT, ObservedObject, mark_text
 from qlop.model.desired.state import DesiredNic, WhenMissing
-from qlop.model.guest.balancer_server import Server
-from qlop.model.guest.guest import GuestKind
-from qlop.model.guest.guest_file import DesiredFile, FileLocation, observed_file, with_mark
-from qlop.model.observed.balancer import ObservedBalancer, Slot, saving_command
-from qlop.model.observed.cluster_object import COMMENT, ObservedObject, mark_text
-from qlop.model.observed.firewall import (
+from qlop.model.features.balancer import (
+    CONFIG_FILE,
+    Balancer,
+    ObservedBalancer,
+    Route,
+    Server,
+    Slot,
+    saving_command,
+)
+from qlop.model.features.files import DesiredFile, FileLocation, observed_file, with_mark
+from qlop.model.features.firewall import (
+    AccessChange,
     FirewallQuestion,
     FirewallReading,
+    GuestEdit,
     GuestFirewall,
     GuestPlace,
     ServiceFirewall,
     access_of,
+    group_rule,
 )
-from qlop.model.observed.reading import Known
+from qlop.model.guest.guest import GuestKind
 from qlop.model.orders import Recreate, Rename, RenameCluster
-from qlop.model.plan.firewall import AccessChange, GuestEdit, group_rule
 from qlop.model.plan.plan import Plan, PlannedObject
+from qlop.model.reading import Known
 from tests import builders as b
 from tests.features.firewall.test_plans import ENFORCED, NO_WARDS, REPORTED, site, web
 from tests.planner import planning

@@ -11,14 +11,14 @@ from qlop.model.action.action import (
     StopCopy,
     Verb,
 )
-from qlop.model.desired.features.restore_tests import TestNetwork
-from qlop.model.desired.maintenance_window import CalendarWindow
+from qlop.model.features.load_tests import LoadTests, Measurement
+from qlop.model.features.restore_tests import TestNetwork
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.history.records import InterruptedCreation
-from qlop.model.observed.reading import Unknown
 from qlop.model.orders import Rename
-from qlop.model.plan.load_tests import LoadTests, Measurement
 from qlop.model.plan.plan import Precondition
+from qlop.model.reading import Unknown
+from qlop.model.windows import CalendarWindow
 from tests import builders as b
 from tests.features.load_tests.declared import BEGUN, TEST
 from tests.safety.one_action import (

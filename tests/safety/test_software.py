@@ -3,12 +3,12 @@
 from dataclasses import replace
 
 from qlop.model.action.action import CheckSoftware, ProvisionGuest, StartGuest, UpdatePackages
-from qlop.model.desired.features.software import DesiredProvision, OsUpdates
+from qlop.model.features.software import DesiredProvision, OsUpdates
+from qlop.model.guest.guest_run import GuestRun, RunKind, RunState
 from qlop.model.guest.impact import Impact
-from qlop.model.guest.software_run import GuestRun, RunKind, RunState
 from qlop.model.history.trial import TrialRole
-from qlop.model.observed.reading import Known, Unknown
 from qlop.model.plan.plan import Plan
+from qlop.model.reading import Known, Unknown
 from qlop.safety.audit import audit
 from tests import builders as b
 from tests.safety.one_action import (

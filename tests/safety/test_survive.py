@@ -6,11 +6,11 @@ import pytest
 
 from qlop.model.action.action import AddObject, EditObject, RemoveObject
 from qlop.model.action.action_id import action_id
+from qlop.model.cluster_object import ObservedObject, ObservedObjects, is_ours, mark_text
 from qlop.model.guest.guest import Power
-from qlop.model.observed.cluster_object import ObservedObject, ObservedObjects, is_ours, mark_text
-from qlop.model.observed.reading import Known
 from qlop.model.observed.replication import ReplicationJob
 from qlop.model.plan.plan import PlannedObject
+from qlop.model.reading import Known
 from qlop.model.subject import SURVIVE_KINDS, parse_subject
 from qlop.safety.survive import check_survive
 from tests import builders as b

@@ -12,15 +12,15 @@ from qlop.model.action.action import (
     StartGuest,
     Verb,
 )
-from qlop.model.desired.features.software import DesiredProvision
 from qlop.model.desired.site_policy import Prune
 from qlop.model.desired.state import DesiredTemplate
+from qlop.model.features.software import DesiredProvision
 from qlop.model.guest.guest import Power
+from qlop.model.guest.guest_run import RunKind
 from qlop.model.guest.owner_mark import signed_description
-from qlop.model.guest.software_run import RunKind
 from qlop.model.history.records import Failure, Inflight
-from qlop.model.observed.reading import Unknown
 from qlop.model.orders import RenameCluster
+from qlop.model.reading import Unknown
 from tests import builders as b
 from tests.safety.one_action import (
     WEB,

@@ -7,9 +7,9 @@ import pytest
 from qlop.guests.creation import user_data_cd
 from qlop.guests.ownership.first_boot_mark import STAGE
 from qlop.model.action.action import AddObject, StartGuest
-from qlop.model.desired.features.images import subject_of
-from qlop.model.observed.reading import Known
+from qlop.model.guest.source_file import subject_of
 from qlop.model.plan.plan import Plan
+from qlop.model.reading import Known
 from qlop.pve.parsers.parse_config import parse_disk
 from qlop.safety.user_data import check_user_data
 from tests import builders as b

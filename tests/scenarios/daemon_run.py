@@ -19,7 +19,6 @@ from qlop.features.load_tests.run.runner import Measure
 from qlop.model.action.action_id import subject_and_verb
 from qlop.model.desired.state import Desired
 from qlop.model.event import Event, EventKind
-from qlop.model.history.backup_retention import RetentionApproved
 from qlop.model.history.records import (
     ActionRecord,
     CommitRecord,
@@ -33,6 +32,7 @@ from qlop.model.history.records import (
 from qlop.model.history.uptime import Heartbeat
 from qlop.model.ids import ActionId
 from qlop.model.observed.own_machine import OwnMachine
+from qlop.model.retention import RetentionApproved
 from qlop.observer.health.checked_guest import CheckedGuest
 from qlop.ports import ErrorKind, Json, PortError, Prober, PveApi, PveCall, RemoteShell
 from qlop.render.history import notice_text

@@ -3,7 +3,7 @@
 from collections import Counter
 from itertools import pairwise
 
-from qlop.model.plan.verdict import Converged
+from qlop.model.verdict import Converged
 
 
 def whole_example_site(played):

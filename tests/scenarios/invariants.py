@@ -14,9 +14,9 @@ from qlop.controller.cycle import CycleResult
 from qlop.model.desired.rollout import ReplacementOrder
 from qlop.model.desired.site_policy import Prune
 from qlop.model.desired.state import Desired
+from qlop.model.features.drain import DrainState
 from qlop.model.history.records import Intended, JournalRecord, ObjectIntended
 from qlop.model.ids import ServiceName
-from qlop.model.plan.drain import DrainState
 from qlop.ports import Method, PveCall
 
 _GUEST = re.compile(r"/nodes/[^/]+/(?:qemu|lxc)/(\d+)(/.*)?$")

@@ -14,7 +14,7 @@ from qlop.controller.cycle import CycleResult
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.data.disk_data import DiskData
 from qlop.model.action.action_id import approval_key
-from qlop.model.guest.restore_test_copy import Purpose
+from qlop.model.guest.purpose import Purpose
 from qlop.model.ids import ClusterName, GuestName, NodeName, OrderId, ServiceName, VmId
 from qlop.model.order_head import Head
 from qlop.model.orders import (

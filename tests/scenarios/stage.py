@@ -26,7 +26,7 @@ from qlop.model.history.records import JournalRecord
 from qlop.model.ids import GuestName
 from qlop.model.observed.own_machine import OwnMachine
 from qlop.model.orders import Adopt, Claim, Drain, Rename, RenameCluster
-from qlop.model.plan.verdict import Held
+from qlop.model.verdict import Held
 from qlop.ports import Method, PortError, PveCall
 from tests import virtual_time
 from tests.scenarios import converged_start, orders

@@ -14,8 +14,8 @@ from qlop.controller.prediction import preview
 from qlop.controller.prediction.unread import UnreadError
 from qlop.features.drain.plan.node_failures import node_failures
 from qlop.manifest.load import load
-from qlop.model.plan.drain import DrainState
-from qlop.model.plan.verdict import Converged, Held, Hold, held_in
+from qlop.model.features.drain import DrainState
+from qlop.model.verdict import Converged, Held, Hold, held_in
 from qlop.planner import live_check
 from qlop.settings.values import Address
 from qlop.sources import files

@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from qlop.model.plan.verdict import Hold
+from qlop.model.verdict import Hold
 from tests.scenarios import stage, story
 from tests.scenarios.story import Expectation, Step
 

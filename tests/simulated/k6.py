@@ -5,9 +5,8 @@ from dataclasses import dataclass, replace
 from datetime import timedelta
 
 from pvesim.cluster import Cluster
-from qlop.model.history.load_tests import LoadTested
-from qlop.model.history.restore_tests import TestResult
-from qlop.model.plan.load_tests import Measurement
+from qlop.model.features.load_tests import LoadTested, Measurement
+from qlop.model.features.restore_tests import TestResult
 from qlop.ports import Clock
 
 STEP = timedelta(seconds=5)

@@ -13,11 +13,11 @@ from qlop.model.guest.guest import Disk, Nic, OptionValue
 from qlop.model.guest.owner_mark import OwnerMark, derived_mac, derived_uuid
 from qlop.model.ids import NodeName, StorageId, VmId
 from qlop.model.observed.node import ObservedStorage
-from qlop.model.observed.reading import Known
 from qlop.model.observed.state import (
     ObservedGuest,
     ObservedSnapshot,
 )
+from qlop.model.reading import Known
 from qlop.model.units import GIB
 from tests import builders as b
 from tests.strategies.desired import CT, CT_TEMPLATE, THICK, VM

@@ -8,8 +8,6 @@ from functools import cache
 from hypothesis import strategies as st
 
 from qlop.model.desired.change_policy import ChangeMode, ChangePolicy
-from qlop.model.desired.maintenance_window import CalendarWindow
-from qlop.model.desired.schedule import parse_schedule
 from qlop.model.desired.site_policy import BackupNeed, Fuse, Policy, Prune, Pruning
 from qlop.model.desired.state import (
     ArchiveSource,
@@ -28,7 +26,9 @@ from qlop.model.desired.state import (
 from qlop.model.guest.device import CLOUD_INIT_VOLUME
 from qlop.model.guest.guest import GuestKind, OptionValue, Power
 from qlop.model.ids import GuestName, NodeName, ServiceName, StorageId, VmId
+from qlop.model.schedule import parse_schedule
 from qlop.model.units import GIB, MIB
+from qlop.model.windows import CalendarWindow
 from tests import builders as b
 from tests.strategies.choices import choose, subsets
 

@@ -5,11 +5,11 @@ from dataclasses import replace
 
 from qlop.model.guest.guest import OptionValue, Power
 from qlop.model.ids import ClusterName, NodeName
-from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.state import (
     GuestConfig,
     ObservedGuest,
 )
+from qlop.model.reading import Known, Unknown
 from qlop.model.units import GIB
 from tests import builders as b
 from tests.strategies.desired import CT

@@ -6,6 +6,7 @@ from datetime import timedelta
 
 from hypothesis import strategies as st
 
+from qlop.model.archives import Verification
 from qlop.model.desired.state import (
     Desired,
     DesiredGuest,
@@ -13,14 +14,13 @@ from qlop.model.desired.state import (
 from qlop.model.guest.owner_mark import derived_uuid
 from qlop.model.history.records import Dispatched, Finished, Intended, JournalRecord, Outcome
 from qlop.model.ids import Upid, VmId
-from qlop.model.observed.backup_verification import Verification
-from qlop.model.observed.reading import Known, Reading, Unknown
 from qlop.model.observed.state import (
     ObservedBackup,
     ObservedGuest,
     ObservedTask,
 )
 from qlop.model.orders import Order
+from qlop.model.reading import Known, Reading, Unknown
 from tests import builders as b
 from tests.executor.planned import GUEST_VERBS
 from tests.strategies.choices import choose

@@ -14,8 +14,8 @@ from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition, Health
 from qlop.model.history.records import Inflight, Outcome
 from qlop.model.ids import ActionId, CycleId, GuestName, NodeName, Revision, ServiceName, VmId
-from qlop.model.plan.verdict import Act, Converged, Held, Hold, Verdict
 from qlop.model.status import NodeStatus, Status, SubjectStatus
+from qlop.model.verdict import Act, Converged, Held, Hold, Verdict
 from qlop.telemetry.metrics import CycleOutcome, Metrics
 from qlop.wiring import features
 from tests import builders as b

@@ -6,17 +6,16 @@ from datetime import timedelta
 
 from qlop.controller import restore_orders
 from qlop.controller.cycle import CycleResult
-from qlop.model.backup_status import OfferedRestore
 from qlop.model.desired.manifest_files import SourceTree
-from qlop.model.dump_status import DumpRequest, DumpTask
+from qlop.model.features.dumps import DumpRequest, DumpTask
 from qlop.model.ids import GuestName
-from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.observed.usage import UsageSeries
 from qlop.model.order_head import Head
 from qlop.model.orders import Order
 from qlop.model.plan.preview import Preview
-from qlop.model.view import View
+from qlop.model.reading import Known, Unknown
+from qlop.model.view import OfferedRestore, View
 from qlop.ports import PortError
 from tests.render import worlds
 

@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from qlop.cli.support.terminal import CommandError
-from qlop.model.guest.template_boot import TEST_USER
+from qlop.model.features.templates import TEST_USER
 
 if TYPE_CHECKING:
     from pvesim.core.engine import World

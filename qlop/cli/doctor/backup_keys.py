@@ -1,7 +1,7 @@
 """Remind of the encryption keys of backup servers, which are lost together with the cluster."""
 
 from qlop.model.check_result import CheckResult, skipped
-from qlop.model.observed.reading import Unknown
+from qlop.model.reading import Unknown
 from qlop.ports import PveApi
 from qlop.pve.calls import read_calls
 from qlop.pve.parsers.parse_backup_archives import parse_encrypting

@@ -26,8 +26,8 @@ from qlop.controller.lease import lease_setup
 from qlop.controller.manifests.active import ActiveManifests
 from qlop.model.check_result import CheckedArea, CheckResult, failure, passed, skipped, warning
 from qlop.model.finding import Finding
-from qlop.model.observed.reading import Unknown
 from qlop.model.observed.state import Observed
+from qlop.model.reading import Unknown
 from qlop.ports import PortError
 from qlop.pve.http.client import ProxmoxerApi
 from qlop.settings.settings import Settings

@@ -6,8 +6,8 @@ from qlop.model.check_result import CheckResult, failure, passed, skipped, warni
 from qlop.model.desired.state import Desired
 from qlop.model.finding import Finding, Severity
 from qlop.model.observed.node import ObservedStorage
-from qlop.model.observed.reading import Known
 from qlop.model.observed.state import Observed
+from qlop.model.reading import Known
 from qlop.model.units import counted, rounded_size
 from qlop.planner import live_check
 

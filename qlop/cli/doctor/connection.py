@@ -8,7 +8,7 @@ from datetime import UTC, datetime, timedelta
 from qlop.controller.cluster_clock import ClusterClock
 from qlop.model.check_result import CheckResult, failure, passed, warning
 from qlop.model.local_time import utc_text
-from qlop.model.observed.reading import Unknown
+from qlop.model.reading import Unknown
 from qlop.ports import ErrorKind, PortError
 from qlop.pve import versions
 from qlop.pve.calls import read_calls

@@ -10,8 +10,8 @@ from qlop.features.dumps.run.take import Request, readable_databases
 from qlop.features.dumps.run.worker import database_server
 from qlop.guests.ownership import ownership
 from qlop.model.check_result import CheckResult, failure, passed, skipped
-from qlop.model.desired.features.dumps import DesiredDump
 from qlop.model.desired.state import Desired
+from qlop.model.features.dumps import DesiredDump
 from qlop.model.guest.guest import Power
 from qlop.model.history.records import History
 from qlop.model.ids import GuestName

@@ -4,16 +4,16 @@ import asyncio
 
 from qlop.guests.ownership import ownership
 from qlop.model.check_result import CheckResult, failure, passed, skipped, warning
-from qlop.model.desired.features.healing import StepKind
 from qlop.model.desired.state import Desired, DesiredService
+from qlop.model.features.healing import StepKind
 from qlop.model.guest import agent_limits
 from qlop.model.guest.agent_limits import READ_COMMANDS, RUN_COMMANDS
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.health import AgentCheck
 from qlop.model.history.records import History
 from qlop.model.ids import VmId
-from qlop.model.observed.reading import Known, Reading, Unknown
 from qlop.model.observed.state import Observed, ObservedGuest
+from qlop.model.reading import Known, Reading, Unknown
 from qlop.model.units import counted
 from qlop.observer.health.checked_guest import checked_guests
 from qlop.ports import PortError, PveApi

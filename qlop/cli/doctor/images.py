@@ -6,11 +6,11 @@ from collections.abc import Iterator
 from qlop.cli.doctor import token
 from qlop.cli.support import read_site
 from qlop.model.check_result import CheckResult, Outcome, failure, passed, skipped
-from qlop.model.desired.features.images import DEFAULT_STORAGE, OCI, Content
 from qlop.model.desired.state import Desired, FileSource
-from qlop.model.observed.reading import Unknown
+from qlop.model.guest.source_file import DEFAULT_STORAGE, OCI, Content
 from qlop.model.observed.state import Observed
 from qlop.model.privileges import Feature
+from qlop.model.reading import Unknown
 from qlop.pve.calls import read_calls
 from qlop.pve.http.client import ProxmoxerApi
 from qlop.pve.parsers import parse

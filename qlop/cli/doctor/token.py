@@ -6,8 +6,8 @@ from dataclasses import dataclass, replace
 from qlop.model import privileges
 from qlop.model.check_result import CheckResult, failure, passed, warning
 from qlop.model.desired.state import Desired
-from qlop.model.observed.reading import Unknown
 from qlop.model.privileges import Feature, Grant
+from qlop.model.reading import Unknown
 from qlop.planner import required_privileges
 from qlop.planner.required_privileges import PrivilegeCheck
 from qlop.ports import PveApi

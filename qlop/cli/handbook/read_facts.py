@@ -14,8 +14,8 @@ from qlop.controller.cycle import CycleResult
 from qlop.controller.prediction.preview import problem_of
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.model.ids import VmId
-from qlop.model.observed.reading import Known, Unknown
 from qlop.model.plan.questions import Questions
+from qlop.model.reading import Known, Unknown
 from qlop.pve.http.client import ProxmoxerApi
 from qlop.render.handbook.facts import Facts, Privileges
 from qlop.settings.settings import Settings

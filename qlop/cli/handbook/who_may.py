@@ -7,7 +7,7 @@ from collections.abc import Mapping, Sequence
 
 from qlop.model.ids import VmId
 from qlop.model.observed.account import Account
-from qlop.model.observed.reading import Known, Unknown
+from qlop.model.reading import Known, Unknown
 from qlop.ports import PveApi
 from qlop.pve.calls import read_calls
 from qlop.pve.parsers import parse

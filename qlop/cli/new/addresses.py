@@ -13,7 +13,7 @@ from qlop.model.desired.contact_address import ip_config
 from qlop.model.desired.manifest_files import SourceTree
 from qlop.model.desired.state import Desired
 from qlop.model.guest.guest import Properties
-from qlop.model.observed.reading import Known
+from qlop.model.reading import Known
 from qlop.model.text import first_names
 
 _ADDRESS = re.compile(r"(?<![\d.])\d{1,3}(?:\.\d{1,3}){3}(?!\.?\d)")

@@ -9,8 +9,8 @@ from qlop.manifest.export.write_manifests import entries_of
 from qlop.manifest.load import Loaded
 from qlop.model.desired.state import Desired, DesiredGuest
 from qlop.model.finding import Severity
-from qlop.model.observed.reading import Known
 from qlop.model.observed.state import Observed
+from qlop.model.reading import Known
 from qlop.planner import live_check
 from qlop.render.finding import findings_lines
 

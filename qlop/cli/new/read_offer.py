@@ -8,8 +8,8 @@ from qlop.cli.support import read_site
 from qlop.cli.support.ownership import import_selection
 from qlop.cli.support.terminal import CommandError
 from qlop.model.ids import NodeName
-from qlop.model.observed.reading import Known
 from qlop.model.observed.state import Observed
+from qlop.model.reading import Known
 from qlop.pve.calls import read_calls
 from qlop.pve.http.client import ProxmoxerApi
 from qlop.pve.parsers import parse_members, parse_site

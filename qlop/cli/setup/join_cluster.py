@@ -12,7 +12,7 @@ from pathlib import Path
 from qlop.cli.doctor.connection import REFUSED, UNAUTHORIZED
 from qlop.cli.support.terminal import CommandError
 from qlop.model.ids import NodeName
-from qlop.model.observed.reading import Known, Unknown
+from qlop.model.reading import Known, Unknown
 from qlop.ports import PortError
 from qlop.pve.calls import read_calls
 from qlop.pve.http import certificate

@@ -8,11 +8,17 @@ from qlop.features.balancer.run import haproxy_clients
 from qlop.features.firewall.run import read_firewall
 from qlop.features.firewall.show.firewall import Client, Undeclared
 from qlop.model.desired.contact_address import static_address
-from qlop.model.desired.features.balancer import Route
-from qlop.model.desired.features.firewall import INTERNET, contains, permits
+from qlop.model.desired.state import route_to
+from qlop.model.features.balancer import Route
+from qlop.model.features.firewall import (
+    INTERNET,
+    AccessStatus,
+    GuestPlace,
+    contains,
+    group_name,
+    permits,
+)
 from qlop.model.guest.guest import GuestKind
-from qlop.model.observed.firewall import GuestPlace, group_name
-from qlop.model.plan.firewall import AccessStatus, route_to
 from qlop.model.plan.plan import PlanInput
 from qlop.model.status import SubjectStatus
 from qlop.ports import ErrorKind, PortError, PveApi

@@ -15,7 +15,7 @@ from qlop.model.history.records import JournalRecord
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.plan.preview import Preview
 from qlop.model.plan.questions import Questions
-from qlop.model.plan.verdict import Hold, held_in
+from qlop.model.verdict import Hold, held_in
 from qlop.observer.observer import ObserverCache
 from qlop.settings.settings import Settings
 from qlop.wiring import for_commands

@@ -8,7 +8,7 @@ from typing import Final
 from qlop.controller.fleet.soak import Soak
 from qlop.controller.git.git_watch import GitWatch
 from qlop.model.finding import Finding
-from qlop.model.fleet.report import (
+from qlop.model.fleet_report import (
     COMMIT_WAITING,
     REPORT_EVERY,
     REPORTS_FAILED,

@@ -6,9 +6,9 @@ from datetime import datetime, timedelta
 from qlop.controller.git.commit_progress import is_settled
 from qlop.model.local_time import utc_text
 from qlop.model.outage import Cause, outages
-from qlop.model.plan.verdict import held_in
 from qlop.model.status import Status
 from qlop.model.text import sentence
+from qlop.model.verdict import held_in
 
 PASSED_KEPT = 50
 _OF_GUESTS = frozenset(

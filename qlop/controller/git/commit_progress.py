@@ -8,8 +8,8 @@ from qlop.model.guest.health import Condition
 from qlop.model.history.commits import CommitActive, CommitDone
 from qlop.model.history.records import CommitRecord, History
 from qlop.model.ids import ServiceName
-from qlop.model.plan.verdict import Held
 from qlop.model.status import Status, SubjectStatus
+from qlop.model.verdict import Held
 
 
 def new_records(

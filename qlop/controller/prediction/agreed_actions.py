@@ -10,14 +10,14 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any
 
+from qlop.model import backup_job
 from qlop.model.action.action import RemoveObject, Verb, WriteFile
 from qlop.model.action.traits import TRAITS
-from qlop.model.desired.features.images import SECOND_ENDING
+from qlop.model.features.firewall import RULES
+from qlop.model.guest.build_mark import template_in_name
 from qlop.model.guest.impact import Impact
-from qlop.model.guest.template_mark import template_in_name
+from qlop.model.guest.source_file import SECOND_ENDING
 from qlop.model.ids import GuestName, NodeName
-from qlop.model.observed import backup_job
-from qlop.model.plan.firewall import RULES
 from qlop.model.plan.plan import Planned, PlannedObject
 from qlop.render.plan import action_document
 from qlop.text.json_value import Plain

@@ -6,13 +6,13 @@ from datetime import datetime
 from qlop.guests.creation.first_boot import START_TASK
 from qlop.guests.ownership.first_boot_mark import cd_slot
 from qlop.model.action.action import StartGuest
+from qlop.model.guest.build_mark import template_of
 from qlop.model.guest.guest import Power
-from qlop.model.guest.template_mark import template_of
 from qlop.model.ids import Upid
-from qlop.model.observed.reading import Known
 from qlop.model.observed.state import Observed, ObservedGuest, ObservedTask
 from qlop.model.plan.plan import Plan, Planned
-from qlop.model.plan.verdict import Hold, held_in
+from qlop.model.reading import Known
+from qlop.model.verdict import Hold, held_in
 
 
 def ended(observed: Observed, plan: Plan) -> Observed:

@@ -18,7 +18,7 @@ from qlop.model.history.records import Finished, JournalRecord, Outcome
 from qlop.model.ids import ActionId, CycleId
 from qlop.model.observed.state import Observed
 from qlop.model.plan.plan import Plan, PlanInput, Planned
-from qlop.model.plan.verdict import Act, Held, Hold
+from qlop.model.verdict import Act, Held, Hold
 from qlop.planner import planner
 from qlop.safety.audit import audit
 

@@ -15,24 +15,24 @@ from qlop.features.firewall.plan.predicted_rules import with_new_guest, with_rul
 from qlop.features.templates.plan.predicted_boot import with_boot
 from qlop.model.action import action as act
 from qlop.model.action.action import GuestAction
-from qlop.model.desired.features.images import planned_id
-from qlop.model.guest import guest_file
+from qlop.model.archives import Archive
+from qlop.model.cluster_object import ObservedObject
+from qlop.model.features import files as guest_file
+from qlop.model.features import images
 from qlop.model.guest.device import CLOUD_INIT_VOLUME, disk_text, nic_text
 from qlop.model.guest.guest import GuestKind, Power
+from qlop.model.guest.guest_run import GuestRun, RunState
 from qlop.model.guest.health import Condition, Health
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.option import base_of, render, render_properties
 from qlop.model.guest.option_table import DISK_BASES
 from qlop.model.guest.owner_mark import derived_mac, derived_uuid, parse_mark
-from qlop.model.guest.software_run import GuestRun, RunState
+from qlop.model.guest.source_file import planned_id
 from qlop.model.history.folds.software_fold import EXPECTS_RUN
 from qlop.model.ids import ClusterName, NodeName, PoolId, ServiceName, StorageId, VmId
-from qlop.model.observed import images
-from qlop.model.observed.backups import Archive
-from qlop.model.observed.cluster_object import ObservedObject
-from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.state import GuestConfig, Observed, ObservedGuest, ObservedSnapshot
 from qlop.model.plan.plan import Planned, PlannedAction, PlannedObject
+from qlop.model.reading import Known, Unknown
 from qlop.model.units import GIB, MIB
 from qlop.pve.parsers.parse_config import parse_config, parse_disk, parse_nic
 from qlop.pve.parsers.payload import FormatError

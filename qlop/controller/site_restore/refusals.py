@@ -13,9 +13,9 @@ from qlop.model.desired.contact_address import static_address
 from qlop.model.guest.health import HttpCheck, NetworkCheck, Reply, TcpCheck, check_text
 from qlop.model.ids import NodeName
 from qlop.model.local_time import utc_text
-from qlop.model.observed.reading import Known
 from qlop.model.plan.plan import PlanInput
 from qlop.model.plan.site_restore import Way
+from qlop.model.reading import Known
 from qlop.ports import Prober
 
 SILENCE: Final = timedelta(minutes=15)

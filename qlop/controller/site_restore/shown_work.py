@@ -8,16 +8,16 @@ from qlop.controller.site_restore.site_plan import SitePlan
 from qlop.guests.existence import known_sources
 from qlop.guests.ownership import built_templates
 from qlop.model.action.action import RemoveObject, verb_of
-from qlop.model.desired.features.images import CD_NAME
 from qlop.model.desired.state import CloneSource, DesiredGuest, FileSource, user_data_of
+from qlop.model.guest.build_mark import template_in_name
 from qlop.model.guest.guest import Power
-from qlop.model.guest.template_mark import template_in_name
+from qlop.model.guest.source_file import CD_NAME
 from qlop.model.ids import StorageId
 from qlop.model.plan.plan import Plan, Planned, PlannedAction
 from qlop.model.plan.site_restore import Way
-from qlop.model.plan.verdict import Converged
 from qlop.model.status import Status
 from qlop.model.subject import SubjectKind
+from qlop.model.verdict import Converged
 from qlop.render.order_progress import ROUTINE
 
 _NEW: Final = frozenset({Way.BUILD, Way.EMPTY})

@@ -31,12 +31,12 @@ from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import GuestName, NodeName, OrderId, ReplicaId, StorageId
 from qlop.model.local_time import utc_text
 from qlop.model.observed.last_known import KnownGuest, VanishedGuest
-from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.state import BackupContent, ObservedBackup
 from qlop.model.orders import NO_END, Recreate, Restore, Suspend
 from qlop.model.plan.questions import Questions
 from qlop.model.plan.site_restore import Comeback, Way
-from qlop.model.plan.verdict import Held, Hold, held_in
+from qlop.model.reading import Known, Unknown
+from qlop.model.verdict import Held, Hold, held_in
 
 OWN_NAME: Final = "qlop"
 """A service or a network with this name is that of qlop's own machine."""

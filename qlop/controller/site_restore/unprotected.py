@@ -5,9 +5,9 @@ from typing import Final, NamedTuple
 
 from qlop.controller.cycle import CycleResult
 from qlop.controller.prediction.preview import problem_of
-from qlop.model.plan.verdict import held_in
+from qlop.model.features.survive import SurviveState
 from qlop.model.subject import IN_GUEST_KINDS, SubjectKind, parse_subject
-from qlop.model.survive_status import SurviveState
+from qlop.model.verdict import held_in
 
 _NO_PROTECTION: Final = frozenset({SubjectKind.IMAGE, SubjectKind.TEMPLATE, *IN_GUEST_KINDS})
 """All other kinds are named, so a new kind is too."""

@@ -3,12 +3,12 @@
 from collections.abc import Iterator
 
 from qlop.controller.manifests.active import ActiveManifests
+from qlop.model.features.restore_tests import RESTORE_TEST_FAILED, TestResult
 from qlop.model.finding import Finding, titled_warning
 from qlop.model.history.records import History
-from qlop.model.history.restore_tests import RESTORE_TEST_FAILED, TestResult
-from qlop.model.observed.reading import Known
 from qlop.model.observed.state import Observed
 from qlop.model.plan.plan import Plan, PlanInput
+from qlop.model.reading import Known
 
 
 def of_pve_and_journal(remark: str, history: History) -> tuple[Finding, ...]:

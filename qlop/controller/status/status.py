@@ -11,26 +11,25 @@ from qlop.model import green_words
 from qlop.model import orders as kind
 from qlop.model.action.action import Verb
 from qlop.model.active_orders import in_force
-from qlop.model.desired.maintenance_times import next_opening
-from qlop.model.desired.maintenance_window import Opening
 from qlop.model.desired.state import Desired, DesiredGuest
 from qlop.model.evidence import Fact, Facts, patience
+from qlop.model.features.restore_tests import TestResult
 from qlop.model.finding import Finding
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Health
 from qlop.model.guest.owner_mark import OwnerMark
-from qlop.model.guest.restore_test_copy import Purpose, purpose_of, service_of_copy
+from qlop.model.guest.purpose import Purpose, purpose_of, service_of_copy
 from qlop.model.history.records import OBSERVATION_TIME_MAX, History
-from qlop.model.history.restore_tests import TestResult
 from qlop.model.ids import CycleId, GuestName, NodeName, ServiceName
 from qlop.model.observed.node import ObservedNode
-from qlop.model.observed.reading import Known
 from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.orders import Order, Restore, UndoRestore
 from qlop.model.plan.plan import Plan, PlanInput
-from qlop.model.plan.verdict import Act, Held, Hold, SubjectVerdict
+from qlop.model.reading import Known
 from qlop.model.renames import former_names
 from qlop.model.status import BEFORE_FIRST_CYCLE, NodeStatus, ObjectStatus, Status, SubjectStatus
+from qlop.model.verdict import Act, Held, Hold, SubjectVerdict
+from qlop.model.windows import Opening, next_opening
 from qlop.observer.health.monitor import HealthMonitor
 
 _KEEPING = frozenset({Hold.ORPHANED, Hold.PROTECTED, Hold.REPLACEMENT, Hold.TOMBSTONED})

@@ -9,17 +9,17 @@ from qlop.features.backups.show.backups import HARMLESS
 from qlop.features.drain.show.drain import summary_text
 from qlop.model.action.action import Verb
 from qlop.model.action.action_id import approval_key, subject_and_verb
-from qlop.model.backup_status import BackupState
 from qlop.model.event import Event, EventKind
+from qlop.model.features.backups import BackupState
+from qlop.model.features.drain import DrainState
 from qlop.model.finding import Severity
 from qlop.model.guest.health import NO_GUEST_ANSWERS
-from qlop.model.guest.restore_test_copy import purpose_of
+from qlop.model.guest.purpose import purpose_of
 from qlop.model.ids import GuestName
 from qlop.model.orders import BreakGlass, approval_id
-from qlop.model.plan.drain import DrainState
-from qlop.model.plan.verdict import Act, Converged, Held, Hold, Verdict
 from qlop.model.status import ObjectStatus, Status, SubjectStatus
 from qlop.model.subject import Subject, SubjectKind
+from qlop.model.verdict import Act, Converged, Held, Hold, Verdict
 from qlop.render.commit import commit_text
 from qlop.render.order import order_text, subject_of
 

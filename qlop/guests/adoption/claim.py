@@ -16,13 +16,13 @@ from qlop.guests.ownership import ownership
 from qlop.guests.ownership.marks import config_of
 from qlop.guests.replacement import handover
 from qlop.model.desired.state import DesiredGuest
-from qlop.model.guest.line import extended
+from qlop.model.guest.lineage import extended
 from qlop.model.guest.owner_mark import OwnerMark
 from qlop.model.ids import ReplicaId
-from qlop.model.observed.reading import Known
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.orders import Claim
 from qlop.model.plan.plan import ProposedAction
+from qlop.model.reading import Known
 
 
 def plan_guests(builder: PlanBuilder, missing: Iterable[DesiredGuest]) -> list[DesiredGuest]:

@@ -9,8 +9,8 @@ from collections import Counter
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.ownership.marks import config_of
 from qlop.model.ids import ClusterName
-from qlop.model.plan.verdict import Held, Hold
 from qlop.model.units import counted
+from qlop.model.verdict import Held, Hold
 
 
 def hold(builder: PlanBuilder) -> Held | None:

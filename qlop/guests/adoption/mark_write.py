@@ -19,10 +19,10 @@ from qlop.model.guest.owner_mark import (
 )
 from qlop.model.history.records import EXPECTS_DIGEST, EXPECTS_OWNER, OURS, UNMANAGED
 from qlop.model.ids import GuestName
-from qlop.model.observed.reading import Known
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.plan.plan import Change, Precondition, ProposedAction
-from qlop.model.plan.verdict import Held, Hold
+from qlop.model.reading import Known
+from qlop.model.verdict import Held, Hold
 
 NOTES_MAX = 8192
 """The maximum length of notes in PVE (``description`` in its API schema)."""

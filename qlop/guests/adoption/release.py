@@ -12,7 +12,7 @@ from qlop.model.guest.owner_mark import OWN_TAG, strip_mark
 from qlop.model.ids import GuestName, ReplicaId
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import ProposedAction
-from qlop.model.plan.verdict import Held
+from qlop.model.verdict import Held
 
 
 def plan_guest(

@@ -15,8 +15,8 @@ from qlop.model.history.records import History
 from qlop.model.local_time import utc_text
 from qlop.model.orders import Approve, approval_id
 from qlop.model.plan.plan import Planned
-from qlop.model.plan.verdict import Held, Hold
 from qlop.model.text import sentence
+from qlop.model.verdict import Held, Hold
 
 
 def approval_of(orders: Orders, history: History, action: Action) -> Approve | None:

@@ -12,8 +12,8 @@ from qlop.model.history.records import Failure, History, Repetition
 from qlop.model.ids import ActionId
 from qlop.model.local_time import utc_seconds_text
 from qlop.model.pauses import grown
-from qlop.model.plan.verdict import Held, Hold
 from qlop.model.text import sentence
+from qlop.model.verdict import Held, Hold
 
 UNSENT_MAX = timedelta(minutes=1)
 """The longest wait for an action that could not be sent, so that it continues soon after an

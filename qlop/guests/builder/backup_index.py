@@ -3,11 +3,11 @@
 from collections.abc import Mapping
 
 from qlop.guests.ownership.ownership import Ownership
+from qlop.model import backup_job
+from qlop.model.cluster_object import ObservedObject
 from qlop.model.ids import ServiceName
-from qlop.model.observed import backup_job
-from qlop.model.observed.cluster_object import ObservedObject
-from qlop.model.observed.reading import Known
 from qlop.model.observed.state import Observed, ObservedGuest
+from qlop.model.reading import Known
 from qlop.model.subject import SubjectKind
 
 

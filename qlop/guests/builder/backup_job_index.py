@@ -2,12 +2,12 @@
 
 from collections.abc import Collection, Iterable, Mapping
 
+from qlop.model import backup_job
+from qlop.model.cluster_object import ObservedObject, is_ours
 from qlop.model.desired.state import Desired
 from qlop.model.ids import ClusterName, ObjectId, VmId
-from qlop.model.observed import backup_job
-from qlop.model.observed.cluster_object import ObservedObject, is_ours
-from qlop.model.observed.reading import Known
 from qlop.model.observed.state import Observed
+from qlop.model.reading import Known
 from qlop.model.subject import SubjectKind
 
 

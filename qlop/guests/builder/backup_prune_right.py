@@ -6,11 +6,11 @@ with a backup (``prune_backups`` in PVE/Storage/PBSPlugin.pm).
 
 from collections.abc import Collection, Mapping
 
+from qlop.model.archives import PruneRequest, is_made_by_qlop
 from qlop.model.ids import ClusterName, StorageId, VmId
-from qlop.model.observed.backups import PruneRequest, is_made_by_qlop
-from qlop.model.observed.reading import Known, Reading, Unknown
 from qlop.model.observed.state import Observed
-from qlop.model.plan.verdict import Held, Hold
+from qlop.model.reading import Known, Reading, Unknown
+from qlop.model.verdict import Held, Hold
 
 _REFUSED = "error pruning backups"
 

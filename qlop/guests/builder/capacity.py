@@ -15,10 +15,10 @@ from qlop.model.ids import NodeName, PoolId, ServiceName, StorageId, VmId
 from qlop.model.observed.mappings import ResourceMapping
 from qlop.model.observed.node import ObservedNode, ObservedStorage
 from qlop.model.observed.node_offers import Cpu, Site
-from qlop.model.observed.reading import Absent, Known, Reading
 from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.observed.token_rights import TokenRights
 from qlop.model.plan.questions import Questions
+from qlop.model.reading import Absent, Known, Reading
 from qlop.model.subject import SubjectKind
 
 THIN_PLUGINS = frozenset(

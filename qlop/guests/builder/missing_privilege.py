@@ -11,9 +11,9 @@ from datetime import timedelta
 
 from qlop.model import privileges
 from qlop.model.history.records import Failure
-from qlop.model.plan.verdict import Held, Hold
 from qlop.model.privileges import Feature
 from qlop.model.text import sentence
+from qlop.model.verdict import Held, Hold
 
 PAUSE = timedelta(minutes=5)
 """The time until the next attempt. Only a person can grant the privilege, at any time."""

@@ -20,11 +20,12 @@ from qlop.model.action.action import Verb
 from qlop.model.action.action_id import subject_and_verb
 from qlop.model.action.traits import TRAITS
 from qlop.model.active_orders import in_force
-from qlop.model.desired.features.images import DesiredImage
-from qlop.model.desired.maintenance_times import is_open, next_change
-from qlop.model.desired.maintenance_window import Window
+from qlop.model.archives import PruneRequest
+from qlop.model.cluster_object import ObservedObject
 from qlop.model.desired.state import DesiredGuest
+from qlop.model.features.firewall import AccessStatus
 from qlop.model.guest.guest import Power
+from qlop.model.guest.source_file import DesiredImage
 from qlop.model.history.records import GuestsSeen, Intended, Notice
 from qlop.model.history.trial import Trial, TrialJudged
 from qlop.model.ids import (
@@ -38,13 +39,10 @@ from qlop.model.ids import (
     StorageId,
     VmId,
 )
-from qlop.model.observed.backups import PruneRequest
-from qlop.model.observed.cluster_object import ObservedObject
 from qlop.model.observed.last_known import VanishedGuest
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.observed.unmanaged import Unmanaged
 from qlop.model.orders import NO_END, ScopeKind
-from qlop.model.plan.firewall import AccessStatus
 from qlop.model.plan.plan import (
     Plan,
     PlanInput,
@@ -55,8 +53,9 @@ from qlop.model.plan.plan import (
 )
 from qlop.model.plan.questions import NONE as NO_QUESTIONS
 from qlop.model.plan.questions import Questions
-from qlop.model.plan.verdict import Act, Converged, Held, SubjectVerdict, Verdict
 from qlop.model.renames import cluster_names
+from qlop.model.verdict import Act, Converged, Held, SubjectVerdict, Verdict
+from qlop.model.windows import Window, is_open, next_change
 
 CONSOLES = frozenset({"vncproxy", "vncshell", "termproxy", "spiceproxy", "spiceshell"})
 """Tasks that run while somebody has the console of a guest open. They change nothing."""

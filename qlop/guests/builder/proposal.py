@@ -12,7 +12,7 @@ from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.ids import GuestName, NodeName, ServiceName, VmId
 from qlop.model.observed.state import GuestConfig, ObservedBackup, ObservedGuest
 from qlop.model.plan.plan import OtherGuest, PlannedAction, Precondition, ProposedAction
-from qlop.model.plan.verdict import Held, Hold
+from qlop.model.verdict import Held, Hold
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -15,11 +15,11 @@ from qlop.model.guest.device import is_cloud_init_drive
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.ids import NodeName
 from qlop.model.observed.migration import MigrationQuestion
-from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.questions import Questions
-from qlop.model.plan.verdict import Held, Hold
+from qlop.model.reading import Known, Unknown
 from qlop.model.text import sentence
+from qlop.model.verdict import Held, Hold
 
 NO_FRESH_COPY = "has no fresh copy of the guest"
 NOT_IN_RULE = "is not in the HA rule of the guest yet"

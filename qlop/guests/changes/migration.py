@@ -14,17 +14,17 @@ from qlop.guests.config import allowed_changes, can_start, device_check
 from qlop.guests.ownership import ha, ownership
 from qlop.guests.ownership.marks import config_of
 from qlop.guests.placement import choose_node
-from qlop.model.action.action import Action, MigrateGuest, MigrationMode
+from qlop.model.action.action import Action, MigrateGuest
 from qlop.model.action.action_id import action_id
 from qlop.model.desired.change_policy import PLACEMENT
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.device import is_cloud_init_drive, is_local_path
-from qlop.model.guest.guest import Disk, GuestKind, Power
+from qlop.model.guest.guest import Disk, GuestKind, MigrationMode, Power
 from qlop.model.guest.impact import Impact
 from qlop.model.ids import GuestName, NodeName, StorageId
 from qlop.model.observed.state import GuestConfig, Observed, ObservedGuest
 from qlop.model.plan.plan import Precondition, ProposedAction
-from qlop.model.plan.verdict import Held, Hold
+from qlop.model.verdict import Held, Hold
 
 
 def plan_migration(

@@ -7,18 +7,18 @@ from collections.abc import Mapping
 
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.ownership.marks import config_of
+from qlop.model.cluster_object import is_ours
 from qlop.model.guest.guest import Disk, GuestKind
 from qlop.model.guest.node_device import owner_of
 from qlop.model.ids import NodeName, StorageId
-from qlop.model.observed import survive
-from qlop.model.observed.cluster_object import is_ours
-from qlop.model.observed.reading import Known, Unknown
+from qlop.model.observed import ha_objects
 from qlop.model.observed.replication import ReplicationJob
 from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.plan.questions import Questions
-from qlop.model.plan.verdict import Held, Hold
+from qlop.model.reading import Known, Unknown
 from qlop.model.subject import SURVIVE_KINDS
 from qlop.model.text import sentence
+from qlop.model.verdict import Held, Hold
 
 NO_TARGET = "is not a replication target of the guest"
 
@@ -79,10 +79,10 @@ def removal_hold(builder: PlanBuilder, guest: ObservedGuest) -> Held | None:
     """Return why a guest is not destroyed yet. PVE would purge its jobs, and keep their copies."""
     observed = builder.source.observed
     objects = (
-        one for kind in SURVIVE_KINDS for one in survive.objects_of(observed, kind).values()
+        one for kind in SURVIVE_KINDS for one in ha_objects.objects_of(observed, kind).values()
     )
     has_own = any(
-        survive.vmid_of(one.subject.name) == guest.vmid and is_ours(one, builder.cluster_names)
+        ha_objects.vmid_of(one.subject.name) == guest.vmid and is_ours(one, builder.cluster_names)
         for one in objects
     )
     if held := unread_hold(builder, guest, "destroyed"):

@@ -8,14 +8,14 @@ and PVE/LXC/Config.pm), except drives with an ISO or cloud-init.
 from datetime import timedelta
 
 from qlop.guests.builder.capacity import Capacity, storage_on
-from qlop.model.desired.scheduled_snapshot import is_scheduled
+from qlop.model.features.backups import is_scheduled
 from qlop.model.guest.device import is_local_path
 from qlop.model.guest.guest import Disk, GuestKind
 from qlop.model.ids import StorageId
 from qlop.model.local_time import utc_text
 from qlop.model.observed.node import ObservedStorage
-from qlop.model.observed.reading import Known
 from qlop.model.observed.state import GuestConfig, Observed, ObservedGuest
+from qlop.model.reading import Known
 from qlop.model.units import MIB, format_size
 
 SNAPSHOTS_MAX = 20

@@ -8,7 +8,7 @@ from qlop.guests.ownership.marks import config_of
 from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import StorageId
 from qlop.model.observed.state import Observed, ObservedGuest
-from qlop.model.plan.verdict import Held, Hold
+from qlop.model.verdict import Held, Hold
 
 _COPIES_SNAPSHOTS = frozenset({"zfspool", "btrfs"})
 """Storage types whose snapshots PVE migrates, as it does those in qcow2 files."""

@@ -35,9 +35,9 @@ from qlop.model.local_time import utc_text
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.orders import approval_id
 from qlop.model.plan.plan import Change, ProposedAction
-from qlop.model.plan.verdict import Held, Hold
 from qlop.model.secret import PASSWORD_OPTION
 from qlop.model.text import sentence
+from qlop.model.verdict import Held, Hold
 
 
 @dataclass(slots=True)

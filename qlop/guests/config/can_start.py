@@ -20,9 +20,9 @@ from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.start_needs import StartNeeds
 from qlop.model.ids import GuestName, NodeName, ServiceName, StorageId
 from qlop.model.observed.node_offers import Bridge, Site
-from qlop.model.observed.reading import Absent, Known
 from qlop.model.observed.state import ObservedGuest
-from qlop.model.plan.verdict import Held, Hold
+from qlop.model.reading import Absent, Known
+from qlop.model.verdict import Held, Hold
 
 _READ = "Check that the node answers, and run `qlop doctor`."
 _CPU = (

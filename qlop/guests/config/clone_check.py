@@ -11,9 +11,9 @@ from qlop.model.desired.state import CloneSource, DesiredDisk, DesiredGuest, Des
 from qlop.model.guest.device import CLOUD_INIT_VOLUME
 from qlop.model.guest.guest import Disk, GuestKind, Nic
 from qlop.model.guest.option import merged, render
-from qlop.model.observed.reading import Known
 from qlop.model.observed.state import GuestConfig, Observed, ObservedGuest
-from qlop.model.plan.verdict import Held, Hold
+from qlop.model.reading import Known
+from qlop.model.verdict import Held, Hold
 
 _FOLDERS = frozenset({"dir", "nfs", "cifs", "glusterfs"})
 """Storage types on which only qcow2 has snapshots."""

@@ -14,8 +14,8 @@ from qlop.model.guest.guest import GuestKind, OptionValue
 from qlop.model.guest.option import base_of, canonical
 from qlop.model.guest.option_table import CPU_FLAGS
 from qlop.model.observed.state import GuestConfig
-from qlop.model.plan.verdict import Held, Hold
 from qlop.model.units import MIB, format_size
+from qlop.model.verdict import Held, Hold
 
 Conflict = tuple[set[str], str, str]
 """The options that do not fit together, the reason, and the remedy."""

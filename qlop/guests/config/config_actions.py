@@ -15,9 +15,9 @@ from qlop.model.history.records import (
     History,
 )
 from qlop.model.ids import NodeName, VmId
-from qlop.model.observed.reading import Known
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.plan.plan import ProposedAction
+from qlop.model.reading import Known
 from qlop.model.units import format_size
 
 

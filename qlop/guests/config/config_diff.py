@@ -30,9 +30,9 @@ from qlop.model.guest.option import (
 from qlop.model.guest.owner_mark import OwnerMark, derived_mac, signed_description, strip_mark
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.plan.plan import Change
-from qlop.model.plan.verdict import Held, Hold
 from qlop.model.secret import PASSWORD_OPTION
 from qlop.model.units import format_size
+from qlop.model.verdict import Held, Hold
 
 OWNER_MARK = "owner mark"
 """The name of the owner mark in the changes of a plan. No policy delays this change."""

@@ -13,9 +13,9 @@ from qlop.model.guest import node_device
 from qlop.model.guest.guest import Power
 from qlop.model.guest.node_device import Device, Options
 from qlop.model.ids import NodeName
-from qlop.model.observed.reading import Absent, Known, Unknown
 from qlop.model.observed.state import GuestConfig, Observed, ObservedGuest
-from qlop.model.plan.verdict import Held, Hold
+from qlop.model.reading import Absent, Known, Unknown
+from qlop.model.verdict import Held, Hold
 
 REMEDY = (
     "Add the device to the mapping (Datacenter, Resource Mappings or Directory Mappings), stop the"

@@ -26,9 +26,9 @@ from qlop.model.history.records import EXPECTS_DIGEST, Failure, History
 from qlop.model.ids import NodeName, VmId
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.plan.plan import ProposedAction
-from qlop.model.plan.verdict import Held, Hold
 from qlop.model.text import sentence
 from qlop.model.units import format_size
+from qlop.model.verdict import Held, Hold
 
 ALREADY_GROWN = (
     "already at specified size",

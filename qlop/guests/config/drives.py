@@ -7,9 +7,9 @@ from qlop.model.desired.state import CloneSource, DesiredDisk, DesiredGuest, Ima
 from qlop.model.guest.device import CLOUD_INIT_VOLUME, is_cloud_init_drive
 from qlop.model.guest.guest import Disk, GuestKind, OptionValue
 from qlop.model.guest.option import base_of, excluding, fixed_differences, property_default
-from qlop.model.observed.reading import Known
 from qlop.model.observed.state import GuestConfig, ObservedGuest
-from qlop.model.plan.verdict import Held, Hold
+from qlop.model.reading import Known
+from qlop.model.verdict import Held, Hold
 
 _IDE_SLOTS = ("ide2", "ide0", "ide3", "ide1", *(f"sata{number}" for number in range(5, -1, -1)))
 _SCSI_SLOTS = tuple(f"scsi{number}" for number in range(30, -1, -1))

@@ -13,20 +13,20 @@ from qlop.guests.config.config_diff import ConfigDiff, change_of
 from qlop.guests.ownership import ownership
 from qlop.guests.ownership.marks import config_of
 from qlop.model.action.action import ConfigureGuest
-from qlop.model.desired.features.images import CD_NAME
 from qlop.model.desired.state import BackupSource, Desired, DesiredGuest
 from qlop.model.guest.guest import Power
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.node_device import owner_of
 from qlop.model.guest.option import base_of
 from qlop.model.guest.option_table import DISK_BASES
+from qlop.model.guest.source_file import CD_NAME
 from qlop.model.guest.start_needs import StartNeeds
 from qlop.model.history.records import EXPECTS_DIGEST
 from qlop.model.ids import GuestName, VmId
-from qlop.model.observed.reading import Known
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.plan.plan import ProposedAction
-from qlop.model.plan.verdict import Held, Hold
+from qlop.model.reading import Known
+from qlop.model.verdict import Held, Hold
 
 _RENAME = "rename the volume, so that its name has a VMID that no guest uses"
 

@@ -3,10 +3,10 @@
 from dataclasses import replace
 
 from qlop.guests.config import combinations, drives
-from qlop.model.desired.features.images import CLOUD_CPU, CLOUD_HARDWARE
 from qlop.model.desired.state import DesiredGuest, ImageSource
 from qlop.model.guest.guest import GuestKind, OptionValue
 from qlop.model.guest.option import base_of, merged
+from qlop.model.guest.source_file import CLOUD_CPU, CLOUD_HARDWARE
 
 _BUSES = ("ide", "scsi", "virtio", "sata")
 """PVE boots from the first disk in this order (``get_default_bootdevices``, PVE/QemuServer.pm)."""

@@ -17,8 +17,8 @@ from qlop.model.guest.start_needs import StartNeeds, of_hardware
 from qlop.model.ids import NodeName, StorageId
 from qlop.model.observed.node import ObservedStorage
 from qlop.model.observed.state import GuestConfig, Observed, ObservedGuest
-from qlop.model.plan.verdict import Held, Hold
 from qlop.model.units import GIB
+from qlop.model.verdict import Held, Hold
 
 _CHECKED = ({"cores", "sockets"}, {"cpu", "kvm"}, {"cicustom"}, {"hookscript"}, {"hugepages"})
 """Options whose new values need something from the node. Each group is held together."""

@@ -12,8 +12,8 @@ from qlop.model.guest.impact import Impact
 from qlop.model.ids import NodeName, VmId
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.plan.plan import PlanInput, ProposedAction
-from qlop.model.plan.verdict import Held, Hold
 from qlop.model.secret import PASSWORD_OPTION, ROOT_PASSWORD, in_option
+from qlop.model.verdict import Held, Hold
 
 
 def without_unusable(

@@ -16,7 +16,7 @@ from qlop.model.guest import node_device
 from qlop.model.guest.guest import GuestKind, OptionValue, Power
 from qlop.model.guest.option import is_met
 from qlop.model.observed.state import GuestConfig, ObservedGuest
-from qlop.model.plan.verdict import Held, Hold
+from qlop.model.verdict import Held, Hold
 
 _SERIAL = re.compile(r"serial\d+")
 _DEVICE = re.compile(r"dev\d+")

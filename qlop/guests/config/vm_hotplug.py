@@ -12,8 +12,8 @@ from qlop.model.guest import hotplug
 from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.impact import Impact
 from qlop.model.observed.state import GuestConfig, ObservedGuest
-from qlop.model.plan.verdict import Held, Hold
 from qlop.model.units import GIB
+from qlop.model.verdict import Held, Hold
 
 _CPU_OPTIONS = frozenset({"sockets", "cores", "vcpus"})
 

@@ -10,7 +10,7 @@ from qlop.model.desired.state import DesiredGuest
 from qlop.model.ids import StorageId, VmId
 from qlop.model.observed.vmid_uses import NOT_READ, VmidUses
 from qlop.model.plan.questions import Questions
-from qlop.model.plan.verdict import Held, Hold
+from qlop.model.verdict import Held, Hold
 
 
 def choose(builder: PlanBuilder, want: DesiredGuest) -> VmId | Held:

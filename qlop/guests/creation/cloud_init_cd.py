@@ -10,11 +10,11 @@ from hashlib import sha256
 
 from qlop.guests.creation import kept_settings
 from qlop.model.desired.contact_address import ip_config
-from qlop.model.desired.features.images import CD_NAME, Content, DesiredImage
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.desired.user_data_text import cleaned
 from qlop.model.guest.apt import APT_GET, NO_RESTARTS
 from qlop.model.guest.guest import Properties
+from qlop.model.guest.source_file import CD_NAME, Content, DesiredImage
 
 _NO_USER_DATA = "#cloud-config\nusers: []\n"
 """Without the default user of the image, the user of a clone is the first and gets the id 1000."""

@@ -24,10 +24,10 @@ from qlop.guests.placement import choose_node
 from qlop.guests.preconditions import suspend
 from qlop.guests.rollback import bad_revision
 from qlop.model.desired.state import BackupSource, CloneSource, DesiredGuest, FileSource
-from qlop.model.guest.line import Line, extended
+from qlop.model.guest.lineage import Line, extended
 from qlop.model.ids import NodeName, VmId
 from qlop.model.plan.questions import Questions
-from qlop.model.plan.verdict import Held, Hold
+from qlop.model.verdict import Held, Hold
 
 
 def plan_guest(builder: PlanBuilder, want: DesiredGuest) -> None:

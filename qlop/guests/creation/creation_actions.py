@@ -39,7 +39,7 @@ from qlop.model.desired.state import (
 from qlop.model.guest.device import CLOUD_INIT_VOLUME, new_disk_text, nic_text
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.impact import Impact
-from qlop.model.guest.line import Line
+from qlop.model.guest.lineage import Line
 from qlop.model.guest.option import render
 from qlop.model.guest.owner_mark import (
     OPEN_HARDWARE_ID,
@@ -49,12 +49,12 @@ from qlop.model.guest.owner_mark import (
     signed_description,
 )
 from qlop.model.ids import ClusterName, NodeName, StorageId, VmId
-from qlop.model.observed.reading import Known
 from qlop.model.observed.state import GuestConfig, Observed, ObservedGuest
 from qlop.model.plan.plan import ProposedAction
-from qlop.model.plan.verdict import Hold
+from qlop.model.reading import Known
 from qlop.model.secret import PASSWORD_OPTION, ROOT_PASSWORD
 from qlop.model.units import GIB
+from qlop.model.verdict import Hold
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -22,17 +22,17 @@ from qlop.model.desired.state import DesiredGuest, DesiredNic, user_data_of
 from qlop.model.desired.user_data_name import with_user_data
 from qlop.model.guest.device import CLOUD_INIT_VOLUME, nic_text
 from qlop.model.guest.guest import Power
+from qlop.model.guest.guest_run import RunPlace
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.owner_mark import OwnerMark, derived_mac, signed_description
-from qlop.model.guest.software_run import RunPlace
 from qlop.model.history.records import EXPECTS_DIGEST
 from qlop.model.local_time import utc_text
-from qlop.model.observed.reading import Known
 from qlop.model.observed.state import ObservedGuest, ObservedTask
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.plan.questions import Questions
-from qlop.model.plan.verdict import Hold
+from qlop.model.reading import Known
 from qlop.model.units import format_span
+from qlop.model.verdict import Hold
 
 BOOT_MAX = timedelta(minutes=30)
 """After this time the user data counts as failed. If it ends later, qlop continues."""

@@ -4,10 +4,10 @@ from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.model.desired.same_source import respelled
 from qlop.model.desired.source_name import source_name, without_version
 from qlop.model.desired.state import DesiredGuest
-from qlop.model.observed.reading import Known
 from qlop.model.observed.state import BackupContent
 from qlop.model.plan.questions import Questions
-from qlop.model.plan.verdict import Held, Hold
+from qlop.model.reading import Known
+from qlop.model.verdict import Held, Hold
 
 
 def content_of(builder: PlanBuilder, volume: str) -> BackupContent | Held:

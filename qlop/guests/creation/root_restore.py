@@ -21,7 +21,7 @@ from qlop.model.guest.option import base_of
 from qlop.model.guest.owner_mark import OwnerMark, mark_text, parse_mark
 from qlop.model.observed.state import BackupContent, Observed
 from qlop.model.observed.token_rights import TokenRights
-from qlop.model.plan.verdict import Held, Hold
+from qlop.model.verdict import Held, Hold
 
 ReadRights = Callable[[], TokenRights | None]
 """Asks for the privileges of the token, and returns them. None: they are unknown."""

@@ -8,13 +8,13 @@ from qlop.guests.builder.capacity import storage_on
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.model.action.action import AddObject
 from qlop.model.action.action_id import action_id
-from qlop.model.desired.features.images import OCI, Content, DesiredImage, public, subject_of
+from qlop.model.features import images
+from qlop.model.guest.source_file import OCI, Content, DesiredImage, public, subject_of
 from qlop.model.ids import NodeName
-from qlop.model.observed import images
 from qlop.model.observed.node import ObservedStorage
-from qlop.model.observed.reading import Known, Unknown
 from qlop.model.plan.questions import Questions
-from qlop.model.plan.verdict import Held, Hold
+from qlop.model.reading import Known, Unknown
+from qlop.model.verdict import Held, Hold
 
 GRANT = "Run `qlop doctor`. It prints the commands that grant all privileges for files."
 

@@ -11,8 +11,8 @@ and reports no error. Then the VM keeps running, as after a failure.
 import json
 
 from qlop.guests.creation import cloud_init_cd, kept_settings
-from qlop.model.desired.features.images import DesiredImage
 from qlop.model.desired.state import DesiredGuest
+from qlop.model.guest.source_file import DesiredImage
 
 _BEGUN, _DONE = "/var/lib/cloud/instance/qlop-begun", "/var/lib/cloud/instance/qlop-done"
 _FIRST_BOOT = "/run/qlop-first-boot"

@@ -9,15 +9,15 @@ from itertools import product
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.ownership.catalogue import Ours
 from qlop.guests.ownership.marks import config_of, mark_of
-from qlop.model.desired.backup_job import policy_of_job
+from qlop.model.archives import Archive, cluster_in
+from qlop.model.backup_job import policy_of_job
 from qlop.model.desired.state import DesiredGuest
-from qlop.model.history.restore_tests import TestResult
+from qlop.model.features.restore_tests import TestResult
 from qlop.model.ids import StorageId, VmId
-from qlop.model.observed.backups import Archive, cluster_in
 from qlop.model.observed.last_known import ALL_DISKS, BEFORE, OTHER_DISKS
-from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.questions import Questions
+from qlop.model.reading import Known, Unknown
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

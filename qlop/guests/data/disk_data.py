@@ -12,16 +12,16 @@ from qlop.guests.data.disk_backups import DiskBackups, LastBackups
 from qlop.guests.ownership import ownership
 from qlop.guests.ownership.marks import config_of, mark_of
 from qlop.model.action.action import Verb
+from qlop.model.archives import Archive
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Power
 from qlop.model.guest.owner_mark import OPEN_HARDWARE_ID
 from qlop.model.local_time import utc_seconds_text
-from qlop.model.observed.backups import Archive
 from qlop.model.observed.last_known import ALL_DISKS, BEFORE, OTHER_DISKS, KnownDisks, KnownGuest
-from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.state import BackupContent, ObservedGuest
 from qlop.model.orders import Restore
-from qlop.model.plan.verdict import Held, Hold
+from qlop.model.reading import Known, Unknown
+from qlop.model.verdict import Held, Hold
 
 
 class DiskData:

@@ -11,10 +11,10 @@ from datetime import datetime
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.existence import last_seen
 from qlop.guests.ownership.catalogue import Ours, SomebodyElses, Unreadable, by_hand
+from qlop.model.archives import kind_of
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import ClusterName, ReplicaId, VmId
-from qlop.model.observed.backups import kind_of
 from qlop.model.observed.last_known import KnownGuest, VanishedGuest
 from qlop.model.observed.state import ObservedTask, name_in
 from qlop.model.observed.vmid_uses import StoredVolume

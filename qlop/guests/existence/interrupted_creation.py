@@ -16,9 +16,9 @@ from qlop.model.guest.guest import CREATION_LOCKS, GuestKind, Power
 from qlop.model.history.interrupted_creation import InterruptedCreation
 from qlop.model.ids import ReplicaId
 from qlop.model.local_time import utc_seconds_text
-from qlop.model.observed.reading import Known
 from qlop.model.observed.state import GuestConfig, ObservedGuest
-from qlop.model.plan.verdict import Held, Hold
+from qlop.model.reading import Known
+from qlop.model.verdict import Held, Hold
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -20,7 +20,7 @@ from qlop.model.action.action import Creation, MarkForReplacement, RestoreGuest
 from qlop.model.action.traits import traits_of
 from qlop.model.desired.source_name import is_restored
 from qlop.model.desired.state import DesiredGuest
-from qlop.model.guest.restore_test_copy import Purpose, purpose_of
+from qlop.model.guest.purpose import Purpose, purpose_of
 from qlop.model.history.records import GuestsSeen
 from qlop.model.ids import GuestName, ReplicaId
 from qlop.model.local_time import utc_text
@@ -28,7 +28,7 @@ from qlop.model.observed.state import ObservedTask
 from qlop.model.observed.vmid_uses import StoredVolume
 from qlop.model.plan.plan import PlannedAction
 from qlop.model.plan.questions import Questions
-from qlop.model.plan.verdict import Held, Hold, held_in
+from qlop.model.verdict import Held, Hold, held_in
 
 REMEMBERED = timedelta(days=90)
 """Older tasks are ignored. The journal keeps actions for 180 days, but its clock may have been

@@ -6,8 +6,8 @@ from qlop.guests.ownership import ha
 from qlop.model.guest.guest import Power
 from qlop.model.ids import NodeName, ReplicaId
 from qlop.model.observed.last_known import KnownGuest
-from qlop.model.observed.reading import Known
 from qlop.model.observed.state import ObservedGuest
+from qlop.model.reading import Known
 
 
 def ha_rules(builder: PlanBuilder, guest: ObservedGuest, replica: ReplicaId) -> tuple[str, ...]:

@@ -20,10 +20,10 @@ from qlop.model.guest.guest import Power
 from qlop.model.guest.owner_mark import OPEN_HARDWARE_ID
 from qlop.model.history.records import GuestsSeen
 from qlop.model.ids import ReplicaId, VmId
+from qlop.model.observed.ha_objects import resource_of
 from qlop.model.observed.last_known import Deletion, KnownDisks, KnownGuest, VanishedGuest
-from qlop.model.observed.reading import Known
 from qlop.model.observed.state import ObservedGuest, ObservedTask
-from qlop.model.observed.survive import resource_of
+from qlop.model.reading import Known
 
 _DESTROY_TASKS = frozenset({"qmdestroy", "vzdestroy"})
 _TASKS_ON_EXISTING_GUESTS = frozenset(

@@ -14,11 +14,11 @@ from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import VmId
 from qlop.model.local_time import utc_text
 from qlop.model.observed.last_known import KnownGuest, VanishedGuest
-from qlop.model.observed.reading import Unknown
 from qlop.model.observed.state import Observed, ObservedBackup
 from qlop.model.orders import Recreate
 from qlop.model.plan.questions import Questions
-from qlop.model.plan.verdict import Held, Hold
+from qlop.model.reading import Unknown
+from qlop.model.verdict import Held, Hold
 
 RESTORES = frozenset({"qmrestore", "vzrestore"})
 

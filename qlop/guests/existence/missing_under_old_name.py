@@ -8,7 +8,7 @@ from qlop.model import guest_addresses
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.ids import GuestName
 from qlop.model.observed.last_known import KnownGuest, VanishedGuest
-from qlop.model.plan.verdict import Held, Hold
+from qlop.model.verdict import Held, Hold
 
 
 def creation_holds(

@@ -15,16 +15,15 @@ from qlop.guests.data.disk_data import DiskData
 from qlop.guests.existence import last_seen
 from qlop.guests.ownership.catalogue import NOT_READ, Ours, SomebodyElses, Unreadable, doubt_text
 from qlop.guests.ownership.marks import config_of
+from qlop.model import archives as archive
+from qlop.model.archives import Archive, Verification
 from qlop.model.desired.state import DesiredGuest
-from qlop.model.guest.line import Line, Turn, in_use_at
+from qlop.model.guest.lineage import Line, Turn, in_use_at
 from qlop.model.ids import VmId
 from qlop.model.local_time import utc_text
-from qlop.model.observed import backups as archive
-from qlop.model.observed.backup_verification import Verification
-from qlop.model.observed.backups import Archive
-from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.state import ObservedBackup
 from qlop.model.plan.questions import Questions
+from qlop.model.reading import Known, Unknown
 
 READ_AHEAD = 8
 """How many backups are read at once after one that did not count."""

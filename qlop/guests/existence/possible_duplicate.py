@@ -10,10 +10,10 @@ from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.existence import interrupted_creation, missing_guest
 from qlop.guests.ownership.lookalike import Lookalike
 from qlop.model.desired.state import DesiredGuest
-from qlop.model.observed.reading import Known
 from qlop.model.observed.state import ObservedGuest
-from qlop.model.plan.verdict import Held, Hold
+from qlop.model.reading import Known
 from qlop.model.subject import SubjectKind
+from qlop.model.verdict import Held, Hold
 
 NAMED_MAX = 5
 """How many guests a message names. The others follow when a person has decided about these."""

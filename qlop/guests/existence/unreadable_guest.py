@@ -10,11 +10,11 @@ from collections.abc import Mapping
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.changes import power
 from qlop.model.ids import GuestName, ReplicaId
-from qlop.model.observed.reading import Unknown
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.observed.unmanaged import Unmanaged
 from qlop.model.outage import offline_remedy
-from qlop.model.plan.verdict import Held, Hold
+from qlop.model.reading import Unknown
+from qlop.model.verdict import Held, Hold
 
 
 def hold(builder: PlanBuilder, replica: ReplicaId) -> tuple[ObservedGuest, Held] | None:

@@ -16,7 +16,7 @@ from qlop.model.ids import Upid, VmId
 from qlop.model.local_time import utc_clock_text
 from qlop.model.observed.state import ObservedTask
 from qlop.model.plan.plan import PlanInput
-from qlop.model.plan.verdict import Held, Hold
+from qlop.model.verdict import Held, Hold
 
 CREATION_TASKS: Mapping[str, tuple[GuestKind, Verb]] = {
     "qmclone": (GuestKind.VM, Verb.CLONE),

@@ -15,14 +15,14 @@ from qlop.model import guest_addresses
 from qlop.model.action.action import ConfigureGuest, Creation, ResumeGuest, StartGuest
 from qlop.model.action.traits import TRAITS
 from qlop.model.guest.guest import CREATION_LOCKS, Power
-from qlop.model.guest.restore_test_copy import Purpose, purpose_of
+from qlop.model.guest.purpose import Purpose, purpose_of
 from qlop.model.ids import ActionId, ReplicaId, VmId
 from qlop.model.observed.last_known import AddressClaim
-from qlop.model.observed.reading import Known
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import PlannedAction
-from qlop.model.plan.verdict import Held, Hold
+from qlop.model.reading import Known
 from qlop.model.text import first_names
+from qlop.model.verdict import Held, Hold
 
 _DOWN = frozenset({Power.STOPPED, Power.SUSPENDED})
 

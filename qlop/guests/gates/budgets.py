@@ -16,7 +16,7 @@ from qlop.model.guest.guest import Power
 from qlop.model.ids import GuestName, NodeName, ServiceName
 from qlop.model.orders import Restore, UndoRestore
 from qlop.model.plan.plan import PlannedAction
-from qlop.model.plan.verdict import Held, Hold
+from qlop.model.verdict import Held, Hold
 
 _STOPS_OR_STARTS = frozenset(
     verb

@@ -11,8 +11,8 @@ from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition
 from qlop.model.ids import ServiceName
 from qlop.model.plan.plan import PlannedAction
-from qlop.model.plan.verdict import Held, Hold
 from qlop.model.text import sentence
+from qlop.model.verdict import Held, Hold
 
 
 def hold_dependents(builder: PlanBuilder) -> None:

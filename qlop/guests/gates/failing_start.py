@@ -13,13 +13,13 @@ from qlop.guests.config import can_start
 from qlop.guests.ownership.marks import config_of
 from qlop.model.action import action as act
 from qlop.model.guest import hotplug, start_needs
-from qlop.model.guest.guest import GuestKind
+from qlop.model.guest.guest import GuestKind, MigrationMode
 from qlop.model.ids import GuestName, ServiceName
-from qlop.model.observed.reading import Known
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import PlannedAction
-from qlop.model.plan.verdict import Held, Hold
+from qlop.model.reading import Known
 from qlop.model.units import MIB
+from qlop.model.verdict import Held, Hold
 
 
 def hold_reboots(builder: PlanBuilder) -> None:
@@ -75,7 +75,7 @@ def _hold(
     builder: PlanBuilder, name: GuestName, planned: PlannedAction, rest: Sequence[PlannedAction]
 ) -> Held | None:
     action, lead = planned.action, "Not rebooted, because the start"
-    is_move = isinstance(action, act.MigrateGuest) and action.mode is act.MigrationMode.RESTART
+    is_move = isinstance(action, act.MigrateGuest) and action.mode is MigrationMode.RESTART
     if isinstance(action, act.ShutdownGuest):
         starts = (one.action for one in rest if isinstance(one.action, act.StartGuest))
         action = next((one for one in starts if one.vmid != planned.action.vmid), action)

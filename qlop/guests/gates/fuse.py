@@ -9,12 +9,12 @@ from qlop.guests.removal import waiting_for_deletion
 from qlop.model.action.action import nodes_of
 from qlop.model.desired.site_policy import Disruption, Fuse, Prune
 from qlop.model.guest.guest import Power
-from qlop.model.history.backup_retention import RetentionApproved
 from qlop.model.history.records import Tombstone
 from qlop.model.ids import ActionId, GuestName, ServiceName, VmId
 from qlop.model.orders import ScopeKind
 from qlop.model.plan.plan import PlannedAction, PlannedObject, TrippedFuse
-from qlop.model.plan.verdict import Held, Hold
+from qlop.model.retention import RetentionApproved
+from qlop.model.verdict import Held, Hold
 
 _WORDS: Mapping[Disruption, str] = {
     Disruption.DESTROY: "destroy",

@@ -25,13 +25,13 @@ from qlop.model.action.action import (
 )
 from qlop.model.action.action_id import action_id
 from qlop.model.action.traits import TRAITS
+from qlop.model.cluster_object import COMMENT, ObservedObject, mark_text, without_mark
 from qlop.model.guest.guest import Power
 from qlop.model.guest.impact import Impact
-from qlop.model.observed import survive
-from qlop.model.observed.cluster_object import COMMENT, ObservedObject, mark_text, without_mark
+from qlop.model.observed import ha_objects
 from qlop.model.plan.plan import PlannedAction, PlannedObject
-from qlop.model.plan.verdict import Held, Hold
 from qlop.model.subject import SubjectKind
+from qlop.model.verdict import Held, Hold
 
 RELEASED = "Ignored during a change."
 """The end of the comment of such a resource. It tells qlop's ``ignored`` from that of a person."""
@@ -52,12 +52,12 @@ def hold_stuck(builder: PlanBuilder) -> None:
 def release_guests(builder: PlanBuilder) -> None:
     """Take guests out of PVE HA if their next action requires it. This comes after all gates."""
     observed = builder.source.observed
-    resources = survive.objects_of(observed, SubjectKind.HA_RESOURCE)
+    resources = ha_objects.objects_of(observed, SubjectKind.HA_RESOURCE)
     for subject, (first, *_) in list(builder.actions.items()) if resources else ():
         guest = observed.guests.get(first.action.vmid)
         if guest is None or not (_needs_manager(first) and ha.is_own(builder, guest)):
             continue
-        name = survive.resource_of(guest).object_id
+        name = ha_objects.resource_of(guest).object_id
         if name in builder.object_actions or name in builder.source.history.objects_in_flight:
             builder.hold(subject, _waiting("qlop changes the HA resource of the guest first."))
         elif (why := _reason_to_release(first)) and power.is_ha_managed(guest):
@@ -96,13 +96,13 @@ def _release(builder: PlanBuilder, resource: ObservedObject, why: str) -> Held:
         _waiting(f"PVE HA has to ignore the guest first: {why}."),
         resource.options["state"],
     )
-    if state == survive.IGNORED:
+    if state == ha_objects.IGNORED:
         return waiting  # The manager notices this within ten seconds.
     notes = without_mark(resource.options[COMMENT]).removesuffix(RELEASED).strip()
     mark = mark_text(builder.source.desired.cluster.name, resource.subject)
-    options = {"state": survive.IGNORED, COMMENT: f"{notes} {RELEASED} {mark}".strip()}
+    options = {"state": ha_objects.IGNORED, COMMENT: f"{notes} {RELEASED} {mark}".strip()}
     action = EditObject(about=resource.subject, options=options)
-    change = change_of("state", state, survive.IGNORED, Impact.NONE)
+    change = change_of("state", state, ha_objects.IGNORED, Impact.NONE)
     planned = PlannedObject(
         id=action_id(action), action=action, reason=why, found=resource, changes=(change,)
     )

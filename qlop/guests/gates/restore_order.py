@@ -10,7 +10,7 @@ from qlop.model.desired.state import Desired, DesiredGuest
 from qlop.model.ids import ServiceName
 from qlop.model.local_time import utc_text
 from qlop.model.orders import Restore
-from qlop.model.plan.verdict import Held, Hold
+from qlop.model.verdict import Held, Hold
 
 
 def by_priority(desired: Desired) -> list[DesiredGuest]:

@@ -17,18 +17,18 @@ from qlop.guests.preconditions.readiness import is_down, readiness_of
 from qlop.model.action.action import MarkForReplacement, WriteFile, verb_of
 from qlop.model.desired.source_name import has_version
 from qlop.model.desired.state import DesiredGuest, DesiredService
+from qlop.model.features.files import FileLocation
 from qlop.model.guest.guest import Power
-from qlop.model.guest.guest_file import FileLocation
 from qlop.model.guest.health import Condition
 from qlop.model.guest.impact import Impact
 from qlop.model.history import trial
 from qlop.model.history.trial import TrialRole
 from qlop.model.ids import GuestName
 from qlop.model.local_time import utc_text
-from qlop.model.observed.reading import Absent, Known
 from qlop.model.plan.plan import PlannedAction, ProposedAction
-from qlop.model.plan.verdict import Act, Converged, Held, Hold
+from qlop.model.reading import Absent, Known
 from qlop.model.text import after_colon, sentence
+from qlop.model.verdict import Act, Converged, Held, Hold
 
 _DECIDED_BY_PEOPLE = frozenset(
     {Hold.WINDOW, Hold.APPROVAL, Hold.SUSPENDED, Hold.FROZEN, Hold.FUSE}

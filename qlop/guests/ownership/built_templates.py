@@ -8,7 +8,7 @@ from qlop.guests.ownership.ownership import Ownership
 from qlop.model.action.action import Verb
 from qlop.model.action.action_id import subject_and_verb
 from qlop.model.desired.state import name_in_pve
-from qlop.model.guest.template_mark import Build, name_for, template_of
+from qlop.model.guest.build_mark import Build, name_for, template_of
 from qlop.model.history.records import History
 from qlop.model.ids import GuestName, ReplicaId
 from qlop.model.observed.state import ObservedGuest

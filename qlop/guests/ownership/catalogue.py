@@ -11,17 +11,17 @@ from datetime import datetime
 from functools import cached_property
 
 from qlop.guests.ownership.renames import Renames
+from qlop.model.archives import cluster_in, guest_name_in, kind_of
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.owner_mark import OwnerMark
-from qlop.model.guest.restore_test_copy import purpose_of
+from qlop.model.guest.purpose import purpose_of
 from qlop.model.ids import ClusterName, ReplicaId, VmId
 from qlop.model.local_time import utc_text
-from qlop.model.observed.backups import cluster_in, guest_name_in, kind_of
 from qlop.model.observed.last_known import KnownGuest
-from qlop.model.observed.reading import Known, Reading, Unknown
 from qlop.model.observed.state import GuestConfig, name_in
 from qlop.model.observed.vmid_uses import StoredVolume
 from qlop.model.plan.plan import PlanInput
+from qlop.model.reading import Known, Reading, Unknown
 
 NOT_READ = "it has not been read yet"
 REPAIR = "Repair the storage, or add the encryption key of a Proxmox Backup Server."

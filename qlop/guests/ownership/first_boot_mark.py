@@ -4,7 +4,7 @@ Such a VM gets no password yet. So ``login`` of its owner mark has this stage, a
 without user data can read the mark.
 """
 
-from qlop.model.desired.features.images import CD_NAME
+from qlop.model.guest.source_file import CD_NAME
 from qlop.model.observed.state import GuestConfig
 
 STAGE = "after-user-data"

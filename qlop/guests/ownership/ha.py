@@ -2,10 +2,10 @@
 
 from typing import Protocol
 
+from qlop.model.cluster_object import is_ours
 from qlop.model.ids import ClusterName
-from qlop.model.observed.cluster_object import is_ours
+from qlop.model.observed.ha_objects import has_own_resource, objects_of
 from qlop.model.observed.state import ObservedGuest
-from qlop.model.observed.survive import has_own_resource, objects_of
 from qlop.model.plan.plan import PlanInput
 from qlop.model.subject import SubjectKind
 

@@ -12,7 +12,7 @@ from qlop.model.action.action import Verb
 from qlop.model.action.action_id import subject_and_verb
 from qlop.model.desired.source_name import guest_name, is_restored
 from qlop.model.guest.guest import Power
-from qlop.model.guest.line import Line, Turn, extended
+from qlop.model.guest.lineage import Line, Turn, extended
 from qlop.model.history.records import History
 from qlop.model.observed.last_known import KnownGuest
 from qlop.model.observed.state import ObservedGuest

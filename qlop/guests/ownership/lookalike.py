@@ -28,9 +28,9 @@ from qlop.model.guest.owner_mark import (
 )
 from qlop.model.ids import ClusterName, ReplicaId, VmId
 from qlop.model.observed.last_known import AddressClaim, KnownGuest
-from qlop.model.observed.reading import Known
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.plan.plan import PlanInput
+from qlop.model.reading import Known
 from qlop.model.renames import renames_of
 
 GENERATIONS = 4

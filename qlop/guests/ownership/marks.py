@@ -1,8 +1,8 @@
 """Read the configuration and the owner mark of a managed guest."""
 
 from qlop.model.guest.owner_mark import OwnerMark
-from qlop.model.observed.reading import Known
 from qlop.model.observed.state import GuestConfig, ObservedGuest
+from qlop.model.reading import Known
 
 
 def config_of(guest: ObservedGuest) -> GuestConfig:

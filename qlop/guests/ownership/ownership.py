@@ -14,16 +14,16 @@ from dataclasses import dataclass, field
 from qlop.guests.ownership.line import Generations, generations_of
 from qlop.guests.ownership.marks import mark_of
 from qlop.guests.ownership.renames import Renames
-from qlop.model.guest.line import Turn
+from qlop.model.guest.lineage import Turn
 from qlop.model.guest.owner_mark import OwnerMark, is_ours
-from qlop.model.guest.restore_test_copy import Purpose, purpose_of
+from qlop.model.guest.purpose import Purpose, purpose_of
 from qlop.model.history.records import History
 from qlop.model.ids import ClusterName, ReplicaId, VmId
 from qlop.model.observed.last_known import KnownGuest
-from qlop.model.observed.reading import CHANGED, Known
 from qlop.model.observed.state import GuestConfig, Observed, ObservedGuest
-from qlop.model.plan.verdict import Held, Hold
+from qlop.model.reading import CHANGED, Known
 from qlop.model.text import first_names
+from qlop.model.verdict import Held, Hold
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -8,7 +8,7 @@ from collections.abc import Container, Iterable
 from dataclasses import replace
 
 from qlop.model.guest.owner_mark import OwnerMark
-from qlop.model.guest.restore_test_copy import original_service, purpose_of
+from qlop.model.guest.purpose import original_service, purpose_of
 from qlop.model.history.records import History
 from qlop.model.ids import ReplicaId, ServiceName, VmId
 from qlop.model.observed.last_known import KnownGuest

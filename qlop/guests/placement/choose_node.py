@@ -18,10 +18,10 @@ from qlop.model.desired.state import (
 )
 from qlop.model.guest import start_needs
 from qlop.model.ids import NodeName
-from qlop.model.observed.reading import Known
 from qlop.model.observed.state import Observed
-from qlop.model.plan.verdict import Held, Hold
+from qlop.model.reading import Known
 from qlop.model.units import GIB
+from qlop.model.verdict import Held, Hold
 
 _Reason = tuple[Hold, str] | can_start.Obstacle
 Refusal = _Reason | None

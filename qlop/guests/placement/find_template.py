@@ -9,8 +9,8 @@ from qlop.model.desired.state import CloneSource, DesiredGuest
 from qlop.model.guest.device import is_local_path
 from qlop.model.guest.guest import Disk, GuestKind
 from qlop.model.ids import NodeName, StorageId
-from qlop.model.observed.reading import Known
 from qlop.model.observed.state import Observed, ObservedGuest
+from qlop.model.reading import Known
 
 NAMES_SHOWN = 5
 

@@ -8,7 +8,7 @@ from qlop.guests.preconditions import ha_state, locked, node_tasks
 from qlop.model.ids import GuestName
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.outage import offline_remedy
-from qlop.model.plan.verdict import Held, Hold
+from qlop.model.verdict import Held, Hold
 
 
 def hold(builder: PlanBuilder, name: GuestName, guest: ObservedGuest) -> Held | None:

@@ -4,18 +4,12 @@ Nobody could start it again or undo the change. A live migration is allowed.
 """
 
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.model.action.action import (
-    Action,
-    ConfigureGuest,
-    MigrateGuest,
-    MigrationMode,
-    RebootGuest,
-)
+from qlop.model.action.action import Action, ConfigureGuest, MigrateGuest, RebootGuest
 from qlop.model.action.traits import Downtime, traits_of
-from qlop.model.guest.guest import GuestKind
+from qlop.model.guest.guest import GuestKind, MigrationMode
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import PlannedAction
-from qlop.model.plan.verdict import Act, Held, Hold
+from qlop.model.verdict import Act, Held, Hold
 
 
 def hold_own_guest(builder: PlanBuilder) -> None:

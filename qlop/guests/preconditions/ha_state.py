@@ -7,7 +7,7 @@ from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.changes import power
 from qlop.model.guest.guest import Power
 from qlop.model.observed.state import ObservedGuest
-from qlop.model.plan.verdict import Held, Hold
+from qlop.model.verdict import Held, Hold
 
 _RESTING = frozenset({"started", "stopped", "disabled", "error", "freeze"})
 

@@ -7,8 +7,8 @@ from qlop.model.guest.guest import Power
 from qlop.model.history.records import Inflight
 from qlop.model.ids import GuestName, ReplicaId, VmId
 from qlop.model.local_time import utc_clock_text
-from qlop.model.plan.verdict import Held, Hold
 from qlop.model.text import sentence
+from qlop.model.verdict import Held, Hold
 
 
 def hold(builder: PlanBuilder, subject: GuestName, replica: ReplicaId) -> bool:

@@ -9,9 +9,9 @@ from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.health import Condition
 from qlop.model.ids import GuestName
 from qlop.model.local_time import utc_clock_text, utc_seconds_text
-from qlop.model.observed.reading import Known
 from qlop.model.observed.state import Observed, ObservedGuest, ObservedTask
-from qlop.model.plan.verdict import Held, Hold
+from qlop.model.reading import Known
+from qlop.model.verdict import Held, Hold
 
 HIBERNATED = "suspended"
 """The lock of a hibernated VM. Unlocking the VM would lose its memory, which is on disk."""

@@ -12,9 +12,9 @@ from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.model.guest.guest import Power
 from qlop.model.ids import NodeName
 from qlop.model.local_time import utc_clock_text
-from qlop.model.observed.reading import Known
 from qlop.model.observed.state import Observed, ObservedGuest, ObservedTask
-from qlop.model.plan.verdict import Held, Hold
+from qlop.model.reading import Known
+from qlop.model.verdict import Held, Hold
 
 STARTALL = "startall"
 EMPTYING = frozenset({"stopall", "suspendall", "migrateall"})

@@ -7,11 +7,11 @@ from qlop.guests.ownership import first_boot_mark
 from qlop.guests.ownership.marks import config_of
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Power
+from qlop.model.guest.guest_run import RunKind
 from qlop.model.guest.health import Condition, RunningCheck
-from qlop.model.guest.software_run import RunKind
 from qlop.model.local_time import utc_clock_text
-from qlop.model.observed.reading import Known
 from qlop.model.observed.state import ObservedGuest
+from qlop.model.reading import Known
 
 
 def condition_of(builder: PlanBuilder, want: DesiredGuest) -> tuple[Condition, str]:

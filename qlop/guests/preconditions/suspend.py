@@ -13,7 +13,7 @@ from qlop.model.observed.state import ObservedGuest
 from qlop.model.order_head import Head
 from qlop.model.orders import Freeze, Revoke, Suspend
 from qlop.model.plan.plan import PlannedAction
-from qlop.model.plan.verdict import Held, Hold
+from qlop.model.verdict import Held, Hold
 
 
 def hold_suspended(builder: PlanBuilder) -> None:

@@ -4,8 +4,8 @@ from datetime import timedelta
 
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.model.guest.impact import Impact
-from qlop.model.plan.verdict import Held, Hold
 from qlop.model.units import format_span
+from qlop.model.verdict import Held, Hold
 
 
 def hold_destructive(builder: PlanBuilder) -> None:

@@ -6,17 +6,16 @@ from datetime import datetime, timedelta
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.lost_answers import SKEW
 from qlop.guests.ownership.marks import config_of
+from qlop.model.archives import Verification, cluster_in
 from qlop.model.desired.site_policy import BackupNeed, Prune, Pruning
 from qlop.model.guest.guest import Disk, GuestKind
 from qlop.model.history.records import Tombstone
 from qlop.model.ids import VmId
 from qlop.model.local_time import utc_text
-from qlop.model.observed.backup_verification import Verification
-from qlop.model.observed.backups import cluster_in
-from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.state import GuestConfig, ObservedBackup, ObservedGuest
 from qlop.model.plan.questions import Questions
-from qlop.model.plan.verdict import Held, Hold
+from qlop.model.reading import Known, Unknown
+from qlop.model.verdict import Held, Hold
 
 LEAD = timedelta(days=1)
 """How long before the end of the grace period qlop looks for backups, so that people have time to

@@ -3,7 +3,7 @@
 from qlop.guests.builder.plan_builder import REPLAN_AFTER, PlanBuilder
 from qlop.model.ids import ReplicaId
 from qlop.model.local_time import local_text
-from qlop.model.plan.verdict import Held, Hold
+from qlop.model.verdict import Held, Hold
 
 
 def hold(builder: PlanBuilder, replica: ReplicaId) -> Held | None:

@@ -22,12 +22,12 @@ from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Power
 from qlop.model.guest.option import is_met
 from qlop.model.ids import GuestName
-from qlop.model.observed.reading import Known
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.orders import approval_id
 from qlop.model.plan.plan import PlannedAction
-from qlop.model.plan.verdict import Act, Held, Hold
+from qlop.model.reading import Known
 from qlop.model.text import after_colon
+from qlop.model.verdict import Act, Held, Hold
 
 _NAMING = frozenset({"name", "hostname", "description", "tags"})
 """Options that also differ between two guests with the same configuration."""

@@ -16,10 +16,10 @@ from qlop.model.history.records import Tombstone, TombstoneCleared
 from qlop.model.history.uptime import protection_end
 from qlop.model.ids import GuestName, ReplicaId
 from qlop.model.local_time import utc_text
-from qlop.model.observed.reading import Known
 from qlop.model.observed.state import GuestConfig, ObservedBackup, ObservedGuest
 from qlop.model.plan.plan import PlanInput
-from qlop.model.plan.verdict import Held, Hold
+from qlop.model.reading import Known
+from qlop.model.verdict import Held, Hold
 
 KEPT_AFTER_RESTORE = timedelta(days=7)
 """How long a guest is kept at least that was replaced by its backup."""

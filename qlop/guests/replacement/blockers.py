@@ -20,9 +20,9 @@ from qlop.model.desired.state import BackupSource, CloneSource, DesiredGuest
 from qlop.model.guest.guest import Disk, GuestKind, Power
 from qlop.model.guest.impact import Impact
 from qlop.model.ids import GuestName
-from qlop.model.observed.reading import Known
 from qlop.model.observed.state import GuestConfig, ObservedGuest
-from qlop.model.plan.verdict import Held, Hold
+from qlop.model.reading import Known
+from qlop.model.verdict import Held, Hold
 
 RENAMING = frozenset({"dir", "nfs", "cifs", "btrfs", "lvm", "lvmthin", "zfspool", "rbd"})
 """Storage types that can give a volume to another guest. They have the feature ``rename``

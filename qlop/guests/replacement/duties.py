@@ -10,14 +10,14 @@ from collections.abc import Iterator, Sequence
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.changes.power import ha_id
 from qlop.guests.ownership import ha
-from qlop.model.desired.features.survive import Survival
 from qlop.model.desired.state import DesiredGuest
+from qlop.model.features.survive import Survival
 from qlop.model.guest.guest import Power
 from qlop.model.observed.last_known import KnownGuest
-from qlop.model.observed.reading import Known
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.questions import Questions
-from qlop.model.plan.verdict import Converged, Held, Hold
+from qlop.model.reading import Known
+from qlop.model.verdict import Converged, Held, Hold
 
 
 def hold_unprotected(builder: PlanBuilder) -> None:

@@ -7,7 +7,7 @@ from qlop.guests.ownership.marks import mark_of
 from qlop.guests.ownership.ownership import previous
 from qlop.model.desired.source_name import is_restored
 from qlop.model.guest.guest import Power
-from qlop.model.plan.verdict import Held, Hold
+from qlop.model.verdict import Held, Hold
 
 
 def recommend_undo(builder: PlanBuilder) -> None:

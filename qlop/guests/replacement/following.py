@@ -17,13 +17,13 @@ from qlop.guests.removal import waiting_for_deletion
 from qlop.model.desired.change_policy import REPLACE, ChangeMode
 from qlop.model.desired.source_name import is_restored, source_name, source_text
 from qlop.model.desired.state import CloneSource, DesiredGuest
+from qlop.model.guest.build_mark import Stage
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition
-from qlop.model.guest.template_mark import Stage
 from qlop.model.local_time import utc_text
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.orders import Restore
-from qlop.model.plan.verdict import Held, Hold
+from qlop.model.verdict import Held, Hold
 
 KEPT_MAX = 3
 """With so many replaced guests that no policy destroys, a replica gets no new version."""

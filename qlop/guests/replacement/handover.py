@@ -20,7 +20,7 @@ from qlop.model.desired.source_name import guest_name, source_text
 from qlop.model.desired.state import CloneSource, DesiredGuest
 from qlop.model.guest.guest import Power
 from qlop.model.guest.impact import Impact
-from qlop.model.guest.line import Line, Turn, extended
+from qlop.model.guest.lineage import Line, Turn, extended
 from qlop.model.guest.owner_mark import OwnerMark, signed_description, strip_mark
 from qlop.model.history.records import EXPECTS_DIGEST
 from qlop.model.ids import GuestName, ReplicaId

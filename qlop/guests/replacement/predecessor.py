@@ -31,8 +31,8 @@ from qlop.model.history.records import EXPECTS_COMPLETION
 from qlop.model.ids import GuestName, ReplicaId
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import ProposedAction
-from qlop.model.plan.verdict import Converged, Held, Hold
 from qlop.model.text import sentence
+from qlop.model.verdict import Converged, Held, Hold
 
 
 def missing_disk_hold(

@@ -48,12 +48,12 @@ from qlop.model.desired.source_name import has_version, source_name, source_text
 from qlop.model.desired.state import BackupSource, DesiredGuest
 from qlop.model.guest.guest import Power
 from qlop.model.guest.impact import Impact
-from qlop.model.guest.line import Turn
+from qlop.model.guest.lineage import Turn
 from qlop.model.history.records import EXPECTS_COMPLETION
 from qlop.model.ids import NodeName, VmId
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.plan.plan import OtherGuest, Precondition, ProposedAction
-from qlop.model.plan.verdict import Held, Hold
+from qlop.model.verdict import Held, Hold
 
 _LASTING = (Hold.UNSUPPORTED_CHANGE, Hold.DATA_LOSS)
 

@@ -19,9 +19,9 @@ from qlop.model.desired.state import BackupSource, DesiredGuest, ExistingSource,
 from qlop.model.ids import NodeName, StorageId
 from qlop.model.local_time import utc_text
 from qlop.model.observed.last_known import KnownGuest
-from qlop.model.observed.reading import Unknown
 from qlop.model.orders import Restore
-from qlop.model.plan.verdict import Held, Hold, held_in
+from qlop.model.reading import Unknown
+from qlop.model.verdict import Held, Hold, held_in
 
 
 def plan_guests(builder: PlanBuilder, missing: Iterable[DesiredGuest]) -> list[DesiredGuest]:

@@ -21,10 +21,10 @@ from qlop.model.desired.source_name import guest_name
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Power
 from qlop.model.guest.impact import Impact
-from qlop.model.guest.line import Turn
+from qlop.model.guest.lineage import Turn
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.orders import UndoRestore
-from qlop.model.plan.verdict import Hold
+from qlop.model.verdict import Hold
 
 
 def plan_returns(builder: PlanBuilder, missing: Iterable[DesiredGuest]) -> list[DesiredGuest]:

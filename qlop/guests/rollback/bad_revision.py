@@ -20,8 +20,8 @@ from qlop.model.ids import ServiceName
 from qlop.model.local_time import utc_text
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import PlannedAction, ProposedAction
-from qlop.model.plan.verdict import Held, Hold
 from qlop.model.text import sentence
+from qlop.model.verdict import Held, Hold
 
 REMEDY = "qlop does not try this revision again. Change the manifest."
 

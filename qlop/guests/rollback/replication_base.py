@@ -11,9 +11,9 @@ from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.model.action.action import Verb
 from qlop.model.action.action_id import subject_and_verb
 from qlop.model.desired.state import DesiredGuest
-from qlop.model.observed.reading import Known
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.questions import Questions
+from qlop.model.reading import Known
 
 
 def needed(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> dict[str, str]:

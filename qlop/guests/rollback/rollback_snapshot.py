@@ -11,11 +11,11 @@ from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.impact import Impact
 from qlop.model.history.trial import Trial, TrialRole
-from qlop.model.observed.reading import Known
 from qlop.model.observed.state import GuestConfig, ObservedGuest, ObservedSnapshot
 from qlop.model.plan.plan import ProposedAction
-from qlop.model.plan.verdict import Held, Hold
+from qlop.model.reading import Known
 from qlop.model.text import sentence
+from qlop.model.verdict import Held, Hold
 
 AGE_MAX = timedelta(hours=1)
 """How old the snapshot of an earlier attempt may be. qlop replaces older ones, because a rollback

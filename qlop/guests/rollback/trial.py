@@ -28,8 +28,8 @@ from qlop.model.history.trial import Trial, TrialJudged, TrialResult, TrialRole
 from qlop.model.local_time import utc_text
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.plan.plan import ProposedAction
-from qlop.model.plan.verdict import Held, Hold
 from qlop.model.text import sentence
+from qlop.model.verdict import Held, Hold
 
 SETTLE = timedelta(seconds=15)
 """How long after a change the health of the guest is ignored. PVE's list of guests is up to ten

@@ -21,10 +21,10 @@ from qlop.model.guest.guest import Power
 from qlop.model.guest.impact import Impact
 from qlop.model.history.records import EXPECTS_CLOUD_INIT, EXPECTS_DIGEST
 from qlop.model.history.trial import Trial, TrialRole
-from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.plan.plan import Change, Precondition, ProposedAction
-from qlop.model.plan.verdict import Hold
+from qlop.model.reading import Known, Unknown
+from qlop.model.verdict import Hold
 
 
 def undo_actions(

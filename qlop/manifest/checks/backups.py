@@ -6,10 +6,10 @@ from datetime import timedelta
 
 from qlop.manifest.inherit.resolve import ValueOrigins
 from qlop.manifest.schema.service import ServiceSpec
-from qlop.model.desired.backup_retention import Retention
-from qlop.model.desired.schedule import longest_pause, parse_schedule, pve_calendar_event
-from qlop.model.desired.scheduled_snapshot import DAYS_MAX, SNAPSHOTS_MAX
+from qlop.model.features.backups import DAYS_MAX, SNAPSHOTS_MAX
 from qlop.model.finding import Finding
+from qlop.model.retention import Retention
+from qlop.model.schedule import longest_pause, parse_schedule, pve_calendar_event
 from qlop.model.units import format_span
 
 EVENT_LENGTH_MAX = 128

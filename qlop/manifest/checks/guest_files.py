@@ -7,8 +7,8 @@ from qlop.manifest.inherit.resolve import ValueOrigins
 from qlop.manifest.schema.features.guest_files import GuestFile
 from qlop.manifest.schema.service import ServiceSpec
 from qlop.manifest.yaml.positions import Path
+from qlop.model.features.files import NEW_FILE
 from qlop.model.finding import Finding
-from qlop.model.guest.guest_file import NEW_FILE
 from qlop.model.secret import NAME_PATTERN
 
 CONTENT_BYTES_MAX = 32 * 1024

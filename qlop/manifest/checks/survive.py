@@ -6,9 +6,9 @@ from qlop.manifest.convert.survive import is_on, survival
 from qlop.manifest.inherit.resolve import ValueOrigins
 from qlop.manifest.schema.documents import ClusterSpec
 from qlop.manifest.schema.service import ServiceSpec
-from qlop.model.desired.features import survive
-from qlop.model.desired.features.survive import Survival
 from qlop.model.desired.state import DesiredGuest
+from qlop.model.features import survive
+from qlop.model.features.survive import Survival
 from qlop.model.finding import Finding
 from qlop.model.guest import node_ties
 from qlop.model.units import format_span

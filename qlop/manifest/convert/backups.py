@@ -4,10 +4,10 @@ from qlop.manifest.schema.documents import ClusterSpec, zone_of
 from qlop.manifest.schema.guest.lifecycle import Snapshots
 from qlop.manifest.schema.service import ServiceSpec
 from qlop.model.desired import state
-from qlop.model.desired.backup_retention import Retention
-from qlop.model.desired.features.backups import BackupMode, BackupPolicy
-from qlop.model.desired.schedule import parse_schedule
+from qlop.model.features.backups import BackupMode, BackupPolicy
 from qlop.model.ids import StorageId
+from qlop.model.retention import Retention
+from qlop.model.schedule import parse_schedule
 
 DEFAULT_RETAIN = Retention(last=7)
 """How many scheduled snapshots are kept if the manifest does not say it."""

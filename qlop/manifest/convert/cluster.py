@@ -16,7 +16,6 @@ from qlop.manifest.schema.documents import DEFAULT_VMID_RANGE, ClusterSpec
 from qlop.manifest.schema.features.restore_tests import RestoreProofPart
 from qlop.manifest.schema.validate import Entry, error
 from qlop.manifest.yaml.positions import Path
-from qlop.model.desired.features.images import DEFAULT_STORAGE
 from qlop.model.desired.inventory import NodeHardware
 from qlop.model.desired.site_policy import (
     BackupNeed,
@@ -34,6 +33,7 @@ from qlop.model.desired.site_policy import (
 )
 from qlop.model.desired.state import DesiredCluster
 from qlop.model.finding import Finding
+from qlop.model.guest.source_file import DEFAULT_STORAGE
 from qlop.model.ids import ClusterName, NodeName, ServiceName, StorageId
 from qlop.model.units import format_span
 

@@ -2,7 +2,7 @@
 
 from qlop.manifest.schema.features.firewall import AccessPart
 from qlop.manifest.schema.service import ServiceSpec
-from qlop.model.desired.features.firewall import Access, AccessMode, Allowed
+from qlop.model.features.firewall import Access, AccessMode, Allowed
 
 
 def declared_access(spec: ServiceSpec) -> Access | None:

@@ -6,13 +6,7 @@ from qlop.manifest.schema.documents import ClusterSpec
 from qlop.manifest.schema.features.firewall import NetworkProbe
 from qlop.manifest.schema.validate import Entry, error
 from qlop.manifest.yaml.positions import Path
-from qlop.model.desired.features.firewall import (
-    EVERY_ADDRESS,
-    INTERNET,
-    OWN_NETWORK,
-    Network,
-    canonical,
-)
+from qlop.model.features.firewall import EVERY_ADDRESS, INTERNET, OWN_NETWORK, Network, canonical
 from qlop.model.finding import Finding
 from qlop.model.ids import GuestName
 

@@ -5,7 +5,7 @@ from collections.abc import Mapping
 from qlop.manifest.convert import secrets
 from qlop.manifest.schema.features.guest_files import GuestFile
 from qlop.manifest.schema.service import ServiceSpec
-from qlop.model.guest.guest_file import DesiredFile
+from qlop.model.features.files import DesiredFile
 
 
 def files(spec: ServiceSpec, secret_files: Mapping[str, bytes]) -> tuple[DesiredFile, ...]:

@@ -4,7 +4,7 @@ from datetime import timedelta
 from hashlib import sha256
 
 from qlop.manifest.schema.service import ServiceSpec
-from qlop.model.desired.features.load_tests import DesiredLoadTest
+from qlop.model.features.load_tests import DesiredLoadTest
 from qlop.model.ids import GuestName
 
 DEFAULT_USERS = 50

@@ -7,11 +7,11 @@ from hashlib import sha256
 from qlop.manifest.schema import suggestions
 from qlop.manifest.schema.documents import DEFAULT_VMID_RANGE, ClusterSpec, RestoreTest
 from qlop.manifest.schema.validate import Entry, error
-from qlop.model.desired.features.restore_tests import DesiredRestoreTest, TestNetwork
-from qlop.model.desired.schedule import parse_schedule
+from qlop.model.features.restore_tests import DesiredRestoreTest, TestNetwork
 from qlop.model.finding import Finding
-from qlop.model.guest.restore_test_copy import Recovery
+from qlop.model.guest.purpose import Recovery
 from qlop.model.ids import ServiceName, StorageId, VmId
+from qlop.model.schedule import parse_schedule
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -9,14 +9,14 @@ from qlop.manifest.convert import secrets
 from qlop.manifest.schema import maintenance_windows
 from qlop.manifest.schema.features.software import Provision
 from qlop.manifest.schema.service import ServiceSpec
-from qlop.model.desired.features.software import DesiredProvision, DriftMode, OsUpdates
-from qlop.model.desired.maintenance_window import Window
 from qlop.model.desired.manifest_files import (
     PROVISION_FOLDER,
     SourceFile,
     encoding_of,
     has_yaml_ending,
 )
+from qlop.model.features.software import DesiredProvision, DriftMode, OsUpdates
+from qlop.model.windows import Window
 
 _MANIFEST = re.compile(r"""^[{ ]*["']?apiVersion["']?:\s*["']?qlop/""", re.MULTILINE)
 

@@ -7,13 +7,7 @@ from urllib.parse import unquote
 from qlop.manifest.schema.guest.images import APPLIANCES, CLOUD_IMAGES, Download
 from qlop.manifest.schema.service import ServiceSpec
 from qlop.model.desired import state
-from qlop.model.desired.features.images import (
-    COMPRESSIONS,
-    DEFAULT_STORAGE,
-    OCI,
-    Content,
-    DesiredImage,
-)
+from qlop.model.guest.source_file import COMPRESSIONS, DEFAULT_STORAGE, OCI, Content, DesiredImage
 from qlop.model.ids import ClusterName, StorageId, VmId
 
 _NAME_CHARS = 60

@@ -2,8 +2,8 @@
 
 from qlop.manifest.schema.features import survive as schema
 from qlop.manifest.schema.service import ServiceSpec
-from qlop.model.desired.features import survive
-from qlop.model.desired.features.survive import Ha, Replication, Survival
+from qlop.model.features import survive
+from qlop.model.features.survive import Ha, Replication, Survival
 from qlop.model.ids import NodeName
 
 

@@ -19,13 +19,13 @@ from qlop.manifest.load import Loaded, load
 from qlop.manifest.schema.validate import Entry
 from qlop.manifest.yaml.paths import value_at, without
 from qlop.manifest.yaml.positions import Path, Yaml, path_text
-from qlop.model.desired.features.images import DEFAULT_STORAGE
 from qlop.model.desired.manifest_files import SourceTree
 from qlop.model.finding import Finding, Severity
 from qlop.model.guest.guest import GuestKind
+from qlop.model.guest.source_file import DEFAULT_STORAGE
 from qlop.model.ids import ClusterName, GuestName, VmId
-from qlop.model.observed.reading import Known
 from qlop.model.observed.state import Observed, ObservedGuest
+from qlop.model.reading import Known
 
 ROUNDS_MAX = 40
 """Each round removes something from a manifest, so a few rounds are always enough."""

@@ -10,8 +10,8 @@ from dataclasses import replace
 from functools import cache
 from importlib import resources
 
+from qlop.model.features.files import DesiredFile
 from qlop.model.guest.apt import APT_GET, NO_RESTARTS, wait_for_cloud_init
-from qlop.model.guest.guest_file import DesiredFile
 
 FOLDER = "/etc/qlop-guest"
 

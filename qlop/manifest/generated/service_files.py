@@ -9,8 +9,8 @@ from qlop.manifest.convert_service import Converted
 from qlop.manifest.inherit.resolve import ValueOrigins
 from qlop.manifest.schema.documents import ClusterSpec
 from qlop.manifest.schema.validate import Entry
+from qlop.model.features.files import DesiredFile
 from qlop.model.finding import Finding
-from qlop.model.guest.guest_file import DesiredFile
 
 
 @dataclass(frozen=True, slots=True, kw_only=True, eq=False)

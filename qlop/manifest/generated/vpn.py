@@ -16,9 +16,8 @@ from qlop.manifest.schema.documents import VpnSpec, zone_of
 from qlop.manifest.schema.features.vpn import VpnPeer
 from qlop.manifest.schema.validate import Entry
 from qlop.model.desired.contact_address import static_address
-from qlop.model.desired.features.vpn import Vpn
+from qlop.model.features.gateways import Peer, Vpn
 from qlop.model.finding import Finding
-from qlop.model.guest.vpn_peer import Peer
 
 _PREFIX_MAX = 30
 """The smallest network with addresses for the gateway and one peer."""

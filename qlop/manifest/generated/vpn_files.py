@@ -7,9 +7,9 @@ from ipaddress import IPv4Network
 from qlop.manifest.convert import secrets
 from qlop.manifest.generated import packages
 from qlop.manifest.schema.secrets import FileSecret
-from qlop.model.desired.features.vpn import Vpn
-from qlop.model.guest import vpn_peer, vpn_routing
-from qlop.model.guest.guest_file import NEW_FILE, DesiredFile
+from qlop.model.features import gateways
+from qlop.model.features.files import NEW_FILE, DesiredFile
+from qlop.model.features.gateways import Vpn
 
 _UNIT = f"""\
 [Unit]
@@ -42,14 +42,14 @@ def files(vpn: Vpn, key: FileSecret, secret_files: Mapping[str, bytes]) -> Itera
         check=packages.command_of("vpn", "check-key", NEW_FILE, vpn.public_key),
     )
     yield DesiredFile(
-        path=vpn_routing.RULES_PATH,
+        path=gateways.RULES_PATH,
         content=_rules(vpn),
         check=("nft", "-c", "-f", NEW_FILE),
     )
     yield DesiredFile(
-        path=vpn_peer.LIST_PATH,
-        content=_settings(vpn, key_path) + "".join(map(vpn_peer.line_of, vpn.peers)),
-        mode=vpn_peer.LIST_MODE,
+        path=gateways.LIST_PATH,
+        content=_settings(vpn, key_path) + "".join(map(gateways.line_of, vpn.peers)),
+        mode=gateways.LIST_MODE,
         apply=packages.command_of("vpn", "apply"),
     )
     yield packages.unit("qlop-vpn.service", _UNIT)

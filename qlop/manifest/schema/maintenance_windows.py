@@ -8,7 +8,7 @@ from pydantic import Field
 
 from qlop.manifest.schema.base import ManifestModel
 from qlop.manifest.schema.values import field_types
-from qlop.model.desired import maintenance_window
+from qlop.model import windows
 from qlop.model.units import format_span
 
 DEFAULT_ZONE = "UTC"
@@ -92,7 +92,7 @@ def is_name(part: Window) -> bool:
     return part == Window.model_construct(name=part.name) and part.name is not None
 
 
-def convert_windows(parts: Iterable[Window], zone: str) -> tuple[maintenance_window.Window, ...]:
+def convert_windows(parts: Iterable[Window], zone: str) -> tuple[windows.Window, ...]:
     """Return all windows that are not just names and have no problem."""
     return tuple(
         _lowered(part, zone) for part in parts if not is_name(part) and problem(part) is None
@@ -100,10 +100,10 @@ def convert_windows(parts: Iterable[Window], zone: str) -> tuple[maintenance_win
 
 
 def chosen_windows(
-    parts: Iterable[Window], known: Mapping[str, maintenance_window.Window], zone: str
-) -> tuple[maintenance_window.Window, ...]:
+    parts: Iterable[Window], known: Mapping[str, windows.Window], zone: str
+) -> tuple[windows.Window, ...]:
     """Return the windows of a service: its own, and those of the cluster that it names."""
-    found: list[maintenance_window.Window] = []
+    found: list[windows.Window] = []
     for part in parts:
         if not is_name(part):
             found += convert_windows([part], zone)
@@ -112,34 +112,30 @@ def chosen_windows(
     return tuple(found)
 
 
-def convert_blackouts(
-    parts: Iterable[Blackout], zone: str
-) -> Iterator[maintenance_window.Blackout]:
+def convert_blackouts(parts: Iterable[Blackout], zone: str) -> Iterator[windows.Blackout]:
     """Yield the black-outs."""
     for part in parts:
-        yield maintenance_window.Blackout(
-            first=maintenance_window.parse_date(part.start),
-            last=maintenance_window.parse_date(part.end),
+        yield windows.Blackout(
+            first=windows.parse_date(part.start),
+            last=windows.parse_date(part.end),
             zone=part.timezone or zone,
             reason=part.reason or "",
         )
 
 
-def _lowered(part: Window, zone: str) -> maintenance_window.Window:
+def _lowered(part: Window, zone: str) -> windows.Window:
     name, where = part.name or "", part.timezone or zone
     if part.cron is not None:
         assert part.duration is not None, "a window with cron and without duration has a problem"
-        cron = maintenance_window.parse_cron(part.cron)
-        return maintenance_window.CronWindow(
-            name=name, cron=cron, duration=part.duration, zone=where
-        )
+        cron = windows.parse_cron(part.cron)
+        return windows.CronWindow(name=name, cron=cron, duration=part.duration, zone=where)
     assert part.start is not None, "a window without cron and start has a problem"
     assert part.end is not None, "a window without cron and end has a problem"
-    days = [maintenance_window.parse_weekdays(text) for text in part.days or ["mon-sun"]]
-    return maintenance_window.CalendarWindow(
+    days = [windows.parse_weekdays(text) for text in part.days or ["mon-sun"]]
+    return windows.CalendarWindow(
         name=name,
         weekdays=frozenset().union(*days),
-        start=maintenance_window.parse_time(part.start),
-        end=maintenance_window.parse_time(part.end),
+        start=windows.parse_time(part.start),
+        end=windows.parse_time(part.end),
         zone=where,
     )

@@ -10,12 +10,12 @@ from dataclasses import dataclass, field
 from enum import Enum
 from typing import get_args
 
-from qlop.model.desired.features.backups import BackupMode
-from qlop.model.desired.features.software import DesiredProvision
-from qlop.model.guest.balancer_server import Server
-from qlop.model.guest.guest import GuestKind
-from qlop.model.guest.guest_file import DesiredFile
-from qlop.model.guest.software_run import RunKind
+from qlop.model.features.backups import BackupMode
+from qlop.model.features.balancer import Server
+from qlop.model.features.files import DesiredFile
+from qlop.model.features.software import DesiredProvision
+from qlop.model.guest.guest import GuestKind, MigrationMode
+from qlop.model.guest.guest_run import RunKind
 from qlop.model.ids import (
     GuestName,
     NodeName,
@@ -241,17 +241,6 @@ class SetServers(_OnGuest):
 
     servers: tuple[Server, ...]
     removed: tuple[ReplicaId, ...] = ()
-
-
-class MigrationMode(Enum):
-    """How a guest moves."""
-
-    ONLINE = "online"
-    """For running VMs: without interruption."""
-    OFFLINE = "offline"
-    """For stopped guests."""
-    RESTART = "restart"
-    """For running containers: PVE stops, moves and starts them."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -5,7 +5,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import fields
 
 from qlop.model.action.action import Action, Creation, verb_of
-from qlop.model.guest.line import TIME
+from qlop.model.guest.lineage import TIME
 from qlop.model.ids import ActionId
 
 _LEFT_OUT = frozenset({"digest", "writes", "with_conntrack", "older"})

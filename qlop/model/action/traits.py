@@ -13,13 +13,12 @@ from qlop.model.action.action import (
     DeleteSnapshot,
     GuestAction,
     MigrateGuest,
-    MigrationMode,
     Verb,
     destination,
     verb_of,
 )
 from qlop.model.desired.site_policy import Disruption
-from qlop.model.guest.guest import GuestKind
+from qlop.model.guest.guest import GuestKind, MigrationMode
 from qlop.model.guest.impact import Impact
 
 

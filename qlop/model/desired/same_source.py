@@ -3,10 +3,10 @@
 import re
 from urllib.parse import unquote
 
-from qlop.model.desired.features.images import DesiredImage, public
 from qlop.model.desired.source_name import source_name
 from qlop.model.desired.state import CloneSource, FileSource, ImageSource, Source, user_data_of
 from qlop.model.desired.user_data_name import split_user_data, with_user_data
+from qlop.model.guest.source_file import DesiredImage, public
 from qlop.model.observed.last_known import KnownSource
 
 _FILE = re.compile(r"\.(img|raw|qcow2|vmdk|tar|tgz)(\.\w+)?$")

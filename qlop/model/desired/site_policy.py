@@ -5,8 +5,8 @@ from dataclasses import dataclass, field
 from datetime import timedelta
 from enum import Enum
 
-from qlop.model.desired.maintenance_window import Blackout, Window
 from qlop.model.ids import ServiceName
+from qlop.model.windows import Blackout, Window
 
 
 class Prune(Enum):

@@ -1,34 +1,34 @@
 """Describe the desired state. Defaults are filled in, and units are converted."""
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from datetime import timedelta
 from enum import Enum
 
-from qlop.model.desired.backup_retention import Retention
+from qlop.model import archives, backup_job
+from qlop.model.backup_job import LOCK_WAIT_MINUTES
+from qlop.model.cluster_object import DesiredObject
 from qlop.model.desired.change_policy import ChangePolicy
 from qlop.model.desired.exporter import Exporter
-from qlop.model.desired.features.backups import BackupPolicy
-from qlop.model.desired.features.balancer import Balancer
-from qlop.model.desired.features.dumps import DesiredDump
-from qlop.model.desired.features.firewall import Access, Network
-from qlop.model.desired.features.healing import HealingRule
-from qlop.model.desired.features.images import DEFAULT_STORAGE, DesiredImage
-from qlop.model.desired.features.load_tests import DesiredLoadTest
-from qlop.model.desired.features.restore_tests import DesiredRestoreTest, TestNetwork
-from qlop.model.desired.features.software import DesiredProvision, OsUpdates
-from qlop.model.desired.features.survive import Survival
-from qlop.model.desired.features.vpn import Vpn
 from qlop.model.desired.inventory import NodeHardware
-from qlop.model.desired.maintenance_window import Window
 from qlop.model.desired.rollout import Rollback, Update
-from qlop.model.desired.schedule import Schedule
 from qlop.model.desired.site_policy import Policy
+from qlop.model.features.backups import BackupPolicy
+from qlop.model.features.balancer import Balancer, Route
+from qlop.model.features.dumps import DesiredDump
+from qlop.model.features.files import DesiredFile
+from qlop.model.features.firewall import Access, Network
+from qlop.model.features.gateways import Vpn
+from qlop.model.features.healing import HealingRule
+from qlop.model.features.load_tests import DesiredLoadTest
+from qlop.model.features.restore_tests import DesiredRestoreTest, TestNetwork
+from qlop.model.features.software import DesiredProvision, OsUpdates
+from qlop.model.features.survive import Survival
 from qlop.model.finding import Origin
 from qlop.model.guest.device import CLOUD_INIT_VOLUME
 from qlop.model.guest.guest import GuestKind, OptionValue, Power, Properties
-from qlop.model.guest.guest_file import DesiredFile
 from qlop.model.guest.health import Check
+from qlop.model.guest.source_file import DEFAULT_STORAGE, DesiredImage
 from qlop.model.ids import (
     ClusterName,
     GuestName,
@@ -40,8 +40,10 @@ from qlop.model.ids import (
     StorageId,
     VmId,
 )
-from qlop.model.observed.cluster_object import DesiredObject
+from qlop.model.retention import Retention
+from qlop.model.schedule import Schedule, pve_calendar_event
 from qlop.model.secret import SecretRef
+from qlop.model.windows import Window
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -420,3 +422,34 @@ class Desired:
     templates: Mapping[str, DesiredTemplate] = field(default_factory=dict)
     images: frozenset[str] = frozenset()
     """The volume ids of the files that qlop fetches and keeps."""
+
+
+def route_to(desired: Desired, service: ServiceName, balancer: ServiceName) -> Route:
+    """Return the route of a service on the balancer that publishes it."""
+    found = desired.services[balancer].balancer
+    assert found is not None, "the manifests were checked"
+    return next(route for route in found.routes if route.service == service)
+
+
+def declared_job(
+    service: DesiredService, cluster: ClusterName, vmids: Iterable[VmId] = ()
+) -> DesiredObject | None:
+    """Return the job that a service declares, None if it declares no backups."""
+    policy = service.backup
+    if policy is None:
+        return None
+    options = {
+        backup_job.SCHEDULE: pve_calendar_event(policy.schedule.cron),
+        backup_job.STORAGE: policy.storage,
+        backup_job.MODE: policy.mode.value,
+        backup_job.VMIDS: backup_job.vmids_text(vmids),
+        backup_job.PRUNE: policy.keep.pve_text(),
+        backup_job.ENABLED: "1",
+        backup_job.REPEAT_MISSED: "1",
+        backup_job.COMPRESS: "zstd",
+        backup_job.LOCK_WAIT: str(LOCK_WAIT_MINUTES),
+        backup_job.NOTES: archives.notes_template(cluster),
+    }
+    return DesiredObject(
+        subject=backup_job.job_of(service.name), options=options, origin=service.origin
+    )

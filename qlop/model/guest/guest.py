@@ -80,3 +80,14 @@ class Nic:
     slot: str
     mac: str
     properties: Properties = field(default_factory=dict)
+
+
+class MigrationMode(Enum):
+    """How a guest moves."""
+
+    ONLINE = "online"
+    """For running VMs: without interruption."""
+    OFFLINE = "offline"
+    """For stopped guests."""
+    RESTART = "restart"
+    """For running containers: PVE stops, moves and starts them."""

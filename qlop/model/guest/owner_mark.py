@@ -14,7 +14,7 @@ from datetime import UTC, datetime
 from typing import TypeGuard
 from urllib.parse import quote, unquote
 
-from qlop.model.guest.line import PATTERN, Line, line_text, parse_line
+from qlop.model.guest.lineage import PATTERN, Line, line_text, parse_line
 from qlop.model.ids import ClusterName, ServiceName, VmId
 from qlop.model.local_time import within_calendar
 

@@ -8,8 +8,8 @@ from dataclasses import dataclass, field, replace
 from datetime import datetime
 
 from qlop.model.desired.commit import Commit
-from qlop.model.history.lifetime import Lifetime
 from qlop.model.ids import ServiceName
+from qlop.model.lifetime import Lifetime
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -12,19 +12,17 @@ from typing import Generic
 from typing_extensions import TypeVar
 
 from qlop.model.action.action import Verb
+from qlop.model.features.drain import DrainHistory, Home
+from qlop.model.features.firewall import AccessProbed
+from qlop.model.features.healing import HealingCase, Recovered, StepDue
+from qlop.model.features.load_tests import LoadTested
+from qlop.model.features.restore_tests import CopyChecked, CopyRun, RestoreTested
+from qlop.model.features.survive import Failover
 from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.owner_mark import OwnerMark
-from qlop.model.history.backup_retention import RetentionApproved
 from qlop.model.history.commits import CommitActive, CommitDone
-from qlop.model.history.drain import DrainHistory, Home
-from qlop.model.history.firewall import AccessProbed
-from qlop.model.history.healing import HealingCase, Recovered, StepDue
 from qlop.model.history.interrupted_creation import InterruptedCreation
-from qlop.model.history.lifetime import Lifetime
-from qlop.model.history.load_tests import LoadTested
-from qlop.model.history.restore_tests import CopyChecked, CopyRun, RestoreTested
-from qlop.model.history.survive import Failover
 from qlop.model.history.trial import Changed, Trial, TrialJudged, TrialRole
 from qlop.model.history.uptime import Heartbeat, Run
 from qlop.model.ids import (
@@ -39,7 +37,9 @@ from qlop.model.ids import (
     Upid,
     VmId,
 )
+from qlop.model.lifetime import Lifetime
 from qlop.model.observed.last_known import Deletion, KnownGuest, KnownSource, VanishedGuest
+from qlop.model.retention import RetentionApproved
 
 REPETITION_GAP_MAX = timedelta(hours=1)
 """If an action is needed again after a longer time, this does not count as a repetition."""

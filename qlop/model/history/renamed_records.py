@@ -7,18 +7,14 @@ groups: these objects have the old name in PVE until qlop has removed them.
 from collections.abc import Sequence
 from dataclasses import replace
 
-from qlop.model.guest.restore_test_copy import (
-    Purpose,
-    original_service,
-    purpose_of,
-    service_of_copy,
-)
-from qlop.model.history.backup_retention import RetentionApproved
+from qlop.model.features.drain import Home
+from qlop.model.features.firewall import AccessProbed
+from qlop.model.features.healing import Recovered, StepDue
+from qlop.model.features.load_tests import LoadTested
+from qlop.model.features.restore_tests import EXPECTS_RUN, CopyChecked, RestoreTested
+from qlop.model.features.survive import Failover
+from qlop.model.guest.purpose import Purpose, original_service, purpose_of, service_of_copy
 from qlop.model.history.commits import CommitActive
-from qlop.model.history.drain import Home
-from qlop.model.history.firewall import AccessProbed
-from qlop.model.history.healing import Recovered, StepDue
-from qlop.model.history.load_tests import LoadTested
 from qlop.model.history.records import (
     GuestsSeen,
     Intended,
@@ -26,13 +22,12 @@ from qlop.model.history.records import (
     Tombstone,
     TombstoneCleared,
 )
-from qlop.model.history.restore_tests import EXPECTS_RUN, CopyChecked, RestoreTested
-from qlop.model.history.survive import Failover
 from qlop.model.history.trial import TrialJudged
 from qlop.model.ids import ObjectId
 from qlop.model.observed.last_known import KnownGuest
 from qlop.model.orders import Rename
 from qlop.model.renames import Renamings, new_guest, new_replica, new_service
+from qlop.model.retention import RetentionApproved
 
 
 def renamed_records(

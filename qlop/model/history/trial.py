@@ -11,10 +11,10 @@ from enum import Enum
 
 from qlop.model.action.action import Verb
 from qlop.model.action.traits import TRAITS
+from qlop.model.guest.guest_run import RunKind
 from qlop.model.guest.impact import Impact
-from qlop.model.guest.software_run import RunKind
-from qlop.model.history.lifetime import Lifetime
 from qlop.model.ids import GuestName, ReplicaId, ServiceName, VmId
+from qlop.model.lifetime import Lifetime
 
 BAD_KEPT = 8
 """Number of bad revisions that are remembered for each service."""

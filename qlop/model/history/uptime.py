@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
-from qlop.model.history.lifetime import Lifetime
+from qlop.model.lifetime import Lifetime
 
 HEARTBEAT_INTERVAL = timedelta(minutes=10)
 """How often the running time is recorded."""

@@ -2,8 +2,8 @@
 
 from qlop.model.guest import start_needs
 from qlop.model.ids import StorageId
-from qlop.model.observed.reading import Known
 from qlop.model.observed.state import Observed, ObservedGuest
+from qlop.model.reading import Known
 
 PLUGINS = frozenset({"rbd", "cephfs"})
 

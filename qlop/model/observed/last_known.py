@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from datetime import datetime
 
 from qlop.model.guest.guest import GuestKind
-from qlop.model.guest.line import Line
+from qlop.model.guest.lineage import Line
 from qlop.model.ids import NodeName, ReplicaId, VmId
 
 AddressClaim = tuple[str, str, str]

@@ -4,7 +4,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 
 from qlop.model.ids import NodeName
-from qlop.model.observed.reading import Known, Unknown
+from qlop.model.reading import Known, Unknown
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -5,8 +5,8 @@ from dataclasses import dataclass
 
 from qlop.model.ids import VmId
 from qlop.model.observed.last_known import KnownGuest
-from qlop.model.observed.reading import Known
 from qlop.model.observed.state import ObservedGuest
+from qlop.model.reading import Known
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -1,10 +1,11 @@
 """Describe the jobs with which PVE copies the disks of guests to other nodes."""
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 
 from qlop.model.ids import NodeName, VmId
+from qlop.model.reading import Known, Unknown
 
 FIRST_COPY_PERIOD = timedelta(seconds=5)
 """How often a new job is read until its first result. The protection of its guest waits for it."""
@@ -41,3 +42,29 @@ class ReplicationJob:
 
 ReplicationJobs = Mapping[VmId, tuple[ReplicationJob, ...]]
 """The jobs of each guest that has some."""
+
+
+# Compare replication jobs without their times, which change every minute.
+
+
+LAG_MIN = timedelta(seconds=100)
+"""Copies of a guest that differ by less count as equally fresh."""
+
+
+def without_times(found: Known[ReplicationJobs] | Unknown | None) -> object:
+    """Return a value that stays equal while jobs only succeed again, at about the same time."""
+    if not isinstance(found, Known):
+        return found
+    return [
+        (
+            replace(job, synced_at=None, tried_at=job.tried_at if job.failures else None),
+            job.synced_at is None,
+            [
+                other.synced_at
+                for other in jobs
+                if job.synced_at and other.synced_at and other.synced_at - job.synced_at > LAG_MIN
+            ],
+        )
+        for jobs in found.value.values()
+        for job in jobs
+    ]

@@ -4,30 +4,29 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from datetime import datetime
 
+from qlop.model.archives import Archives, PruneRequest, Verification
+from qlop.model.cluster_object import ObservedObjects
 from qlop.model.evidence import ReadTimes
+from qlop.model.features.balancer import ObservedBalancer
+from qlop.model.features.files import FileLocation, ObservedFile
+from qlop.model.features.firewall import FirewallReading, ServiceFirewall
+from qlop.model.features.images import ObservedImages
+from qlop.model.features.templates import BootReport
 from qlop.model.guest.guest import Disk, GuestKind, Nic, OptionValue, Power
-from qlop.model.guest.guest_file import FileLocation, ObservedFile
+from qlop.model.guest.guest_run import GuestRuns
 from qlop.model.guest.health import Health
 from qlop.model.guest.owner_mark import OwnerMark
-from qlop.model.guest.software_run import GuestRuns
-from qlop.model.guest.template_boot import BootReport
 from qlop.model.ids import NodeName, PoolId, ServiceName, StorageId, Upid, VmId
-from qlop.model.observed.backup_verification import Verification
-from qlop.model.observed.backups import Archives, PruneRequest
-from qlop.model.observed.balancer import ObservedBalancer
-from qlop.model.observed.cluster_object import ObservedObjects
-from qlop.model.observed.firewall import FirewallReading, ServiceFirewall
 from qlop.model.observed.ha_services import CephRisks, HaServices, Votes
-from qlop.model.observed.images import ObservedImages
 from qlop.model.observed.mappings import Mappings
 from qlop.model.observed.migration import MigrationCheck, NodeLimits
 from qlop.model.observed.node import ObservedNode, ObservedStorage
 from qlop.model.observed.node_offers import NodeOffers, Site
-from qlop.model.observed.reading import Known, Reading, Unknown
 from qlop.model.observed.replication import ReplicationJobs
 from qlop.model.observed.token_rights import TokenRights
 from qlop.model.observed.usage import Usage
 from qlop.model.observed.vmid_uses import StoredVolume, VmidUses
+from qlop.model.reading import Known, Reading, Unknown
 from qlop.model.subject import SubjectKind
 
 

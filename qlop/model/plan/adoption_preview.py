@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import GuestName, NodeName, ServiceName, VmId
 from qlop.model.plan.plan import Change
-from qlop.model.plan.verdict import Held
+from qlop.model.verdict import Held
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

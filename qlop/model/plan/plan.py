@@ -7,15 +7,19 @@ from datetime import datetime, timedelta
 from qlop.model.action.action import GuestAction, ObjectAction
 from qlop.model.action.traits import disruption_of
 from qlop.model.active_orders import Orders
-from qlop.model.desired.features.images import DesiredImage
+from qlop.model.cluster_object import ObservedObject
 from qlop.model.desired.manifest_reads import SINGLE_READ, ManifestReads
 from qlop.model.desired.site_policy import Disruption
 from qlop.model.desired.state import Desired
+from qlop.model.features.drain import NodeDrain
+from qlop.model.features.firewall import AccessChange, AccessStatus
+from qlop.model.features.load_tests import LoadTests
 from qlop.model.finding import Finding
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.owner_mark import OwnerMark
-from qlop.model.guest.restore_test_copy import purpose_of
+from qlop.model.guest.purpose import purpose_of
+from qlop.model.guest.source_file import DesiredImage
 from qlop.model.history.records import GuestsSeen, History, Notice
 from qlop.model.history.trial import TrialJudged, TrialRole
 from qlop.model.ids import (
@@ -27,18 +31,14 @@ from qlop.model.ids import (
     ServiceName,
     VmId,
 )
-from qlop.model.observed.cluster_object import ObservedObject
 from qlop.model.observed.own_machine import OwnMachine
-from qlop.model.observed.reading import Known
 from qlop.model.observed.state import Observed, ObservedBackup, ObservedGuest
 from qlop.model.observed.unmanaged import Unmanaged
 from qlop.model.plan import questions
-from qlop.model.plan.drain import NodeDrain
-from qlop.model.plan.firewall import AccessChange, AccessStatus
-from qlop.model.plan.load_tests import LoadTests
 from qlop.model.plan.questions import Questions
-from qlop.model.plan.verdict import SubjectVerdict
+from qlop.model.reading import Known
 from qlop.model.secret import SecretRef
+from qlop.model.verdict import SubjectVerdict
 
 NOTES = "description"
 """The option with the notes of a guest."""

@@ -5,9 +5,9 @@ from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 
 from qlop.model.desired.commit import Commit
+from qlop.model.features.drain import NodeFailure
 from qlop.model.finding import Finding
 from qlop.model.ids import GuestName
-from qlop.model.plan.drain_node_failure import NodeFailure
 from qlop.model.plan.plan import Plan, Planned
 
 

@@ -3,12 +3,12 @@
 from dataclasses import dataclass, fields, replace
 from operator import attrgetter
 
-from qlop.model.guest.guest_file import FileLocation
-from qlop.model.guest.software_run import RunPlace
+from qlop.model.archives import PruneRequest
+from qlop.model.features.balancer import BalancerQuestion
+from qlop.model.features.files import FileLocation
+from qlop.model.features.firewall import FirewallQuestion
+from qlop.model.guest.guest_run import RunPlace
 from qlop.model.ids import VmId
-from qlop.model.observed.backups import PruneRequest
-from qlop.model.observed.balancer import BalancerQuestion
-from qlop.model.observed.firewall import FirewallQuestion
 from qlop.model.observed.migration import MigrationQuestion
 from qlop.model.subject import OBJECT_KINDS, SubjectKind
 

@@ -3,7 +3,7 @@
 from typing import assert_never
 
 from qlop.model.plan.plan import Plan
-from qlop.model.plan.verdict import Hold, SubjectVerdict, held_in
+from qlop.model.verdict import Hold, SubjectVerdict, held_in
 
 
 def refused(plan: Plan) -> list[SubjectVerdict]:

@@ -5,7 +5,7 @@ from datetime import datetime
 from enum import Enum
 
 from qlop.model.ids import GuestName, NodeName, StorageId
-from qlop.model.plan.verdict import Hold
+from qlop.model.verdict import Hold
 
 
 class Way(Enum):

@@ -4,8 +4,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 
 from qlop.model.ids import VmId
-from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.state import ObservedTask
+from qlop.model.reading import Known, Unknown
 from qlop.ports import Json
 from qlop.pve.calls import read_calls
 from qlop.pve.parsers import parse, vmlist

@@ -11,8 +11,8 @@ from datetime import datetime
 
 from qlop.model.guest.guest import Power
 from qlop.model.ids import VmId
-from qlop.model.observed.reading import Reading, Unknown
 from qlop.model.observed.state import GuestConfig, ObservedGuest, ObservedSnapshot
+from qlop.model.reading import Reading, Unknown
 from qlop.ports import Json
 from qlop.pve.parsers.parse_resources import (
     GUEST_FIELDS,

@@ -5,7 +5,7 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 
 from qlop.model.ids import NodeName
-from qlop.model.observed.reading import Known
+from qlop.model.reading import Known
 from qlop.ports import PveApi
 from qlop.pve import migration
 from qlop.pve.parsers.payload import Row

@@ -18,7 +18,7 @@ from qlop.model.guest.health import (
     TcpCheck,
 )
 from qlop.model.masking import Masker
-from qlop.model.observed.reading import Known, Unknown
+from qlop.model.reading import Known, Unknown
 from qlop.model.secret import SecretRef
 from qlop.observer.health.checked_guest import CheckedGuest
 from qlop.ports import ErrorKind, Json, PortError, Prober, PveApi, PveCall

@@ -5,6 +5,7 @@ from datetime import UTC, datetime, timedelta
 
 from qlop.model.desired.contact_address import gateway, static_address
 from qlop.model.desired.state import Desired, DesiredGuest
+from qlop.model.guest.build_mark import Stage, template_of
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.health import (
     AgentCheck,
@@ -20,11 +21,10 @@ from qlop.model.guest.health import (
     health_of,
 )
 from qlop.model.guest.owner_mark import is_ours
-from qlop.model.guest.restore_test_copy import Purpose, original_service, purpose_of
-from qlop.model.guest.template_mark import Stage, template_of
+from qlop.model.guest.purpose import Purpose, original_service, purpose_of
 from qlop.model.ids import NodeName, ServiceName, VmId
-from qlop.model.observed.reading import Known
 from qlop.model.observed.state import Observed, ObservedGuest
+from qlop.model.reading import Known
 from qlop.model.renames import Renamings, former_names
 from qlop.observer.health import check_state
 from qlop.observer.health.check_state import CheckProgress

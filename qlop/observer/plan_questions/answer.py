@@ -17,7 +17,7 @@ from qlop.features.survive.run.read_ceph_risks import CephRiskReader
 from qlop.features.survive.run.read_ha_services import HaServiceReader
 from qlop.features.survive.run.read_protection import ProtectionReader
 from qlop.features.templates.run.read_boots import read_boot
-from qlop.model.guest.software_run import RunState
+from qlop.model.guest.guest_run import RunState
 from qlop.model.ids import NodeName, VmId
 from qlop.model.observed.state import Observed, ObservedTask
 from qlop.model.plan.questions import Questions

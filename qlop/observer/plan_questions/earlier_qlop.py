@@ -7,8 +7,8 @@ import asyncio
 from collections.abc import Iterable
 
 from qlop.model.ids import NodeName
-from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.state import ObservedTask
+from qlop.model.reading import Known, Unknown
 from qlop.observer.plan_questions.guest_tasks import RETRY_S, tasks_in
 from qlop.ports import PveApi
 from qlop.pve.calls import read_calls

@@ -7,8 +7,8 @@ import asyncio
 from collections.abc import Iterable, Mapping
 
 from qlop.model.ids import NodeName, VmId
-from qlop.model.observed.reading import Known, Reading, Unknown
 from qlop.model.observed.state import ObservedTask
+from qlop.model.reading import Known, Reading, Unknown
 from qlop.ports import PveApi, PveCall
 from qlop.pve.calls import read_calls
 from qlop.pve.parsers import parse

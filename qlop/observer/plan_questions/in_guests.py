@@ -6,10 +6,10 @@ from collections.abc import Awaitable, Callable, Collection, Mapping
 from datetime import datetime, timedelta
 from typing import Generic, TypeVar
 
-from qlop.model.guest.software_run import RunPlace
+from qlop.model.guest.guest_run import RunPlace
 from qlop.model.ids import VmId
-from qlop.model.observed.reading import Known, Unknown
 from qlop.model.pauses import grown
+from qlop.model.reading import Known, Unknown
 from qlop.ports import PortError
 from qlop.pve.reads.guest_files import DEADLINE_S, PERIOD, RETRY
 

@@ -7,7 +7,7 @@ from datetime import datetime, timedelta
 
 from qlop.model.ids import NodeName
 from qlop.model.observed.mappings import Mappings, ResourceMapping
-from qlop.model.observed.reading import Known, Unknown
+from qlop.model.reading import Known, Unknown
 from qlop.ports import PveApi
 from qlop.pve.calls import read_calls
 from qlop.pve.parsers.parse_mappings import parse_checks, parse_mappings

@@ -8,7 +8,7 @@ from http import HTTPStatus
 
 from qlop.model.ids import VmId
 from qlop.model.observed.migration import MigrationCheck, MigrationQuestion, NodeLimits
-from qlop.model.observed.reading import Known, Unknown
+from qlop.model.reading import Known, Unknown
 from qlop.ports import Json, PortError, PveApi, PveCall
 from qlop.pve import migration
 from qlop.pve.reads import api_reads, ha_rules

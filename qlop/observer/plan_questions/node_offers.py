@@ -9,9 +9,9 @@ from qlop.model.evidence import Fact, ReadTimes
 from qlop.model.guest import start_needs
 from qlop.model.ids import NodeName, VmId
 from qlop.model.observed.node_offers import NodeOffers
-from qlop.model.observed.reading import Known
 from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.plan.questions import Questions
+from qlop.model.reading import Known
 from qlop.observer.plan_questions.mappings import MappingReader
 from qlop.observer.plan_questions.shared_disks import SharedDiskReader
 from qlop.observer.plan_questions.token_rights import TokenRightsReader

@@ -10,8 +10,8 @@ from datetime import datetime
 from qlop.features.drain.run.read_node_limits import PERIOD, SHORT_PERIOD
 from qlop.model.guest import node_device, start_needs
 from qlop.model.ids import NodeName, StorageId, VmId
-from qlop.model.observed.reading import Known
 from qlop.model.observed.state import Observed, ObservedGuest
+from qlop.model.reading import Known
 from qlop.observer.plan_questions.token_rights import TokenRightsReader
 from qlop.ports import PveApi
 from qlop.pve.calls import read_calls

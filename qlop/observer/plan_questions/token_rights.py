@@ -2,8 +2,8 @@
 
 from datetime import datetime, timedelta
 
-from qlop.model.observed.reading import Known
 from qlop.model.observed.token_rights import TokenRights
+from qlop.model.reading import Known
 from qlop.ports import PveApi
 from qlop.pve.calls import read_calls
 from qlop.pve.parsers import parse

@@ -14,8 +14,8 @@ from itertools import count
 
 from qlop.model.ids import StorageId, VmId
 from qlop.model.observed.node import ObservedStorage
-from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.vmid_uses import StoredVolume, VmidUses
+from qlop.model.reading import Known, Unknown
 from qlop.ports import PveApi
 from qlop.pve.calls import read_calls
 from qlop.pve.parsers import parse_site

@@ -7,11 +7,11 @@ from typing import NoReturn, TypeVar
 
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.owner_mark import is_ours
-from qlop.model.guest.restore_test_copy import purpose_of
+from qlop.model.guest.purpose import purpose_of
 from qlop.model.ids import ClusterName, VmId
-from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.observed.usage import StorageUsage, Usage, VmDetails, daily_growth
+from qlop.model.reading import Known, Unknown
 from qlop.observer.usage import listed
 from qlop.observer.usage.listed import GuestLoads, StorageKey
 from qlop.ports import Clock, Json, PveApi, PveCall

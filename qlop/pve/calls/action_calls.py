@@ -5,12 +5,13 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import assert_never
 
+from qlop.model import backup_job
 from qlop.model.action import action as act
 from qlop.model.action.action import Action, GuestAction, verb_of
+from qlop.model.guest import guest
 from qlop.model.guest.device import pve_size
 from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import NodeName, VmId
-from qlop.model.observed import backup_job
 from qlop.ports import Method, PveCall, Scalar
 from qlop.pve.calls import (
     balancer_socket,
@@ -263,9 +264,9 @@ def _digest(digest: str) -> dict[str, str]:
 
 def _migration(action: act.MigrateGuest) -> Mapping[str, Scalar]:
     params: dict[str, Scalar] = {"target": action.target}
-    if action.mode is act.MigrationMode.RESTART:
+    if action.mode is guest.MigrationMode.RESTART:
         params |= {"restart": 1, "timeout": action.grace_s}
-    if action.mode is act.MigrationMode.ONLINE:
+    if action.mode is guest.MigrationMode.ONLINE:
         params["online"] = 1
         # Only running VMs need this (`scan_local_volumes`, PVE/QemuMigrate.pm). Stopped VMs and
         # containers always take their local disks along. Without `targetstorage`, each volume goes

@@ -5,16 +5,17 @@ import shlex
 from collections.abc import Iterable, Iterator, Mapping
 from http import HTTPStatus
 
-from qlop.model.desired.features.balancer import CONFIG_FILE
-from qlop.model.guest.balancer_request import (
+from qlop.model.features.balancer import (
     ANSWER_HEADER,
+    CONFIG_FILE,
     OWN_ADDRESS,
     REQUEST_NOTE,
     REQUEST_S,
+    RequestResult,
+    RouteAnswer,
     RouteRequest,
 )
 from qlop.model.ids import ServiceName
-from qlop.model.observed.balancer import RequestResult, RouteAnswer
 
 START = "# Requests"
 

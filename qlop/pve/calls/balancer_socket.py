@@ -8,12 +8,20 @@ from datetime import UTC, datetime
 from ipaddress import ip_address
 
 from qlop.model.action.action import SetServers
-from qlop.model.desired.features.balancer import SOCKET
-from qlop.model.guest.balancer_request import RouteRequest
-from qlop.model.guest.balancer_server import REPLICA, RESERVE, STATE_FILE, Server
+from qlop.model.features.balancer import (
+    REPLICA,
+    RESERVE,
+    SOCKET,
+    STATE_FILE,
+    ObservedBalancer,
+    RouteRequest,
+    Server,
+    Slot,
+    digest_of,
+    state_file,
+)
 from qlop.model.ids import ServiceName
-from qlop.model.observed.balancer import ObservedBalancer, Slot, digest_of, state_file
-from qlop.model.observed.reading import Absent, Known, Reading, Unknown
+from qlop.model.reading import Absent, Known, Reading, Unknown
 from qlop.ports import CommandResult
 from qlop.pve.calls import balancer_requests
 

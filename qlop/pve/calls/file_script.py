@@ -9,7 +9,7 @@ symbolic link. So the file is prepared in a private folder, and no existing name
 import shlex
 
 from qlop.model.action.action import WriteFile
-from qlop.model.guest.guest_file import NEW_FILE
+from qlop.model.features.files import NEW_FILE
 
 
 def command_for(action: WriteFile) -> tuple[str, ...]:

@@ -2,9 +2,9 @@
 
 from collections.abc import Mapping
 
+from qlop.model.archives import PruneRequest
 from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import NodeName, StorageId, Upid, VmId
-from qlop.model.observed.backups import PruneRequest
 from qlop.ports import Method, PveCall, Scalar
 
 LOG_LINES = 200

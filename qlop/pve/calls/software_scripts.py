@@ -11,9 +11,9 @@ import shlex
 from collections.abc import Mapping
 
 from qlop.model.action.action import RunAction
-from qlop.model.desired.features.software import DesiredProvision
+from qlop.model.features.software import DesiredProvision
 from qlop.model.guest.apt import APT_GET, NO_RESTARTS, wait_for_cloud_init
-from qlop.model.guest.software_run import RunKind
+from qlop.model.guest.guest_run import RunKind
 
 HOME = "/var/lib/qlop-runs"
 RECORDS = f"{HOME}/records"

@@ -1,6 +1,6 @@
 """Return the shell scripts that qlop runs in the VMs of a template. Pure."""
 
-from qlop.model.guest.template_boot import TEST_USER
+from qlop.model.features.templates import TEST_USER
 from qlop.pve.calls.software_scripts import HOME
 
 _CLEANED = "/run/qlop-cleaned"

@@ -2,9 +2,9 @@
 
 from ipaddress import ip_address
 
+from qlop.model.features.files import ObservedFile, observed_file
 from qlop.model.guest.guest import GuestKind
-from qlop.model.guest.guest_file import ObservedFile, observed_file
-from qlop.model.observed.reading import Absent, Unknown
+from qlop.model.reading import Absent, Unknown
 from qlop.ports import CommandResult, Json
 from qlop.pve.parsers.payload import flag, integer, reading_of, row_of, rows_of, text
 

@@ -1,9 +1,8 @@
 """Read lists of backups, previews of their deletion, and the settings of storages and nodes."""
 
+from qlop.model.archives import Archive, Verification
 from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import NodeName, StorageId, VmId
-from qlop.model.observed.backup_verification import Verification
-from qlop.model.observed.backups import Archive
 from qlop.ports import Json
 from qlop.pve.parsers.payload import (
     Row,

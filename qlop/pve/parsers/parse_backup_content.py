@@ -4,8 +4,8 @@ import re
 from urllib.parse import unquote
 
 from qlop.model.guest.guest import GuestKind
-from qlop.model.observed.reading import Unknown
 from qlop.model.observed.state import GuestConfig
+from qlop.model.reading import Unknown
 from qlop.ports import Json
 from qlop.pve.parsers.parse_config import parse_config
 from qlop.pve.parsers.payload import FormatError, integer, reading_of, row_of

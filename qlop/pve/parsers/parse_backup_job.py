@@ -1,7 +1,7 @@
 """Read a backup job. Its options get one form, because PVE has several for the same meaning."""
 
-from qlop.model.observed import backup_job
-from qlop.model.observed.cluster_object import COMMENT, ObservedObject
+from qlop.model import backup_job
+from qlop.model.cluster_object import COMMENT, ObservedObject
 from qlop.pve.parsers.payload import FormatError, Row, name_in, text
 
 _RULES = ("last", "hourly", "daily", "weekly", "monthly", "yearly")

@@ -3,8 +3,8 @@
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 
+from qlop.model.cluster_object import COMMENT, ObservedObject
 from qlop.model.ids import ObjectId
-from qlop.model.observed.cluster_object import COMMENT, ObservedObject
 from qlop.model.subject import OBJECT_KINDS, Subject, SubjectKind
 from qlop.ports import Json
 from qlop.pve.parsers import parse_survive

@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.ids import NodeName, PoolId, StorageId, VmId
 from qlop.model.observed.node import ObservedNode, ObservedStorage
-from qlop.model.observed.reading import Known, Unknown
+from qlop.model.reading import Known, Unknown
 from qlop.ports import Json
 from qlop.pve.parsers.payload import (
     FormatError,

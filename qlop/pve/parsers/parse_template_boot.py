@@ -3,7 +3,7 @@
 import json
 import re
 
-from qlop.model.guest.template_boot import TEST_KEY, BootReport
+from qlop.model.features.templates import TEST_KEY, BootReport
 
 _ERRORS_MAX, _ERROR_CHARS = 3, 300
 _PACKAGE_MODULES = re.compile(r"\('(scripts.vendor|package.update.upgrade.install)'")

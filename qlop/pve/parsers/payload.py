@@ -14,7 +14,7 @@ from itertools import repeat
 from typing import ParamSpec, TypeVar, cast
 
 from qlop.model.local_time import within_calendar
-from qlop.model.observed.reading import Known, Unknown
+from qlop.model.reading import Known, Unknown
 from qlop.ports import Json
 
 Row = Mapping[str, Json]

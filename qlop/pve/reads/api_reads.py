@@ -8,8 +8,8 @@ from typing import TypeVar
 
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.ids import NodeName, VmId
-from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.state import GuestConfig
+from qlop.model.reading import Known, Unknown
 from qlop.ports import Json, PortError, PveApi, PveCall, RemoteShell
 from qlop.pve.calls import read_calls
 from qlop.pve.parsers import parse_config, vmlist

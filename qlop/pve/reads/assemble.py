@@ -7,8 +7,8 @@ from datetime import datetime
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.ids import NodeName, StorageId
 from qlop.model.observed.node import ObservedNode, ObservedStorage
-from qlop.model.observed.reading import Known, Reading, Unknown
 from qlop.model.observed.state import GuestConfig, ObservedGuest, ObservedSnapshot
+from qlop.model.reading import Known, Reading, Unknown
 from qlop.model.units import MIB
 from qlop.pve.parsers import parse_resources
 from qlop.pve.parsers.parse_resources import ClusterStatus, GuestRow

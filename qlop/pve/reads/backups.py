@@ -8,8 +8,8 @@ from functools import partial
 
 from qlop.model.ids import VmId
 from qlop.model.observed.node import ObservedStorage
-from qlop.model.observed.reading import Known, Reading, Unknown
 from qlop.model.observed.state import ObservedBackup
+from qlop.model.reading import Known, Reading, Unknown
 from qlop.ports import PveApi
 from qlop.pve.calls import read_calls
 from qlop.pve.parsers import parse

@@ -8,9 +8,9 @@ from math import ceil
 from typing import Protocol
 
 from qlop.model.action.action import GuestAction
+from qlop.model.features.firewall import GuestPlace
 from qlop.model.ids import NodeName, VmId
-from qlop.model.observed.firewall import GuestPlace
-from qlop.model.observed.reading import Unknown
+from qlop.model.reading import Unknown
 from qlop.ports import Clock, CommandResult, ErrorKind, PortError, PveApi, PveCall
 from qlop.pve.calls import action_calls, read_calls
 from qlop.pve.parsers.parse_agent import parse_process_id, parse_program_result

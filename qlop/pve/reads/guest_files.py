@@ -10,9 +10,9 @@ from collections.abc import Collection, Mapping
 from datetime import datetime, timedelta
 from itertools import chain
 
-from qlop.model.guest.guest_file import FileLocation, ObservedFile
+from qlop.model.features.files import FileLocation, ObservedFile
 from qlop.model.ids import VmId
-from qlop.model.observed.reading import Known, Reading, Unknown
+from qlop.model.reading import Known, Reading, Unknown
 from qlop.ports import PortError, PveApi
 from qlop.pve.calls import read_calls
 from qlop.pve.parsers import parse_agent

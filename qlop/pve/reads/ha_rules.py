@@ -6,7 +6,7 @@ from functools import partial
 from http import HTTPStatus
 
 from qlop.model.observed.migration import NodeLimits
-from qlop.model.observed.reading import Known, Unknown
+from qlop.model.reading import Known, Unknown
 from qlop.ports import PortError, PveApi
 from qlop.pve import migration
 from qlop.pve.reads import api_reads

@@ -4,8 +4,8 @@ from typing import TypeVar
 
 from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import NodeName, VmId
-from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.state import GuestConfig
+from qlop.model.reading import Known, Unknown
 from qlop.ports import ErrorKind, PortError, PveApi
 from qlop.pve.calls import read_calls
 from qlop.pve.parsers import parse_config, parse_resources

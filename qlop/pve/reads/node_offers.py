@@ -12,7 +12,7 @@ from typing import TypeVar
 from qlop.model.guest.node_device import owner_of
 from qlop.model.ids import NodeName, StorageId, VmId
 from qlop.model.observed.node_offers import Site
-from qlop.model.observed.reading import Known, Unknown
+from qlop.model.reading import Known, Unknown
 from qlop.model.subject import SubjectKind
 from qlop.ports import Json, PveApi, PveCall
 from qlop.pve.calls import image_calls, object_calls, read_calls

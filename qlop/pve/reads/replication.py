@@ -6,8 +6,8 @@ from datetime import datetime, timedelta
 
 from qlop.model.evidence import Fact, ReadTimes
 from qlop.model.ids import NodeName, VmId
-from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.replication import FIRST_COPY_PERIOD, ReplicationJob, ReplicationJobs
+from qlop.model.reading import Known, Unknown
 from qlop.ports import PveApi, PveCall
 from qlop.pve.calls import read_calls
 from qlop.pve.parsers.parse_replication import parse_replication

@@ -5,15 +5,15 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from functools import cached_property
 
-from qlop.model.backup_status import BackupStatus
 from qlop.model.desired.state import Desired, DesiredGuest
+from qlop.model.features.backups import BackupStatus
+from qlop.model.features.survive import SurviveStatus
 from qlop.model.history.records import History
 from qlop.model.ids import GuestName, ServiceName, StorageId, VmId
 from qlop.model.local_time import local_day_text, with_local_times
 from qlop.model.observed.account import Account
-from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.state import Observed, ObservedGuest
-from qlop.model.survive_status import SurviveStatus
+from qlop.model.reading import Known, Unknown
 
 PATIENT_DATA = "patient-data"
 """The tag of guests with patient data."""

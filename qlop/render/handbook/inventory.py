@@ -6,8 +6,8 @@ from qlop.model.desired.inventory import NodeHardware
 from qlop.model.guest.guest import Disk, GuestKind
 from qlop.model.ids import NodeName
 from qlop.model.observed.node import ObservedNode, ObservedStorage
-from qlop.model.observed.reading import Known
 from qlop.model.observed.state import ObservedGuest
+from qlop.model.reading import Known
 from qlop.model.units import rounded_size
 from qlop.render.handbook import cells
 from qlop.render.handbook.facts import Facts

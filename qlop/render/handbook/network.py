@@ -6,8 +6,8 @@ from qlop.model.desired.contact_address import static_address
 from qlop.model.desired.state import DesiredService
 from qlop.model.guest.guest import GuestKind, Nic, Properties
 from qlop.model.local_time import local_text
-from qlop.model.observed.reading import Known
 from qlop.model.observed.state import ObservedGuest
+from qlop.model.reading import Known
 from qlop.render.handbook import cells
 from qlop.render.handbook.facts import Facts
 

@@ -4,8 +4,8 @@ from collections.abc import Iterator
 
 from qlop.model.ids import ServiceName
 from qlop.model.observed.account import Account
-from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.state import ObservedGuest
+from qlop.model.reading import Known, Unknown
 from qlop.render.handbook import cells, inventory, network, recovery
 from qlop.render.handbook.facts import PATIENT_DATA, Facts, Privileges
 

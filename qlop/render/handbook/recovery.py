@@ -5,14 +5,14 @@ from dataclasses import asdict
 from datetime import timedelta
 
 from qlop.features.survive.show.outlook import outlook_text
-from qlop.model.backup_status import BackupState
-from qlop.model.desired.backup_retention import Retention
-from qlop.model.desired.features.dumps import DesiredDump, LocalFolder
 from qlop.model.desired.state import DesiredGuest, DesiredService
-from qlop.model.history.restore_tests import RestoreTested, TestResult
+from qlop.model.features.backups import BackupState
+from qlop.model.features.dumps import DesiredDump, LocalFolder
+from qlop.model.features.restore_tests import RestoreTested, TestResult
+from qlop.model.features.survive import SurviveState, SurviveStatus
 from qlop.model.ids import ServiceName
-from qlop.model.observed.reading import Known
-from qlop.model.survive_status import SurviveState, SurviveStatus
+from qlop.model.reading import Known
+from qlop.model.retention import Retention
 from qlop.model.units import format_span
 from qlop.render.handbook import cells
 from qlop.render.handbook.facts import Facts

@@ -9,8 +9,8 @@ from qlop.model.action.action import RebootGuest
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.option import render_properties
 from qlop.model.ids import ServiceName
-from qlop.model.observed.reading import Known
 from qlop.model.plan.plan import PlanInput, Planned, PlannedAction
+from qlop.model.reading import Known
 from qlop.model.units import MIB, format_size
 from qlop.render.page.situation import Fields, Situation, first_rows
 from qlop.render.plan import EMPTY, IMPACT_TONES, IMPACT_WORDS, approval_document

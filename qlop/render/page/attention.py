@@ -7,10 +7,10 @@ from qlop.features.backups.show.backups import problem_rows
 from qlop.features.drain.show.node_failure import failure_text
 from qlop.features.dumps.show.dumps import summary_rows
 from qlop.features.survive.show.outlook import outlook_text, worst_first
+from qlop.model.features.survive import SurviveState
 from qlop.model.finding import Finding, Severity
-from qlop.model.plan.verdict import Hold
-from qlop.model.survive_status import SurviveState
 from qlop.model.text import names_text
+from qlop.model.verdict import Hold
 from qlop.render.page.situation import FULL_SHARE, Situation, lasting_hold
 from qlop.render.plan import held_by, short
 from qlop.text.line import Tone

@@ -11,8 +11,8 @@ from qlop.features.survive.show.outlook import outlook_document
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest_addresses import desired_addresses, observed_addresses
 from qlop.model.orders import BreakGlass, Freeze, Order, Suspend
-from qlop.model.plan.verdict import Converged, Held, held_in
 from qlop.model.status import SubjectStatus
+from qlop.model.verdict import Converged, Held, held_in
 from qlop.model.view import View
 from qlop.render import history
 from qlop.render.order import subject_of

@@ -7,11 +7,11 @@ from functools import partial
 
 from qlop.features.dumps.show.dumps import summary_rows
 from qlop.features.gateways.show import gateways
-from qlop.model.backup_status import BackupState, BackupStatus
+from qlop.model.features.backups import BackupState, BackupStatus
+from qlop.model.features.drain import DrainState, MoveState, NodeDrain
 from qlop.model.guest.guest import Power
 from qlop.model.observed.usage import StorageUsage
 from qlop.model.outage import CLUSTER, Cause, Outage, with_guests
-from qlop.model.plan.drain import DrainState, MoveState, NodeDrain
 from qlop.model.status import NodeStatus
 from qlop.render.commit import commit_text, short_revision
 from qlop.render.page import attention

@@ -4,14 +4,14 @@ from collections.abc import Mapping
 from datetime import timedelta
 
 from qlop.features.survive.show.outlook import outlook_document, worst_first
-from qlop.model.desired.features.balancer import Route
 from qlop.model.desired.state import Desired, DesiredService
+from qlop.model.features.balancer import Route
 from qlop.model.ids import ServiceName
-from qlop.model.plan.verdict import Converged, held_in
 from qlop.model.renames import former_names
 from qlop.model.service_uptime import ServiceState, service_states
 from qlop.model.subject import Subject, SubjectKind
 from qlop.model.units import format_span
+from qlop.model.verdict import Converged, held_in
 from qlop.model.view import View
 from qlop.render.page.approvals import approval_rows
 from qlop.render.page.decisions import order_rows

@@ -7,7 +7,7 @@ from enum import Enum
 from typing import TypeVar
 
 from qlop.features.backups.show.backups import HARMLESS
-from qlop.model.backup_status import BackupStatus
+from qlop.model.features.backups import BackupStatus
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition
 from qlop.model.ids import GuestName
@@ -15,8 +15,8 @@ from qlop.model.observed.usage import Load
 from qlop.model.orders import Restore
 from qlop.model.outage import CLUSTER, Cause, Outage, outages
 from qlop.model.plan.plan import PlanInput
-from qlop.model.plan.verdict import Converged, Held, Hold, held_in
 from qlop.model.status import BEFORE_FIRST_CYCLE, ObjectStatus, Status, SubjectStatus
+from qlop.model.verdict import Converged, Held, Hold, held_in
 
 ROWS_MAX = 10
 """Lists have only their first rows, so that an update is small in a cluster of any size."""

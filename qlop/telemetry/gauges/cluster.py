@@ -3,9 +3,9 @@
 from collections import Counter
 
 from qlop.model.outage import subjects_down
-from qlop.model.plan.verdict import Act, Converged, Held
 from qlop.model.status import Status
 from qlop.model.subject import IN_GUEST_KINDS, OBJECT_KINDS, Subject, SubjectKind
+from qlop.model.verdict import Act, Converged, Held
 from qlop.text.gauge import Series, StatusGauge, of_each, single
 
 _STATES = {Converged: "converged", Act: "acting", Held: "held"}

@@ -5,8 +5,8 @@ from collections.abc import Iterator
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition
 from qlop.model.outage import subjects_down, unseen_guests
-from qlop.model.plan.verdict import Act, Held, Hold, held_in
 from qlop.model.status import Status, SubjectStatus
+from qlop.model.verdict import Act, Held, Hold, held_in
 from qlop.text.gauge import GUEST, Series, StatusGauge, counting, of_guests, single, timestamp
 
 

@@ -14,7 +14,7 @@ from qlop.model.history.folds.fold import fold
 from qlop.model.ids import ActionId, GuestName, ServiceName, VmId
 from qlop.model.plan.adoption_preview import AdoptionPreview
 from qlop.model.plan.plan import Change, Plan, PlannedAction, Precondition
-from qlop.model.plan.verdict import Held, Hold
+from qlop.model.verdict import Held, Hold
 from qlop.render.adoption_preview import adoption_document, adoption_lines
 from qlop.text.line import plain
 from tests import builders as b

@@ -15,7 +15,7 @@ from qlop.controller.prediction.lookahead import Lookahead
 from qlop.model.finding import Finding, Severity
 from qlop.model.history.records import Failure, History
 from qlop.model.ids import ActionId, GuestName
-from qlop.model.plan.verdict import Act, Converged, Held, Hold, SubjectVerdict
+from qlop.model.verdict import Act, Converged, Held, Hold, SubjectVerdict
 from qlop.render.preview import preview_document
 from qlop.text import line
 from tests.cli.scripts import Script, result, subject

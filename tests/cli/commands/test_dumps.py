@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from qlop.cli import main
-from qlop.model.dump_status import DumpTask, RestoreRequest, TakeRequest
+from qlop.model.features.dumps import DumpTask, RestoreRequest, TakeRequest
 from qlop.model.ids import GuestName
 from qlop.ports import ErrorKind, PortError
 from tests.cli.daemon import served

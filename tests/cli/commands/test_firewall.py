@@ -1,7 +1,7 @@
 """``qlop access`` says why it can't show the rules of a service."""
 
 from qlop.cli.commands.traffic.firewall import not_shown
-from qlop.model.plan.verdict import Held, Hold
+from qlop.model.verdict import Held, Hold
 
 
 def test_running_change_is_explained() -> None:

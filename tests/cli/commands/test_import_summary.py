@@ -3,7 +3,7 @@
 from qlop.cli.commands.ownership.import_ import summary_lines
 from qlop.cli.support.ownership.import_files import Import
 from qlop.manifest.export.write_manifests import Skipped
-from qlop.model.observed.reading import Unknown
+from qlop.model.reading import Unknown
 from qlop.text.line import plain
 from tests.render import worlds
 

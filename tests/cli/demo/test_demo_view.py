@@ -14,7 +14,7 @@ from qlop.cli.demo import demo_view
 from qlop.cli.demo.demo_setup import DemoSetup
 from qlop.cli.demo.demo_view import Dashboard, DemoStatus, EventLines
 from qlop.cli.support.daemon_client import DaemonReply
-from qlop.model.plan.verdict import Act
+from qlop.model.verdict import Act
 from qlop.render import event, status
 from qlop.settings.values import Address
 from qlop.text.json_value import Plain

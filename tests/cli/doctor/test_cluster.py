@@ -5,8 +5,8 @@ from dataclasses import replace
 from qlop.cli.doctor import cluster
 from qlop.model.check_result import CheckResult, Outcome
 from qlop.model.finding import Finding, Severity
-from qlop.model.observed.reading import Known
 from qlop.model.observed.state import Observed
+from qlop.model.reading import Known
 from qlop.model.units import GIB
 from tests import builders as b
 

@@ -11,7 +11,7 @@ from pvesim.cluster_spec import AclSpec, UserSpec
 from qlop.cli.handbook import read_facts
 from qlop.cli.support.daemon_client import DaemonReply
 from qlop.features.dumps.show.dumps import dumps_document
-from qlop.model.observed.reading import Known, Unknown
+from qlop.model.reading import Known, Unknown
 from tests.e2e import node_shell
 from tests.e2e.served import Site, managed_vm, serve_site, service, spec
 from tests.guides import blocks

@@ -11,7 +11,7 @@ from qlop.controller.cycle import CycleResult
 from qlop.model.finding import Finding, Severity
 from qlop.model.history.records import Failure, History
 from qlop.model.ids import ActionId
-from qlop.model.plan.verdict import Act, Converged, Held, Hold
+from qlop.model.verdict import Act, Converged, Held, Hold
 from tests.cli.scripts import result, subject
 from tests.render import worlds
 

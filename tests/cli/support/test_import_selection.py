@@ -14,8 +14,8 @@ from qlop.model.history.folds.fold import fold
 from qlop.model.history.observation_lag import as_of_observation
 from qlop.model.history.records import Dispatched, History, JournalRecord
 from qlop.model.ids import NodeName, PoolId, Upid, VmId
-from qlop.model.observed.reading import Absent, Known, Unknown
 from qlop.model.observed.state import Observed, ObservedGuest, ObservedTask
+from qlop.model.reading import Absent, Known, Unknown
 from tests import builders as b
 from tests.manifest import trees
 

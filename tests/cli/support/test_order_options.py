@@ -20,7 +20,6 @@ from qlop.journal import orderbook
 from qlop.journal.orderbook import SqliteOrderBook
 from qlop.model.action.action_id import approval_key
 from qlop.model.active_orders import Orders
-from qlop.model.desired.maintenance_window import Opening
 from qlop.model.ids import ServiceName
 from qlop.model.orders import (
     EVERYTHING,
@@ -35,6 +34,7 @@ from qlop.model.orders import (
     Suspend,
 )
 from qlop.model.status import Status
+from qlop.model.windows import Opening
 from qlop.web import local_socket
 from tests.cli.daemon import served
 from tests.render import worlds

@@ -10,8 +10,8 @@ from qlop.cli.support.applying import plan_file
 from qlop.cli.support.applying.plan_file import PlanFilter, SavedPlan
 from qlop.cli.support.terminal import CommandError
 from qlop.model.action.action import CreateSnapshot, DeleteSnapshot, WriteFile
+from qlop.model.features.files import DesiredFile
 from qlop.model.guest.guest import GuestKind
-from qlop.model.guest.guest_file import DesiredFile
 from qlop.model.history.trial import TrialJudged, TrialResult, TrialRole
 from qlop.model.ids import ActionId, Revision, ServiceName, VmId
 from qlop.model.plan.plan import Plan, PlannedAction

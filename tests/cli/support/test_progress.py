@@ -4,7 +4,7 @@ import pytest
 from rich.console import Console
 
 from qlop.cli.support.progress import Progress
-from qlop.model.plan.verdict import Converged
+from qlop.model.verdict import Converged
 from tests.cli.scripts import result, subject
 from tests.render import worlds
 

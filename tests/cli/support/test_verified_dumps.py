@@ -10,7 +10,7 @@ import pytest
 
 from qlop.cli.support.recovery import verified_dumps
 from qlop.model.command_error import CommandError
-from qlop.model.desired.features.dumps import LocalFolder
+from qlop.model.features.dumps import LocalFolder
 from tests import builders as b
 from tests.features.dumps.run.test_runner import ACCESS, DUMP
 

@@ -12,7 +12,7 @@ from qlop.controller.fleet.member import FleetMember
 from qlop.controller.fleet.soak import Soak
 from qlop.controller.git.git_watch import GitWatch
 from qlop.model.desired.commit import Commit
-from qlop.model.fleet.report import ClusterReport
+from qlop.model.fleet_report import ClusterReport
 from qlop.model.status import Status
 from qlop.settings.git import FleetSettings, GitSettings
 from qlop.settings.settings import Settings

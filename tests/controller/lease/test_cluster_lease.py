@@ -13,7 +13,7 @@ from qlop.controller.background import in_background
 from qlop.controller.lease import lease_setup
 from qlop.controller.lease.cluster_lease import LeaseState
 from qlop.journal.memory import MemoryJournal
-from qlop.model.plan.verdict import Hold, held_in
+from qlop.model.verdict import Hold, held_in
 from qlop.ports import PortError
 from tests.controller.lease.contest import PAUSED, contests
 from tests.controller.lease.machines import (

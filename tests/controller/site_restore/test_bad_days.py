@@ -12,7 +12,7 @@ from qlop.controller.site_restore.site_plan import Wishes
 from qlop.model.command_error import CommandError
 from qlop.model.orders import Revoke
 from qlop.model.plan.site_restore import OfferedDump, Way
-from qlop.model.plan.verdict import Hold
+from qlop.model.verdict import Hold
 from qlop.render.order_progress import Stage
 from tests import virtual_time
 from tests.controller.site_restore.lost_site import Site

@@ -11,7 +11,7 @@ from qlop.controller.site_restore.site_plan import Wishes
 from qlop.model.command_error import CommandError
 from qlop.model.orders import ConfirmMissing, Revoke
 from qlop.model.plan.site_restore import Way
-from qlop.model.plan.verdict import Hold, held_in
+from qlop.model.verdict import Hold, held_in
 from qlop.observer.plan_questions import backup_search
 from qlop.ports import ErrorKind, PortError
 from tests import virtual_time

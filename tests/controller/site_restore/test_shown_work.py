@@ -10,7 +10,7 @@ from qlop.controller.site_restore.site_plan import Wishes
 from qlop.controller.site_restore.unprotected import unprotected
 from qlop.model.guest.guest import GuestKind
 from qlop.model.plan.site_restore import Comeback, Way
-from qlop.model.plan.verdict import Hold
+from qlop.model.verdict import Hold
 from qlop.render import site_progress, site_restore
 from qlop.render.order_progress import Stage
 from qlop.render.site_progress import GuestProgress, SiteProgress

@@ -7,8 +7,8 @@ import pytest
 
 from qlop.controller.status import status_events
 from qlop.model.ids import CycleId, GuestName, NodeName, ServiceName
-from qlop.model.plan.verdict import Act, Converged, Held, Hold, Verdict
 from qlop.model.status import NodeStatus, Status, SubjectStatus
+from qlop.model.verdict import Act, Converged, Held, Hold, Verdict
 
 OK = Converged()
 ACT = Act(actions=())

@@ -19,8 +19,8 @@ from typing_extensions import override
 from pvesim.cluster_spec import GuestSpec
 from qlop.controller.cycle import CycleResult
 from qlop.features.backups.show.backups import HARMLESS
+from qlop.model.features.restore_tests import RestoreTested, TestResult
 from qlop.model.history.records import EXPECTS_HEALING, Intended
-from qlop.model.history.restore_tests import RestoreTested, TestResult
 from tests.faults.accidents import hospital
 from tests.faults.accidents.harm import HarmDetector
 from tests.faults.accidents.month_record import LateBackup, MonthRecord

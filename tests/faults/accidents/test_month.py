@@ -4,7 +4,7 @@ from datetime import timedelta
 
 import pytest
 
-from qlop.model.history.restore_tests import RestoreTested, TestResult
+from qlop.model.features.restore_tests import RestoreTested, TestResult
 from qlop.model.ids import GuestName, ServiceName, VmId
 from tests import builders as b
 from tests.faults.accidents import month

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 
-from qlop.model.plan.verdict import Act, Held
+from qlop.model.verdict import Act, Held
 from tests.faults.accidents.cases import STATE_ENDS, Accident, State, Steps, Target
 from tests.faults.accidents.harm import HarmDetector
 from tests.scenarios import stage, story

@@ -13,13 +13,11 @@ from typing_extensions import override
 from pvesim.real.machine import Machine
 from qlop.model.action.action import SetServers, WriteFile
 from qlop.model.desired.state import Desired
-from qlop.model.guest.balancer_request import RouteRequest
-from qlop.model.guest.balancer_server import Server
+from qlop.model.features.balancer import ObservedBalancer, RouteRequest, Server
+from qlop.model.features.files import DesiredFile, with_mark, with_secrets
 from qlop.model.guest.guest import GuestKind
-from qlop.model.guest.guest_file import DesiredFile, with_mark, with_secrets
 from qlop.model.ids import GuestName, NodeName, ServiceName, VmId
-from qlop.model.observed.balancer import ObservedBalancer
-from qlop.model.observed.reading import Known
+from qlop.model.reading import Known
 from qlop.ports import CommandResult
 from qlop.pve.calls import balancer_socket, file_script
 

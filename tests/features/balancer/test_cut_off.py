@@ -13,11 +13,11 @@ from qlop.manifest.schema.documents import VpnSpec
 from qlop.manifest.schema.features.balancer import BalancerSettings, Publish
 from qlop.manifest.schema.features.firewall import AccessPart, AllowedSource
 from qlop.model.desired.state import DesiredService
-from qlop.model.guest.balancer_settings import Key
-from qlop.model.guest.guest_file import with_mark
+from qlop.model.features.balancer import Key
+from qlop.model.features.files import with_mark
 from qlop.model.ids import ServiceName
-from qlop.model.observed.reading import Absent
 from qlop.model.plan.plan import PlanInput
+from qlop.model.reading import Absent
 from tests.features.balancer import manifests
 from tests.features.balancer.manifests import ADDRESS, HOST
 from tests.features.balancer.test_plans import LB, ROUTE, WEB, with_files

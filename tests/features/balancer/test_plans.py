@@ -8,24 +8,29 @@ from functools import cache
 import pytest
 
 from qlop.model.action.action import SetServers, WriteFile, verb_of
-from qlop.model.desired.features.balancer import CONFIG_FILE, Balancer, Route
 from qlop.model.desired.state import DesiredNic
-from qlop.model.guest.balancer_server import Server
-from qlop.model.guest.guest import Nic
-from qlop.model.guest.guest_file import (
+from qlop.model.features.balancer import (
+    CONFIG_FILE,
+    Balancer,
+    ObservedBalancer,
+    Route,
+    Server,
+    Slot,
+)
+from qlop.model.features.files import (
     DesiredFile,
     FileLocation,
     ObservedFile,
     ports_line,
     with_mark,
 )
+from qlop.model.guest.guest import Nic
 from qlop.model.guest.health import Condition, Health, TcpCheck
 from qlop.model.ids import GuestName, ObjectId, OrderId, ServiceName, VmId
-from qlop.model.observed.balancer import ObservedBalancer, Slot
-from qlop.model.observed.reading import Absent, Known, Reading, Unknown
 from qlop.model.orders import Freeze, Order
 from qlop.model.plan.plan import PlanInput
-from qlop.model.plan.verdict import Hold, held_in
+from qlop.model.reading import Absent, Known, Reading, Unknown
+from qlop.model.verdict import Hold, held_in
 from qlop.planner import planner
 from qlop.render.plan import summary_line
 from qlop.safety.audit import audit

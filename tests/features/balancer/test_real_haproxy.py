@@ -7,9 +7,8 @@ from dataclasses import replace
 import pytest
 
 from pvesim.real.network import Network, closed_network
-from qlop.model.desired.features.balancer import CONFIG_FILE
+from qlop.model.features.balancer import CONFIG_FILE, saving_command
 from qlop.model.ids import ServiceName
-from qlop.model.observed.balancer import saving_command
 from tests.e2e.served import wait_until
 from tests.features.balancer.machines import WEB, Application, RealBalancer, application, ask
 from tests.features.balancer.manifests import HOST, SINGLE, desired, second_service

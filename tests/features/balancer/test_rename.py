@@ -8,12 +8,12 @@ import pytest
 
 from qlop.model.action.action import WriteFile
 from qlop.model.desired.state import DesiredService
-from qlop.model.guest.guest_file import DesiredFile, FileLocation, with_mark
+from qlop.model.features.balancer import ObservedBalancer, Slot, state_file
+from qlop.model.features.files import DesiredFile, FileLocation, with_mark
 from qlop.model.ids import ServiceName
-from qlop.model.observed.balancer import ObservedBalancer, Slot, state_file
-from qlop.model.observed.reading import Absent, Known, Unknown
 from qlop.model.orders import Rename
 from qlop.model.plan.plan import PlanInput
+from qlop.model.reading import Absent, Known, Unknown
 from tests import builders as b
 from tests.features.balancer.manifests import HOST, desired
 from tests.features.balancer.test_plans import (

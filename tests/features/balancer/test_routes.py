@@ -6,16 +6,20 @@ from datetime import timedelta
 import pytest
 
 from qlop.model.action.action import SetServers
-from qlop.model.desired.features.balancer import CONFIG_FILE
-from qlop.model.guest.balancer_request import RouteRequest
+from qlop.model.features.balancer import (
+    CONFIG_FILE,
+    RequestResult,
+    RouteAnswer,
+    RouteRequest,
+    Slot,
+)
+from qlop.model.features.files import DesiredFile, FileLocation, with_mark
 from qlop.model.guest.guest import Power
-from qlop.model.guest.guest_file import DesiredFile, FileLocation, with_mark
 from qlop.model.guest.health import TcpCheck
 from qlop.model.ids import ObjectId
-from qlop.model.observed.balancer import RequestResult, RouteAnswer, Slot
-from qlop.model.observed.reading import Known
 from qlop.model.plan.plan import PlanInput
-from qlop.model.plan.verdict import Converged, Hold, held_in
+from qlop.model.reading import Known
+from qlop.model.verdict import Converged, Hold, held_in
 from tests import builders as b
 from tests.features.balancer.manifests import HOST, desired
 from tests.features.balancer.test_plans import (

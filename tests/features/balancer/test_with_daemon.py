@@ -13,7 +13,7 @@ from qlop.controller.prediction.lookahead import look_ahead
 from qlop.features.balancer.show.in_daemon import GAUGES
 from qlop.model.action.action import WriteFile
 from qlop.model.desired.commit import Commit
-from qlop.model.desired.features.balancer import CONFIG_FILE
+from qlop.model.features.balancer import CONFIG_FILE
 from qlop.model.outage import outages
 from tests.features.balancer.manifests import BASE, SINGLE
 from tests.features.firewall.clinic import manifests, running

@@ -17,8 +17,7 @@ from qlop.features.dumps.run.mariadb.server import Mariadb
 from qlop.features.dumps.run.postgresql.server import Postgresql
 from qlop.features.dumps.run.restore import Restorer
 from qlop.features.dumps.run.take import Request, take
-from qlop.model.desired.features.dumps import DatabaseEngine
-from qlop.model.stored_dump import StoredDump
+from qlop.model.features.dumps import DatabaseEngine, StoredDump
 from qlop.remote.guest_shell import SshGuestShell
 from tests.features.dumps import servers
 from tests.features.dumps.servers import Server

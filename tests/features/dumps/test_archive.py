@@ -20,14 +20,20 @@ from qlop.features.dumps.run.directory import Directory
 from qlop.features.dumps.run.failure import DumpError
 from qlop.features.dumps.run.job import Access, Job
 from qlop.features.dumps.run.take import missing_bytes
-from qlop.model.desired.backup_retention import Retention
-from qlop.model.desired.features.dumps import DatabaseEngine, DesiredDump, LocalFolder
-from qlop.model.desired.schedule import parse_schedule
-from qlop.model.history.backup_retention import RetentionApproved
+from qlop.model.features.dumps import (
+    DatabaseEngine,
+    DesiredDump,
+    LocalFolder,
+    RestoreTest,
+    StoredDatabase,
+    StoredDump,
+    StoredFile,
+)
 from qlop.model.history.records import History
 from qlop.model.ids import ClusterName, ServiceName
 from qlop.model.orders import Rename, RenameCluster
-from qlop.model.stored_dump import RestoreTest, StoredDatabase, StoredDump, StoredFile
+from qlop.model.retention import Retention, RetentionApproved
+from qlop.model.schedule import parse_schedule
 from qlop.ports import ErrorKind, PortError
 from tests import builders as b
 from tests.planner.planning import ORDER

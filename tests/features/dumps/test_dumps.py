@@ -14,7 +14,7 @@ from qlop.features.dumps.run import limit
 from qlop.features.dumps.run.database_server import DatabaseServer, Purpose, exchange, feed_of
 from qlop.features.dumps.run.failure import DumpError
 from qlop.features.dumps.run.restore import TEST_COMMENT
-from qlop.model.stored_dump import RestoreTest, StoredDump
+from qlop.model.features.dumps import RestoreTest, StoredDump
 from qlop.ports import PortError
 from tests.e2e.served import wait_until
 from tests.features.dumps import servers, site

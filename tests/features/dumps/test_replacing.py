@@ -23,9 +23,7 @@ from qlop.features.dumps.run.job import Access, Job, JobResult, Restore
 from qlop.features.dumps.run.load_record import LoadRecord
 from qlop.features.dumps.run.postgresql.postgresql_scripts import own_name
 from qlop.features.dumps.run.postgresql.server import database_options
-from qlop.model.desired.features.dumps import LocalFolder
-from qlop.model.dump_status import RestoreRequest
-from qlop.model.stored_dump import RestoreTest, StoredDump
+from qlop.model.features.dumps import LocalFolder, RestoreRequest, RestoreTest, StoredDump
 from tests.e2e.served import wait_until
 from tests.features.dumps import servers, site
 from tests.features.dumps.plan.test_due import NIGHTLY

@@ -22,7 +22,7 @@ from qlop.features.dumps.run.job import (
     VerifyDump,
 )
 from qlop.features.dumps.run.worker import private_key
-from qlop.model.desired.features.dumps import RemoteFolder
+from qlop.model.features.dumps import RemoteFolder
 from tests.e2e.served import wait_until
 from tests.features.dumps import servers
 from tests.features.dumps.plan.test_due import NIGHTLY

@@ -9,10 +9,9 @@ from pvesim.cluster import Cluster
 from pvesim.cluster_spec import DEFAULT_TOKEN
 from pvesim.firewall import incoming
 from qlop.controller.cycle import CycleResult
-from qlop.model.desired.features.firewall import Access, AccessMode
+from qlop.model.features.firewall import Access, AccessMode, AccessStatus
 from qlop.model.ids import ServiceName
-from qlop.model.plan.firewall import AccessStatus
-from qlop.model.plan.verdict import Held, held_in
+from qlop.model.verdict import Held, held_in
 from qlop.ports import Json, Method, PveCall
 from tests.e2e import served
 from tests.scenarios import invariants, orders

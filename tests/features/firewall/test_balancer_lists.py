@@ -5,21 +5,21 @@ from dataclasses import replace
 import pytest
 
 from qlop.features.firewall.plan import balancer_lists, security_group
-from qlop.model.desired.features.balancer import CONFIG_FILE
+from qlop.model.cluster_object import COMMENT, ObservedObject
 from qlop.model.desired.state import Desired
-from qlop.model.guest.guest_file import observed_file, with_mark
-from qlop.model.ids import ServiceName
-from qlop.model.observed.cluster_object import COMMENT, ObservedObject
-from qlop.model.observed.firewall import (
+from qlop.model.features.balancer import CONFIG_FILE
+from qlop.model.features.files import observed_file, with_mark
+from qlop.model.features.firewall import (
     FirewallQuestion,
     FirewallReading,
     GuestFirewall,
     ServiceFirewall,
     access_of,
+    group_rule,
 )
-from qlop.model.observed.reading import Known
-from qlop.model.plan.firewall import group_rule
-from qlop.model.plan.verdict import Held
+from qlop.model.ids import ServiceName
+from qlop.model.reading import Known
+from qlop.model.verdict import Held
 from tests import builders as b
 from tests.features.balancer.manifests import HOST, Edit, desired, second_service
 

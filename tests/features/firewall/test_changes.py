@@ -5,8 +5,8 @@ from pathlib import Path
 
 import pytest
 
-from qlop.model.observed.reading import Unknown
 from qlop.model.plan.plan import PlannedObject
+from qlop.model.reading import Unknown
 from qlop.planner import planner
 from qlop.ports import ErrorKind, PortError
 from qlop.safety.audit import audit

@@ -8,30 +8,33 @@ import pytest
 from qlop.controller.prediction.lookahead import look_ahead
 from qlop.features.firewall.plan import security_group
 from qlop.model.action.action import Verb
+from qlop.model.cluster_object import COMMENT, ObservedObject, mark_text
 from qlop.model.desired.change_policy import REPLACE, ChangeMode
-from qlop.model.desired.features.balancer import Balancer, Route
-from qlop.model.desired.features.firewall import Access, AccessMode, Allowed, Network
 from qlop.model.desired.source_name import source_name
-from qlop.model.guest.guest import Power
-from qlop.model.guest.guest_file import DesiredFile, FileLocation, ports_line, with_mark
-from qlop.model.history.interrupted_creation import InterruptedCreation
-from qlop.model.history.records import Failure, History, Inflight
-from qlop.model.ids import GuestName, ServiceName, VmId
-from qlop.model.observed.cluster_object import COMMENT, ObservedObject, mark_text
-from qlop.model.observed.firewall import (
+from qlop.model.features.balancer import Balancer, Route
+from qlop.model.features.files import DesiredFile, FileLocation, ports_line, with_mark
+from qlop.model.features.firewall import (
+    Access,
+    AccessMode,
+    Allowed,
     FirewallQuestion,
     FirewallReading,
     GuestFirewall,
+    Network,
     ServiceFirewall,
     access_of,
+    group_rule,
 )
+from qlop.model.guest.guest import Power
+from qlop.model.history.interrupted_creation import InterruptedCreation
+from qlop.model.history.records import Failure, History, Inflight
+from qlop.model.ids import GuestName, ServiceName, VmId
 from qlop.model.observed.last_known import KnownGuest
-from qlop.model.observed.reading import Absent, Known, Unknown
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.orders import EVERYTHING, Acknowledge, BreakGlass, Rename, Suspend
-from qlop.model.plan.firewall import group_rule
 from qlop.model.plan.plan import PlanInput
-from qlop.model.plan.verdict import Hold
+from qlop.model.reading import Absent, Known, Unknown
+from qlop.model.verdict import Hold
 from qlop.safety.audit import checked
 from tests import builders as b
 from tests.features.files.plan.test_guest_files import read

@@ -7,23 +7,23 @@ from typing import Any
 import pytest
 
 from qlop.features.firewall.plan.security_group import content_of
-from qlop.model.desired.features.firewall import Access
-from qlop.model.guest.guest import Power
-from qlop.model.ids import ServiceName
-from qlop.model.observed.cluster_object import COMMENT, ObservedObject, mark_text
-from qlop.model.observed.firewall import (
+from qlop.model.cluster_object import COMMENT, ObservedObject, mark_text
+from qlop.model.features.firewall import (
+    Access,
     FirewallQuestion,
     FirewallReading,
     GuestFirewall,
     ServiceFirewall,
     access_of,
+    group_rule,
 )
-from qlop.model.observed.reading import Known
+from qlop.model.guest.guest import Power
+from qlop.model.ids import ServiceName
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.orders import Rename
-from qlop.model.plan.firewall import group_rule
 from qlop.model.plan.plan import PlanInput
-from qlop.model.plan.verdict import Hold
+from qlop.model.reading import Known
+from qlop.model.verdict import Hold
 from tests import builders as b
 from tests.features.firewall import test_plans as plans
 from tests.features.firewall.clinic import GUEST, WARD, manifests, running

@@ -9,12 +9,18 @@ from qlop.features.firewall.plan.security_group import content_of
 from qlop.features.firewall.run.proof import judge
 from qlop.features.firewall.run.read_firewall import parse_log_line
 from qlop.manifest.load import Loaded, load
-from qlop.model.desired.features.firewall import Access, AccessMode, Allowed
 from qlop.model.desired.manifest_files import SourceFile, SourceTree
+from qlop.model.features.firewall import (
+    Access,
+    AccessMode,
+    Allowed,
+    Place,
+    ProbePath,
+    group_name,
+    version_in,
+)
 from qlop.model.guest.health import Answer, Reply
 from qlop.model.ids import ServiceName
-from qlop.model.observed.firewall import group_name, version_in
-from qlop.model.plan.firewall import Place, ProbePath
 from tests.features.firewall.clinic import UNPROBED, manifests
 
 NOW = datetime(2026, 12, 25, 3, tzinfo=UTC)

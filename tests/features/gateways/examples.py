@@ -10,8 +10,8 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
+from qlop.model.features.gateways import GatewayKind, GatewayReport, GatewayStatus, SeenPeer
 from qlop.model.ids import GuestName
-from qlop.model.observed.gateway import GatewayKind, GatewayReport, GatewayStatus, SeenPeer
 from tests.e2e import served
 from tests.guides import blocks
 from tests.virtual_time import BEGAN

@@ -10,7 +10,7 @@ import pytest
 import segno
 
 from pvesim.real.machine import Machine
-from qlop.model.guest.vpn_peer import LIST_PATH
+from qlop.model.features.gateways import LIST_PATH
 from qlop.model.masking import Masker
 from tests.e2e.served import Daemon, run_daemon
 from tests.features.gateways.examples import VPN, audit_trail, wait_until

@@ -16,11 +16,11 @@ from qlop.controller.background import in_background
 from qlop.features.gateways.run.gateway_trail import GatewayTrail
 from qlop.features.gateways.run.gateway_watch import GatewayWatch
 from qlop.features.gateways.show import vpn
+from qlop.model.features.gateways import GatewayEvent
 from qlop.model.guest.guest import Power
 from qlop.model.ids import NodeName, ServiceName, VmId
-from qlop.model.observed.gateway import GatewayEvent
-from qlop.model.plan.verdict import Converged
 from qlop.model.status import BEFORE_FIRST_CYCLE, SubjectStatus
+from qlop.model.verdict import Converged
 from qlop.notify import problems
 from qlop.text.line import plain
 from qlop.wiring import features

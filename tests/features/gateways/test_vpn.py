@@ -9,9 +9,8 @@ import pytest
 from qlop.cli.commands.traffic.gateway_vpn import new_peer
 from qlop.guest_programs import vpn as program
 from qlop.manifest.load import load
-from qlop.model.guest.guest_file import DesiredFile, with_mark
-from qlop.model.guest.vpn_peer import LIST_PATH
-from qlop.model.guest.vpn_routing import RULES_PATH
+from qlop.model.features.files import DesiredFile, with_mark
+from qlop.model.features.gateways import LIST_PATH, RULES_PATH
 from qlop.model.ids import ServiceName
 from qlop.model.plan.plan import PlanInput
 from qlop.planner import planner

@@ -9,7 +9,7 @@ from pvesim.cluster_spec import MirrorFileSpec
 from pvesim.lab import AUTHORIZATION
 from pvesim.messages import SimRequest
 from qlop.journal.memory import MemoryJournal
-from qlop.model.plan.verdict import held_in
+from qlop.model.verdict import held_in
 from tests.faults.daemon_run import DaemonRun
 from tests.simulated.api import InProcessApi
 from tests.simulated.prober import SimProber

@@ -6,8 +6,7 @@ from datetime import timedelta
 from pathlib import Path
 
 from pvesim.real.machine import Machine
-from qlop.model.desired.features.load_tests import DesiredLoadTest
-from qlop.model.history.load_tests import LoadTested, Stage
+from qlop.model.features.load_tests import DesiredLoadTest, LoadTested, Stage
 from qlop.model.ids import GuestName, ServiceName, VmId
 from tests import builders as b
 

@@ -12,11 +12,9 @@ import pytest
 from pvesim.real.machine import Machine
 from pvesim.real.network import closed_network
 from qlop.features.load_tests.run import k6_script
-from qlop.model.desired.features.load_tests import DesiredLoadTest
-from qlop.model.history.load_tests import LoadTested
-from qlop.model.history.restore_tests import TestResult
+from qlop.model.features.load_tests import DesiredLoadTest, LoadTested, Measurement
+from qlop.model.features.restore_tests import TestResult
 from qlop.model.ids import GuestName, VmId
-from qlop.model.plan.load_tests import Measurement
 from qlop.ports import CommandResult
 from tests import builders as b
 from tests.features.load_tests.declared import BEGUN, TEST, install_k6

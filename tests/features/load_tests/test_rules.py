@@ -10,10 +10,9 @@ import pytest
 from qlop.features.load_tests.run import k6_script
 from qlop.features.load_tests.show.report import report_lines
 from qlop.manifest.load import load
-from qlop.model.desired.maintenance_window import CalendarWindow
+from qlop.model.features.load_tests import Figures, LoadTested, LoadTests, Stage
+from qlop.model.features.restore_tests import TestResult
 from qlop.model.guest.guest import Power
-from qlop.model.history.load_tests import Figures, LoadTested, Stage
-from qlop.model.history.restore_tests import TestResult
 from qlop.model.ids import GuestName, OrderId, VmId
 from qlop.model.orders import (
     EVERYTHING,
@@ -26,9 +25,9 @@ from qlop.model.orders import (
     ScopeKind,
     Suspend,
 )
-from qlop.model.plan.load_tests import LoadTests
 from qlop.model.plan.plan import PlanInput
-from qlop.model.plan.verdict import Hold
+from qlop.model.verdict import Hold
+from qlop.model.windows import CalendarWindow
 from qlop.ports import CommandResult
 from qlop.pve.parsers.parse_usage import parse_guest_load
 from qlop.safety.audit import audit, checked

@@ -13,14 +13,14 @@ from qlop.cli.doctor import guest_agents
 from qlop.guests.builder import backoff
 from qlop.model.action.action import Verb
 from qlop.model.check_result import Outcome
-from qlop.model.desired.features.software import DesiredProvision
 from qlop.model.desired.site_policy import Policy
+from qlop.model.features.files import DesiredFile
+from qlop.model.features.software import DesiredProvision
 from qlop.model.guest import agent_limits
-from qlop.model.guest.guest_file import DesiredFile
 from qlop.model.guest.health import AgentCheck
 from qlop.model.history.records import Failure, History
 from qlop.model.ids import ActionId
-from qlop.model.observed.reading import Unknown
+from qlop.model.reading import Unknown
 from qlop.planner import planner
 from tests import builders as b
 from tests.features.software.test_guest_runs import connected

@@ -11,7 +11,7 @@ from pvesim.guests import files
 from qlop.features.software.run.guest_runs import GuestRunner
 from qlop.features.software.run.run_records import RunReader, parse_records
 from qlop.journal import run_output
-from qlop.model.guest.software_run import RunKind, RunState
+from qlop.model.guest.guest_run import RunKind, RunState
 from qlop.model.history.folds.software_fold import place_of
 from qlop.pve.calls.software_scripts import HOME, RECORDS
 from qlop.secrets.store import SecretStore

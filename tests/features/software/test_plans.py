@@ -13,11 +13,10 @@ from qlop.guests.gates.dependency import start_hold
 from qlop.journal.compact import forgettable
 from qlop.model.action.traits import takes_down
 from qlop.model.desired.change_policy import ChangeMode, ChangePolicy
-from qlop.model.desired.features.software import DesiredProvision, DriftMode, OsUpdates
-from qlop.model.desired.maintenance_window import CalendarWindow
+from qlop.model.features.software import DesiredProvision, DriftMode, OsUpdates
+from qlop.model.guest.guest_run import GuestRun, GuestRuns, RunKind, RunState
 from qlop.model.guest.health import Condition
 from qlop.model.guest.impact import Impact
-from qlop.model.guest.software_run import GuestRun, GuestRuns, RunKind, RunState
 from qlop.model.history.folds.fold import fold
 from qlop.model.history.folds.software_fold import run_id
 from qlop.model.history.records import (
@@ -30,10 +29,11 @@ from qlop.model.history.records import (
 )
 from qlop.model.history.trial import TrialResult
 from qlop.model.ids import CycleId, ObjectId, OrderId, ServiceName
-from qlop.model.observed.reading import Known, Unknown
 from qlop.model.orders import BreakGlass, Freeze, Order, Scope, ScopeKind
 from qlop.model.plan.plan import Plan, PlanInput, PlannedAction
-from qlop.model.plan.verdict import Hold, held_in
+from qlop.model.reading import Known, Unknown
+from qlop.model.verdict import Hold, held_in
+from qlop.model.windows import CalendarWindow
 from qlop.safety.audit import audit
 from tests import builders as b
 from tests.planner import planning

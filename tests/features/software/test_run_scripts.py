@@ -14,9 +14,9 @@ from qlop.features.software.run.run_archive import archive
 from qlop.features.software.run.run_records import parse_records
 from qlop.manifest.generated import packages
 from qlop.model.action.action import ProvisionGuest
-from qlop.model.desired.features.software import DesiredProvision
+from qlop.model.features.software import DesiredProvision
 from qlop.model.guest.guest import GuestKind
-from qlop.model.guest.software_run import GuestRun, RunKind, RunState
+from qlop.model.guest.guest_run import GuestRun, RunKind, RunState
 from qlop.model.history.folds.software_fold import run_id
 from qlop.model.ids import GuestName
 from qlop.pve.calls import software_scripts

@@ -5,8 +5,8 @@ from datetime import timedelta
 import pytest
 
 from qlop.manifest.load import load
-from qlop.model.desired.features import survive
 from qlop.model.desired.manifest_files import SourceFile, SourceTree
+from qlop.model.features import survive
 from tests.features.survive.plan.site import CLUSTER, DB, LINE, PLAIN
 
 

@@ -8,9 +8,9 @@ import pytest
 from qlop.features.drain.plan.node_failures import node_failures
 from qlop.features.survive.plan import outlook
 from qlop.features.survive.show.outlook import outlook_text
-from qlop.model.observed.reading import Known, Unknown
-from qlop.model.plan.verdict import Held, Hold
-from qlop.model.survive_status import SurviveState, SurviveStatus
+from qlop.model.features.survive import SurviveState, SurviveStatus
+from qlop.model.reading import Known, Unknown
+from qlop.model.verdict import Held, Hold
 from qlop.pve.migration import parse_groups, parse_limits
 from tests import builders as b
 from tests.features.drain.plan.clusters import cluster, ours, theirs

@@ -7,10 +7,9 @@ import pytest
 
 from qlop.features.survive.show import in_daemon, outlook
 from qlop.journal import record_json
+from qlop.model.features.survive import Failover, SurviveState, SurviveStatus
 from qlop.model.history.records import GuestsSeen
-from qlop.model.history.survive import Failover
 from qlop.model.status import BEFORE_FIRST_CYCLE
-from qlop.model.survive_status import SurviveState, SurviveStatus
 from qlop.notify.problems import Evidence
 from qlop.text import gauge
 from tests.builders import NOW

@@ -9,9 +9,8 @@ import pytest
 from qlop.features.survive.plan.outlook import alert_age
 from qlop.features.survive.run.failover_watch import FailoverWatch
 from qlop.features.survive.show import in_daemon, outlook
-from qlop.model.history.survive import Failover
-from qlop.model.observed.reading import Unknown
-from qlop.model.survive_status import SurviveState
+from qlop.model.features.survive import Failover, SurviveState
+from qlop.model.reading import Unknown
 from qlop.render import history
 from qlop.render.explain import explain, explanation_document, explanation_lines
 from qlop.render.handbook import recovery

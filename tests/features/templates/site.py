@@ -6,7 +6,7 @@ import inspect
 import re
 from dataclasses import replace
 
-from qlop.model.plan.verdict import held_in
+from qlop.model.verdict import held_in
 from tests.scenarios import setup_token, stage, story
 from tests.scenarios.story import Expectation, Step
 from tests.virtual_time import now_s

@@ -6,8 +6,8 @@ import pytest
 
 from qlop.features.templates.plan.clone_test import _fault
 from qlop.guests.ownership.built_templates import TemplateVm
-from qlop.model.guest.template_boot import BootReport
-from qlop.model.guest.template_mark import Build, Stage
+from qlop.model.features.templates import BootReport
+from qlop.model.guest.build_mark import Build, Stage
 from qlop.model.units import GIB
 from tests import builders as b
 

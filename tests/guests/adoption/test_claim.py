@@ -8,11 +8,11 @@ from qlop.model.action.action import ConfigureGuest
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.owner_mark import signed_description
 from qlop.model.ids import ClusterName, NodeName, OrderId, VmId
-from qlop.model.observed.reading import Unknown
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.orders import Claim
 from qlop.model.plan.plan import Plan
-from qlop.model.plan.verdict import Hold
+from qlop.model.reading import Unknown
+from qlop.model.verdict import Hold
 from tests import builders as b
 from tests.planner import planning
 

@@ -15,7 +15,7 @@ from qlop.model.action.action_id import approval_key
 from qlop.model.desired.state import Desired
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.impact import Impact
-from qlop.model.guest.line import Turn
+from qlop.model.guest.lineage import Turn
 from qlop.model.guest.owner_mark import OwnerMark, parse_mark
 from qlop.model.history.records import GuestsSeen, History, JournalRecord
 from qlop.model.history.renamed_records import renamed_records
@@ -33,7 +33,7 @@ from qlop.model.orders import (
     RenameCluster,
 )
 from qlop.model.plan.plan import Plan, ProposedAction
-from qlop.model.plan.verdict import Hold
+from qlop.model.verdict import Hold
 from qlop.safety.orders import is_approved
 from tests import builders as b
 from tests.planner import planning

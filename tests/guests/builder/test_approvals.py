@@ -14,7 +14,7 @@ from qlop.model.ids import ActionId, OrderId
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.orders import EVERYTHING, Approve, BreakGlass, Order, Scope, ScopeKind, approval_id
 from qlop.model.plan.plan import Plan
-from qlop.model.plan.verdict import Held, Hold
+from qlop.model.verdict import Held, Hold
 from tests import builders as b
 from tests.planner import planning
 from tests.planner.change_policies import (

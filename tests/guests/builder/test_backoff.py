@@ -13,8 +13,8 @@ from qlop.model.guest.guest import Power
 from qlop.model.history.folds.fold import fold
 from qlop.model.history.records import Failure, History, JournalRecord, Outcome, Repetition
 from qlop.model.ids import ActionId
-from qlop.model.plan.verdict import Held, Hold
 from qlop.model.text import sentence
+from qlop.model.verdict import Held, Hold
 from qlop.planner import planner
 from tests import builders as b
 from tests.planner import planning

@@ -4,17 +4,17 @@ from dataclasses import replace
 
 import pytest
 
-from qlop.model.action.action import MigrateGuest, MigrationMode
+from qlop.model.action.action import MigrateGuest
 from qlop.model.desired.change_policy import ChangePolicy
 from qlop.model.desired.state import DesiredGuest, Placement
-from qlop.model.guest.guest import Disk, GuestKind, Power
+from qlop.model.guest.guest import Disk, GuestKind, MigrationMode, Power
 from qlop.model.guest.impact import Impact
 from qlop.model.ids import GuestName, NodeName, ServiceName, StorageId
 from qlop.model.observed.node import ObservedNode, ObservedStorage
-from qlop.model.observed.reading import Unknown
 from qlop.model.observed.state import ObservedGuest
-from qlop.model.plan.verdict import Hold
+from qlop.model.reading import Unknown
 from qlop.model.units import GIB
+from qlop.model.verdict import Hold
 from tests import builders as b
 from tests.planner import planning
 

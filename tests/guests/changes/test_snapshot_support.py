@@ -11,8 +11,8 @@ from qlop.guests.ownership import ownership
 from qlop.model.guest.guest import Disk, GuestKind
 from qlop.model.ids import StorageId
 from qlop.model.observed.node import ObservedStorage
-from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.state import Observed
+from qlop.model.reading import Known, Unknown
 from qlop.model.units import GIB
 from tests import builders as b
 from tests.planner import three_replicas

@@ -12,10 +12,10 @@ from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.owner_mark import mark_text
 from qlop.model.ids import GuestName
-from qlop.model.observed.reading import Absent, Known, Unknown
 from qlop.model.observed.state import ObservedGuest, ObservedSnapshot
 from qlop.model.orders import approval_id
-from qlop.model.plan.verdict import Hold
+from qlop.model.reading import Absent, Known, Unknown
+from qlop.model.verdict import Hold
 from tests import builders as b
 from tests.features.backups.plan.retention.approved import with_approvals
 from tests.planner import planning

@@ -6,7 +6,7 @@ from typing import Any
 
 from pvesim import cluster_spec
 from pvesim.core.engine import World
-from qlop.model.plan.verdict import Held
+from qlop.model.verdict import Held
 from tests.manifest import trees
 from tests.scenarios.invariants import Invariants
 from tests.scenarios.stage import play

@@ -12,8 +12,8 @@ from qlop.model.guest.impact import Impact
 from qlop.model.history.records import Finished, Outcome
 from qlop.model.ids import ActionId
 from qlop.model.observed.state import ObservedGuest
-from qlop.model.plan.verdict import Act, Converged, Held, Hold
 from qlop.model.units import GIB
+from qlop.model.verdict import Act, Converged, Held, Hold
 from tests import builders as b
 from tests.planner import planning
 from tests.planner.change_policies import (

@@ -3,8 +3,8 @@
 import pytest
 
 from qlop.guests.config.can_start import bridge_problem
-from qlop.model.observed.reading import Known
-from qlop.model.plan.verdict import Hold
+from qlop.model.reading import Known
+from qlop.model.verdict import Hold
 from qlop.ports import Json
 from qlop.pve.parsers.parse_site import parse_bridges
 from tests.guests.config.building import CLONE, CONTAINER, build

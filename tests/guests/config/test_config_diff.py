@@ -14,7 +14,7 @@ from qlop.model.guest.owner_mark import signed_description
 from qlop.model.ids import GuestName, PoolId
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import Change, PlannedAction
-from qlop.model.plan.verdict import Hold
+from qlop.model.verdict import Hold
 from tests import builders as b
 from tests.planner import planning
 

@@ -18,8 +18,8 @@ from qlop.model.guest.owner_mark import (
 from qlop.model.ids import GuestName, StorageId
 from qlop.model.observed.state import GuestConfig
 from qlop.model.plan.plan import Plan
-from qlop.model.plan.verdict import Converged, Hold
 from qlop.model.units import GIB
+from qlop.model.verdict import Converged, Hold
 from tests import builders as b
 from tests.guests.config.test_config_diff import write
 from tests.guests.ownership.test_ownership import journal_of_clone

@@ -11,8 +11,8 @@ from qlop.model.desired.state import DesiredDisk
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.history.records import Failure, History, Repetition
 from qlop.model.plan.plan import Plan
-from qlop.model.plan.verdict import Hold
 from qlop.model.units import GIB
+from qlop.model.verdict import Hold
 from tests import builders as b
 from tests.planner import planning
 

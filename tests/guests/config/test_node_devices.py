@@ -10,9 +10,9 @@ from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.impact import Impact
 from qlop.model.ids import NodeName
 from qlop.model.observed.mappings import ResourceMapping
-from qlop.model.observed.reading import Known
-from qlop.model.plan.verdict import Hold
 from qlop.model.privileges import Feature
+from qlop.model.reading import Known
+from qlop.model.verdict import Hold
 from qlop.planner import live_check, required_privileges
 from tests import builders as b
 from tests.guests.config.building import CLONE, CONTAINER, build

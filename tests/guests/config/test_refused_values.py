@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from qlop.model.plan.verdict import Hold
+from qlop.model.verdict import Hold
 from tests import builders as b
 from tests.guests.config.building import CLONE, build
 from tests.laws.recovery.clinic import Clinic, vm

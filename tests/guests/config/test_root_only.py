@@ -10,9 +10,9 @@ from qlop.model.desired.change_policy import UNUSED_GUEST_POLICY, ChangeMode
 from qlop.model.desired.state import DesiredDisk, DesiredGuest, EmptySource
 from qlop.model.guest.guest import Disk, GuestKind, OptionValue, Power
 from qlop.model.history.records import JournalRecord
-from qlop.model.observed.reading import Known
 from qlop.model.observed.state import GuestConfig
-from qlop.model.plan.verdict import Hold
+from qlop.model.reading import Known
+from qlop.model.verdict import Hold
 from tests import builders as b
 from tests.planner import planning
 

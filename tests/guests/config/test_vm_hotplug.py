@@ -9,8 +9,8 @@ from qlop.model.desired.state import DesiredDisk
 from qlop.model.guest import hotplug
 from qlop.model.guest.impact import Impact
 from qlop.model.plan.plan import Plan
-from qlop.model.plan.verdict import held_in
 from qlop.model.units import GIB, MIB
+from qlop.model.verdict import held_in
 from qlop.render.plan import plan_document, plan_lines
 from tests import builders as b
 from tests.planner import planning

@@ -10,8 +10,8 @@ from qlop.model.action.action import RestoreGuest
 from qlop.model.desired.state import BackupSource, DesiredDisk, Identity, Placement
 from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import NodeName, StorageId
-from qlop.model.observed.reading import Known
 from qlop.model.observed.state import BackupContent, Observed
+from qlop.model.reading import Known
 from qlop.model.units import GIB
 from qlop.pve.parsers.parse_backup_content import parse_backup_config
 from tests import builders as b

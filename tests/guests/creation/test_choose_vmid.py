@@ -8,7 +8,7 @@ from qlop.model.desired.state import CloneSource, DesiredGuest
 from qlop.model.ids import StorageId, VmId
 from qlop.model.observed.vmid_uses import StoredVolume, VmidUses
 from qlop.model.plan.plan import Plan
-from qlop.model.plan.verdict import Hold
+from qlop.model.verdict import Hold
 from tests import builders as b
 from tests.planner import planning
 

@@ -29,8 +29,8 @@ from qlop.model.ids import GuestName, PoolId, StorageId, VmId
 from qlop.model.observed.node import ObservedStorage
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import Plan, PlannedAction
-from qlop.model.plan.verdict import Held, Hold
 from qlop.model.units import GIB
+from qlop.model.verdict import Held, Hold
 from tests import builders as b
 from tests.planner import planning
 

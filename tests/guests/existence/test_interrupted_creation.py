@@ -11,7 +11,7 @@ from qlop.model.history.folds.fold import fold
 from qlop.model.history.records import Dispatched, Finished, JournalRecord, Outcome
 from qlop.model.ids import Upid
 from qlop.model.observed.state import ObservedGuest, ObservedTask
-from qlop.model.plan.verdict import Hold
+from qlop.model.verdict import Hold
 from tests import builders as b
 from tests.planner import planning
 

@@ -14,7 +14,7 @@ from qlop.model.ids import OrderId, ServiceName, Upid, VmId
 from qlop.model.observed.state import Observed, ObservedTask
 from qlop.model.orders import ConfirmMissing, Order
 from qlop.model.plan.plan import Plan, PlanInput
-from qlop.model.plan.verdict import Hold
+from qlop.model.verdict import Hold
 from qlop.planner import planner
 from qlop.safety.audit import audit
 from tests import builders as b

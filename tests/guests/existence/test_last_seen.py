@@ -10,8 +10,8 @@ from qlop.model.history.folds.fold import fold
 from qlop.model.history.records import GuestsSeen, JournalRecord
 from qlop.model.ids import VmId
 from qlop.model.observed.last_known import VanishedGuest
-from qlop.model.observed.reading import Unknown
 from qlop.model.observed.state import ObservedGuest
+from qlop.model.reading import Unknown
 from tests import builders as b
 from tests.planner import planning
 

@@ -13,11 +13,11 @@ from qlop.model.history.folds.fold import fold
 from qlop.model.history.records import JournalRecord
 from qlop.model.ids import OrderId, Upid, VmId
 from qlop.model.observed.last_known import Deletion
-from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.state import Observed, ObservedBackup, ObservedGuest, ObservedTask
 from qlop.model.orders import Order, Recreate
 from qlop.model.plan.plan import Plan
-from qlop.model.plan.verdict import Hold
+from qlop.model.reading import Known, Unknown
+from qlop.model.verdict import Hold
 from tests import builders as b
 from tests.planner import planning
 

@@ -15,9 +15,9 @@ from qlop.model.history.records import (
     Outcome,
 )
 from qlop.model.ids import ActionId, GuestName
-from qlop.model.observed.reading import Unknown
 from qlop.model.observed.state import Observed, ObservedGuest
-from qlop.model.plan.verdict import Held, Hold
+from qlop.model.reading import Unknown
+from qlop.model.verdict import Held, Hold
 from tests import builders as b
 from tests.planner import planning
 

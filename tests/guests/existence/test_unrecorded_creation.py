@@ -11,8 +11,8 @@ from qlop.model.history.records import Dispatched, History
 from qlop.model.ids import Upid, VmId
 from qlop.model.observed.state import ObservedTask
 from qlop.model.plan.plan import Plan
-from qlop.model.plan.verdict import Hold
 from qlop.model.units import GIB
+from qlop.model.verdict import Hold
 from qlop.planner import planner
 from tests import builders as b
 from tests.planner import planning

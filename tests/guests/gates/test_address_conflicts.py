@@ -8,9 +8,9 @@ from qlop.model.action.action import Verb
 from qlop.model.desired.state import DesiredGuest, DesiredNic
 from qlop.model.guest.guest import Power
 from qlop.model.history.records import JournalRecord
-from qlop.model.observed.reading import Unknown
 from qlop.model.observed.state import ObservedGuest
-from qlop.model.plan.verdict import Hold
+from qlop.model.reading import Unknown
+from qlop.model.verdict import Hold
 from tests import builders as b
 from tests.planner import planning
 

@@ -13,10 +13,10 @@ from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition
 from qlop.model.history.records import JournalRecord
 from qlop.model.ids import GuestName
-from qlop.model.observed.reading import Unknown
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import Plan
-from qlop.model.plan.verdict import Act, Hold
+from qlop.model.reading import Unknown
+from qlop.model.verdict import Act, Hold
 from tests import builders as b
 from tests.planner import planning, three_replicas
 

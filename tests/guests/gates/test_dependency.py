@@ -13,7 +13,7 @@ from qlop.model.guest.health import Condition
 from qlop.model.history.records import Finished, JournalRecord, Outcome
 from qlop.model.ids import ActionId, ServiceName, VmId
 from qlop.model.observed.state import Observed, ObservedGuest
-from qlop.model.plan.verdict import Hold
+from qlop.model.verdict import Hold
 from tests import builders as b
 from tests.planner import planning, three_replicas
 

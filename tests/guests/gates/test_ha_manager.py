@@ -9,9 +9,9 @@ from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.changes import ha_move, replication_targets
 from qlop.model.action.action import EditObject, ShutdownGuest, StartGuest
 from qlop.model.guest.guest import Power
-from qlop.model.observed.reading import Known
 from qlop.model.observed.replication import ReplicationJob
-from qlop.model.plan.verdict import Hold
+from qlop.model.reading import Known
+from qlop.model.verdict import Hold
 from qlop.planner.planner import plan
 from tests import builders as b
 from tests.safety.one_action import seen

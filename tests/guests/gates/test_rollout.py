@@ -10,7 +10,7 @@ from qlop.model.desired.rollout import Update
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition
 from qlop.model.observed.state import ObservedGuest
-from qlop.model.plan.verdict import Hold
+from qlop.model.verdict import Hold
 from tests import builders as b
 from tests.planner import planning, three_replicas
 from tests.planner.three_replicas import desired, guest, observed, plan

@@ -18,9 +18,9 @@ from qlop.model.history.records import (
     Outcome,
 )
 from qlop.model.ids import ClusterName, ServiceName, Upid, VmId
-from qlop.model.observed.reading import Unknown
 from qlop.model.observed.state import ObservedGuest
-from qlop.model.plan.verdict import Hold
+from qlop.model.reading import Unknown
+from qlop.model.verdict import Hold
 from tests import builders as b
 from tests.planner import planning
 

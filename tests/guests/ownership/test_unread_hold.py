@@ -1,7 +1,7 @@
 """The hold for unreadable guests says "could not be read" only after a read has failed."""
 
-from qlop.model.observed.reading import CHANGED, Unknown
-from qlop.model.plan.verdict import Held, Hold
+from qlop.model.reading import CHANGED, Unknown
+from qlop.model.verdict import Held, Hold
 from tests import builders as b
 from tests.planner import planning
 

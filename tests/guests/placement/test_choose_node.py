@@ -11,8 +11,8 @@ from qlop.model.ids import NodeName, ServiceName, StorageId
 from qlop.model.observed.node import ObservedNode
 from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.plan.plan import Plan
-from qlop.model.plan.verdict import Hold
 from qlop.model.units import GIB
+from qlop.model.verdict import Hold
 from tests import builders as b
 from tests.planner import planning
 

@@ -18,10 +18,10 @@ from qlop.model.desired.state import (
 from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import NodeName, StorageId, VmId
 from qlop.model.observed.node_offers import Site
-from qlop.model.observed.reading import Unknown
 from qlop.model.observed.state import ObservedGuest
-from qlop.model.plan.verdict import Hold
+from qlop.model.reading import Unknown
 from qlop.model.units import GIB
+from qlop.model.verdict import Hold
 from tests import builders as b
 from tests.planner import planning
 

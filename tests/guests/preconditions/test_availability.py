@@ -5,7 +5,7 @@ import pytest
 from qlop.model.desired.site_policy import Policy, Prune, Pruning
 from qlop.model.desired.state import Desired
 from qlop.model.observed.state import Observed
-from qlop.model.plan.verdict import Hold
+from qlop.model.verdict import Hold
 from tests import builders as b
 from tests.planner import planning
 from tests.planner.test_existing_guest import task

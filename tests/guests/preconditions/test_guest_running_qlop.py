@@ -8,10 +8,10 @@ from qlop.model.desired.state import DesiredNic, Placement
 from qlop.model.guest.guest import Power
 from qlop.model.ids import VmId
 from qlop.model.observed.own_machine import OwnMachine
-from qlop.model.observed.reading import Unknown
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import Plan
-from qlop.model.plan.verdict import Hold
+from qlop.model.reading import Unknown
+from qlop.model.verdict import Hold
 from qlop.planner import planner
 from qlop.safety.audit import audit
 from tests import builders as b

@@ -12,8 +12,8 @@ from qlop.model.history.folds.fold import fold
 from qlop.model.history.observation_lag import as_of_observation
 from qlop.model.history.records import Dispatched, Finished, Intended, JournalRecord, Outcome
 from qlop.model.ids import GuestName, Upid
-from qlop.model.plan.verdict import Held, Hold
 from qlop.model.units import GIB
+from qlop.model.verdict import Held, Hold
 from tests import builders as b
 from tests.planner import planning
 

@@ -11,9 +11,9 @@ from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.health import Condition, Health
 from qlop.model.history.folds.fold import fold
 from qlop.model.ids import NodeName, Upid
-from qlop.model.observed.reading import Known
 from qlop.model.observed.state import ObservedGuest, ObservedSnapshot, ObservedTask
-from qlop.model.plan.verdict import Held, Hold
+from qlop.model.reading import Known
+from qlop.model.verdict import Held, Hold
 from tests import builders as b
 from tests.planner import planning
 from tests.planner.test_existing_guest import task

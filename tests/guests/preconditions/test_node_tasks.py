@@ -9,7 +9,7 @@ from qlop.model.desired.site_policy import Policy, Prune, Pruning
 from qlop.model.guest.guest import Power
 from qlop.model.ids import NodeName, Upid
 from qlop.model.observed.state import ObservedGuest, ObservedTask
-from qlop.model.plan.verdict import Hold
+from qlop.model.verdict import Hold
 from tests import builders as b
 from tests.planner import planning
 

@@ -7,7 +7,7 @@ from qlop.model.guest.guest import Power
 from qlop.model.ids import NodeName, OrderId
 from qlop.model.orders import EVERYTHING, Freeze, Order, Scope, ScopeKind, Suspend
 from qlop.model.plan.plan import Plan
-from qlop.model.plan.verdict import Converged, Held, Hold
+from qlop.model.verdict import Converged, Held, Hold
 from tests import builders as b
 from tests.planner import planning
 

@@ -6,7 +6,7 @@ from datetime import timedelta
 from qlop.model.desired.site_policy import BackupNeed, Policy, Prune, Pruning
 from qlop.model.guest.guest import Power
 from qlop.model.plan.plan import PlanInput
-from qlop.model.plan.verdict import Hold
+from qlop.model.verdict import Hold
 from qlop.planner import planner
 from qlop.safety.audit import audit
 from tests import builders as b

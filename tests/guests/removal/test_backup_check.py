@@ -3,9 +3,9 @@
 from dataclasses import replace
 
 from qlop.model.ids import ClusterName
-from qlop.model.observed.reading import Known
 from qlop.model.observed.state import BackupContent
-from qlop.model.plan.verdict import Hold
+from qlop.model.reading import Known
+from qlop.model.verdict import Hold
 from tests import builders as b
 from tests.planner import planning
 from tests.planner import test_removed_guest as removed

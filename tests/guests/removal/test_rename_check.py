@@ -13,8 +13,8 @@ from qlop.model.ids import GuestName, OrderId, VmId
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.orders import Approve
 from qlop.model.plan.plan import Plan
-from qlop.model.plan.verdict import Hold
 from qlop.model.units import GIB
+from qlop.model.verdict import Hold
 from tests import builders as b
 from tests.planner import planning
 

@@ -10,18 +10,18 @@ from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.creation.restored_content import kept_build
 from qlop.model.action.action import Verb
 from qlop.model.desired.change_policy import REPLACE, ChangeMode, ChangePolicy
-from qlop.model.desired.features.load_tests import DesiredLoadTest
-from qlop.model.desired.maintenance_window import CalendarWindow
 from qlop.model.desired.site_policy import Fuse, Policy, Prune, Pruning
 from qlop.model.desired.user_data_name import with_user_data
+from qlop.model.features.load_tests import DesiredLoadTest
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.health import Condition
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.owner_mark import parse_mark
 from qlop.model.history.records import Reservation
-from qlop.model.observed.reading import Unknown
 from qlop.model.observed.state import BackupContent
-from qlop.model.plan.verdict import Hold
+from qlop.model.reading import Unknown
+from qlop.model.verdict import Hold
+from qlop.model.windows import CalendarWindow
 from qlop.render.explain import explain, explanation_lines
 from tests import builders as b
 from tests.guests.replacement.followers import (

@@ -18,11 +18,11 @@ from qlop.model.guest.guest import Disk, GuestKind, OptionValue, Power
 from qlop.model.guest.impact import Impact
 from qlop.model.history.folds.fold import fold
 from qlop.model.ids import GuestName, NodeName
-from qlop.model.observed.reading import Known
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import Plan
-from qlop.model.plan.verdict import Converged, Hold
+from qlop.model.reading import Known
 from qlop.model.units import GIB
+from qlop.model.verdict import Converged, Hold
 from qlop.planner import planner
 from qlop.safety.audit import audit
 from tests import builders as b

@@ -9,14 +9,14 @@ from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.existence import own_backups
 from qlop.model.action.action import ConfigureGuest
 from qlop.model.guest.guest import Power
-from qlop.model.guest.line import TURNS_MAX, extended, in_use_at, line_text, parse_line
+from qlop.model.guest.lineage import TURNS_MAX, extended, in_use_at, line_text, parse_line
 from qlop.model.ids import VmId
 from qlop.model.observed.migration import HaRule, NodeLimits
-from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.replication import ReplicationJob
 from qlop.model.observed.state import BackupContent, ObservedGuest
 from qlop.model.orders import Claim
-from qlop.model.plan.verdict import Hold
+from qlop.model.reading import Known, Unknown
+from qlop.model.verdict import Hold
 from tests import builders as b
 from tests.laws.data_safety.test_line import play, steps_of
 from tests.laws.support.swapped_site import Manifest

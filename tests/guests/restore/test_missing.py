@@ -11,11 +11,11 @@ from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.owner_mark import parse_mark
 from qlop.model.history.records import Dispatched, JournalRecord
 from qlop.model.ids import OrderId, StorageId, Upid
-from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.state import BackupContent, Observed, ObservedGuest
 from qlop.model.orders import Restore
 from qlop.model.plan.plan import Plan
-from qlop.model.plan.verdict import Hold
+from qlop.model.reading import Known, Unknown
+from qlop.model.verdict import Hold
 from tests import builders as b
 from tests.planner import planning
 

@@ -15,7 +15,7 @@ from qlop.model.history.records import Intended, JournalRecord
 from qlop.model.history.trial import TrialResult
 from qlop.model.ids import ServiceName
 from qlop.model.observed.state import ObservedGuest
-from qlop.model.plan.verdict import Hold
+from qlop.model.verdict import Hold
 from qlop.planner import planner
 from qlop.safety.audit import audit
 from tests import builders as b

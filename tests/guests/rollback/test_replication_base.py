@@ -8,10 +8,10 @@ import pytest
 from qlop.model.action.action import Verb
 from qlop.model.history.trial import TrialResult, TrialRole
 from qlop.model.ids import NodeName
-from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.replication import ReplicationJob, ReplicationJobs
 from qlop.model.plan.plan import Plan
-from qlop.model.plan.verdict import Converged, Hold
+from qlop.model.reading import Known, Unknown
+from qlop.model.verdict import Converged, Hold
 from tests import builders as b
 from tests.planner import planning, three_replicas
 from tests.planner.three_replicas import AUTO, ended, guest, judged, observed, snapshot, vmid

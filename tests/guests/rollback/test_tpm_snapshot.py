@@ -10,10 +10,10 @@ from qlop.model.action.action import Verb
 from qlop.model.guest.guest import Power
 from qlop.model.history.records import Finished, JournalRecord
 from qlop.model.history.trial import TrialResult, TrialRole
-from qlop.model.observed.reading import Known
 from qlop.model.observed.state import ObservedSnapshot
 from qlop.model.plan.plan import Plan
-from qlop.model.plan.verdict import Converged
+from qlop.model.reading import Known
+from qlop.model.verdict import Converged
 from tests import builders as b
 from tests.planner import planning, three_replicas
 from tests.planner.three_replicas import AUTO, ended, guest, judged, observed, snapshot

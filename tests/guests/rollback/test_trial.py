@@ -19,7 +19,7 @@ from qlop.model.guest.health import Condition
 from qlop.model.history.records import JournalRecord
 from qlop.model.history.trial import TrialResult, TrialRole
 from qlop.model.plan.plan import Plan
-from qlop.model.plan.verdict import Converged, Hold
+from qlop.model.verdict import Converged, Hold
 from tests import builders as b
 from tests.planner import planning, three_replicas
 from tests.planner.three_replicas import AUTO, guest, judged, observed, snapshot, tried

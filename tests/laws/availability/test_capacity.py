@@ -9,8 +9,8 @@ from qlop.model.action.action import CloneGuest, CreateGuest, GuestAction, Migra
 from qlop.model.guest.guest import Power
 from qlop.model.ids import NodeName, StorageId, VmId
 from qlop.model.observed.node import ObservedStorage
-from qlop.model.observed.reading import Known
 from qlop.model.observed.state import ObservedGuest
+from qlop.model.reading import Known
 from qlop.model.units import GIB
 from qlop.planner import planner
 from tests.laws.support.owners import is_ours

@@ -8,11 +8,10 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from qlop.features.drain.plan.node_failures import node_failures
+from qlop.model.features.drain import NO_SERVICE, DrainState, Home, MoveState
 from qlop.model.guest.guest import GuestKind, Power
-from qlop.model.history.drain import NO_SERVICE, Home
 from qlop.model.ids import VmId
 from qlop.model.observed.own_machine import OwnMachine
-from qlop.model.plan.drain import DrainState, MoveState
 from qlop.model.plan.plan import Plan
 from tests import builders as b
 from tests.features.drain.plan.clusters import DRAIN, audited, cluster, ours, targets, theirs

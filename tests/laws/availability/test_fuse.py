@@ -3,15 +3,10 @@
 import pytest
 from hypothesis import given
 
-from qlop.model.action.action import (
-    DestroyGuest,
-    MigrateGuest,
-    MigrationMode,
-    RebootGuest,
-    ShutdownGuest,
-)
+from qlop.model.action.action import DestroyGuest, MigrateGuest, RebootGuest, ShutdownGuest
+from qlop.model.guest.guest import MigrationMode
 from qlop.model.plan.plan import Plan
-from qlop.model.plan.verdict import Held, Hold
+from qlop.model.verdict import Held, Hold
 from qlop.planner import planner
 from tests.laws.support.owners import is_ours
 from tests.laws.support.reach import MORE_EXAMPLES, CaseCounter, requires_cases

@@ -9,12 +9,12 @@ import pytest
 
 from qlop.features.backups.run.backup_status import backups
 from qlop.features.backups.show.backups import backup_lines
-from qlop.model.backup_status import BackupState
-from qlop.model.dump_status import DumpStatus
 from qlop.model.evidence import AGE_MAX, NEEDS, Fact, Word
+from qlop.model.features.backups import BackupState
+from qlop.model.features.dumps import DumpStatus
+from qlop.model.features.restore_tests import RestoreTested, TestResult
+from qlop.model.features.survive import SurviveState, SurviveStatus
 from qlop.model.green_words import proven
-from qlop.model.history.restore_tests import RestoreTested, TestResult
-from qlop.model.survive_status import SurviveState, SurviveStatus
 from qlop.notify import problems
 from qlop.ports import port_error
 from qlop.render.explain import explain, explanation_document, explanation_lines

@@ -8,7 +8,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from qlop.model.action.action import ResetGuest, RestartGuest, RestartUnit
-from qlop.model.desired.features.healing import HealingMode
+from qlop.model.features.healing import HealingMode
 from qlop.model.guest.health import Condition, Health
 from qlop.model.history.records import JournalRecord
 from qlop.model.ids import GuestName

@@ -8,18 +8,16 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
+from qlop.model import windows
 from qlop.model.action.action import MigrateGuest, RebootGuest, ShutdownGuest
 from qlop.model.action.action_id import approval_key
 from qlop.model.active_orders import in_force
-from qlop.model.desired import maintenance_times
 from qlop.model.desired.change_policy import ChangeMode, ChangePolicy
-from qlop.model.desired.maintenance_window import Blackout
 from qlop.model.desired.rollout import Update
 from qlop.model.desired.site_policy import Budget
 from qlop.model.guest.impact import Impact
 from qlop.model.history.trial import TrialRole
 from qlop.model.ids import ActionId, OrderId
-from qlop.model.observed.reading import Known
 from qlop.model.orders import (
     EVERYTHING,
     Acknowledge,
@@ -33,7 +31,9 @@ from qlop.model.orders import (
     approval_id,
 )
 from qlop.model.plan.plan import Plan, PlanInput, PlannedAction
-from qlop.model.plan.verdict import Held, Hold
+from qlop.model.reading import Known
+from qlop.model.verdict import Held, Hold
+from qlop.model.windows import Blackout
 from qlop.planner import planner
 from tests import builders as b
 from tests.laws.support.busy_worlds import busy_worlds
@@ -215,7 +215,7 @@ def check_permissions(world: World) -> set[str]:
             case ChangeMode.DO:
                 met.add("done")
             case ChangeMode.WINDOW:
-                assert emergency or maintenance_times.is_open(want.windows, dark, source.now)
+                assert emergency or windows.is_open(want.windows, dark, source.now)
                 met.add("emergency" if emergency else "in_its_window")
             case ChangeMode.ASK:
                 assert emergency or _approved(source, approval_key(planned.action))

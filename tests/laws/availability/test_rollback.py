@@ -14,7 +14,7 @@ from qlop.model.history.folds.fold import fold
 from qlop.model.history.records import Finished, Intended, Outcome
 from qlop.model.history.trial import TrialJudged, TrialResult, TrialRole, is_visible
 from qlop.model.ids import ServiceName
-from qlop.model.plan.verdict import Converged, Held, Hold
+from qlop.model.verdict import Converged, Held, Hold
 from tests import virtual_time
 from tests.laws.support.reach import CaseCounter, requires_cases
 from tests.laws.support.trials import (

@@ -6,14 +6,8 @@ from zoneinfo import ZoneInfo
 from hypothesis import assume, example, given
 from hypothesis import strategies as st
 
-from qlop.model.desired import maintenance_times
-from qlop.model.desired.maintenance_window import (
-    Blackout,
-    CalendarWindow,
-    CronWindow,
-    Window,
-    parse_cron,
-)
+from qlop.model import windows
+from qlop.model.windows import Blackout, CalendarWindow, CronWindow, Window, parse_cron
 
 ZONES = st.sampled_from(
     ["Europe/Berlin", "America/New_York", "Asia/Jakarta", "Australia/Lord_Howe", "UTC"]
@@ -91,20 +85,18 @@ GIVEN = st.tuples(st.lists(WINDOWS, max_size=3), st.lists(blackouts(), max_size=
 def test_window_changes_exactly_at_the_announced_time(
     calendar: tuple[list[Window], list[Blackout]], now: datetime, share: float
 ) -> None:
-    state = maintenance_times.is_open(*calendar, now)
-    change = maintenance_times.next_change(*calendar, now)
+    state = windows.is_open(*calendar, now)
+    change = windows.next_change(*calendar, now)
     assume(change is not None)
     assert change is not None
     between = now + (change - now) * share
 
     assert change > now
-    assert maintenance_times.is_open(*calendar, between) is state
-    assert maintenance_times.is_open(*calendar, change - timedelta(microseconds=1)) is state
+    assert windows.is_open(*calendar, between) is state
+    assert windows.is_open(*calendar, change - timedelta(microseconds=1)) is state
     # For windows that overlap without end, the result is a time far ahead at which to check again.
     # Three of these have at most 24 changes a day, and 500 changes are checked.
-    assert maintenance_times.is_open(*calendar, change) is not state or change - now > timedelta(
-        days=20
-    )
+    assert windows.is_open(*calendar, change) is not state or change - now > timedelta(days=20)
 
 
 @given(WINDOWS.filter(lambda one: isinstance(one, CalendarWindow)), INSTANTS)
@@ -126,7 +118,7 @@ def test_window_follows_local_time(window: Window, now: datetime) -> None:
         begun = today in window.weekdays and clock >= window.start
         expected = begun or (yesterday in window.weekdays and clock < window.end)
 
-    assert maintenance_times.is_open([window], (), now) is expected
+    assert windows.is_open([window], (), now) is expected
 
 
 def _is_plain(wall: datetime) -> bool:
@@ -139,6 +131,4 @@ def _is_plain(wall: datetime) -> bool:
 
 @given(WINDOWS, blackouts(), INSTANTS)
 def test_blackout_never_opens_a_window(window: Window, dark: Blackout, now: datetime) -> None:
-    assert maintenance_times.is_open([window], [dark], now) <= maintenance_times.is_open(
-        [window], (), now
-    )
+    assert windows.is_open([window], [dark], now) <= windows.is_open([window], (), now)

@@ -8,10 +8,10 @@ from dataclasses import replace
 from typing_extensions import override
 
 from qlop.controller.cycle import CycleResult
-from qlop.model.backup_status import BackupState
-from qlop.model.history.restore_tests import RestoreTested, TestResult
-from qlop.model.plan.verdict import held_in
+from qlop.model.features.backups import BackupState
+from qlop.model.features.restore_tests import RestoreTested, TestResult
 from qlop.model.status import Status
+from qlop.model.verdict import held_in
 from tests.laws.blindness.blind_api import BlindApi, Fault
 from tests.laws.blindness.law import Outcome, nones
 from tests.scenarios import stage, story

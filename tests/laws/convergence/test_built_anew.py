@@ -22,7 +22,7 @@ from qlop.manifest.load import load
 from qlop.model.finding import Severity
 from qlop.model.guest import manifest_keys
 from qlop.model.guest.guest import GuestKind
-from qlop.model.plan.verdict import Held, Hold, Verdict
+from qlop.model.verdict import Held, Hold, Verdict
 from tests.laws.convergence.test_import_round_trip import ExistingCluster
 from tests.laws.support import any_guest
 from tests.laws.support.any_guest import Generator, NewGuest

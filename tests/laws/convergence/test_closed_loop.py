@@ -8,8 +8,8 @@ import pytest
 from hypothesis import given
 
 from qlop.model.desired.state import DesiredDisk, DesiredGuest
-from qlop.model.plan.verdict import Hold
 from qlop.model.units import GIB
+from qlop.model.verdict import Hold
 from tests import builders as b
 from tests.laws.support.closed_loop import Simulation, converged, run, settled
 from tests.laws.support.guest_strategies import FOUR_GUESTS, SMALL, guest_lists, vm, wanted

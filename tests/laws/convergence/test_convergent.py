@@ -2,7 +2,7 @@
 
 from hypothesis import given
 
-from qlop.model.plan.verdict import Act, Converged, Held, Hold
+from qlop.model.verdict import Act, Converged, Held, Hold
 from tests.laws.support.world import Stage, limit_of, run
 from tests.strategies.worlds import World, healthy_worlds, worlds
 

@@ -8,8 +8,8 @@ from dataclasses import replace
 from hypothesis import given
 from hypothesis import strategies as st
 
-from qlop.model.observed.reading import Known
-from qlop.model.plan.verdict import Act, Converged, Held
+from qlop.model.reading import Known
+from qlop.model.verdict import Act, Converged, Held
 from qlop.planner import planner
 from qlop.safety.audit import audit
 from tests.laws.support.owners import is_ours

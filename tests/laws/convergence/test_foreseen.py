@@ -9,9 +9,9 @@ from qlop.controller.prediction.agreed_actions import agreed_action, placement_i
 from qlop.controller.prediction.lookahead import look_ahead
 from qlop.model.guest.owner_mark import signed_description
 from qlop.model.ids import GuestName, NodeName
-from qlop.model.observed.reading import Known
 from qlop.model.observed.state import GuestConfig
 from qlop.model.plan.plan import PlannedAction
+from qlop.model.reading import Known
 from qlop.planner import planner
 from qlop.render.action import action_text
 from qlop.render.plan import action_document

@@ -23,11 +23,11 @@ from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.option import property_default
 from qlop.model.history.folds.fold import fold
 from qlop.model.ids import ClusterName, OrderId
-from qlop.model.observed.reading import Known
 from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.orders import Adopt
 from qlop.model.plan.plan import Plan, PlanInput
-from qlop.model.plan.verdict import Converged
+from qlop.model.reading import Known
+from qlop.model.verdict import Converged
 from qlop.observer.observer import Observer
 from qlop.planner import adopt_guest, planner
 from qlop.pve.calls import action_calls

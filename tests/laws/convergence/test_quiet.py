@@ -7,10 +7,10 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from qlop.model.guest.guest import OptionValue
-from qlop.model.observed.reading import Known
 from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.plan.plan import PlanInput
-from qlop.model.plan.verdict import Converged
+from qlop.model.reading import Known
+from qlop.model.verdict import Converged
 from qlop.planner import planner
 from qlop.planner.unchanged import is_unchanged
 from tests import builders as b

@@ -7,8 +7,8 @@ from hypothesis import given
 from qlop.controller import guest_in_use, restore_orders
 from qlop.controller.cycle import CycleResult
 from qlop.model.command_error import CommandError
-from qlop.model.plan.verdict import held_in
 from qlop.model.status import BEFORE_FIRST_CYCLE
+from qlop.model.verdict import held_in
 from qlop.planner import planner
 from tests.strategies.worlds import World, worlds
 

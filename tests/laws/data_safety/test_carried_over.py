@@ -27,8 +27,8 @@ from qlop.model.guest.guest import GuestKind
 from qlop.model.history.folds.fold import fold
 from qlop.model.ids import OrderId
 from qlop.model.orders import ConfirmMissing
-from qlop.model.plan.verdict import Converged, Held
 from qlop.model.units import GIB
+from qlop.model.verdict import Converged, Held
 from tests import virtual_time
 from tests.laws.support.closed_loop import Simulation
 from tests.laws.support.guest_strategies import IMAGE, LOCAL, container, vm, wanted

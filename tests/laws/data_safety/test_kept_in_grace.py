@@ -5,12 +5,12 @@ from datetime import timedelta
 from hypothesis import given
 
 from qlop.model.action.action import DestroyGuest
+from qlop.model.archives import Verification
 from qlop.model.desired.site_policy import BackupNeed, Prune
 from qlop.model.guest.guest import Power
 from qlop.model.history.folds.fold import fold
-from qlop.model.observed.backup_verification import Verification
-from qlop.model.observed.reading import Known
 from qlop.model.plan.plan import PlannedAction
+from qlop.model.reading import Known
 from qlop.planner import planner
 from tests import builders as b
 from tests.laws.support.owners import is_ours

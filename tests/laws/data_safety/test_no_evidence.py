@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 
 from qlop.model.action.action import CloneGuest, CreateGuest, DestroyGuest, MigrateGuest
 from qlop.model.ids import VmId
-from qlop.model.observed.reading import Absent, Known, Reading, Unknown
+from qlop.model.reading import Absent, Known, Reading, Unknown
 from qlop.planner import planner
 from tests import builders as b
 from tests.planner import planning

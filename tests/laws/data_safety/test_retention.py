@@ -9,13 +9,13 @@ from hypothesis import strategies as st
 from qlop.controller.prediction import predicted_effect
 from qlop.guests.builder.schedule_times import next_due
 from qlop.model.action.action import DeleteBackup
-from qlop.model.desired.backup_job import policy_of_job
-from qlop.model.desired.backup_retention import Retention, RetentionPolicy, kept
-from qlop.model.desired.features.backups import BackupPolicy
-from qlop.model.desired.schedule import parse_schedule, pve_calendar_event
+from qlop.model.backup_job import policy_of_job
+from qlop.model.features.backups import BackupPolicy
 from qlop.model.history.folds.fold import fold
 from qlop.model.history.records import History
-from qlop.model.observed.reading import Known
+from qlop.model.reading import Known
+from qlop.model.retention import Retention, RetentionPolicy, kept
+from qlop.model.schedule import parse_schedule, pve_calendar_event
 from qlop.model.subject import SubjectKind
 from qlop.planner import planner
 from qlop.safety.audit import audit

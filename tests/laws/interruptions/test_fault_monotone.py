@@ -9,10 +9,10 @@ from hypothesis import strategies as st
 from qlop.model.action.action import Verb, verb_of
 from qlop.model.guest.guest import Power
 from qlop.model.ids import VmId
-from qlop.model.observed.reading import Unknown
 from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.plan.plan import Plan
-from qlop.model.plan.verdict import Held, Hold
+from qlop.model.reading import Unknown
+from qlop.model.verdict import Held, Hold
 from qlop.planner import planner
 from tests.strategies.worlds import World, worlds
 

@@ -4,7 +4,7 @@ from hypothesis import given
 
 from qlop.model.action.action import ConfigureGuest, verb_of
 from qlop.model.ids import ActionId
-from qlop.model.observed.reading import Known
+from qlop.model.reading import Known
 from tests.laws.support.world import limit_of, run
 from tests.strategies.worlds import World, worlds
 

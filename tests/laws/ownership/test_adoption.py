@@ -12,10 +12,10 @@ from qlop.model.desired.state import DesiredGuest, ExistingSource, Snapshots
 from qlop.model.guest.guest import OptionValue
 from qlop.model.guest.owner_mark import parse_mark, strip_mark
 from qlop.model.ids import OrderId, VmId
-from qlop.model.observed.reading import Known
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.orders import Adopt, Order
-from qlop.model.plan.verdict import Held
+from qlop.model.reading import Known
+from qlop.model.verdict import Held
 from qlop.planner import adopt_guest, planner
 from qlop.safety.audit import audit
 from tests import builders as b

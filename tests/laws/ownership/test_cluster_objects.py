@@ -8,16 +8,11 @@ from hypothesis import strategies as st
 
 from qlop.controller.prediction import predicted_effect
 from qlop.model.action.action import AddObject, RemoveObject
+from qlop.model.cluster_object import DesiredObject, ObservedObject, ObservedObjects, with_mark
 from qlop.model.desired.site_policy import Policy, Prune, Pruning
 from qlop.model.finding import Origin
-from qlop.model.observed.cluster_object import (
-    DesiredObject,
-    ObservedObject,
-    ObservedObjects,
-    with_mark,
-)
-from qlop.model.observed.reading import Known
 from qlop.model.plan.plan import PlanInput
+from qlop.model.reading import Known
 from qlop.model.subject import Subject, SubjectKind
 from qlop.planner import planner
 from qlop.safety.audit import audit

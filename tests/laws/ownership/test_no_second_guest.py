@@ -13,8 +13,8 @@ from qlop.model.guest.owner_mark import mark_text, parse_mark
 from qlop.model.history.records import GuestsSeen, JournalRecord
 from qlop.model.ids import ClusterName, ServiceName, VmId
 from qlop.model.observed.last_known import KnownGuest
-from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.state import GuestConfig, ObservedGuest
+from qlop.model.reading import Known, Unknown
 from qlop.planner import planner
 from qlop.safety.audit import audit
 from tests import builders as b

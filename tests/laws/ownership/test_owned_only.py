@@ -3,7 +3,7 @@
 from hypothesis import given
 
 from qlop.model.action.action import CloneGuest, CreateGuest
-from qlop.model.observed.reading import Known
+from qlop.model.reading import Known
 from qlop.planner import planner
 from tests.laws.support.owners import is_ours
 from tests.laws.support.world import limit_of, run

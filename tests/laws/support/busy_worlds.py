@@ -13,7 +13,6 @@ from qlop.executor import intent
 from qlop.model.action.action import (
     Action,
     MigrateGuest,
-    MigrationMode,
     RebootGuest,
     RollbackSnapshot,
     ShutdownGuest,
@@ -22,14 +21,14 @@ from qlop.model.desired.change_policy import ChangeMode, ChangePolicy
 from qlop.model.desired.rollout import Rollback, RollbackMode, Update
 from qlop.model.desired.site_policy import Budget, Fuse, Policy
 from qlop.model.desired.state import Desired, DesiredGuest, Placement
-from qlop.model.guest.guest import GuestKind, OptionValue, Power
+from qlop.model.guest.guest import GuestKind, MigrationMode, OptionValue, Power
 from qlop.model.guest.health import Condition, Health, TcpCheck
 from qlop.model.history.records import Dispatched, Finished, Intended, JournalRecord, Outcome
 from qlop.model.history.trial import TrialJudged, TrialResult
 from qlop.model.ids import ActionId, CycleId, GuestName, ServiceName, VmId
-from qlop.model.observed.reading import Known
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import Plan, PlannedAction
+from qlop.model.reading import Known
 from qlop.model.units import MIB
 from qlop.planner import planner
 from qlop.safety.audit import audit

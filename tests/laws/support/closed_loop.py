@@ -20,7 +20,7 @@ from qlop.executor.executor import BUG, Executor
 from qlop.model.desired.manifest_files import SourceTree
 from qlop.model.desired.state import Desired
 from qlop.model.history.records import Finished, JournalRecord
-from qlop.model.plan.verdict import Converged, Held, Hold, held_in
+from qlop.model.verdict import Converged, Held, Hold, held_in
 from qlop.ports import Json, Method, PveCall
 from tests import virtual_time
 from tests.journal.memory_order_book import MemoryOrderBook

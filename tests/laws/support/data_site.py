@@ -26,7 +26,7 @@ from qlop.model.history.folds.fold import fold
 from qlop.model.local_time import parse_typed
 from qlop.model.orders import Approve, Recreate, Revoke, approval_id
 from qlop.model.plan.site_restore import Way
-from qlop.model.plan.verdict import Held, Hold, held_in
+from qlop.model.verdict import Held, Hold, held_in
 from qlop.ports import PveCall
 from tests.journal.memory_order_book import MemoryOrderBook
 from tests.laws.support.data_manifest import WEB, Manifest, desired_of

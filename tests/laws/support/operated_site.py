@@ -25,7 +25,7 @@ from qlop.model.ids import GuestName, OrderId
 from qlop.model.order_head import Head
 from qlop.model.orders import Order
 from qlop.model.plan.questions import Questions
-from qlop.model.plan.verdict import Held, held_in
+from qlop.model.verdict import Held, held_in
 from qlop.ports import PveCall
 from tests.laws.support.closed_loop import GivenManifests, Simulation
 from tests.scenarios.invariants import Invariants

@@ -1,8 +1,8 @@
 """Decide whose guest this is, without the code of the planner."""
 
 from qlop.model.history.folds.fold import fold
-from qlop.model.observed.reading import Known
 from qlop.model.observed.state import ObservedGuest
+from qlop.model.reading import Known
 from tests import builders as b
 from tests.strategies.worlds import World
 

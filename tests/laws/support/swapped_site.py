@@ -20,7 +20,7 @@ from qlop.model.action.action_id import approval_key
 from qlop.model.desired.state import Desired
 from qlop.model.ids import GuestName, OrderId, ServiceName
 from qlop.model.orders import Approve, Restore, Revoke, UndoRestore, approval_id
-from qlop.model.plan.verdict import Held, Hold
+from qlop.model.verdict import Held, Hold
 from qlop.ports import Method, PveCall
 from tests.laws.support.operated_site import COMMAND, FIRST, OperatedSite
 from tests.manifest import trees

@@ -33,9 +33,9 @@ from qlop.model.guest.option_table import DISK_BASES
 from qlop.model.guest.owner_mark import parse_mark
 from qlop.model.history.records import Dispatched, Finished, Outcome
 from qlop.model.ids import ActionId, CycleId, NodeName, VmId
-from qlop.model.observed.reading import Known
 from qlop.model.observed.state import GuestConfig, Observed, ObservedGuest, ObservedSnapshot
 from qlop.model.plan.plan import Plan, PlannedAction
+from qlop.model.reading import Known
 from qlop.model.units import GIB, MIB
 from qlop.planner import planner
 from qlop.pve.parsers.parse_config import parse_disk, parse_nic

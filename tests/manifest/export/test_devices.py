@@ -4,7 +4,7 @@ import pytest
 
 from qlop.guests.config import config_diff
 from qlop.model.guest.guest import GuestKind
-from qlop.model.observed.reading import Known
+from qlop.model.reading import Known
 from qlop.pve.parsers.parse_config import parse_config
 from tests import builders as b
 from tests.manifest.export.test_write_manifests import comments_of, exported, spec_of, unmanaged

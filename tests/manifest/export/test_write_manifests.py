@@ -9,11 +9,11 @@ import yaml
 from qlop.manifest.export.names import name_for
 from qlop.manifest.export.write_manifests import Exported, cluster_text, export, fixed_vmids
 from qlop.manifest.load import load
+from qlop.model.features.templates import TEST_KEY
 from qlop.model.guest.guest import Disk, GuestKind, Nic, OptionValue, Power
-from qlop.model.guest.template_boot import TEST_KEY
 from qlop.model.ids import ClusterName
-from qlop.model.observed.reading import Unknown
 from qlop.model.observed.state import ObservedGuest
+from qlop.model.reading import Unknown
 from tests import builders as b
 from tests.manifest import trees
 

@@ -5,10 +5,10 @@ from datetime import time, timedelta
 import pytest
 
 from qlop.manifest.load import load
-from qlop.model.desired.features.healing import HealingMode, HealingRule, HealingStep, StepKind
-from qlop.model.desired.maintenance_window import CalendarWindow
 from qlop.model.desired.state import DesiredService
+from qlop.model.features.healing import HealingMode, HealingRule, HealingStep, StepKind
 from qlop.model.ids import ServiceName
+from qlop.model.windows import CalendarWindow
 from tests.manifest.trees import CONTAINER, VM, cluster, codes, service, tree
 
 WITH_AGENT = f"{VM}agent: true\n"

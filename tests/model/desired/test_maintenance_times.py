@@ -5,8 +5,8 @@ from zoneinfo import ZoneInfo
 
 import pytest
 
-from qlop.model.desired import maintenance_times
-from qlop.model.desired.maintenance_window import (
+from qlop.model import windows
+from qlop.model.windows import (
     Blackout,
     CalendarWindow,
     CronWindow,
@@ -183,8 +183,8 @@ def test_window_opens_and_closes_in_local_time(
     change: str,
 ) -> None:
     found = (
-        maintenance_times.is_open([window], (), utc(now)),
-        maintenance_times.next_change([window], (), utc(now)),
+        windows.is_open([window], (), utc(now)),
+        windows.next_change([window], (), utc(now)),
     )
 
     assert found == (is_open, utc(change))
@@ -213,8 +213,8 @@ HOLIDAYS = Blackout(
 )
 def test_black_out_closes_every_window(now: str, is_open: bool, change: str) -> None:  # noqa: FBT001
     found = (
-        maintenance_times.is_open([NIGHTLY], [HOLIDAYS], utc(now)),
-        maintenance_times.next_change([NIGHTLY], [HOLIDAYS], utc(now)),
+        windows.is_open([NIGHTLY], [HOLIDAYS], utc(now)),
+        windows.next_change([NIGHTLY], [HOLIDAYS], utc(now)),
     )
 
     assert found == (is_open, utc(change))
@@ -223,7 +223,7 @@ def test_black_out_closes_every_window(now: str, is_open: bool, change: str) -> 
 def test_black_out_closes_an_open_window() -> None:
     blackout = Blackout(first=date(2026, 12, 24), last=date(2026, 12, 24), zone="UTC", reason="")
     window = by_calendar("22:00", "04:00", "UTC")
-    found = maintenance_times.next_change([window], [blackout], utc("2026-12-23T23:00"))
+    found = windows.next_change([window], [blackout], utc("2026-12-23T23:00"))
 
     assert found == utc("2026-12-24T00:00")
 
@@ -231,28 +231,26 @@ def test_black_out_closes_an_open_window() -> None:
 def test_overlapping_windows_are_open_until_the_last_one_closes() -> None:
     both = [by_calendar("01:00", "03:00", "UTC"), by_calendar("02:00", "05:00", "UTC")]
 
-    assert maintenance_times.next_change(both, (), utc("2026-11-24T01:30")) == utc(
-        "2026-11-24T05:00"
-    )
+    assert windows.next_change(both, (), utc("2026-11-24T01:30")) == utc("2026-11-24T05:00")
 
 
 def test_without_windows_there_is_no_opening() -> None:
-    assert not maintenance_times.is_open((), (), utc("2026-11-24T01:30"))
-    assert maintenance_times.next_change((), (), utc("2026-11-24T01:30")) is None
+    assert not windows.is_open((), (), utc("2026-11-24T01:30"))
+    assert windows.next_change((), (), utc("2026-11-24T01:30")) is None
 
 
 def test_windows_without_a_gap_still_give_a_time_to_look_again() -> None:
     always = [by_calendar("00:00", "12:00", "UTC"), by_calendar("12:00", "00:00", "UTC")]
     now = utc("2026-11-24T01:30")
-    found = maintenance_times.next_change(always, (), now)
+    found = windows.next_change(always, (), now)
 
     assert found is not None
     assert found > now
-    assert maintenance_times.is_open(always, (), found)
+    assert windows.is_open(always, (), found)
 
 
 def test_skipped_midnight_is_the_first_time_of_the_day() -> None:
     # In Beirut daylight saving time starts at midnight: 2026-03-29 begins at 01:00.
-    found = maintenance_times.instant(datetime(2026, 3, 29), ZoneInfo("Asia/Beirut"))  # noqa: DTZ001  # local
+    found = windows.instant(datetime(2026, 3, 29), ZoneInfo("Asia/Beirut"))  # noqa: DTZ001  # local
 
     assert found == utc("2026-03-28T22:00")

@@ -4,12 +4,7 @@ from datetime import date, time
 
 import pytest
 
-from qlop.model.desired.maintenance_window import (
-    parse_cron,
-    parse_date,
-    parse_time,
-    parse_weekdays,
-)
+from qlop.model.windows import parse_cron, parse_date, parse_time, parse_weekdays
 
 
 @pytest.mark.parametrize(

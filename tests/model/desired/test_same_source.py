@@ -3,10 +3,10 @@
 import pytest
 
 from qlop.manifest.convert.user_data_digest import meaning_of
-from qlop.model.desired.features.images import Content, DesiredImage, public
 from qlop.model.desired.same_source import is_same_file, respelled
 from qlop.model.desired.source_name import source_name
 from qlop.model.desired.state import CloneSource
+from qlop.model.guest.source_file import Content, DesiredImage, public
 
 FILE = "#cloud-config\nwrite_files:\n- path: /a\n  content: |\n    # one\n"
 SCRIPT = "#!/bin/sh\n# one\ncat <<END\n# two\nEND\n"

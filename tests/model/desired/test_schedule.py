@@ -4,7 +4,7 @@ import pytest
 
 from pvesim.core import calendar_event
 from qlop.guests.builder.schedule_times import last_due, next_due
-from qlop.model.desired.schedule import longest_pause, parse_schedule, pve_calendar_event
+from qlop.model.schedule import longest_pause, parse_schedule, pve_calendar_event
 
 NEW_YEAR = datetime(2026, 1, 1, tzinfo=UTC)
 

@@ -6,8 +6,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 from typing_extensions import override
 
-from qlop.model.observed.reading import Known
 from qlop.model.observed.state import Observed
+from qlop.model.reading import Known
 from qlop.ports import Json, PveCall
 from tests.observer.fake_cluster import NO_EXTRAS, Cluster, observer
 from tests.pve.invalid_answers import JSON

@@ -4,11 +4,11 @@ from datetime import UTC, datetime
 
 import pytest
 
+from qlop.model.archives import Verification
 from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import NodeName, StorageId, Upid, VmId
-from qlop.model.observed.backup_verification import Verification
-from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.state import ObservedTask
+from qlop.model.reading import Known, Unknown
 from qlop.ports import Json
 from qlop.pve.parsers import parse
 from qlop.pve.parsers.upid import find_upid, parse_upid, vmid_of

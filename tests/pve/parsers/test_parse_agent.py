@@ -3,7 +3,7 @@
 import pytest
 
 from qlop.model.guest.guest import GuestKind
-from qlop.model.observed.reading import Known, Unknown
+from qlop.model.reading import Known, Unknown
 from qlop.ports import Json
 from qlop.pve.parsers.parse_agent import parse_addresses
 

@@ -7,8 +7,8 @@ import pytest
 from qlop.model.guest.guest import Disk, GuestKind, Nic
 from qlop.model.guest.owner_mark import OwnerMark, signed_description
 from qlop.model.ids import ClusterName, ServiceName, StorageId, VmId
-from qlop.model.observed.reading import Unknown
 from qlop.model.observed.state import ObservedSnapshot
+from qlop.model.reading import Unknown
 from qlop.ports import Json
 from qlop.pve.parsers.parse_config import (
     add_pending,

@@ -5,7 +5,7 @@ import pytest
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.ids import NodeName, PoolId, StorageId, VmId
 from qlop.model.observed.node import ObservedNode, ObservedStorage
-from qlop.model.observed.reading import Known, Unknown
+from qlop.model.reading import Known, Unknown
 from qlop.ports import Json
 from qlop.pve.parsers import parse_resources
 from qlop.pve.parsers.parse_resources import ClusterStatus, GuestRow

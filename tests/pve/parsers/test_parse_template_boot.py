@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from qlop.model.guest.template_boot import TEST_KEY, BootReport
+from qlop.model.features.templates import TEST_KEY, BootReport
 from qlop.pve.parsers.parse_template_boot import parse_boot_report
 
 REPORT = f"""== result

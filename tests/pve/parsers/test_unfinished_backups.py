@@ -1,7 +1,7 @@
 """A backup that a Proxmox Backup Server has not finished only shows that its VMID is in use."""
 
 from qlop.model.ids import NodeName, StorageId
-from qlop.model.observed.reading import Known
+from qlop.model.reading import Known
 from qlop.ports import Json
 from qlop.pve.parsers import parse, parse_backup_archives, parse_site
 

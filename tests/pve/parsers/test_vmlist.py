@@ -2,7 +2,7 @@
 
 import pytest
 
-from qlop.model.observed.reading import Known, Unknown
+from qlop.model.reading import Known, Unknown
 from qlop.pve.parsers import vmlist
 from tests.pve.fixture import known
 

@@ -3,11 +3,11 @@
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 
+from qlop.model.archives import Verification
 from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import NodeName, StorageId, VmId
-from qlop.model.observed.backup_verification import Verification
 from qlop.model.observed.node import ObservedNode, ObservedStorage
-from qlop.model.observed.reading import Known, Unknown
+from qlop.model.reading import Known, Unknown
 from qlop.ports import ErrorKind, Json, PortError, PveCall
 from qlop.pve.reads.assemble import Overview
 from qlop.pve.reads.backups import BackupReader

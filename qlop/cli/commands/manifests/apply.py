@@ -20,7 +20,7 @@ from qlop.controller.cycle import CycleResult
 from qlop.model.event import Event
 from qlop.model.finding import Severity
 from qlop.model.ids import GuestName
-from qlop.model.plan.verdict import held_in
+from qlop.model.verdict import held_in
 from qlop.render.finding import findings_lines
 from qlop.render.status import converged_text, status_document
 from qlop.settings.settings import Settings

@@ -12,11 +12,11 @@ from qlop.cli.support import daemon_client, options, order_options, terminal, ty
 from qlop.cli.support.daemon_client import DaemonReply, Refusal
 from qlop.cli.support.order_options import EndOptions, OrderOptions
 from qlop.cli.support.terminal import CommandError
-from qlop.model.history.load_tests import LoadTested
-from qlop.model.history.restore_tests import TestResult
+from qlop.model.features.load_tests import LoadTested
+from qlop.model.features.restore_tests import TestResult
 from qlop.model.ids import ServiceName
 from qlop.model.orders import RunLoadTest
-from qlop.model.plan.verdict import Held, Hold
+from qlop.model.verdict import Held, Hold
 
 ORDERED_FOR = timedelta(days=1)
 POLL_S = 0.5

@@ -7,9 +7,9 @@ from qlop.cli.commands.moving_in import permission
 from qlop.cli.support import order_options, read_site
 from qlop.cli.support.order_options import OrderOptions
 from qlop.model.guest.guest import Power
-from qlop.model.observed.reading import Known
 from qlop.model.order_head import REVOKED_FOR
 from qlop.model.orders import Order, Revoke, Scope, ScopeKind, Suspend
+from qlop.model.reading import Known
 from qlop.moving_in.failure import CopyError
 from qlop.moving_in.new_guest import NewGuest
 from qlop.moving_in.server_record import ServerRecord, Step, Target

@@ -18,13 +18,13 @@ from qlop.features.drain.run.maintenance_file import MaintenanceFile
 from qlop.features.drain.run.read_ceph import CephState, read_ceph
 from qlop.features.drain.show.drain import drain_lines, guest_lines
 from qlop.model.active_orders import orders_of
+from qlop.model.features.drain import BY_MANIFEST, DrainState, MoveState, NodeDrain
 from qlop.model.ids import NodeName, VmId
-from qlop.model.observed.reading import Known
 from qlop.model.order_head import REVOKED_FOR
 from qlop.model.orders import NO_END, CancelReturn, Drain, Order, Revoke
-from qlop.model.plan.drain import BY_MANIFEST, DrainState, MoveState, NodeDrain
 from qlop.model.plan.plan import Plan, PlanInput
-from qlop.model.plan.verdict import Hold
+from qlop.model.reading import Known
+from qlop.model.verdict import Hold
 from qlop.ports import PortError
 from qlop.text.json_value import json_value
 from qlop.text.line import line

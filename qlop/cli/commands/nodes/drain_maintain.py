@@ -18,7 +18,7 @@ from qlop.features.drain.run.maintenance_file import MaintenanceFile
 from qlop.features.drain.run.read_ceph import CephState
 from qlop.features.drain.show.drain import step_lines
 from qlop.model.guest.health import Condition
-from qlop.model.guest.restore_test_copy import purpose_of
+from qlop.model.guest.purpose import purpose_of
 from qlop.model.ids import NodeName
 from qlop.model.orders import Order
 from qlop.model.plan.plan import Plan, PlanInput

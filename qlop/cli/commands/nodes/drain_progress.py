@@ -9,8 +9,8 @@ from qlop.cli.support.daemon_client import DaemonReply
 from qlop.cli.support.order_options import OrderOptions
 from qlop.cli.support.terminal import CommandError
 from qlop.features.drain.show.drain import guest_lines, summary_text
+from qlop.model.features.drain import DrainState, GuestMove, NodeDrain
 from qlop.model.ids import ActionId, NodeName, ServiceName
-from qlop.model.plan.drain import DrainState, GuestMove, NodeDrain
 from qlop.text.line import Span, Tone
 
 POLL_S = 0.5

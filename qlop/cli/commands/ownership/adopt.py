@@ -21,7 +21,7 @@ from qlop.model.ids import GuestName, ServiceName, VmId
 from qlop.model.orders import Adopt, Order, Release
 from qlop.model.plan.adoption_preview import AdoptionPreview
 from qlop.model.plan.plan import PlanInput
-from qlop.model.plan.verdict import held_in
+from qlop.model.verdict import held_in
 from qlop.observer.observer import ObserverCache
 from qlop.planner import adopt_guest
 from qlop.render.adoption_preview import adoption_document, adoption_lines

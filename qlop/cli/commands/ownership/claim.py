@@ -18,10 +18,10 @@ from qlop.guests.preconditions import suspend
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.owner_mark import OwnerMark
 from qlop.model.ids import GuestName, VmId
-from qlop.model.observed.reading import Known
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.order_head import Head
 from qlop.model.orders import NO_END, Claim, NotOurs, Order, Release
+from qlop.model.reading import Known
 
 CLAIMED_FOR = timedelta(days=1)
 """The owner mark may have to wait for a backup that locks the guest, or for an offline node."""

@@ -23,8 +23,8 @@ from qlop.model.history.folds.fold import fold
 from qlop.model.history.observation_lag import as_of_observation
 from qlop.model.history.records import History
 from qlop.model.ids import ClusterName, NodeName, PoolId, VmId
-from qlop.model.observed.reading import Known
 from qlop.model.observed.state import Observed
+from qlop.model.reading import Known
 from qlop.model.units import counted
 from qlop.pve.reads.limits import WantedReads
 from qlop.render.adoption_preview import adoption_document, adoption_lines

@@ -12,12 +12,12 @@ from qlop.cli.support.terminal import CommandError
 from qlop.controller import guest_in_use, restore_orders
 from qlop.controller.cycle import CycleResult
 from qlop.controller.prediction.preview import problem_of
-from qlop.model.desired.features.backups import BackupMode
 from qlop.model.desired.state import DesiredGuest
+from qlop.model.features.backups import BackupMode
 from qlop.model.ids import StorageId
-from qlop.model.observed.reading import Known
 from qlop.model.orders import BackUp
 from qlop.model.plan.questions import Questions
+from qlop.model.reading import Known
 
 ORDERED_FOR = timedelta(days=1)
 """A backup that can't begin within this time needs a new order."""

@@ -26,7 +26,7 @@ from qlop.model.ids import ReplicaId
 from qlop.model.local_time import utc_text
 from qlop.model.orders import ConfirmMissing
 from qlop.model.plan.questions import Questions
-from qlop.model.plan.verdict import Hold, held_in
+from qlop.model.verdict import Hold, held_in
 from qlop.text.line import Line, Span, Tone, line, table
 
 CONFIRMED_FOR = timedelta(hours=1)

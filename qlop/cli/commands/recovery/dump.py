@@ -6,7 +6,7 @@ import typer
 
 from qlop.cli.support import options, terminal
 from qlop.cli.support.recovery import dump_tasks
-from qlop.model.dump_status import TakeRequest
+from qlop.model.features.dumps import TakeRequest
 from qlop.text.line import Span, Tone
 
 Name = Annotated[str, typer.Argument(help="Name of a DatabaseDump.")]

@@ -19,7 +19,7 @@ from qlop.model.ids import GuestName
 from qlop.model.observed.last_known import VanishedGuest
 from qlop.model.orders import Recreate
 from qlop.model.plan.plan import PlanInput
-from qlop.model.plan.verdict import Held, Hold, held_in
+from qlop.model.verdict import Held, Hold, held_in
 from qlop.text.line import Span, Tone, line
 
 ORDERED_FOR = timedelta(hours=1)

@@ -17,7 +17,7 @@ from qlop.controller.restore_orders import Ignored
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.preconditions import suspend
 from qlop.model.desired.state import DesiredGuest
-from qlop.model.guest.restore_test_copy import Purpose
+from qlop.model.guest.purpose import Purpose
 from qlop.model.ids import GuestName
 from qlop.model.local_time import utc_text
 from qlop.model.observed.state import ObservedBackup

@@ -12,7 +12,7 @@ from qlop.cli.support import options, order_options, terminal
 from qlop.cli.support.order_options import OrderOptions
 from qlop.cli.support.recovery import dump_tasks
 from qlop.cli.support.terminal import CommandError
-from qlop.model.dump_status import RestoreRequest
+from qlop.model.features.dumps import RestoreRequest
 from qlop.model.ids import GuestName
 from qlop.model.local_time import local_text, parse_typed
 from qlop.text.json_value import Plain, texts_in

@@ -13,8 +13,8 @@ from qlop.cli.support.order_options import OrderOptions
 from qlop.cli.support.recovery import chosen_backup, dump_tasks, follow_order
 from qlop.controller import restore_orders
 from qlop.features.restore_tests.show import restore_report
-from qlop.model.dump_status import VerifyRequest
-from qlop.model.guest.restore_test_copy import Purpose, Recovery
+from qlop.model.features.dumps import VerifyRequest
+from qlop.model.guest.purpose import Purpose, Recovery
 
 ORDERED_FOR = timedelta(days=1)
 """A test that can't begin within this time needs a new order."""

@@ -18,7 +18,7 @@ from qlop.manifest.load import load
 from qlop.model.desired.manifest_files import SourceTree
 from qlop.model.desired.state import Desired, DesiredGuest
 from qlop.model.desired.tried_commit import TriedCommit
-from qlop.model.guest.restore_test_copy import Purpose
+from qlop.model.guest.purpose import Purpose
 from qlop.model.ids import GuestName
 from qlop.model.orders import DeleteCopy
 from qlop.render.finding import findings_lines

@@ -32,7 +32,7 @@ def handbook(
     for each service, and a page on patient data. A file changes only if its facts have changed.
     """
     from qlop.cli.handbook import directory, read_facts
-    from qlop.model.observed.reading import Known
+    from qlop.model.reading import Known
     from qlop.model.text import names_text
     from qlop.render.handbook import book
 

@@ -8,7 +8,7 @@ from qlop.cli.support import options, terminal, typed_name
 from qlop.cli.support.terminal import CommandError
 
 if TYPE_CHECKING:
-    from qlop.model.plan.verdict import Held
+    from qlop.model.verdict import Held
 
 
 def access(
@@ -26,9 +26,9 @@ def access(
     from qlop.cli.support import firewall_clients, read_cluster
     from qlop.controller.prediction.preview import problem_of
     from qlop.features.firewall.show.firewall import access_document, access_lines
+    from qlop.model.features.firewall import access_of
     from qlop.model.ids import ServiceName
-    from qlop.model.observed.firewall import access_of
-    from qlop.model.plan.verdict import held_in
+    from qlop.model.verdict import held_in
     from qlop.pve.http.client import ProxmoxerApi
 
     settings = options.settings_of(config, overrides)
@@ -60,7 +60,7 @@ def access(
 
 def not_shown(name: str, held: "Held | None") -> CommandError:
     """Return why the rules of a service can't be shown."""
-    from qlop.model.plan.verdict import Hold
+    from qlop.model.verdict import Hold
 
     if held is not None and held.reason is not Hold.IN_FLIGHT:
         return CommandError(held.message, held.remedy)

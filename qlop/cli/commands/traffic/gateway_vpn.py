@@ -16,8 +16,7 @@ import typer
 from qlop.cli.commands.installation import secret
 from qlop.cli.support import daemon_client, options, terminal
 from qlop.cli.support.terminal import CommandError
-from qlop.model.desired.features.vpn import Vpn
-from qlop.model.guest.vpn_peer import KEY_PATTERN
+from qlop.model.features.gateways import KEY_PATTERN, Vpn
 
 VpnName = Annotated[str, typer.Argument(metavar="VPN", help="Name of the Vpn document.")]
 PeerName = Annotated[

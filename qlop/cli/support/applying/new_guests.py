@@ -10,7 +10,7 @@ from qlop.model.desired.contact_address import static_address
 from qlop.model.desired.state import ArchiveSource, CloneSource, DesiredGuest
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.ids import GuestName, NodeName, VmId
-from qlop.model.observed.reading import Known
+from qlop.model.reading import Known
 from qlop.ports import PveApi
 from qlop.pve.calls import read_calls
 from qlop.pve.http.client import ProxmoxerApi

@@ -13,9 +13,9 @@ from qlop.model.active_orders import Orders
 from qlop.model.guest.guest import CREATION_LOCKS, GuestKind
 from qlop.model.history.records import History
 from qlop.model.ids import GuestName, NodeName, PoolId, VmId
-from qlop.model.observed.reading import Absent, Known, Unknown
 from qlop.model.observed.state import Observed, ObservedGuest, ObservedTask
 from qlop.model.plan.plan import PlanInput
+from qlop.model.reading import Absent, Known, Unknown
 
 _READING_TASKS = CONSOLES | {"vzdump"}
 """Tasks that do not change a guest's configuration."""

@@ -10,7 +10,7 @@ from qlop.cli.support import daemon_client, terminal
 from qlop.cli.support.daemon_client import DaemonReply, Refusal
 from qlop.cli.support.terminal import CommandError
 from qlop.features.dumps.run import requests
-from qlop.model.dump_status import DumpRequest
+from qlop.model.features.dumps import DumpRequest
 from qlop.text.json_value import Plain, documents_in, texts_in
 from qlop.text.line import Span, Tone, line
 

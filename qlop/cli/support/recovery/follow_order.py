@@ -18,10 +18,10 @@ from qlop.cli.support.progress import step_bar
 from qlop.cli.support.terminal import CommandError
 from qlop.controller.cycle import CycleResult
 from qlop.controller.site_restore.unprotected import unprotected
+from qlop.model import backup_job
 from qlop.model.action.action import BackUpGuest, verb_of
-from qlop.model.guest.restore_test_copy import Purpose, service_of_copy
+from qlop.model.guest.purpose import Purpose, service_of_copy
 from qlop.model.ids import ObjectId, OrderId
-from qlop.model.observed import backup_job
 from qlop.model.orders import BackUp, DeleteCopy, MakeCopy, Recreate, Restore, Revoke, UndoRestore
 from qlop.model.plan.plan import Plan, PlannedAction
 from qlop.render import order_progress, site_restore

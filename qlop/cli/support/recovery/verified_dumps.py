@@ -13,7 +13,7 @@ from qlop.features.dumps.run import process
 from qlop.features.dumps.run.job import Job
 from qlop.features.dumps.run.runner import DumpAccess
 from qlop.features.dumps.show.dumps import dump_document
-from qlop.model.desired.features.dumps import DesiredDump
+from qlop.model.features.dumps import DesiredDump
 from qlop.model.ids import GuestName
 from qlop.model.local_time import local_text
 from qlop.model.plan.plan import PlanInput

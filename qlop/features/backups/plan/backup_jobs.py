@@ -14,20 +14,18 @@ from qlop.features.backups.plan.retention.consent import Affected
 from qlop.guests.builder import backup_prune_right
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.data.disk_data import DiskData
-from qlop.model.desired.backup_job import declared_job
-from qlop.model.desired.backup_retention import Retention, RetentionPolicy
-from qlop.model.desired.features.backups import BackupPolicy
-from qlop.model.desired.schedule import pve_calendar_event
-from qlop.model.desired.state import DesiredService
-from qlop.model.history.backup_retention import Kept, RetentionApproved
+from qlop.model import backup_job
+from qlop.model.archives import Archives
+from qlop.model.cluster_object import DesiredObject, ObservedObject, ObservedObjects
+from qlop.model.desired.state import DesiredService, declared_job
+from qlop.model.features.backups import BackupPolicy
 from qlop.model.ids import ObjectId, VmId
-from qlop.model.observed import backup_job
-from qlop.model.observed.backups import Archives
-from qlop.model.observed.cluster_object import DesiredObject, ObservedObject, ObservedObjects
-from qlop.model.observed.reading import Known, Unknown
 from qlop.model.plan.questions import Questions
-from qlop.model.plan.verdict import Held, Hold
+from qlop.model.reading import Known, Unknown
+from qlop.model.retention import Kept, Retention, RetentionApproved, RetentionPolicy
+from qlop.model.schedule import pve_calendar_event
 from qlop.model.subject import SubjectKind
+from qlop.model.verdict import Held, Hold
 
 HALF_A_YEAR = timedelta(days=182)
 """Two time zones may agree only in summer or only in winter."""

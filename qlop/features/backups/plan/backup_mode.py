@@ -12,16 +12,16 @@ from qlop.guests.config import can_start
 from qlop.guests.gates import failing_start
 from qlop.model.action.action import EditObject
 from qlop.model.action.action_id import action_id
+from qlop.model.backup_job import KEEP_ALL, MODE, PRUNE, SCHEDULE, job_of
+from qlop.model.cluster_object import ObservedObject
 from qlop.model.desired.change_policy import ChangeMode
-from qlop.model.desired.features.backups import BackupMode, BackupPolicy
-from qlop.model.desired.schedule import pve_calendar_event
 from qlop.model.desired.state import DesiredService
+from qlop.model.features.backups import BackupMode, BackupPolicy
 from qlop.model.guest.guest import Power
 from qlop.model.guest.impact import Impact
-from qlop.model.observed.backup_job import KEEP_ALL, MODE, PRUNE, SCHEDULE, job_of
-from qlop.model.observed.cluster_object import ObservedObject
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import Change, PlannedObject
+from qlop.model.schedule import pve_calendar_event
 
 _EFFECTS = {BackupMode.STOP.value: "shuts down", BackupMode.SUSPEND.value: "pauses"}
 

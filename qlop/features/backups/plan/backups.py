@@ -15,23 +15,22 @@ from qlop.guests.builder.proposal import Proposal, on_guest, precondition_of
 from qlop.guests.data.disk_data import DiskData
 from qlop.guests.lost_answers import SKEW
 from qlop.guests.ownership.marks import mark_of
+from qlop.model import archives
 from qlop.model.action.action import BackUpGuest, DeleteBackup, OlderBackups
 from qlop.model.action.action_id import action_id
-from qlop.model.desired.backup_retention import Retention, kept
-from qlop.model.desired.features.backups import BackupMode, BackupPolicy
+from qlop.model.archives import Archive
 from qlop.model.desired.state import DesiredGuest
+from qlop.model.features.backups import BackupMode, BackupPolicy
 from qlop.model.guest.impact import Impact
-from qlop.model.history.backup_retention import Kept, approved_policy
 from qlop.model.ids import StorageId
 from qlop.model.local_time import local_text
-from qlop.model.observed import backups
-from qlop.model.observed.backups import Archive
-from qlop.model.observed.reading import Known
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.orders import Restore
 from qlop.model.plan.plan import ProposedAction
-from qlop.model.plan.verdict import Hold
+from qlop.model.reading import Known
+from qlop.model.retention import Kept, Retention, approved_policy, kept
 from qlop.model.subject import SubjectKind
+from qlop.model.verdict import Hold
 
 ATTEMPTS_MAX = 3
 """How often a scheduled backup is tried. Each attempt may read the whole guest."""
@@ -102,7 +101,7 @@ def _backup(  # noqa: PLR0917 - the parameters of every rule, and two more
         **on_guest(want.name, guest),
         storage=policy.storage,
         mode=policy.mode,
-        notes=backups.notes_template(builder.source.desired.cluster.name),
+        notes=archives.notes_template(builder.source.desired.cluster.name),
         due=f"{due:%Y-%m-%dT%H:%MZ}",
     )
     at = local_text(due, policy.schedule.zone)
@@ -141,7 +140,7 @@ def deletable(
     return {
         backup.taken_at: backup
         for backup in listed.value
-        if backup.is_usable and not backup.is_protected and backups.is_made_by_qlop(backup, names)
+        if backup.is_usable and not backup.is_protected and archives.is_made_by_qlop(backup, names)
         if not builder.source.is_future(backup.taken_at)
     }
 

@@ -6,15 +6,14 @@ from dataclasses import replace
 from qlop.features.backups.plan.retention import compare
 from qlop.features.backups.plan.retention.consent import Affected
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.model.desired.backup_job import policy_of_job
-from qlop.model.desired.backup_retention import Retention, RetentionPolicy, kept
-from qlop.model.history.backup_retention import Kept
+from qlop.model import archives as archive
+from qlop.model.archives import Archive
+from qlop.model.backup_job import policy_of_job
 from qlop.model.ids import StorageId, VmId
-from qlop.model.observed import backups as archive
-from qlop.model.observed.backups import Archive
-from qlop.model.observed.reading import Known, Reading, Unknown
 from qlop.model.observed.state import Observed
-from qlop.model.plan.verdict import Held, Hold
+from qlop.model.reading import Known, Reading, Unknown
+from qlop.model.retention import Kept, Retention, RetentionPolicy, kept
+from qlop.model.verdict import Held, Hold
 
 
 def archives_of(

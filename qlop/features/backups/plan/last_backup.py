@@ -15,23 +15,22 @@ from qlop.guests.builder.proposal import Proposal, on_guest, precondition_of
 from qlop.guests.lost_answers import SKEW
 from qlop.guests.ownership.line import was_used
 from qlop.guests.ownership.marks import config_of
+from qlop.model import archives as archive
+from qlop.model import backup_job
 from qlop.model.action.action import BackUpGuest
-from qlop.model.desired.backup_job import policy_of_job
-from qlop.model.desired.backup_retention import RetentionPolicy
-from qlop.model.desired.features.backups import BackupMode
+from qlop.model.backup_job import policy_of_job
 from qlop.model.desired.site_policy import Prune
+from qlop.model.features.backups import BackupMode
 from qlop.model.guest.guest import Power
 from qlop.model.guest.impact import Impact
-from qlop.model.history.backup_retention import Kept
 from qlop.model.ids import GuestName, ReplicaId, StorageId
-from qlop.model.observed import backup_job
-from qlop.model.observed import backups as archive
-from qlop.model.observed.reading import Known
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.plan.questions import Questions
-from qlop.model.plan.verdict import Held, Hold
+from qlop.model.reading import Known
+from qlop.model.retention import Kept, RetentionPolicy
 from qlop.model.subject import SubjectKind
+from qlop.model.verdict import Held, Hold
 
 NOTE = "Last backup of "
 """The notes of the backup begin with this."""

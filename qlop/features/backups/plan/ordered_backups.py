@@ -13,13 +13,13 @@ from qlop.guests.ownership.marks import config_of, mark_of
 from qlop.guests.preconditions import availability
 from qlop.model.action.action import BackUpGuest, OlderBackups, ResumeGuest, StartGuest
 from qlop.model.action.action_id import action_id
-from qlop.model.desired.features.backups import BackupMode
 from qlop.model.desired.state import DesiredGuest
+from qlop.model.features.backups import BackupMode
 from qlop.model.guest.impact import Impact
 from qlop.model.history.records import EXPECTS_ORDER
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import ProposedAction
-from qlop.model.plan.verdict import Held, Hold
+from qlop.model.verdict import Held, Hold
 
 NOTES = "{{guestname}} (qlop backup)"
 

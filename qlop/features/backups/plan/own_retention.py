@@ -15,17 +15,16 @@ from qlop.features.backups.plan.retention.consent import Affected
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.model.action.action import EditObject
 from qlop.model.action.action_id import action_id
-from qlop.model.desired.backup_retention import RetentionPolicy
-from qlop.model.desired.features.dumps import DesiredDump
-from qlop.model.desired.scheduled_snapshot import is_scheduled
 from qlop.model.desired.state import DesiredService
+from qlop.model.features.backups import is_scheduled
+from qlop.model.features.dumps import DesiredDump
 from qlop.model.guest.impact import Impact
-from qlop.model.history.backup_retention import Kept, RetentionApproved, approved_policy
 from qlop.model.ids import ServiceName, VmId
 from qlop.model.local_time import local_text
-from qlop.model.observed.reading import Known
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import Change, PlannedObject
+from qlop.model.reading import Known
+from qlop.model.retention import Kept, RetentionApproved, RetentionPolicy, approved_policy
 from qlop.model.subject import Subject, SubjectKind
 
 Names = Mapping[datetime, str]

@@ -11,17 +11,17 @@ from qlop.guests.builder.proposal import Proposal, on_guest, precondition_of
 from qlop.guests.data.disk_data import DiskData
 from qlop.model.action.action import ProtectBackup
 from qlop.model.action.action_id import action_id
+from qlop.model.archives import Archive
 from qlop.model.desired.state import DesiredGuest
+from qlop.model.features.restore_tests import TestResult
 from qlop.model.guest.impact import Impact
 from qlop.model.history.records import EXPECTS_PROTECTED, History
-from qlop.model.history.restore_tests import TestResult
 from qlop.model.ids import ReplicaId, StorageId
-from qlop.model.observed.backups import Archive
 from qlop.model.observed.last_known import ALL_DISKS, OTHER_DISKS
-from qlop.model.observed.reading import Known
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.plan.questions import Questions
+from qlop.model.reading import Known
 
 _DISKS = {ALL_DISKS: "the guest that was given up", OTHER_DISKS: "a volume that the guest had"}
 

@@ -5,13 +5,13 @@ The job continues for guests that are still in use, unless the job of their new 
 
 from qlop.features.backups.plan import job_guests, job_retention
 from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.model import backup_job
 from qlop.model.action.action import EditObject, RemoveObject
-from qlop.model.desired.backup_job import policy_of_job
+from qlop.model.backup_job import policy_of_job
+from qlop.model.cluster_object import COMMENT, ObservedObject, mark_text
 from qlop.model.desired.site_policy import Prune
 from qlop.model.ids import ServiceName, VmId
-from qlop.model.observed import backup_job
-from qlop.model.observed.cluster_object import COMMENT, ObservedObject, mark_text
-from qlop.model.plan.verdict import Held, Hold
+from qlop.model.verdict import Held, Hold
 
 UNUSED = "No guest is in use."
 """The comment of a job that qlop has disabled, and may enable again."""

@@ -4,14 +4,13 @@ from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.existence import deleted_guests
 from qlop.guests.existence.own_backups import FUTURE, Judged, OwnBackups
 from qlop.guests.ownership.catalogue import summary
-from qlop.model.backup_status import GuestBackups, ListedBackup
+from qlop.model.archives import Archive, Verification
 from qlop.model.desired.state import DesiredGuest
+from qlop.model.features.backups import GuestBackups, ListedBackup
 from qlop.model.ids import StorageId
-from qlop.model.observed.backup_verification import Verification
-from qlop.model.observed.backups import Archive
-from qlop.model.observed.reading import Known
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.plan.questions import Questions
+from qlop.model.reading import Known
 
 
 def judged(builder: PlanBuilder, plan: Plan, want: DesiredGuest) -> list[Judged[Archive]] | None:

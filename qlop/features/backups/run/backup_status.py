@@ -14,18 +14,17 @@ from qlop.guests.creation import root_restore
 from qlop.guests.existence.own_backups import Judged
 from qlop.guests.lost_answers import SKEW
 from qlop.guests.removal.backup_check import is_in_backups
-from qlop.model.backup_status import BackupState, BackupStatus
-from qlop.model.desired.features.backups import BackupPolicy
+from qlop.model.archives import Archive
+from qlop.model.backup_job import job_of
 from qlop.model.desired.state import DesiredGuest
-from qlop.model.history.restore_tests import TestResult
+from qlop.model.features.backups import BackupPolicy, BackupState, BackupStatus
+from qlop.model.features.restore_tests import TestResult
 from qlop.model.local_time import local_text
-from qlop.model.observed.backup_job import job_of
-from qlop.model.observed.backups import Archive
-from qlop.model.observed.reading import Known
 from qlop.model.observed.state import BackupContent, ObservedGuest
 from qlop.model.plan.plan import Plan, PlanInput
-from qlop.model.plan.verdict import Hold, held_in
+from qlop.model.reading import Known
 from qlop.model.units import rounded_size
+from qlop.model.verdict import Hold, held_in
 from qlop.text.duration import age_text
 
 COMPARED_MAX = 7

@@ -9,12 +9,12 @@ from datetime import datetime, timedelta
 from functools import partial
 from itertools import chain
 
+from qlop.model.archives import Archive, Archives, PruneRequest, by_guest
 from qlop.model.evidence import Fact, ReadTimes
 from qlop.model.ids import StorageId, VmId
-from qlop.model.observed.backups import Archive, Archives, PruneRequest, by_guest
 from qlop.model.observed.node import ObservedStorage
-from qlop.model.observed.reading import Known, Reading, Unknown
 from qlop.model.observed.state import ObservedTask
+from qlop.model.reading import Known, Reading, Unknown
 from qlop.ports import PveApi
 from qlop.pve.calls import read_calls
 from qlop.pve.parsers import parse_backup_archives

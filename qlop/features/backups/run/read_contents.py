@@ -5,10 +5,10 @@ from collections.abc import Mapping
 from datetime import datetime, timedelta
 from functools import partial
 
+from qlop.model.archives import kind_of
 from qlop.model.ids import StorageId
-from qlop.model.observed.backups import kind_of
-from qlop.model.observed.reading import Known, Reading, Unknown
 from qlop.model.observed.state import BackupContent
+from qlop.model.reading import Known, Reading, Unknown
 from qlop.ports import PveApi
 from qlop.pve.calls import read_calls
 from qlop.pve.parsers import parse_backup_content

@@ -3,8 +3,8 @@
 from collections.abc import Mapping
 from datetime import datetime
 
-from qlop.model.backup_status import BackupState, BackupStatus, GuestBackups, ListedBackup
-from qlop.model.history.restore_tests import TestResult
+from qlop.model.features.backups import BackupState, BackupStatus, GuestBackups, ListedBackup
+from qlop.model.features.restore_tests import TestResult
 from qlop.model.local_time import utc_seconds_text
 from qlop.model.status import Status
 from qlop.model.text import names_text

@@ -5,7 +5,7 @@ from datetime import timedelta
 from typing import Final
 
 from qlop.features.backups.show import backups
-from qlop.model.backup_status import BackupState, BackupStatus
+from qlop.model.features.backups import BackupState, BackupStatus
 from qlop.model.problem import SLOW, Problem, Problems, Proof, Topic
 from qlop.model.status import Status
 from qlop.model.view import View

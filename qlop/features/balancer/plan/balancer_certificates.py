@@ -3,13 +3,13 @@
 A certificate for the new host would cut off the users of the old one.
 """
 
-from qlop.model.desired.features.balancer import CONFIG_FILE
 from qlop.model.desired.state import DesiredService
-from qlop.model.guest import balancer_endpoints
-from qlop.model.guest.guest_file import DesiredFile, FileLocation
-from qlop.model.observed.reading import Known, Unknown
+from qlop.model.features import balancer
+from qlop.model.features.balancer import CONFIG_FILE
+from qlop.model.features.files import DesiredFile, FileLocation
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import PlanInput
+from qlop.model.reading import Known, Unknown
 
 
 def tied_to_config(
@@ -23,7 +23,7 @@ def tied_to_config(
     location = FileLocation(vmid=guest.vmid, node=guest.node, path=CONFIG_FILE)
     match source.observed.guest_files.get(location):
         case Known(value=old) if routes:
-            ended = balancer_endpoints.ended(old.endpoints, config.content)
+            ended = balancer.ended(old.endpoints, config.content)
             moved = {endpoint.service for endpoint in ended}
             return {route.certificate: config for route in routes if route.service in moved}
         case Unknown():

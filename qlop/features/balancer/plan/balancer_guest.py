@@ -7,19 +7,25 @@ from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import removed_guest_name
 from qlop.guests.ownership.marks import config_of, mark_of
 from qlop.guests.preconditions.readiness import readiness_of
-from qlop.model.desired.features.balancer import CONFIG_FILE, Route
 from qlop.model.desired.state import DesiredGuest
-from qlop.model.guest.balancer_endpoints import Endpoint
-from qlop.model.guest.balancer_request import RouteRequest
-from qlop.model.guest.balancer_settings import Setting, port_of
-from qlop.model.guest.guest_file import FileLocation
+from qlop.model.features.balancer import (
+    CONFIG_FILE,
+    Endpoint,
+    ObservedBalancer,
+    Route,
+    RouteAnswer,
+    RouteRequest,
+    Setting,
+    Slot,
+    port_of,
+)
+from qlop.model.features.files import FileLocation
 from qlop.model.guest.health import Condition, NetworkCheck
 from qlop.model.ids import GuestName, ReplicaId, ServiceName
-from qlop.model.observed.balancer import ObservedBalancer, RouteAnswer, Slot
-from qlop.model.observed.reading import Known, Reading, Unknown
 from qlop.model.observed.state import ObservedGuest
-from qlop.model.plan.verdict import Held, Hold
+from qlop.model.reading import Known, Reading, Unknown
 from qlop.model.text import sentence
+from qlop.model.verdict import Held, Hold
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

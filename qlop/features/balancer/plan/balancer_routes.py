@@ -4,14 +4,12 @@ from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
 from qlop.model.action.action import WriteFile
-from qlop.model.desired.features.balancer import CONFIG_FILE
-from qlop.model.guest import balancer_endpoints, balancer_settings
-from qlop.model.guest.balancer_endpoints import Endpoint
-from qlop.model.guest.balancer_settings import Setting
-from qlop.model.guest.guest_file import FileLocation
+from qlop.model.features import balancer
+from qlop.model.features.balancer import CONFIG_FILE, Endpoint, Setting
+from qlop.model.features.files import FileLocation
 from qlop.model.guest.impact import Impact
-from qlop.model.observed.reading import Known
 from qlop.model.plan.plan import Change, PlanInput, ProposedAction
+from qlop.model.reading import Known
 
 
 def with_routes(source: PlanInput, write: WriteFile, step: ProposedAction) -> ProposedAction:
@@ -24,8 +22,8 @@ def with_routes(source: PlanInput, write: WriteFile, step: ProposedAction) -> Pr
     ]
     old = _routes(found.value.endpoints, found.value.settings) if isinstance(found, Known) else {}
     new = _routes(
-        balancer_endpoints.parse_config(file.content),
-        balancer_settings.parse_file(file.path, file.content.encode()),
+        balancer.parse_config(file.content),
+        balancer.parse_file(file.path, file.content.encode()),
     )
     changes = tuple(
         Change(field=name, old=old.get(name, ""), new=new.get(name, ""), impact=Impact.HOT)
@@ -38,6 +36,6 @@ def with_routes(source: PlanInput, write: WriteFile, step: ProposedAction) -> Pr
 def _routes(endpoints: Iterable[Endpoint], settings: Sequence[Setting]) -> dict[str, str]:
     """Return the text of each route. The redirect from port 80 is left out."""
     return {
-        f"route {one.service}": f"{one.url} to port {balancer_settings.port_of(settings, one.service)}"
+        f"route {one.service}": f"{one.url} to port {balancer.port_of(settings, one.service)}"
         for one in sorted(endpoints, key=lambda one: one.protocol)
     }

@@ -11,15 +11,14 @@ from qlop.features.balancer.plan import request_holds
 from qlop.features.balancer.plan.balancer_guest import BalancerGuest
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.preconditions.readiness import condition_of, readiness_of
-from qlop.model.desired.features.balancer import Route
 from qlop.model.desired.state import DesiredGuest
+from qlop.model.features.balancer import Route, Slot
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition
 from qlop.model.local_time import utc_text
-from qlop.model.observed.balancer import Slot
-from qlop.model.observed.reading import Known
-from qlop.model.plan.verdict import Act, Converged, Held, Hold, Verdict
+from qlop.model.reading import Known
 from qlop.model.subject import Subject, SubjectKind
+from qlop.model.verdict import Act, Converged, Held, Hold, Verdict
 
 DISAGREEMENT_S = 60
 """HAProxy notices a failure earlier than qlop. After this time, both should agree."""

@@ -17,15 +17,14 @@ from qlop.guests.builder.proposal import in_sequence, on_guest, precondition_of
 from qlop.guests.ownership.marks import config_of
 from qlop.guests.preconditions import availability, suspend
 from qlop.model.action.action import SetServers, Verb, verb_of
-from qlop.model.guest.balancer_server import Server
+from qlop.model.features.balancer import BalancerQuestion, Server, digest_of
 from qlop.model.guest.guest import Power
 from qlop.model.guest.impact import Impact
 from qlop.model.history.records import EXPECTS_FILE
-from qlop.model.observed.balancer import BalancerQuestion, digest_of
-from qlop.model.observed.reading import Known
 from qlop.model.plan.plan import PlannedAction, ProposedAction
 from qlop.model.plan.questions import Questions
-from qlop.model.plan.verdict import Act, Held, held_in
+from qlop.model.reading import Known
+from qlop.model.verdict import Act, Held, held_in
 
 
 def plan_servers(builder: PlanBuilder) -> None:

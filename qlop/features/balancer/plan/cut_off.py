@@ -9,16 +9,16 @@ from qlop.features.balancer.plan.balancer_guest import BalancerGuest, passes_che
 from qlop.guests.builder.approvals import approval_hold
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.model.action.action import WriteFile
-from qlop.model.desired.features.balancer import CONFIG_FILE
-from qlop.model.desired.features.waf import DEFAULT_BODY_BYTES, SERVICE_FILE
-from qlop.model.guest import balancer_endpoints, balancer_settings
-from qlop.model.guest.balancer_settings import OFF, ON, Key, Setting
-from qlop.model.guest.guest_file import DesiredFile, FileLocation
+from qlop.model.features import balancer as balancer_endpoints
+from qlop.model.features import balancer as balancer_settings
+from qlop.model.features.balancer import CONFIG_FILE, OFF, ON, Key, Setting
+from qlop.model.features.files import DesiredFile, FileLocation
+from qlop.model.features.gateways import DEFAULT_BODY_BYTES, SERVICE_FILE
 from qlop.model.ids import ServiceName
-from qlop.model.observed.reading import Known, Unknown
 from qlop.model.plan.questions import Questions
-from qlop.model.plan.verdict import Held, Hold
+from qlop.model.reading import Known, Unknown
 from qlop.model.text import sentence
+from qlop.model.verdict import Held, Hold
 
 _CHANGE = "change {key} from {old} to {new}"
 RISKS: Mapping[Key, tuple[Callable[[str, str], bool], str]] = {

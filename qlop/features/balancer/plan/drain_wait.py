@@ -9,9 +9,9 @@ from qlop.guests.preconditions.readiness import condition_of
 from qlop.model.action.action import Verb, nodes_of, verb_of
 from qlop.model.guest.health import Condition
 from qlop.model.ids import ReplicaId
-from qlop.model.observed.reading import Unknown
 from qlop.model.plan.plan import PlannedAction
-from qlop.model.plan.verdict import Act, Held, Hold
+from qlop.model.reading import Unknown
+from qlop.model.verdict import Act, Held, Hold
 
 REPLAN_AFTER = timedelta(seconds=1)
 """How often the requests of a drained guest are counted."""

@@ -10,11 +10,10 @@ from dataclasses import replace
 from qlop.features.balancer.plan.balancer_guest import BalancerGuest
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.model.action.action import WriteFile
-from qlop.model.desired.features.balancer import CONFIG_FILE
-from qlop.model.guest.guest_file import ObservedFile
+from qlop.model.features.balancer import CONFIG_FILE, saving_command
+from qlop.model.features.files import ObservedFile
 from qlop.model.ids import ServiceName
-from qlop.model.observed.balancer import saving_command
-from qlop.model.observed.reading import Known
+from qlop.model.reading import Known
 from qlop.model.renames import former_names
 
 NewNames = Mapping[ServiceName, ServiceName]

@@ -5,10 +5,9 @@ from http import HTTPStatus
 
 from qlop.features.balancer.plan.balancer_guest import BalancerGuest
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.model.guest.balancer_request import REQUEST_S, RouteRequest
+from qlop.model.features.balancer import REQUEST_S, RequestResult, RouteAnswer, RouteRequest
 from qlop.model.ids import ServiceName
-from qlop.model.observed.balancer import RequestResult, RouteAnswer
-from qlop.model.plan.verdict import Held, Hold
+from qlop.model.verdict import Held, Hold
 
 REPLAN_AFTER = timedelta(seconds=3)
 

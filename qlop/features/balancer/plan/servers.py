@@ -15,13 +15,13 @@ from qlop.model.action.action import ConfigureGuest, MigrateGuest, Verb
 from qlop.model.action.traits import takes_down, traits_of
 from qlop.model.desired.contact_address import static_address
 from qlop.model.desired.state import DesiredGuest
-from qlop.model.guest.balancer_server import Server
+from qlop.model.features.balancer import Server
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition, NetworkCheck
 from qlop.model.guest.impact import Impact
 from qlop.model.ids import ReplicaId, ServiceName
 from qlop.model.plan.plan import PlannedAction
-from qlop.model.plan.verdict import Converged
+from qlop.model.verdict import Converged
 
 Leaving = Mapping[ReplicaId, PlannedAction]
 """The guests to drain, each with the first action that needs this."""

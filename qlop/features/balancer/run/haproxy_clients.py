@@ -5,7 +5,7 @@ from collections.abc import Mapping
 from datetime import timedelta
 from ipaddress import IPv4Address
 
-from qlop.model.desired.features.balancer import CLIENTS_KEPT, SOCKET, Route
+from qlop.model.features.balancer import CLIENTS_KEPT, SOCKET, Route
 
 _CLIENT = re.compile(
     r"key=(\S{1,45}+) (?>.{0,80}?exp=([0-9]{1,10}) ).{0,80}?conn_cnt=([0-9]{1,10})"

@@ -6,11 +6,10 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 from itertools import count
 
-from qlop.model.guest.balancer_request import RouteRequest
+from qlop.model.features.balancer import BalancerQuestion, ObservedBalancer, RouteRequest
 from qlop.model.ids import ServiceName, VmId
-from qlop.model.observed.balancer import BalancerQuestion, ObservedBalancer
-from qlop.model.observed.reading import Known, Reading, Unknown
 from qlop.model.pauses import grown
+from qlop.model.reading import Known, Reading, Unknown
 from qlop.ports import Clock, PortError, PveApi
 from qlop.pve.calls import balancer_socket
 from qlop.pve.reads import guest_agent

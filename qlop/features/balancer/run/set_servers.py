@@ -1,7 +1,7 @@
 """Change the servers of a load balancer."""
 
 from qlop.model.action.action import SetServers
-from qlop.model.observed.reading import Known
+from qlop.model.reading import Known
 from qlop.ports import ErrorKind, PortError
 from qlop.pve.calls import balancer_socket
 from qlop.pve.reads.guest_agent import SENT, CommandRunner, error_text

@@ -13,15 +13,16 @@ from qlop.guests.builder.approvals import approval_hold
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.changes.power import ha_id
 from qlop.guests.gates import budgets, dependency
-from qlop.model.action.action import EditObject, MigrationMode
+from qlop.model.action.action import EditObject
 from qlop.model.action.action_id import action_id
 from qlop.model.desired.change_policy import PLACEMENT, ChangeMode
+from qlop.model.features.drain import DISABLE, ENABLE, HA_MODE
+from qlop.model.guest.guest import MigrationMode
 from qlop.model.guest.impact import Impact
-from qlop.model.history.drain import DISABLE, ENABLE, HA_MODE
 from qlop.model.ids import NodeName
 from qlop.model.plan.plan import PlannedObject
-from qlop.model.plan.verdict import Held, Hold
 from qlop.model.subject import Subject, SubjectKind
+from qlop.model.verdict import Held, Hold
 
 TIMEOUT = timedelta(minutes=5)
 """PVE HA begins its migrations within a minute, unless something prevents them."""

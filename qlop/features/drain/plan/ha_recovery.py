@@ -14,13 +14,13 @@ from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.changes import power, replication_targets
 from qlop.guests.config import can_start
 from qlop.guests.ownership.marks import config_of
+from qlop.model.features.drain import HaRecovery
 from qlop.model.guest.guest import Disk, Power
 from qlop.model.ids import NodeName, VmId
 from qlop.model.observed.ceph import is_on_ceph
 from qlop.model.observed.ha_services import CONNECTED, Votes
-from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.state import Observed, ObservedGuest
-from qlop.model.plan.drain_node_failure import HaRecovery
+from qlop.model.reading import Known, Unknown
 from qlop.model.units import rounded_size
 
 REPAIR_QDEVICE = "Start corosync-qnetd on its machine, and check `pvecm status` on each node."

@@ -7,8 +7,8 @@ from collections.abc import Iterable, Iterator
 
 from qlop.features.drain.plan.move import Move
 from qlop.guests.changes import power, replication_targets
+from qlop.model.features.drain import UnplacedGuest
 from qlop.model.observed.state import Observed, ObservedGuest
-from qlop.model.plan.drain_node_failure import UnplacedGuest
 
 
 def at_risk(moves: Iterable[Move], observed: Observed) -> Iterator[UnplacedGuest]:

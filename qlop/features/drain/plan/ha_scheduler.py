@@ -14,8 +14,8 @@ from qlop.guests.ownership.marks import config_of
 from qlop.model.guest import hotplug
 from qlop.model.guest.guest import Power
 from qlop.model.ids import NodeName, VmId
-from qlop.model.observed.reading import Known
 from qlop.model.observed.state import Observed
+from qlop.model.reading import Known
 from qlop.model.units import MIB, rounded_size
 
 _Choices = Mapping[Move, Sequence[NodeName]]

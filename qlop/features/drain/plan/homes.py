@@ -10,9 +10,9 @@ from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.ownership import ha
 from qlop.guests.placement import choose_node
 from qlop.model.action.action import Verb
-from qlop.model.history.drain import NO_SERVICE, Home
+from qlop.model.features.drain import NO_SERVICE, Home
 from qlop.model.ids import VmId
-from qlop.model.observed.reading import Known
+from qlop.model.reading import Known
 
 HA_RETURN = timedelta(minutes=3)
 """If PVE HA has not begun to return a guest after this time, its rules keep the guest elsewhere."""

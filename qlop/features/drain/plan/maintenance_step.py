@@ -7,12 +7,12 @@ from qlop.features.drain.plan.move import Move, how_to_end
 from qlop.features.drain.plan.node_failures import after_moves, node_failures
 from qlop.features.drain.plan.spare_targets import best_targets
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.model.action.action import MigrationMode
 from qlop.model.active_orders import in_force
+from qlop.model.features.drain import MaintenanceStep
+from qlop.model.guest.guest import MigrationMode
 from qlop.model.ids import NodeName
-from qlop.model.plan.drain import MaintenanceStep
 from qlop.model.plan.plan import Plan, PlanInput
-from qlop.model.plan.verdict import Hold
+from qlop.model.verdict import Hold
 
 
 def step_of(source: PlanInput, plan: Plan, node: NodeName) -> MaintenanceStep:

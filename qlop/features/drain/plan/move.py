@@ -7,20 +7,18 @@ from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.changes import migration, power, replication_targets
 from qlop.guests.ownership import ownership
 from qlop.guests.preconditions.readiness import readiness_of
-from qlop.model.action.action import MigrationMode
 from qlop.model.active_orders import in_force
 from qlop.model.desired.state import DesiredGuest
-from qlop.model.guest.guest import Power
+from qlop.model.features.drain import BY_MANIFEST, DISABLE, NO_SERVICE
+from qlop.model.guest.guest import MigrationMode, Power
 from qlop.model.guest.health import Condition
-from qlop.model.history.drain import DISABLE, NO_SERVICE
 from qlop.model.history.records import Intended
 from qlop.model.ids import GuestName, NodeName, ReplicaId
 from qlop.model.observed.migration import MigrationCheck
-from qlop.model.observed.reading import Known
 from qlop.model.observed.state import Observed, ObservedGuest
-from qlop.model.plan.drain import BY_MANIFEST
 from qlop.model.plan.plan import PlanInput
-from qlop.model.plan.verdict import Held, Hold
+from qlop.model.reading import Known
+from qlop.model.verdict import Held, Hold
 
 
 @dataclass(slots=True, kw_only=True, eq=False)

@@ -12,14 +12,13 @@ from qlop.features.drain.plan import ha_mode, homes
 from qlop.features.drain.plan.move import Move, waiting
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.gates import dependency
-from qlop.model.action.action import MigrationMode
 from qlop.model.action.traits import takes_down
 from qlop.model.desired.state import DesiredGuest
-from qlop.model.guest.guest import Power
+from qlop.model.guest.guest import MigrationMode, Power
 from qlop.model.guest.impact import Impact
 from qlop.model.ids import NodeName
-from qlop.model.plan.verdict import Converged, Hold, held_in
 from qlop.model.subject import Subject, SubjectKind
+from qlop.model.verdict import Converged, Hold, held_in
 
 HA_START = timedelta(minutes=1)
 """How long PVE HA may take to begin its migrations in the maintenance mode."""

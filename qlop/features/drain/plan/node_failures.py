@@ -16,14 +16,14 @@ from qlop.guests.config import can_start
 from qlop.guests.ownership.marks import config_of
 from qlop.guests.placement import search
 from qlop.guests.placement.search import Demand, Placed, Room
+from qlop.model.features.drain import NodeFailure, UnplacedGuest
 from qlop.model.ids import NodeName, StorageId, VmId
 from qlop.model.observed.migration import MigrationCheck
-from qlop.model.observed.reading import Known
 from qlop.model.observed.state import Observed, ObservedGuest
-from qlop.model.plan.drain_node_failure import NodeFailure, UnplacedGuest
 from qlop.model.plan.plan import (
     PlanInput,
 )
+from qlop.model.reading import Known
 
 FULL_EFFORT_NODES = 4
 """A larger cluster divides the same number of search steps among its nodes."""

@@ -10,16 +10,16 @@ from qlop.guests.config import device_check
 from qlop.guests.ownership import first_boot_mark, ownership
 from qlop.guests.ownership.marks import config_of
 from qlop.guests.preconditions import availability, ha_state
-from qlop.model.action.action import MigrationMode, StartGuest, Verb
+from qlop.model.action.action import StartGuest, Verb
 from qlop.model.action.action_id import subject_and_verb
-from qlop.model.guest.guest import Power
+from qlop.model.guest.guest import MigrationMode, Power
 from qlop.model.guest.owner_mark import is_ours
 from qlop.model.ids import StorageId
 from qlop.model.observed.migration import MigrationQuestion
-from qlop.model.observed.reading import Known, Unknown
 from qlop.model.plan.questions import Questions
-from qlop.model.plan.verdict import Held, Hold, held_in
+from qlop.model.reading import Known, Unknown
 from qlop.model.text import sentence
+from qlop.model.verdict import Held, Hold, held_in
 
 _UNCERTAIN = frozenset(
     {Hold.VERIFYING, Hold.HALF_MADE, Hold.MISSING, Hold.IDENTITY_MISMATCH, Hold.JOURNAL_INCOMPLETE}

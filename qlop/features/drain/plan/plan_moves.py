@@ -16,15 +16,15 @@ from qlop.guests.gates import failing_start
 from qlop.guests.ownership.marks import config_of
 from qlop.guests.placement import search
 from qlop.guests.preconditions import suspend
-from qlop.model.action.action import MigrateGuest, MigrationMode, Verb
+from qlop.model.action.action import MigrateGuest, Verb
 from qlop.model.action.action_id import action_id
 from qlop.model.desired.change_policy import PLACEMENT, POWER, ChangeMode
-from qlop.model.guest.guest import GuestKind, Power
+from qlop.model.features.drain import EXPECTS_BYTES
+from qlop.model.guest.guest import GuestKind, MigrationMode, Power
 from qlop.model.guest.impact import Impact
-from qlop.model.history.drain import EXPECTS_BYTES
 from qlop.model.ids import NodeName
 from qlop.model.plan.plan import ProposedAction
-from qlop.model.plan.verdict import Held, Hold
+from qlop.model.verdict import Held, Hold
 
 SHUTDOWN_TIMEOUT = timedelta(seconds=180)
 """How long a container without a manifest may take to shut down: PVE's default."""

@@ -6,15 +6,15 @@ from dataclasses import replace
 from qlop.features.drain.plan import homes, move_order, runner
 from qlop.features.drain.plan.move import Move, is_starting, waiting
 from qlop.guests.builder.plan_builder import REPLAN_AFTER, PlanBuilder
+from qlop.model.features.drain import BY_MANIFEST, DrainState, GuestMove, MoveState, NodeDrain
 from qlop.model.guest.guest import Power
 from qlop.model.ids import NodeName
 from qlop.model.observed.ceph import PLUGINS
-from qlop.model.plan.drain import BY_MANIFEST, DrainState, GuestMove, MoveState, NodeDrain
 from qlop.model.plan.plan import (
     PlanInput,
 )
-from qlop.model.plan.verdict import Held, Hold
 from qlop.model.units import MIB
+from qlop.model.verdict import Held, Hold
 
 SETUP_S = 10
 BYTES_PER_S = 50 * MIB

@@ -22,10 +22,10 @@ from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.health import Condition
 from qlop.model.guest.impact import Impact
 from qlop.model.ids import NodeName
-from qlop.model.observed.reading import Known
 from qlop.model.plan.questions import Questions
-from qlop.model.plan.verdict import Converged
+from qlop.model.reading import Known
 from qlop.model.units import GIB
+from qlop.model.verdict import Converged
 
 COST_UNIT = 100 * GIB
 CANDIDATES_MAX = 10

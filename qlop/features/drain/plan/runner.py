@@ -3,8 +3,8 @@
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.changes import power
 from qlop.model.ids import NodeName
-from qlop.model.observed.reading import Known
 from qlop.model.observed.state import ObservedGuest
+from qlop.model.reading import Known
 
 
 def is_runner(builder: PlanBuilder, guest: ObservedGuest) -> bool:

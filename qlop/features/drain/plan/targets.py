@@ -12,12 +12,12 @@ from qlop.guests.ownership import ha
 from qlop.guests.ownership.marks import config_of
 from qlop.guests.placement import choose_node
 from qlop.guests.placement.search import Demand, Room
-from qlop.model.action.action import MigrationMode
+from qlop.model.guest.guest import MigrationMode
 from qlop.model.guest.start_needs import StartNeeds
 from qlop.model.ids import NodeName
-from qlop.model.observed.reading import Known
-from qlop.model.plan.verdict import Held
+from qlop.model.reading import Known
 from qlop.model.units import rounded_size
+from qlop.model.verdict import Held
 
 WITHOUT_JOB = 1_000_000
 """Added to the rank of a node that is not a replication target of a replicated guest."""

@@ -3,8 +3,8 @@
 from datetime import datetime, timedelta
 
 from qlop.features.drain.plan.node_failures import node_failures
-from qlop.model.observed.replication_times import without_times
-from qlop.model.plan.drain_node_failure import NodeFailure
+from qlop.model.features.drain import NodeFailure
+from qlop.model.observed.replication import without_times
 from qlop.model.plan.plan import PlanInput
 
 PAUSE_PER_GUEST = timedelta(milliseconds=20)

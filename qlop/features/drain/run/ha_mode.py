@@ -3,8 +3,8 @@
 from datetime import timedelta
 
 from qlop.model.action.action import EditObject
-from qlop.model.history.drain import ENABLE, HA_MODE
-from qlop.model.observed.reading import Known, Unknown
+from qlop.model.features.drain import ENABLE, HA_MODE
+from qlop.model.reading import Known, Unknown
 from qlop.ports import Clock, ErrorKind, PortError, PveApi, RemoteShell
 from qlop.pve import migration
 from qlop.pve.reads import api_reads

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
 from qlop.model.ids import NodeName
-from qlop.model.observed.reading import Unknown
+from qlop.model.reading import Unknown
 from qlop.ports import Json, Method, PveApi, PveCall
 from qlop.pve.parsers.payload import FormatError, Row, flag, integer, row_of, rows_of, text
 from qlop.pve.reads import api_reads

@@ -4,7 +4,7 @@ from datetime import datetime, timedelta
 
 from qlop.model.evidence import Fact, ReadTimes
 from qlop.model.observed.migration import NodeLimits
-from qlop.model.observed.reading import Known
+from qlop.model.reading import Known
 from qlop.ports import PveApi
 from qlop.pve.reads import ha_rules
 from qlop.pve.reads.node_offers import TIMEOUT_S

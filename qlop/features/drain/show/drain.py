@@ -3,8 +3,8 @@
 from collections.abc import Iterable, Sequence
 from datetime import timedelta
 
-from qlop.model.action.action import MigrationMode
-from qlop.model.plan.drain import DrainState, GuestMove, MaintenanceStep, MoveState, NodeDrain
+from qlop.model.features.drain import DrainState, GuestMove, MaintenanceStep, MoveState, NodeDrain
+from qlop.model.guest.guest import MigrationMode
 from qlop.model.units import counted, rounded_size
 from qlop.text.duration import age_text
 from qlop.text.line import Line, Span, Tone, line

@@ -2,7 +2,7 @@
 
 from functools import partial
 
-from qlop.model.plan.drain import MAINTENANCE_INTERRUPTED, DrainState, MoveState
+from qlop.model.features.drain import MAINTENANCE_INTERRUPTED, DrainState, MoveState
 from qlop.model.problem import Topic, of_findings
 from qlop.model.status import Status
 from qlop.text.gauge import Series, StatusGauge, of_each

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable
 
-from qlop.model.plan.drain_node_failure import NodeFailure
+from qlop.model.features.drain import NodeFailure
 from qlop.model.text import names_text
 from qlop.text.line import Line, Span, Tone, line
 

@@ -6,9 +6,8 @@ from enum import Enum, auto
 from typing import Final
 
 from qlop.guests.builder import schedule_times
-from qlop.model.desired.features.dumps import DesiredDump
+from qlop.model.features.dumps import DesiredDump, StoredDump
 from qlop.model.pauses import grown
-from qlop.model.stored_dump import StoredDump
 
 FIRST_PAUSE: Final = timedelta(minutes=15)
 LONGEST_PAUSE: Final = timedelta(hours=4)

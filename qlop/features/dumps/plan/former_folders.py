@@ -1,9 +1,9 @@
 """Find the folders in which dumps were kept before a rename."""
 
-from qlop.model.desired.features.dumps import DesiredDump
-from qlop.model.history.backup_retention import Kept
+from qlop.model.features.dumps import DesiredDump
 from qlop.model.plan.plan import PlanInput
 from qlop.model.renames import cluster_names, former_names
+from qlop.model.retention import Kept
 
 
 def former_folders(source: PlanInput, dump: DesiredDump) -> tuple[str, ...]:

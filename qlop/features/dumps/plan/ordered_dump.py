@@ -6,14 +6,12 @@ from typing import Final
 
 from qlop.guests.ownership import ownership
 from qlop.model.active_orders import in_force
-from qlop.model.desired.features.dumps import DesiredDump
-from qlop.model.dump_status import DumpTask, RestoreRequest
+from qlop.model.features.dumps import DesiredDump, DumpTask, RestoreRequest, StoredDump
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition
 from qlop.model.local_time import local_text
 from qlop.model.orders import Restore
 from qlop.model.plan.plan import PlanInput
-from qlop.model.stored_dump import StoredDump
 
 TRIED_FOR: Final = timedelta(days=1)
 """Later, people may have worked with the databases of the backup. The dump would replace that."""

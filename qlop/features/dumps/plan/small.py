@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from datetime import timedelta
 from typing import Final
 
-from qlop.model.stored_dump import StoredDump
+from qlop.model.features.dumps import StoredDump
 from qlop.model.units import rounded_size
 
 USUAL_AFTER: Final = timedelta(days=7)

@@ -20,10 +20,10 @@ from qlop.age import AgeError
 from qlop.features.dumps.run import by_hand, encrypted_stream, limit
 from qlop.features.dumps.run.encrypted_stream import Write
 from qlop.features.dumps.run.failure import DumpError
-from qlop.model.desired import backup_retention
-from qlop.model.desired.backup_retention import Retention
+from qlop.model import retention
+from qlop.model.features.dumps import RestoreTest, StoredDump, StoredFile
 from qlop.model.local_time import is_usable
-from qlop.model.stored_dump import RestoreTest, StoredDump, StoredFile
+from qlop.model.retention import Retention
 from qlop.ports import ErrorKind, FileReader, FileStorage, PortError
 
 DESCRIPTION: Final = "dump.json"
@@ -285,4 +285,4 @@ def kept(dumps: Sequence[StoredDump], keep: Retention, zone: str) -> frozenset[d
     manual = frozenset(
         one.began_at for one in dumps if one.is_manual and recent and one.began_at > recent
     )
-    return manual.union(*(backup_retention.kept(group, keep, zone) for group in times))
+    return manual.union(*(retention.kept(group, keep, zone) for group in times))

@@ -6,8 +6,7 @@ from typing import Final
 
 from qlop.features.dumps.run.mariadb import mariadb_scripts
 from qlop.features.dumps.run.mariadb.mariadb_tables import quoted
-from qlop.model.desired.features.dumps import DatabaseEngine
-from qlop.model.stored_dump import StoredDump
+from qlop.model.features.dumps import DatabaseEngine, StoredDump
 
 FILE: Final = "restore.sh"
 _START: Final = f"""\

@@ -5,7 +5,7 @@ from collections.abc import Mapping
 
 from qlop.features.dumps.run.database_server import DatabaseServer, Load
 from qlop.features.dumps.run.failure import DumpError
-from qlop.model.stored_dump import StoredDatabase
+from qlop.model.features.dumps import StoredDatabase
 
 
 async def compare_objects(server: DatabaseServer, database: StoredDatabase, load: Load) -> None:

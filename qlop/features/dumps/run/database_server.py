@@ -14,7 +14,7 @@ from qlop.features.dumps.run.encrypted_stream import Write
 from qlop.features.dumps.run.failure import DumpError, failed_command
 from qlop.features.dumps.run.sql_session import Contents
 from qlop.features.dumps.run.swap import Gate
-from qlop.model.stored_dump import StoredDatabase
+from qlop.model.features.dumps import StoredDatabase
 from qlop.ports import CommandResult, GuestProcess, GuestShell
 
 First = TypeVar("First")

@@ -6,11 +6,8 @@ from datetime import datetime
 
 from qlop.features.dumps.plan.due import Due
 from qlop.features.dumps.run.archive import Archive
-from qlop.model.desired.features.dumps import DesiredDump
-from qlop.model.dump_status import (
-    DumpRequest,
-)
 from qlop.model.evidence import ReadTimes
+from qlop.model.features.dumps import DesiredDump, DumpRequest
 
 
 @dataclass(slots=True, eq=False)

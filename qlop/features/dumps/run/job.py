@@ -7,8 +7,7 @@ from pathlib import Path
 
 from qlop.features.dumps.run.archive import Archive
 from qlop.features.dumps.run.load_record import LoadRecord
-from qlop.model.desired.features.dumps import DesiredDump
-from qlop.model.dump_status import RestoreRequest
+from qlop.model.features.dumps import DesiredDump, RestoreRequest
 from qlop.remote.login import Login
 
 Report = Callable[[str], None]

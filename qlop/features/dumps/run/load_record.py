@@ -15,7 +15,7 @@ from pydantic import TypeAdapter, ValidationError
 from qlop.features.dumps.plan import ordered_dump
 from qlop.features.dumps.run.dump_state import DumpState
 from qlop.features.dumps.run.failure import LOAD_FAILED, DumpError
-from qlop.model.dump_status import DumpTask
+from qlop.model.features.dumps import DumpTask
 from qlop.model.ids import OrderId
 from qlop.model.orders import Restore
 

@@ -3,7 +3,7 @@
 from dataclasses import replace
 from datetime import datetime
 
-from qlop.model.dump_status import DumpRequest, RestoreRequest, TakeRequest, VerifyRequest
+from qlop.model.features.dumps import DumpRequest, RestoreRequest, TakeRequest, VerifyRequest
 from qlop.model.ids import GuestName
 from qlop.model.view import View
 from qlop.ports import PortError

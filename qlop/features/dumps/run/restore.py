@@ -31,9 +31,14 @@ from qlop.features.dumps.run.database_server import (
 from qlop.features.dumps.run.encrypted_stream import Write
 from qlop.features.dumps.run.failure import LOAD_FAILED, DumpError, UnsureError
 from qlop.features.dumps.run.job import Report
-from qlop.model.desired.features.dumps import DatabaseEngine
-from qlop.model.dump_status import DumpTask
-from qlop.model.stored_dump import RestoreTest, StoredDatabase, StoredDump, StoredFile
+from qlop.model.features.dumps import (
+    DatabaseEngine,
+    DumpTask,
+    RestoreTest,
+    StoredDatabase,
+    StoredDump,
+    StoredFile,
+)
 from qlop.ports import PortError
 
 TEST_DATABASE: Final = "qlop_restore_test"

@@ -34,8 +34,10 @@ from qlop.features.dumps.run.job import (
 )
 from qlop.features.dumps.run.load_record import OrderedLoads
 from qlop.features.dumps.run.take import missing_bytes
-from qlop.model.desired.features.dumps import DesiredDump
-from qlop.model.dump_status import (
+from qlop.model.event import Event, EventKind
+from qlop.model.evidence import Fact
+from qlop.model.features.dumps import (
+    DesiredDump,
     DumpRequest,
     DumpStatus,
     DumpTask,
@@ -43,16 +45,14 @@ from qlop.model.dump_status import (
     TakeRequest,
     VerifyRequest,
 )
-from qlop.model.event import Event, EventKind
-from qlop.model.evidence import Fact
 from qlop.model.green_words import proven_dump
-from qlop.model.history.backup_retention import Kept, approved_policy
 from qlop.model.ids import CycleId, GuestName, OrderId, Upid
 from qlop.model.local_time import local_text
 from qlop.model.observed.state import ObservedGuest, ObservedTask
 from qlop.model.orders import Order, Revoke
 from qlop.model.orders import Restore as RestoreOrder
 from qlop.model.plan.plan import PlanInput
+from qlop.model.retention import Kept, approved_policy
 from qlop.model.units import rounded_size
 from qlop.ports import Clock, ErrorKind, Ids, PortError, PveApi
 from qlop.settings.connections import DumpSettings, GuestSshSettings

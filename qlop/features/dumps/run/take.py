@@ -12,8 +12,13 @@ from qlop.features.dumps.run.database_server import DatabaseServer, Store
 from qlop.features.dumps.run.dumped import Survey
 from qlop.features.dumps.run.failure import DumpError
 from qlop.features.dumps.run.swap import is_side_name
-from qlop.model.desired.features.dumps import DatabaseEngine, DesiredDump
-from qlop.model.stored_dump import StoredDatabase, StoredDump, StoredFile
+from qlop.model.features.dumps import (
+    DatabaseEngine,
+    DesiredDump,
+    StoredDatabase,
+    StoredDump,
+    StoredFile,
+)
 from qlop.model.units import rounded_size
 
 SUFFIXES: Final = {DatabaseEngine.POSTGRESQL: "pgdump", DatabaseEngine.MARIADB: "sql"}

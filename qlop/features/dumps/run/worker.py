@@ -41,15 +41,16 @@ from qlop.features.dumps.run.mariadb.server import Mariadb
 from qlop.features.dumps.run.postgresql.server import Postgresql
 from qlop.features.dumps.run.restore import Restorer
 from qlop.features.dumps.run.take import Request, take
-from qlop.model.desired.features.dumps import (
+from qlop.model.features.dumps import (
     DatabaseEngine,
     DesiredDump,
+    DumpTask,
     LocalFolder,
     RemoteFolder,
+    RestoreTest,
+    StoredDump,
 )
-from qlop.model.dump_status import DumpTask
 from qlop.model.local_time import local_text
-from qlop.model.stored_dump import RestoreTest, StoredDump
 from qlop.ports import PortError
 from qlop.remote.guest_identity import check_guest
 from qlop.remote.guest_shell import SshGuestShell

@@ -19,24 +19,19 @@ from qlop.guests.ownership.marks import config_of
 from qlop.model.action.action import WriteFile
 from qlop.model.desired.change_policy import ChangeMode
 from qlop.model.desired.state import DesiredGuest
-from qlop.model.guest import agent_limits, vpn_routing
+from qlop.model.features import gateways
+from qlop.model.features.files import DesiredFile, FileLocation, file_subject, is_ours, version_of
+from qlop.model.guest import agent_limits
 from qlop.model.guest.guest import Power
-from qlop.model.guest.guest_file import (
-    DesiredFile,
-    FileLocation,
-    file_subject,
-    is_ours,
-    version_of,
-)
 from qlop.model.guest.impact import Impact
 from qlop.model.history.records import EXPECTS_FILE, EXPECTS_PATHS
 from qlop.model.ids import GuestName, ObjectId
-from qlop.model.observed.reading import Absent, Known, Unknown
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import Change, ProposedAction
 from qlop.model.plan.questions import Questions
-from qlop.model.plan.verdict import Converged, Held, Hold
+from qlop.model.reading import Absent, Known, Unknown
 from qlop.model.text import sentence
+from qlop.model.verdict import Converged, Held, Hold
 
 
 def plan_files(builder: PlanBuilder) -> Mapping[ObjectId, GuestName]:
@@ -180,7 +175,7 @@ def _add_writes(
         # For the same reason, routes that need an approval come after the peers.
         writes.sort(
             key=lambda one: (
-                one.file.path == vpn_routing.RULES_PATH and bool(_risk(builder, want, one))
+                one.file.path == gateways.RULES_PATH and bool(_risk(builder, want, one))
             )
         )
         proposal = _allowed(builder, want, guest, writes)
@@ -195,7 +190,7 @@ def _risk(builder: PlanBuilder, want: DesiredGuest, write: WriteFile) -> str:
     found = source.observed.guest_files[location]
     if not isinstance(found, Known):
         return ""
-    risk = vpn_routing.risk_of(found.value.routing, write.file.content)
+    risk = gateways.risk_of(found.value.routing, write.file.content)
     return risk or balancer_lists.risk_of(
         source, source.desired.services[want.service], found.value
     )

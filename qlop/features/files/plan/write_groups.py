@@ -6,7 +6,7 @@ from dataclasses import replace
 from qlop.guests.builder.approvals import approval_of
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.model.action.action import WriteFile
-from qlop.model.desired.features.balancer import CONFIG_FILE
+from qlop.model.features.balancer import CONFIG_FILE
 from qlop.model.ids import GuestName
 from qlop.model.plan.plan import PlannedAction
 

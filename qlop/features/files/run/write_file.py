@@ -4,7 +4,7 @@ from base64 import b64encode
 from secrets import token_hex
 
 from qlop.model.action.action import WriteFile
-from qlop.model.guest.guest_file import with_mark, with_secrets
+from qlop.model.features.files import with_mark, with_secrets
 from qlop.ports import ErrorKind, PortError
 from qlop.pve.calls import file_script
 from qlop.pve.reads.guest_agent import SENT, GuestAgent, error_text

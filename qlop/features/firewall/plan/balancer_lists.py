@@ -8,29 +8,29 @@ from dataclasses import replace
 
 from qlop.features.firewall.plan import security_group
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.model.desired.features.balancer import CONFIG_FILE, Route
-from qlop.model.desired.features.firewall import (
-    EVERY_ADDRESS,
-    Access,
-    AccessMode,
-    canonical,
-    contains,
-)
 from qlop.model.desired.state import DesiredService
-from qlop.model.guest.guest import Power
-from qlop.model.guest.guest_file import (
+from qlop.model.features.balancer import CONFIG_FILE, Route
+from qlop.model.features.files import (
     DesiredFile,
     FileLocation,
     ObservedFile,
     ports_line,
     version_of,
 )
+from qlop.model.features.firewall import (
+    EVERY_ADDRESS,
+    Access,
+    AccessMode,
+    canonical,
+    contains,
+    group_rule,
+)
+from qlop.model.guest.guest import Power
 from qlop.model.ids import ServiceName
-from qlop.model.observed.reading import Known
-from qlop.model.plan.firewall import group_rule
 from qlop.model.plan.plan import PlanInput
-from qlop.model.plan.verdict import Held, Hold
+from qlop.model.reading import Known
 from qlop.model.renames import former_names
+from qlop.model.verdict import Held, Hold
 
 
 def with_addresses(

@@ -7,14 +7,19 @@ from hashlib import sha256
 from qlop.features.firewall.plan import balancer_lists, probe_paths, security_group
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.ownership.marks import config_of
-from qlop.model.desired.features.firewall import INTERNET, Access
-from qlop.model.desired.state import DesiredGuest, DesiredService
-from qlop.model.history.firewall import AccessProbed
+from qlop.model.desired.state import DesiredGuest, DesiredService, route_to
+from qlop.model.features.firewall import (
+    INTERNET,
+    Access,
+    AccessProbed,
+    AccessStatus,
+    ServiceFirewall,
+    Version,
+    group_name,
+)
 from qlop.model.local_time import utc_text
-from qlop.model.observed.firewall import ServiceFirewall, Version, group_name
 from qlop.model.observed.state import ObservedGuest
-from qlop.model.plan.firewall import AccessStatus, route_to
-from qlop.model.plan.verdict import Converged, Held, Hold
+from qlop.model.verdict import Converged, Held, Hold
 
 PROOF_PERIOD = timedelta(hours=1)
 RETRY_PERIOD = timedelta(minutes=5)

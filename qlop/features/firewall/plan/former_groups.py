@@ -4,14 +4,19 @@ from collections.abc import Iterator
 
 from qlop.features.firewall.plan import security_group
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.model.desired.features.firewall import AccessMode
 from qlop.model.desired.state import DesiredService
+from qlop.model.features.firewall import (
+    AccessMode,
+    GuestFirewall,
+    ServiceFirewall,
+    Version,
+    group_name,
+    includes,
+)
 from qlop.model.ids import ServiceName
-from qlop.model.observed.firewall import GuestFirewall, ServiceFirewall, Version, group_name
-from qlop.model.plan.firewall import includes
 from qlop.model.plan.plan import PlanInput
-from qlop.model.plan.verdict import Held, Hold
 from qlop.model.renames import former_names
+from qlop.model.verdict import Held, Hold
 
 
 def names_of(source: PlanInput, service: ServiceName) -> tuple[str, ...]:

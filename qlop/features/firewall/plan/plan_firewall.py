@@ -19,26 +19,32 @@ from qlop.guests.ownership.ownership import unread_hold
 from qlop.guests.preconditions import suspend
 from qlop.model.action.action import EditObject, RemoveObject
 from qlop.model.action.action_id import action_id, approval_key
-from qlop.model.desired.features.firewall import OWN_NETWORK, Access, AccessMode, Allowed
+from qlop.model.cluster_object import is_ours, mark_text
 from qlop.model.desired.state import DesiredService
-from qlop.model.guest.guest import Power
-from qlop.model.guest.impact import Impact
-from qlop.model.ids import ServiceName
-from qlop.model.observed.cluster_object import is_ours, mark_text
-from qlop.model.observed.firewall import (
+from qlop.model.features.firewall import (
+    OWN_NETWORK,
+    RULES,
+    Access,
+    AccessChange,
+    AccessMode,
+    Allowed,
     FirewallQuestion,
+    GuestEdit,
     ServiceFirewall,
     Version,
     access_of,
     group_name,
+    includes,
 )
-from qlop.model.observed.reading import Unknown
+from qlop.model.guest.guest import Power
+from qlop.model.guest.impact import Impact
+from qlop.model.ids import ServiceName
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.orders import approval_id
-from qlop.model.plan.firewall import RULES, AccessChange, GuestEdit, includes
 from qlop.model.plan.plan import Change, PlannedObject
 from qlop.model.plan.questions import Questions
-from qlop.model.plan.verdict import Held, Hold, Verdict
+from qlop.model.reading import Unknown
+from qlop.model.verdict import Held, Hold, Verdict
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

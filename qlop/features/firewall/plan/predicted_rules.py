@@ -3,12 +3,18 @@
 from dataclasses import replace
 
 from qlop.model.action.action import ObjectAction, RemoveObject
+from qlop.model.cluster_object import COMMENT, ObservedObject
+from qlop.model.features.firewall import (
+    AccessChange,
+    GuestFirewall,
+    Version,
+    group_name,
+    group_rule,
+    version_in,
+)
 from qlop.model.ids import ServiceName, VmId
-from qlop.model.observed.cluster_object import COMMENT, ObservedObject
-from qlop.model.observed.firewall import GuestFirewall, Version, group_name, version_in
-from qlop.model.observed.reading import Known
 from qlop.model.observed.state import Observed
-from qlop.model.plan.firewall import AccessChange, group_rule
+from qlop.model.reading import Known
 
 
 def with_rules(observed: Observed, action: ObjectAction, change: AccessChange) -> Observed:

@@ -4,21 +4,22 @@ from collections.abc import Iterator, Sequence
 
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.model.desired.contact_address import static_address
-from qlop.model.desired.features.firewall import (
+from qlop.model.desired.state import DesiredService
+from qlop.model.features.firewall import (
     INTERNET,
     OWN_NETWORK,
     Access,
     AccessMode,
+    GuestPlace,
+    Place,
+    ProbePath,
     contains,
     permits,
 )
-from qlop.model.desired.state import DesiredService
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.ids import GuestName, ServiceName
-from qlop.model.observed.firewall import GuestPlace
-from qlop.model.observed.reading import Known
 from qlop.model.observed.state import ObservedGuest
-from qlop.model.plan.firewall import Place, ProbePath
+from qlop.model.reading import Known
 
 GUESTS_MAX = 8
 """All guests of a service have the same rules, and a trial must be short."""

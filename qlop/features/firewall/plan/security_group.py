@@ -5,9 +5,20 @@ from collections.abc import Iterator
 from dataclasses import replace
 from hashlib import sha256
 
-from qlop.model.desired.features.firewall import Access, AccessMode, Allowed, permits
-from qlop.model.observed.firewall import GuestFirewall, Rule, ServiceFirewall, Version, version_in
-from qlop.model.plan.firewall import GroupContent, group_rule, includes
+from qlop.model.features.firewall import (
+    Access,
+    AccessMode,
+    Allowed,
+    GroupContent,
+    GuestFirewall,
+    Rule,
+    ServiceFirewall,
+    Version,
+    group_rule,
+    includes,
+    permits,
+    version_in,
+)
 
 SOURCE_CHARS = 26
 """This many characters of a source's name fit into the name of an IP set."""

@@ -4,8 +4,8 @@ from collections.abc import Mapping
 from dataclasses import replace
 from datetime import datetime
 
+from qlop.model.features.firewall import GuestPlace
 from qlop.model.ids import NodeName
-from qlop.model.observed.firewall import GuestPlace
 from qlop.ports import Method, PveCall
 
 CLUSTER_OPTIONS = PveCall(method=Method.GET, route="/cluster/firewall/options")

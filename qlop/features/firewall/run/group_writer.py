@@ -8,8 +8,17 @@ from collections.abc import Callable, Iterable
 
 from qlop.features.firewall.run import firewall_calls as calls
 from qlop.features.firewall.run import read_firewall
-from qlop.model.observed.firewall import FirewallQuestion, Rule, Version, group_name, version_in
-from qlop.model.plan.firewall import AccessChange, GroupContent, group_rule, includes
+from qlop.model.features.firewall import (
+    AccessChange,
+    FirewallQuestion,
+    GroupContent,
+    Rule,
+    Version,
+    group_name,
+    group_rule,
+    includes,
+    version_in,
+)
 from qlop.ports import ErrorKind, PortError, PveApi, PveCall
 
 

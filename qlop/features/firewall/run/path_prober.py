@@ -7,8 +7,8 @@ from datetime import timedelta
 
 from typing_extensions import override
 
+from qlop.model.features.firewall import ProbePath
 from qlop.model.guest.health import Answer, Reply, TcpCheck
-from qlop.model.plan.firewall import ProbePath
 from qlop.ports import Clock, PathProber, Prober, PveApi
 from qlop.pve.reads.guest_prober import GuestProber
 from qlop.remote import firewall_probe

@@ -4,10 +4,8 @@ from collections.abc import Callable, Sequence
 from datetime import timedelta
 
 from qlop.features.firewall.run import proof
-from qlop.model.history.firewall import AccessProbed
+from qlop.model.features.firewall import AccessProbed, AccessStatus, access_of
 from qlop.model.history.records import History
-from qlop.model.observed.firewall import access_of
-from qlop.model.plan.firewall import AccessStatus
 from qlop.ports import Clock, PathProber
 
 PAUSE = timedelta(seconds=10)

@@ -4,10 +4,14 @@ import asyncio
 from collections.abc import Mapping, Sequence
 from datetime import datetime, timedelta
 
-from qlop.model.desired.features.firewall import INTERNET, OWN_NETWORK
+from qlop.model.features.firewall import (
+    INTERNET,
+    OWN_NETWORK,
+    AccessProbed,
+    AccessStatus,
+    ProbePath,
+)
 from qlop.model.guest.health import Answer, Reply
-from qlop.model.history.firewall import AccessProbed
-from qlop.model.plan.firewall import AccessStatus, ProbePath
 from qlop.ports import Clock, PathProber
 
 PARALLEL = 4

@@ -9,9 +9,8 @@ from datetime import datetime
 from ipaddress import ip_address, ip_network
 
 from qlop.features.firewall.run import firewall_calls as calls
-from qlop.model.ids import NodeName
-from qlop.model.observed.cluster_object import COMMENT, ObservedObject
-from qlop.model.observed.firewall import (
+from qlop.model.cluster_object import COMMENT, ObservedObject
+from qlop.model.features.firewall import (
     FirewallQuestion,
     GuestFirewall,
     LoggedConnection,
@@ -20,6 +19,7 @@ from qlop.model.observed.firewall import (
     access_of,
     group_name,
 )
+from qlop.model.ids import NodeName
 from qlop.ports import ErrorKind, PortError, PveApi, PveCall
 from qlop.pve.parsers.payload import FormatError, row_of, rows_of, text
 

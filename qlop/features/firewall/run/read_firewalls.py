@@ -5,9 +5,9 @@ from collections.abc import Collection, Mapping
 from datetime import datetime, timedelta
 
 from qlop.features.firewall.run import read_firewall
+from qlop.model.features.firewall import FirewallQuestion, FirewallReading, ServiceFirewall
 from qlop.model.ids import ServiceName
-from qlop.model.observed.firewall import FirewallQuestion, FirewallReading, ServiceFirewall
-from qlop.model.observed.reading import Known, Unknown
+from qlop.model.reading import Known, Unknown
 from qlop.ports import PortError, PveApi
 
 PERIOD = timedelta(minutes=2)

@@ -9,9 +9,8 @@ from qlop.features.firewall.run import read_firewall
 from qlop.features.firewall.run.group_writer import GroupWriter
 from qlop.features.firewall.run.proof import probe_all
 from qlop.model.action.action import ObjectAction, RemoveObject
-from qlop.model.desired.features.firewall import OWN_NETWORK, contains
+from qlop.model.features.firewall import OWN_NETWORK, AccessChange, ProbePath, contains
 from qlop.model.guest.health import Reply
-from qlop.model.plan.firewall import AccessChange, ProbePath
 from qlop.ports import Clock, ErrorKind, PathProber, PortError, PveApi
 from qlop.pve.reads import live_guest
 

@@ -4,9 +4,8 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 
-from qlop.model.desired.features.firewall import AccessMode
+from qlop.model.features.firewall import AccessMode, AccessStatus
 from qlop.model.local_time import utc_seconds_text
-from qlop.model.plan.firewall import AccessStatus
 from qlop.text.json_value import Document, json_value
 from qlop.text.line import Line, Span, Tone, line, table
 

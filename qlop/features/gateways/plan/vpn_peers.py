@@ -6,13 +6,13 @@ A list that was edited, or that comes from a backup, protects nobody: its extra 
 from dataclasses import replace
 
 from qlop.model.action.action import WriteFile
-from qlop.model.guest import vpn_peer
-from qlop.model.guest.guest_file import FileLocation
+from qlop.model.features import gateways
+from qlop.model.features.files import FileLocation
+from qlop.model.features.gateways import Peer
 from qlop.model.guest.impact import Impact
-from qlop.model.guest.vpn_peer import Peer
 from qlop.model.local_time import utc_text
-from qlop.model.observed.reading import Known
 from qlop.model.plan.plan import Change, PlanInput, ProposedAction
+from qlop.model.reading import Known
 from qlop.model.units import counted
 
 
@@ -24,7 +24,7 @@ def with_peers(
     found = source.observed.guest_files[location]
     if not isinstance(found, Known) or (old := found.value.peers) is None:
         return step, False
-    new = vpn_peer.parse_list(write.file.content)
+    new = gateways.parse_list(write.file.content)
     before, after = ({peer.name: _text(peer) for peer in one.peers} for one in (old, new))
     changes = tuple(
         Change(
@@ -37,16 +37,16 @@ def with_peers(
         if before.get(name) != after.get(name)
     )
     reason = step.reason
-    if names := vpn_peer.cut_off(old, new, source.cluster_now):
+    if names := gateways.cut_off(old, new, source.cluster_now):
         who = (
-            ", ".join(names) if len(names) <= vpn_peer.CUT_OFF_MAX else counted(len(names), "peer")
+            ", ".join(names) if len(names) <= gateways.CUT_OFF_MAX else counted(len(names), "peer")
         )
         reason = f"the manifest ends the VPN access of {who}"
     if old.address != new.address:
         subnet = f"subnet changes the gateway from {old.address} to {new.address}"
         reason = f"{reason}; {subnet}" if names else f"{subnet}, which can hide servers from peers"
     step = replace(step, reason=reason, changes=changes or step.changes)
-    return step, vpn_peer.needs_approval(old, new, source.cluster_now)
+    return step, gateways.needs_approval(old, new, source.cluster_now)
 
 
 def _text(peer: Peer) -> str:

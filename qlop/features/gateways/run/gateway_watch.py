@@ -9,10 +9,10 @@ from typing import NoReturn
 from qlop.features.gateways.run.gateway_trail import GatewayTrail
 from qlop.features.gateways.show.gateways import findings_of
 from qlop.model.desired.state import Desired
+from qlop.model.features.gateways import GatewayKind, GatewayReport, GatewayStatus
 from qlop.model.guest.guest import Power
 from qlop.model.ids import GuestName
-from qlop.model.observed.gateway import GatewayKind, GatewayReport, GatewayStatus
-from qlop.model.observed.reading import Absent, Known, Reading, Unknown
+from qlop.model.reading import Absent, Known, Reading, Unknown
 from qlop.model.status import Status, SubjectStatus
 from qlop.ports import Clock, PveApi
 from qlop.pve.calls import read_calls

@@ -5,9 +5,8 @@ from typing import Annotated, Literal
 
 from pydantic import BaseModel, Field, ValidationError
 
-from qlop.model.desired.features.waf import attack_of
-from qlop.model.observed.gateway import Cause, GatewayEvent, GatewayReport, SeenPeer
-from qlop.model.observed.reading import Known, Unknown
+from qlop.model.features.gateways import Cause, GatewayEvent, GatewayReport, SeenPeer, attack_of
+from qlop.model.reading import Known, Unknown
 from qlop.ports import Json
 
 _BYTES_MAX = 1024**2

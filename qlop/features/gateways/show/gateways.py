@@ -3,8 +3,8 @@
 from collections.abc import Iterator
 from datetime import datetime
 
+from qlop.model.features.gateways import GatewayKind, GatewayStatus
 from qlop.model.finding import Finding, titled_warning
-from qlop.model.observed.gateway import GatewayKind, GatewayStatus
 from qlop.model.status import Status
 from qlop.model.text import names_text
 from qlop.model.units import counted

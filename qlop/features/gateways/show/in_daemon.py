@@ -4,7 +4,7 @@ from datetime import timedelta
 
 from qlop.features.gateways.show import vpn, waf
 from qlop.features.gateways.show.gateways import findings_of
-from qlop.model.observed.gateway import GatewayKind, GatewayStatus
+from qlop.model.features.gateways import GatewayKind, GatewayStatus
 from qlop.model.problem import Problem, Problems, Proof, Topic
 from qlop.model.status import Status
 from qlop.model.view import View

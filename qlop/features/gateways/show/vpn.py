@@ -5,10 +5,8 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 
 from qlop.features.gateways.show.gateways import summary_document, summary_row
-from qlop.model.desired.features.vpn import Vpn
-from qlop.model.guest.vpn_peer import Peer
+from qlop.model.features.gateways import GatewayStatus, Peer, SeenPeer, Vpn
 from qlop.model.local_time import local_text
-from qlop.model.observed.gateway import GatewayStatus, SeenPeer
 from qlop.text.json_value import Plain, json_value
 from qlop.text.line import Line, Span, Tone, line, table
 

@@ -4,9 +4,8 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
 from qlop.features.gateways.show.gateways import summary_document, summary_row
-from qlop.model.desired.features.waf import attack_of
+from qlop.model.features.gateways import Cause, GatewayStatus, attack_of
 from qlop.model.local_time import local_text
-from qlop.model.observed.gateway import Cause, GatewayStatus
 from qlop.text.json_value import Plain, json_value
 from qlop.text.line import Line, Span, Tone, line, table
 

@@ -20,19 +20,26 @@ from qlop.guests.existence import passed_checks
 from qlop.guests.gates import failing_start
 from qlop.guests.ownership.marks import config_of
 from qlop.guests.preconditions import ha_state, suspend
+from qlop.model import windows
 from qlop.model.action.traits import TRAITS, Downtime
-from qlop.model.desired import maintenance_times
-from qlop.model.desired.features.healing import HealingMode, HealingRule, StepKind
 from qlop.model.desired.state import DesiredGuest
+from qlop.model.features.healing import (
+    HealingCase,
+    HealingMode,
+    HealingRule,
+    Recovered,
+    StepDue,
+    StepKind,
+    StepTaken,
+)
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.health import Condition, Health
-from qlop.model.history.healing import HealingCase, Recovered, StepDue, StepTaken
 from qlop.model.history.records import EXPECTS_HEALING
 from qlop.model.ids import GuestName, VmId
 from qlop.model.local_time import utc_clock_text
 from qlop.model.observed.state import ObservedGuest
-from qlop.model.plan.verdict import Act, Converged, Held, Hold
 from qlop.model.text import sentence
+from qlop.model.verdict import Act, Converged, Held, Hold
 
 SILENCE = timedelta(minutes=2)
 """How long a VM must have written and sent nothing before it is reset."""
@@ -261,9 +268,7 @@ def _reason_to_wait(
             f" {minutes} minutes, so the cause is probably not in this guest"
         )
     rule = unhealthy.rules[0]
-    if any(
-        maintenance_times.is_open([window], (), source.cluster_now) for window in rule.not_during
-    ):
+    if any(windows.is_open([window], (), source.cluster_now) for window in rule.not_during):
         builder.replan_at(source.now)
         return "its manifest forbids healing at this time (notDuring)"
     delay = failures.neighbour_answers_after(want, uses_network=rule.uses_network)

@@ -6,8 +6,8 @@ from qlop.features.healing.plan.next_step import NextStep
 from qlop.guests.builder.proposal import on_guest, precondition_of
 from qlop.guests.ownership.marks import config_of
 from qlop.model.action.action import ResetGuest, RestartGuest, RestartUnit
-from qlop.model.desired.features.healing import HealingStep, StepKind
 from qlop.model.desired.state import DesiredGuest
+from qlop.model.features.healing import HealingStep, StepKind
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Health
 from qlop.model.guest.impact import Impact

@@ -9,8 +9,14 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
-from qlop.model.desired.features.healing import HealingMode, HealingRule, HealingStep, StepKind
-from qlop.model.history.healing import HealingCase, StepTaken
+from qlop.model.features.healing import (
+    HealingCase,
+    HealingMode,
+    HealingRule,
+    HealingStep,
+    StepKind,
+    StepTaken,
+)
 
 TRIES_MAX = 2
 """How often a step is tried in one case."""

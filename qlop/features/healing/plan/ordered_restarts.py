@@ -4,11 +4,11 @@ from qlop.features.healing.plan.healing_actions import restart_action
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal
 from qlop.guests.preconditions import availability
-from qlop.model.desired.features.healing import HealingStep, StepKind
+from qlop.model.features.healing import HealingStep, StepKind
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.history.records import EXPECTS_ORDER
 from qlop.model.orders import Restart
-from qlop.model.plan.verdict import Held, Hold, held_in
+from qlop.model.verdict import Held, Hold, held_in
 
 
 def plan_restarts(builder: PlanBuilder) -> None:

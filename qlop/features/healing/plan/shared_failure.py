@@ -14,8 +14,8 @@ from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Nic, Power
 from qlop.model.guest.health import Check, Condition, HttpCheck, RunningCheck, TcpCheck, check_text
 from qlop.model.ids import GuestName, ServiceName
-from qlop.model.observed.reading import Known
 from qlop.model.observed.state import ObservedGuest
+from qlop.model.reading import Known
 
 COOLDOWN = timedelta(minutes=5)
 """How long a guest still counts as unhealthy for its groups after it has recovered."""

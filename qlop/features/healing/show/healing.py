@@ -5,7 +5,7 @@ from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from enum import Enum
 
-from qlop.model.history.healing import Recovered, StepDue
+from qlop.model.features.healing import Recovered, StepDue
 from qlop.model.history.records import (
     EXPECTS_CHECK,
     EXPECTS_HEALING,

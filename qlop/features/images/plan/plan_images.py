@@ -8,7 +8,10 @@ from qlop.guests.creation import source_images
 from qlop.model.action.action import AddObject, ConfigureGuest, RemoveObject
 from qlop.model.action.action_id import action_id
 from qlop.model.action.traits import TRAITS
-from qlop.model.desired.features.images import (
+from qlop.model.desired.state import FileSource
+from qlop.model.features import images
+from qlop.model.guest.guest import GuestKind
+from qlop.model.guest.source_file import (
     CD_NAME,
     Content,
     DesiredImage,
@@ -16,19 +19,16 @@ from qlop.model.desired.features.images import (
     own_files_in,
     subject_of,
 )
-from qlop.model.desired.state import FileSource
-from qlop.model.guest.guest import GuestKind
 from qlop.model.history.records import EXPECTS_IMAGES
 from qlop.model.ids import NodeName
 from qlop.model.local_time import utc_clock_text
-from qlop.model.observed import images
-from qlop.model.observed.reading import Known
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.plan.plan import PlannedObject
 from qlop.model.plan.questions import Questions
-from qlop.model.plan.verdict import Converged, Held, Hold
+from qlop.model.reading import Known
 from qlop.model.subject import Subject
 from qlop.model.text import sentence
+from qlop.model.verdict import Converged, Held, Hold
 
 _DRIVE = re.compile(r"(?:ide|sata|scsi)\d+")
 

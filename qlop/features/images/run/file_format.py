@@ -5,7 +5,7 @@ import re
 from collections.abc import Callable
 from datetime import timedelta
 
-from qlop.model.desired.features.images import Content, DesiredImage
+from qlop.model.guest.source_file import Content, DesiredImage
 from qlop.ports import Clock, ErrorKind, Mirrors, PortError
 
 HEAD_BYTES = 512

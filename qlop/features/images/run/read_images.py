@@ -3,12 +3,12 @@
 import asyncio
 from datetime import datetime, timedelta
 
-from qlop.model.desired.features.images import Content, planned_id
+from qlop.model.features.images import ObservedImages
+from qlop.model.guest.source_file import Content, planned_id
 from qlop.model.ids import NodeName
-from qlop.model.observed.images import ObservedImages
 from qlop.model.observed.node import ObservedStorage
-from qlop.model.observed.reading import Known, Unknown
 from qlop.model.plan.questions import Questions
+from qlop.model.reading import Known, Unknown
 from qlop.ports import PveApi
 from qlop.pve.calls import read_calls
 from qlop.pve.parsers.parse_site import parse_files

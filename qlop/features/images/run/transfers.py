@@ -12,11 +12,11 @@ from qlop.features.images.run.progress import PERIOD, Meter, reporting
 from qlop.features.images.run.unpack import BYTES_MAX, SECONDS_PER_MIB, TOO_SLOW, Unpacker
 from qlop.features.images.run.write_cd import cd_bytes, with_name_servers
 from qlop.model.action.action import Verb
-from qlop.model.desired.features.images import OCI, DesiredImage, planned_id, public
 from qlop.model.desired.state import Desired, FileSource
+from qlop.model.features import images
+from qlop.model.guest.source_file import OCI, DesiredImage, planned_id, public
 from qlop.model.history.records import AnyIntended, ObjectIntended
 from qlop.model.ids import NodeName, StorageId, SubjectId, Upid
-from qlop.model.observed import images
 from qlop.model.plan.plan import PlannedObject
 from qlop.ports import Clock, ErrorKind, Method, PortError, PveApi, PveCall, Upload
 from qlop.pve.calls import image_calls, read_calls

@@ -33,7 +33,7 @@ from qlop.model.guest.option import base_of, rule_for
 from qlop.model.guest.option_table import DISK_BASES
 from qlop.model.ids import GuestName
 from qlop.model.plan.plan import PlannedAction
-from qlop.model.plan.verdict import Converged
+from qlop.model.verdict import Converged
 
 Changes = Mapping[GuestName, PlannedAction]
 """The first action of each guest that needs the load test."""

@@ -13,13 +13,12 @@ from qlop.features.restore_tests.plan import plan_copies
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.preconditions import suspend
 from qlop.model.desired.state import DesiredService
-from qlop.model.guest.restore_test_copy import Purpose
-from qlop.model.history.load_tests import LoadTested, Stage, verdict_on
-from qlop.model.history.restore_tests import TestResult
+from qlop.model.features.load_tests import LoadTested, LoadTests, Measurement, Stage, verdict_on
+from qlop.model.features.restore_tests import TestResult
+from qlop.model.guest.purpose import Purpose
 from qlop.model.ids import GuestName, ServiceName
-from qlop.model.plan.load_tests import LoadTests, Measurement
-from qlop.model.plan.verdict import Held, Hold, held_in
 from qlop.model.text import sentence
+from qlop.model.verdict import Held, Hold, held_in
 
 _NEEDS_DAEMON = Held(
     reason=Hold.LOAD_TEST,

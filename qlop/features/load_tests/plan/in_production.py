@@ -7,20 +7,18 @@ from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.preconditions.readiness import readiness_of
 from qlop.model.desired.change_policy import PROVISION, ChangeMode
 from qlop.model.desired.contact_address import static_address
-from qlop.model.desired.features.load_tests import OVERTIME
 from qlop.model.desired.state import DesiredService
+from qlop.model.features.load_tests import OVERTIME, LoadTested, Measurement, Stage
+from qlop.model.features.restore_tests import TestResult
 from qlop.model.guest.guest import Power
+from qlop.model.guest.guest_run import RunKind, run_fingerprint
 from qlop.model.guest.health import Condition
 from qlop.model.guest.impact import Impact
-from qlop.model.guest.software_run import RunKind, run_fingerprint
-from qlop.model.history.load_tests import LoadTested, Stage
-from qlop.model.history.restore_tests import TestResult
 from qlop.model.history.trial import TrialJudged, TrialResult
 from qlop.model.ids import GuestName
 from qlop.model.local_time import utc_text
 from qlop.model.observed.state import ObservedGuest
-from qlop.model.plan.load_tests import Measurement
-from qlop.model.plan.verdict import Held, Hold, held_in
+from qlop.model.verdict import Held, Hold, held_in
 
 
 def window_hold(builder: PlanBuilder, due: DueTest) -> Held | None:

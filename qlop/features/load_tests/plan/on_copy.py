@@ -18,16 +18,15 @@ from qlop.model.desired.change_policy import UNUSED_GUEST_POLICY
 from qlop.model.desired.contact_address import gateway, static_address
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.desired.tried_commit import TriedCommit
+from qlop.model.features.load_tests import Measurement, Stage
+from qlop.model.features.restore_tests import CopyChecked, TestResult
 from qlop.model.guest.agent_limits import BOOT
 from qlop.model.guest.guest import Power
-from qlop.model.guest.restore_test_copy import Purpose, name_of_copy
-from qlop.model.history.load_tests import Stage
-from qlop.model.history.restore_tests import CopyChecked, TestResult
+from qlop.model.guest.purpose import Purpose, name_of_copy
 from qlop.model.ids import GuestName
-from qlop.model.observed.reading import Known
 from qlop.model.observed.state import ObservedGuest
-from qlop.model.plan.load_tests import Measurement
-from qlop.model.plan.verdict import Converged, Held, Hold, held_in
+from qlop.model.reading import Known
+from qlop.model.verdict import Converged, Held, Hold, held_in
 
 
 def has_copies(builder: PlanBuilder, due: DueTest) -> bool:

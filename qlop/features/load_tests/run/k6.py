@@ -8,11 +8,9 @@ from datetime import timedelta
 from statistics import fmean
 
 from qlop.features.load_tests.run import k6_script
-from qlop.model.desired.features.load_tests import OVERTIME
-from qlop.model.history.load_tests import LoadTested
-from qlop.model.history.restore_tests import TestResult
+from qlop.model.features.load_tests import OVERTIME, LoadTested, Measurement
+from qlop.model.features.restore_tests import TestResult
 from qlop.model.observed.usage import Load
-from qlop.model.plan.load_tests import Measurement
 from qlop.ports import Clock, CommandResult, PortError, PveApi
 from qlop.pve.calls import read_calls
 from qlop.pve.parsers.parse_usage import parse_guest_load

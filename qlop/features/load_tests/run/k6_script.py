@@ -6,10 +6,8 @@ from dataclasses import replace
 
 from pydantic import BaseModel, ValidationError
 
-from qlop.model.desired.features.load_tests import OVERTIME
-from qlop.model.history.load_tests import Figures, LoadTested
-from qlop.model.history.restore_tests import TestResult
-from qlop.model.plan.load_tests import Measurement
+from qlop.model.features.load_tests import OVERTIME, Figures, LoadTested, Measurement
+from qlop.model.features.restore_tests import TestResult
 from qlop.ports import CommandResult
 
 SILENCE_MAX_S = 20

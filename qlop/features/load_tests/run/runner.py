@@ -8,11 +8,16 @@ from typing import NoReturn
 from qlop.features.load_tests.plan import changes
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.replacement import following
+from qlop.model.features.load_tests import (
+    LOAD_TEST_FAILED,
+    LoadTested,
+    LoadTests,
+    Measurement,
+    verdict_on,
+)
+from qlop.model.features.restore_tests import TestResult
 from qlop.model.finding import Finding, titled_warning
-from qlop.model.history.load_tests import LOAD_TEST_FAILED, LoadTested, verdict_on
 from qlop.model.history.records import History
-from qlop.model.history.restore_tests import TestResult
-from qlop.model.plan.load_tests import LoadTests, Measurement
 from qlop.model.plan.plan import PlanInput
 from qlop.ports import Clock
 

@@ -3,7 +3,7 @@
 from functools import partial
 
 from qlop.features.load_tests.show import report
-from qlop.model.history.load_tests import LOAD_TEST_FAILED
+from qlop.model.features.load_tests import LOAD_TEST_FAILED
 from qlop.model.ids import ServiceName
 from qlop.model.problem import Topic, of_findings
 from qlop.model.view import View

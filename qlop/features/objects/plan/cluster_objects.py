@@ -13,20 +13,20 @@ from qlop.features.backups.plan.retention import consent
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.model.action.action import AddObject, EditObject, ObjectAction, RemoveObject
 from qlop.model.action.action_id import action_id
+from qlop.model.backup_job import job_of, pve_id
+from qlop.model.cluster_object import DesiredObject, ObservedObject, is_ours, with_mark
 from qlop.model.desired.site_policy import Prune
 from qlop.model.desired.state import Desired
+from qlop.model.features.firewall import access_of
 from qlop.model.guest.impact import Impact
-from qlop.model.history.backup_retention import Kept
 from qlop.model.history.records import Inflight, ObjectIntended
 from qlop.model.ids import ObjectId, ServiceName
-from qlop.model.observed.backup_job import job_of, pve_id
-from qlop.model.observed.cluster_object import DesiredObject, ObservedObject, is_ours, with_mark
-from qlop.model.observed.firewall import access_of
-from qlop.model.observed.reading import Known
 from qlop.model.plan.plan import Change, PlannedObject
 from qlop.model.plan.questions import Questions
-from qlop.model.plan.verdict import Converged, Held, Hold
+from qlop.model.reading import Known
+from qlop.model.retention import Kept
 from qlop.model.subject import SURVIVE_KINDS, Subject, SubjectKind
+from qlop.model.verdict import Converged, Held, Hold
 
 Objects = Mapping[ObjectId, ObservedObject]
 

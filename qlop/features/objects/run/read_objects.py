@@ -8,9 +8,9 @@ from collections.abc import Iterable, Mapping
 from datetime import datetime, timedelta
 from functools import partial
 
+from qlop.model.cluster_object import ObservedObject, ObservedObjects
 from qlop.model.ids import ObjectId
-from qlop.model.observed.cluster_object import ObservedObject, ObservedObjects
-from qlop.model.observed.reading import Known, Unknown
+from qlop.model.reading import Known, Unknown
 from qlop.model.subject import SubjectKind
 from qlop.ports import PveApi
 from qlop.pve.calls import object_calls, read_calls

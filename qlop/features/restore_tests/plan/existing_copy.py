@@ -14,20 +14,19 @@ from qlop.guests.preconditions import availability
 from qlop.guests.removal import rename_check
 from qlop.model import guest_addresses
 from qlop.model.action.action import ConfigureGuest, DeleteCopy, StartGuest, StopCopy
-from qlop.model.desired.features.restore_tests import TestNetwork
 from qlop.model.desired.tried_commit import TriedCommit
+from qlop.model.features.restore_tests import CopyChecked, CopyRun, TestNetwork, TestResult
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition
 from qlop.model.guest.impact import Impact
-from qlop.model.guest.restore_test_copy import Purpose, original_service, purpose_of
+from qlop.model.guest.purpose import Purpose, original_service, purpose_of
 from qlop.model.history.records import EXPECTS_DIGEST
-from qlop.model.history.restore_tests import CopyChecked, CopyRun, TestResult
 from qlop.model.ids import GuestName, ReplicaId
 from qlop.model.local_time import utc_text
 from qlop.model.observed.state import BackupContent, ObservedGuest
 from qlop.model.orders import DeleteCopy as DeletionOrder
 from qlop.model.plan.plan import ProposedAction
-from qlop.model.plan.verdict import Held, Hold
+from qlop.model.verdict import Held, Hold
 
 BOOT_MAX = timedelta(minutes=30)
 """How long a copy may take until its checks succeed. Then the restore test has failed."""

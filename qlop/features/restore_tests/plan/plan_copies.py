@@ -16,14 +16,14 @@ from qlop.guests.existence import interrupted_creation
 from qlop.guests.ownership import ownership
 from qlop.guests.preconditions import in_flight
 from qlop.model.action.action import DeleteCopy
+from qlop.model.features.restore_tests import CopyRun, TestResult
 from qlop.model.guest.guest import Power
 from qlop.model.guest.impact import Impact
-from qlop.model.guest.restore_test_copy import Purpose, name_of_copy, original_service, purpose_of
-from qlop.model.history.restore_tests import CopyRun, TestResult
+from qlop.model.guest.purpose import Purpose, name_of_copy, original_service, purpose_of
 from qlop.model.ids import GuestName, ReplicaId
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import Precondition, ProposedAction
-from qlop.model.plan.verdict import Held, Hold
+from qlop.model.verdict import Held, Hold
 
 RESTORES_MAX = 2
 """How often a restore is tried. A second failure is the result of the test."""

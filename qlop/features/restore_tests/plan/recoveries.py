@@ -13,18 +13,18 @@ from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal, on_guest, precondition_of
 from qlop.guests.ownership.marks import config_of
 from qlop.model.action.action import ConfigureGuest, RebootGuest
+from qlop.model.features.restore_tests import EXPECTS_STEP, CopyRun, MeasuredStep, TestResult
 from qlop.model.guest.device import nic_text
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition, Health, NetworkCheck, RunningCheck, check_text
 from qlop.model.guest.impact import Impact
-from qlop.model.guest.restore_test_copy import Recovery
+from qlop.model.guest.purpose import Recovery
 from qlop.model.history.records import EXPECTS_DIGEST
-from qlop.model.history.restore_tests import EXPECTS_STEP, CopyRun, MeasuredStep, TestResult
 from qlop.model.ids import GuestName
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import ProposedAction
-from qlop.model.plan.verdict import Held, Hold
 from qlop.model.units import format_span
+from qlop.model.verdict import Held, Hold
 
 WAIT_MAX = timedelta(minutes=30)
 """How long all recoveries of a copy may take together. Then the next guest is tested."""

@@ -9,21 +9,25 @@ from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.creation import choose_vmid, restored_content, restored_disks, root_restore
 from qlop.guests.existence import interrupted_creation
 from qlop.model.action.action import RestoreGuest
-from qlop.model.desired.features.restore_tests import TestNetwork
+from qlop.model.features.restore_tests import (
+    EXPECTS_BACKUP,
+    EXPECTS_RUN,
+    EXPECTS_TAKEN_AT,
+    TestNetwork,
+)
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.option import render_properties
 from qlop.model.guest.owner_mark import OwnerMark, derived_mac, derived_uuid, mark_text
-from qlop.model.guest.restore_test_copy import Purpose, name_of_copy
-from qlop.model.history.restore_tests import EXPECTS_BACKUP, EXPECTS_RUN, EXPECTS_TAKEN_AT
+from qlop.model.guest.purpose import Purpose, name_of_copy
 from qlop.model.ids import NodeName, VmId
 from qlop.model.local_time import utc_text
-from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.state import BackupContent, Observed, ObservedGuest
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.plan.questions import Questions
-from qlop.model.plan.verdict import Held, Hold
+from qlop.model.reading import Known, Unknown
 from qlop.model.units import GIB, MIB
+from qlop.model.verdict import Held, Hold
 
 TAG = "qlop-copy"
 """The tag of copies, for people who look at PVE's interface."""

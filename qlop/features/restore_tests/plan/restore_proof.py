@@ -7,13 +7,13 @@ from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.model.action.action import MarkForReplacement, nodes_of
 from qlop.model.desired.site_policy import ProofMode
 from qlop.model.desired.source_name import is_restored
+from qlop.model.features.restore_tests import TestResult
 from qlop.model.guest.impact import Impact
-from qlop.model.guest.restore_test_copy import purpose_of
-from qlop.model.history.restore_tests import TestResult
+from qlop.model.guest.purpose import purpose_of
 from qlop.model.local_time import utc_text
 from qlop.model.plan.plan import PlannedAction
-from qlop.model.plan.verdict import Held, Hold
 from qlop.model.units import format_span
+from qlop.model.verdict import Held, Hold
 
 
 def hold_unproven(builder: PlanBuilder) -> None:

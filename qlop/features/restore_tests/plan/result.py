@@ -4,9 +4,9 @@ from datetime import datetime, timedelta
 
 from qlop.features.restore_tests.plan.wanted import WantedCopy
 from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.model.features.restore_tests import CopyRun, RestoreTested, TestResult
 from qlop.model.guest.health import Condition, Health
-from qlop.model.guest.restore_test_copy import Purpose
-from qlop.model.history.restore_tests import CopyRun, RestoreTested, TestResult
+from qlop.model.guest.purpose import Purpose
 from qlop.model.ids import VmId
 from qlop.model.units import format_span
 

@@ -7,16 +7,15 @@ from datetime import datetime, timedelta
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.schedule_times import last_due, next_due
 from qlop.guests.existence import own_backups
-from qlop.model.desired.features.restore_tests import DesiredRestoreTest
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.desired.tried_commit import TriedCommit
-from qlop.model.guest.restore_test_copy import Purpose, Recovery, service_of_copy
-from qlop.model.history.restore_tests import TestResult
+from qlop.model.features.restore_tests import DesiredRestoreTest, TestResult
+from qlop.model.guest.purpose import Purpose, Recovery, service_of_copy
 from qlop.model.ids import ReplicaId
 from qlop.model.local_time import utc_text
-from qlop.model.observed.reading import Unknown
 from qlop.model.observed.state import ObservedBackup
 from qlop.model.orders import MakeCopy
+from qlop.model.reading import Unknown
 
 LATE_MAX = timedelta(hours=12)
 """How late a regular test may begin, for instance after an outage of qlop. Later it waits for the

@@ -3,7 +3,7 @@
 from functools import partial
 
 from qlop.features.restore_tests.show import restore_report
-from qlop.model.history.restore_tests import RESTORE_TEST_FAILED
+from qlop.model.features.restore_tests import RESTORE_TEST_FAILED
 from qlop.model.problem import Topic, of_findings
 from qlop.model.view import View
 from qlop.text.gauge import of_guests, single

@@ -7,10 +7,10 @@ from datetime import datetime, timedelta
 from html import escape
 from statistics import median
 
-from qlop.model.dump_status import DumpStatus
-from qlop.model.guest.restore_test_copy import Recovery
+from qlop.model.features.dumps import DumpStatus
+from qlop.model.features.restore_tests import CopyChecked, RestoreTested, TestResult
+from qlop.model.guest.purpose import Recovery
 from qlop.model.history.records import JournalRecord
-from qlop.model.history.restore_tests import CopyChecked, RestoreTested, TestResult
 from qlop.model.history.trial import TrialJudged, TrialResult
 from qlop.model.ids import GuestName
 from qlop.model.local_time import utc_text

@@ -8,13 +8,13 @@ from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal
 from qlop.guests.config import allowed_changes
 from qlop.model.action.action_id import approval_key
-from qlop.model.guest.software_run import RunKind, RunState, run_fingerprint
+from qlop.model.guest.guest_run import RunKind, RunState, run_fingerprint
 from qlop.model.ids import GuestName
 from qlop.model.local_time import utc_text
 from qlop.model.orders import approval_id
 from qlop.model.plan.plan import ProposedAction
-from qlop.model.plan.verdict import Held, Hold
 from qlop.model.text import sentence
+from qlop.model.verdict import Held, Hold
 
 Failures = Mapping[GuestName, str]
 """The guests of a service on which a run has failed, each with a sentence about it."""

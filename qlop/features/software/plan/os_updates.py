@@ -13,14 +13,14 @@ from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal
 from qlop.guests.gates.rollout import not_ready_reason
 from qlop.model.action.action import UpdatePackages, Verb
-from qlop.model.desired.features.software import OsUpdates
-from qlop.model.guest.software_run import GuestRun, RunKind, RunState
+from qlop.model.features.software import OsUpdates
+from qlop.model.guest.guest_run import GuestRun, RunKind, RunState
 from qlop.model.history.trial import TrialRole
 from qlop.model.local_time import utc_text
 from qlop.model.plan.plan import ProposedAction
-from qlop.model.plan.verdict import Held, Hold
 from qlop.model.text import after_colon, sentence
 from qlop.model.units import counted
+from qlop.model.verdict import Held, Hold
 
 CHECK_VALID = timedelta(hours=12)
 """With a nightly window, each guest is checked once a night."""

@@ -14,17 +14,17 @@ from qlop.guests.builder.proposal import Proposal
 from qlop.guests.ownership.first_boot_mark import is_pending
 from qlop.guests.ownership.marks import config_of
 from qlop.model.action.action import CloneGuest, CreateGuest, Verb
-from qlop.model.desired.features.software import DesiredProvision
 from qlop.model.desired.state import DesiredService
+from qlop.model.features.software import DesiredProvision
 from qlop.model.guest import agent_limits
 from qlop.model.guest.guest import Power
-from qlop.model.guest.software_run import RunKind
+from qlop.model.guest.guest_run import RunKind
 from qlop.model.history.folds.software_fold import EXPECTS_RUN
 from qlop.model.ids import GuestName, ObjectId
 from qlop.model.plan.questions import Questions
-from qlop.model.plan.verdict import Converged, Held, Hold
 from qlop.model.subject import Subject, SubjectKind
 from qlop.model.text import sentence
+from qlop.model.verdict import Converged, Held, Hold
 
 _BUSY = Held(
     reason=Hold.TASK_RUNNING,

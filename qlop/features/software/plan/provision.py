@@ -12,16 +12,16 @@ from qlop.guests.ownership.marks import config_of
 from qlop.guests.preconditions.readiness import condition_of
 from qlop.guests.rollback import trial
 from qlop.model.desired.change_policy import PROVISION, ChangeMode
-from qlop.model.desired.features.software import DesiredProvision, DriftMode
 from qlop.model.desired.rollout import RollbackMode
+from qlop.model.features.software import DesiredProvision, DriftMode
+from qlop.model.guest.guest_run import GuestRun, RunKind, RunState
 from qlop.model.guest.health import Condition
 from qlop.model.guest.impact import Impact
-from qlop.model.guest.software_run import GuestRun, RunKind, RunState
 from qlop.model.local_time import utc_text
 from qlop.model.plan.plan import ProposedAction
-from qlop.model.plan.verdict import Held, Hold
 from qlop.model.text import sentence
 from qlop.model.units import counted
+from qlop.model.verdict import Held, Hold
 
 NEW_FOR = timedelta(days=7)
 """After this time, people may have put a new guest into use without its playbooks."""

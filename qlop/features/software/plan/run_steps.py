@@ -11,18 +11,18 @@ from qlop.guests.rollback import rollback_snapshot
 from qlop.model.action.action import CheckSoftware, ProvisionGuest, RunAction, UpdatePackages
 from qlop.model.action.action_id import approval_key
 from qlop.model.desired.contact_address import static_address
-from qlop.model.desired.features.software import UPDATE_TIMEOUT
 from qlop.model.desired.state import DesiredGuest, DesiredService
+from qlop.model.features.software import UPDATE_TIMEOUT
 from qlop.model.guest.guest import GuestKind, Power
+from qlop.model.guest.guest_run import GuestRuns, RunKind, RunPlace, RunState
 from qlop.model.guest.impact import Impact
-from qlop.model.guest.software_run import GuestRuns, RunKind, RunPlace, RunState
 from qlop.model.history.folds import software_fold
 from qlop.model.history.records import EXPECTS_SNAPSHOT
 from qlop.model.history.trial import TrialRole
-from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import ProposedAction
-from qlop.model.plan.verdict import Held
+from qlop.model.reading import Known, Unknown
+from qlop.model.verdict import Held
 
 CHECK_TIMEOUT = timedelta(minutes=10)
 """A guest is not healed during a check."""

@@ -17,9 +17,9 @@ from qlop.model.action.action import RebootGuest
 from qlop.model.desired.rollout import RollbackMode
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Power
+from qlop.model.guest.guest_run import GuestRun, RunKind, RunState
 from qlop.model.guest.health import Condition
 from qlop.model.guest.impact import Impact
-from qlop.model.guest.software_run import GuestRun, RunKind, RunState
 from qlop.model.history.folds.software_fold import EXPECTS_RUN
 from qlop.model.history.trial import RunOnTrial, Trial, TrialResult, TrialRole
 from qlop.model.observed.state import ObservedGuest

@@ -14,7 +14,7 @@ from qlop.features.software.run.run_archive import archive
 from qlop.features.software.run.run_records import RunReader, as_root, printable
 from qlop.journal import run_output
 from qlop.model.action.action import RunAction
-from qlop.model.guest.software_run import GuestRun, RunKind, RunState
+from qlop.model.guest.guest_run import GuestRun, RunKind, RunState
 from qlop.model.history.folds.software_fold import EXPECTS_TIMEOUT, kind_of, place_of, run_id
 from qlop.model.history.records import Intended
 from qlop.model.pauses import grown

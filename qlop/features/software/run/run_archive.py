@@ -9,8 +9,8 @@ from collections.abc import Iterable, Mapping
 
 from qlop.features.software.run import run_records
 from qlop.model.action.action import RunAction
-from qlop.model.desired.features.software import DesiredProvision
-from qlop.model.guest.software_run import GuestRun, RunKind, RunState
+from qlop.model.features.software import DesiredProvision
+from qlop.model.guest.guest_run import GuestRun, RunKind, RunState
 from qlop.model.history.folds.software_fold import run_id
 from qlop.model.history.records import Intended
 from qlop.model.masking import spellings

@@ -4,9 +4,9 @@ import re
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 
-from qlop.model.guest.software_run import GuestRun, GuestRuns, RunKind, RunPlace, RunState
+from qlop.model.guest.guest_run import GuestRun, GuestRuns, RunKind, RunPlace, RunState
 from qlop.model.masking import Masker
-from qlop.model.observed.reading import Absent, Known
+from qlop.model.reading import Absent, Known
 from qlop.ports import ErrorKind, GuestLogins, PortError, PveApi
 from qlop.pve.calls import read_calls
 from qlop.pve.calls.software_scripts import RECORDS

@@ -12,7 +12,7 @@ from qlop.features.survive.plan import rules, writes
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.preconditions import suspend
 from qlop.model.ids import ServiceName, VmId
-from qlop.model.observed import survive
+from qlop.model.observed import ha_objects
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.subject import Subject, SubjectKind
 
@@ -23,7 +23,7 @@ def plan_rules(builder: PlanBuilder, found: Mapping[VmId, writes.Protection]) ->
     """Add, correct and remove these rules."""
     if rules.has_groups(builder):
         return
-    existing = survive.objects_of(builder.source.observed, SubjectKind.HA_RULE)
+    existing = ha_objects.objects_of(builder.source.observed, SubjectKind.HA_RULE)
     in_ha: defaultdict[ServiceName, list[ObservedGuest]] = defaultdict(list)
     for (service, _), guest in sorted(builder.ownership.owned.items()):
         have = found.get(guest.vmid)
@@ -46,7 +46,7 @@ def plan_rules(builder: PlanBuilder, found: Mapping[VmId, writes.Protection]) ->
         members = _members(builder, guests, found)
         reason = f"the replicas of {service} must be on different nodes"
         if len(members) > 1:
-            options = {"type": survive.RESOURCE_RULE, "affinity": "negative", "disable": "0"}
+            options = {"type": ha_objects.RESOURCE_RULE, "affinity": "negative", "disable": "0"}
             options["resources"] = ",".join(sorted(members))
             step = writes.write(builder, subject, rule, options, reason)
         else:
@@ -70,8 +70,9 @@ def _members(
     node_rules = (rule for guest in by_node.values() for rule in found[guest.vmid].rules)
     # PVE would disable both rules if a node rule has priorities (PVE/HA/Rules.pm).
     if any(
-        len(survive.nodes_in(rule.options)) <= len(by_node) or ":" in rule.options.get("nodes", "")
+        len(ha_objects.nodes_in(rule.options)) <= len(by_node)
+        or ":" in rule.options.get("nodes", "")
         for rule in node_rules
     ):
         return []
-    return [survive.sid_of(guest) for guest in by_node.values()]
+    return [ha_objects.sid_of(guest) for guest in by_node.values()]

@@ -13,14 +13,13 @@ from qlop.features.survive.plan.obstacles import Needs
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.changes import replication_targets
 from qlop.model.action.action import EditObject
-from qlop.model.desired.features.survive import DEFAULT_INTERVAL, MINUTE, Replication
+from qlop.model.cluster_object import COMMENT, ObservedObject, without_mark
 from qlop.model.desired.state import DesiredGuest
+from qlop.model.features.survive import DEFAULT_INTERVAL, MINUTE, Replication
 from qlop.model.ids import NodeName
-from qlop.model.observed.cluster_object import COMMENT, ObservedObject, without_mark
-from qlop.model.observed.replication import ReplicationJob
-from qlop.model.observed.replication_times import LAG_MIN
+from qlop.model.observed.ha_objects import RUN_ON
+from qlop.model.observed.replication import LAG_MIN, ReplicationJob
 from qlop.model.observed.state import ObservedGuest
-from qlop.model.observed.survive import RUN_ON
 from qlop.model.plan.plan import PlannedObject
 from qlop.model.subject import Subject, SubjectKind
 

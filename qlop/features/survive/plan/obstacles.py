@@ -11,22 +11,22 @@ from qlop.guests.config import can_start
 from qlop.guests.config.can_start import Obstacle, Weight
 from qlop.guests.ownership.marks import config_of
 from qlop.model import privileges
-from qlop.model.desired.features import survive
-from qlop.model.desired.features.survive import Survival
 from qlop.model.desired.state import DesiredGuest
+from qlop.model.features import survive
+from qlop.model.features.survive import Survival
 from qlop.model.guest import node_ties
 from qlop.model.guest.guest import Disk
 from qlop.model.guest.start_needs import StartNeeds
 from qlop.model.ids import NodeName, StorageId
 from qlop.model.observed.ha_services import CONNECTED
 from qlop.model.observed.node import ObservedStorage
-from qlop.model.observed.reading import Known
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.questions import Questions
-from qlop.model.plan.verdict import Held, Hold
+from qlop.model.reading import Known
 from qlop.model.subject import SubjectKind
 from qlop.model.text import sentence
 from qlop.model.units import format_span
+from qlop.model.verdict import Held, Hold
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -9,16 +9,16 @@ from datetime import datetime, timedelta
 
 from qlop.guests.changes import power, replication_targets
 from qlop.model.evidence import Fact
+from qlop.model.features.drain import HaRecovery
+from qlop.model.features.survive import SurviveState, SurviveStatus
 from qlop.model.ids import NodeName, VmId
 from qlop.model.observed.ceph import is_on_ceph
-from qlop.model.observed.reading import Known
 from qlop.model.observed.replication import ReplicationJob
 from qlop.model.observed.state import Observed, ObservedGuest
-from qlop.model.plan.drain_node_failure import HaRecovery
 from qlop.model.plan.plan import PlanInput
-from qlop.model.plan.verdict import Held, Hold
-from qlop.model.survive_status import SurviveState, SurviveStatus
+from qlop.model.reading import Known
 from qlop.model.units import format_span
+from qlop.model.verdict import Held, Hold
 
 NOT_READ = "The cluster could not be read completely."
 

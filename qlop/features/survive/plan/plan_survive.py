@@ -15,13 +15,13 @@ from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Power
 from qlop.model.guest.owner_mark import OWN_TAG
 from qlop.model.ids import GuestName, VmId
-from qlop.model.observed import survive
-from qlop.model.observed.reading import Known, Unknown
+from qlop.model.observed import ha_objects
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.questions import Questions
-from qlop.model.plan.verdict import Converged, Held, Hold
+from qlop.model.reading import Known, Unknown
 from qlop.model.subject import SURVIVE_KINDS, Subject, SubjectKind, parse_subject
 from qlop.model.text import sentence
+from qlop.model.verdict import Converged, Held, Hold
 
 _MOVING = frozenset({"migrate", "relocate", "fence", "recovery"})
 """In these states of PVE HA, the node of a guest is about to change."""
@@ -41,7 +41,7 @@ def plan_survive(builder: PlanBuilder) -> None:
         if service.survive is not None
         for name in service.guests
     }
-    rules = survive.objects_of(source.observed, SubjectKind.HA_RULE).values()
+    rules = ha_objects.objects_of(source.observed, SubjectKind.HA_RULE).values()
     in_flight = _in_flight(builder)
     if not (declared or own or in_flight or any(writes.is_own(builder, one) for one in rules)):
         # Until the lists are read, qlop may own the resource of any guest in PVE HA.
@@ -184,10 +184,10 @@ def _in_flight(builder: PlanBuilder) -> Mapping[VmId | None, Held]:
                 message=f"The answer to '{summary}' was lost, so the result is not known yet.",
                 remedy="No action needed: qlop checks the result.",
             )
-        rule = survive.objects_of(builder.source.observed, subject.kind).get(name)
-        sids = survive.resources_in(rule.options) if rule is not None else frozenset()
+        rule = ha_objects.objects_of(builder.source.observed, subject.kind).get(name)
+        sids = ha_objects.resources_in(rule.options) if rule is not None else frozenset()
         for text in (subject.name.removeprefix(writes.GROUP_PREFIX), *sids):
-            found[survive.vmid_of(text)] = held
+            found[ha_objects.vmid_of(text)] = held
     return found
 
 

@@ -20,20 +20,20 @@ from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.changes import power, replication_targets
 from qlop.guests.config.can_start import Weight
 from qlop.guests.gates.ha_manager import RELEASED
-from qlop.model.desired.features.survive import MINUTE, Ha, Survival
+from qlop.model.cluster_object import COMMENT, ObservedObject, without_mark
 from qlop.model.desired.state import DesiredGuest
+from qlop.model.features.survive import MINUTE, Ha, Survival
 from qlop.model.guest.guest import Power
 from qlop.model.ids import NodeName
-from qlop.model.observed import survive
-from qlop.model.observed.cluster_object import COMMENT, ObservedObject, without_mark
-from qlop.model.observed.reading import Known
+from qlop.model.observed import ha_objects
 from qlop.model.observed.replication import FIRST_COPY_PERIOD
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import PlannedObject
 from qlop.model.plan.questions import Questions
-from qlop.model.plan.verdict import Converged, Held, Hold
+from qlop.model.reading import Known
 from qlop.model.subject import SubjectKind
 from qlop.model.text import sentence
+from qlop.model.verdict import Converged, Held, Hold
 
 WAITS = "Waits for its rule."
 """The comment of a new resource. It tells qlop's ``ignored`` from that of a person."""
@@ -162,7 +162,7 @@ class GuestProtection:
     def _narrow(self) -> Held | None:
         if self._rule is None or self._wanted.ha is None or self._have.resource is None:
             return None
-        listed = survive.nodes_in(self._rule.options)
+        listed = ha_objects.nodes_in(self._rule.options)
         is_ranked = rules.last_resorts(self._rule) == self._lower & listed
         if is_ranked and listed | rules.proven(self._rule) <= self._listed:
             return None
@@ -189,10 +189,10 @@ class GuestProtection:
 
     def _keep_ha(self, ha: Ha) -> Held | None:
         builder, resource = self._builder, self._have.resource
-        subject = survive.resource_of(self._guest)
+        subject = ha_objects.resource_of(self._guest)
         limits = {"max_restart": str(ha.max_restart), "max_relocate": str(ha.max_relocate)}
         if resource is None:
-            options = {"state": survive.IGNORED, COMMENT: WAITS}
+            options = {"state": ha_objects.IGNORED, COMMENT: WAITS}
             step = writes.write(builder, subject, None, options, "the guest is not in PVE HA")
             assert step is not None, "a missing object is added"
             asked = approvals.approval_hold(builder, step, FIRST) if is_first(builder) else None
@@ -237,16 +237,16 @@ class GuestProtection:
             if held := self._unsettled():
                 return held
             options[COMMENT], reason = notes.removesuffix(RELEASED).strip(), "the change has ended"
-            if state == survive.IGNORED:
+            if state == ha_objects.IGNORED:
                 options["state"] = "stopped" if self._guest.power is Power.STOPPED else "started"
         if notes == WAITS:
             if held := self._first_copy() or self._unsettled():
                 return held
             options[COMMENT], reason = "", "the rule is in force"
-            if state == survive.IGNORED:
+            if state == ha_objects.IGNORED:
                 options["state"] = "stopped" if self._guest.power is Power.STOPPED else "started"
         step = writes.write(self._builder, resource.subject, resource, options, reason)
-        if step is not None or state not in {survive.IGNORED, "disabled"}:
+        if step is not None or state not in {ha_objects.IGNORED, "disabled"}:
             return self._send(step)
         state_wanted = "stopped" if self._guest.power is Power.STOPPED else "started"
         return Held(
@@ -353,7 +353,7 @@ class GuestProtection:
 def is_first(builder: PlanBuilder) -> bool:
     """Return whether the cluster has no HA resource. One that a successor takes over counts."""
     source = builder.source
-    return not survive.objects_of(source.observed, SubjectKind.HA_RESOURCE) and not any(
+    return not ha_objects.objects_of(source.observed, SubjectKind.HA_RESOURCE) and not any(
         action.startswith("ha/") and "/remove/" in action and source.now - at < _RECENT
         for action, at in source.history.tried.items()
     )

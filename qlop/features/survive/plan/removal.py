@@ -7,12 +7,12 @@ from qlop.features.survive.plan import writes
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.model.action.action import RemoveObject
 from qlop.model.action.action_id import action_id
+from qlop.model.cluster_object import COMMENT, ObservedObject, without_mark
 from qlop.model.ids import NodeName
-from qlop.model.observed import survive
-from qlop.model.observed.cluster_object import COMMENT, ObservedObject, without_mark
+from qlop.model.observed import ha_objects
 from qlop.model.observed.state import ObservedGuest
-from qlop.model.plan.verdict import Held, Hold
 from qlop.model.subject import SubjectKind
+from qlop.model.verdict import Held, Hold
 
 SAME_REMOVAL = timedelta(minutes=15)
 """For this time, the approval to remove the HA resource of a guest also covers its jobs."""
@@ -53,7 +53,7 @@ def undeclared_jobs(
         return held
     steps = [writes.removal(one, "the manifest no longer declares replication") for one in found]
     left_ha = builder.source.history.tried.get(
-        action_id(RemoveObject(about=survive.resource_of(guest)))
+        action_id(RemoveObject(about=ha_objects.resource_of(guest)))
     )
     if left_ha is not None and builder.source.now - left_ha < SAME_REMOVAL:
         return writes.send(builder, *steps)
@@ -69,7 +69,7 @@ def relied_on(have: writes.Protection, nodes: Collection[NodeName]) -> Held | No
         "1" in {rule.options.get("strict"), rule.options.get("restricted")}
         and rule.options.get("affinity") != "negative"
         and "errors" not in rule.options
-        and survive.nodes_in(rule.options).isdisjoint(nodes)
+        and ha_objects.nodes_in(rule.options).isdisjoint(nodes)
         for rule in have.rules
     )
     if is_excluded:

@@ -11,8 +11,8 @@ from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.changes import replication_targets
 from qlop.model.guest.guest import Power
 from qlop.model.ids import GuestName, NodeName
-from qlop.model.plan.verdict import Held, Hold
 from qlop.model.units import rounded_size
+from qlop.model.verdict import Held, Hold
 
 
 class _Demand(NamedTuple):

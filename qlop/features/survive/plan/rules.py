@@ -4,14 +4,14 @@ from collections.abc import Collection
 
 from qlop.features.survive.plan import writes
 from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.model.cluster_object import COMMENT, ObservedObject, without_mark
 from qlop.model.ids import NodeName
-from qlop.model.observed import survive
-from qlop.model.observed.cluster_object import COMMENT, ObservedObject, without_mark
-from qlop.model.observed.reading import Absent
+from qlop.model.observed import ha_objects
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import PlannedObject
-from qlop.model.plan.verdict import Held, Hold
+from qlop.model.reading import Absent
 from qlop.model.subject import Subject, SubjectKind
+from qlop.model.verdict import Held, Hold
 
 _NODES = " can run on "
 
@@ -29,7 +29,7 @@ def proven(rule: ObservedObject | None) -> frozenset[NodeName]:
     if rule is None:
         return frozenset()
     listed = without_mark(rule.options[COMMENT]).partition(_NODES)[2]
-    return survive.nodes_in({"nodes": listed})
+    return ha_objects.nodes_in({"nodes": listed})
 
 
 def last_resorts(rule: ObservedObject | None) -> frozenset[NodeName]:
@@ -60,11 +60,11 @@ def write(
         kind, options = SubjectKind.HA_GROUP, {**options, "restricted": "1"}
     else:
         kind = SubjectKind.HA_RULE
-        options |= {"type": survive.NODE_RULE, "resources": survive.sid_of(guest)}
+        options |= {"type": ha_objects.NODE_RULE, "resources": ha_objects.sid_of(guest)}
         options |= {"strict": "1", "disable": "0"}
         options |= {"affinity": "positive"} if have and _is_negative(have) else {}
     subject = have.subject if have else Subject(kind, f"{writes.GROUP_PREFIX}{guest.vmid}")
-    if have is None and subject.object_id in survive.objects_of(builder.source.observed, kind):
+    if have is None and subject.object_id in ha_objects.objects_of(builder.source.observed, kind):
         return None
     note = f"; a failover should avoid {','.join(sorted(lower))}" if lower else ""
     return writes.write(builder, subject, have, options, f"the disks are on {listed}{note}")
@@ -72,9 +72,9 @@ def write(
 
 def _has_affinity(builder: PlanBuilder, guest: ObservedGuest) -> bool:
     return any(
-        rule.options.get("type") == survive.RESOURCE_RULE
-        and survive.sid_of(guest) in survive.resources_in(rule.options)
-        for rule in survive.objects_of(builder.source.observed, SubjectKind.HA_RULE).values()
+        rule.options.get("type") == ha_objects.RESOURCE_RULE
+        and ha_objects.sid_of(guest) in ha_objects.resources_in(rule.options)
+        for rule in ha_objects.objects_of(builder.source.observed, SubjectKind.HA_RULE).values()
     )
 
 
@@ -87,15 +87,15 @@ def foreign_hold(
     has_own: bool,
 ) -> Held | None:
     """Return a hold unless the rule of another owner allows two nodes, all with the disks."""
-    options, sid, name = rule.options, survive.sid_of(guest), rule.subject.name
-    allowed = survive.nodes_in(options)
+    options, sid, name = rule.options, ha_objects.sid_of(guest), rule.subject.name
+    allowed = ha_objects.nodes_in(options)
     if _is_negative(rule):
         allowed = frozenset(builder.source.observed.nodes) - allowed
     is_strict = "1" in {options.get("strict"), options.get("restricted")}
     is_safe = (is_strict and allowed <= nodes) or nodes >= builder.source.observed.nodes.keys()
     if is_safe and (len(allowed) > 1 or not is_strict) and not has_own and "errors" not in options:
         return None
-    others = survive.resources_in(options) - {sid}
+    others = ha_objects.resources_in(options) - {sid}
     if rule.subject.kind is SubjectKind.HA_GROUP:
         command = f"ha-manager set {sid} --delete group"
     elif others:

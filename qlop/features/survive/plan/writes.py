@@ -9,13 +9,13 @@ from qlop.guests.builder import approvals
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.model.action.action import AddObject, EditObject, ObjectAction, RemoveObject
 from qlop.model.action.action_id import action_id
+from qlop.model.cluster_object import COMMENT, ObservedObject, is_ours, mark_text
 from qlop.model.guest.impact import Impact
 from qlop.model.ids import VmId
-from qlop.model.observed import survive
-from qlop.model.observed.cluster_object import COMMENT, ObservedObject, is_ours, mark_text
+from qlop.model.observed import ha_objects
 from qlop.model.plan.plan import Change, PlannedObject
-from qlop.model.plan.verdict import Held, Hold
 from qlop.model.subject import Subject, SubjectKind
+from qlop.model.verdict import Held, Hold
 
 GROUP_PREFIX = "qlop-"
 """The rule or group with the nodes of a guest is called ``qlop-VMID``."""
@@ -39,28 +39,28 @@ def by_guest(builder: PlanBuilder) -> Mapping[VmId, Protection]:
     """Return the objects of each guest that has some."""
     observed = builder.source.observed
     found: defaultdict[VmId | None, Protection] = defaultdict(Protection)
-    groups = survive.objects_of(observed, SubjectKind.HA_GROUP)
-    for job in survive.objects_of(observed, SubjectKind.REPLICATION).values():
-        found[survive.vmid_of(job.subject.name)].jobs[job.subject.name] = job
-    for resource in survive.objects_of(observed, SubjectKind.HA_RESOURCE).values():
-        own = found[survive.vmid_of(resource.subject.name)]
+    groups = ha_objects.objects_of(observed, SubjectKind.HA_GROUP)
+    for job in ha_objects.objects_of(observed, SubjectKind.REPLICATION).values():
+        found[ha_objects.vmid_of(job.subject.name)].jobs[job.subject.name] = job
+    for resource in ha_objects.objects_of(observed, SubjectKind.HA_RESOURCE).values():
+        own = found[ha_objects.vmid_of(resource.subject.name)]
         own.resource = resource
         name = Subject(SubjectKind.HA_GROUP, resource.options.get("group", "")).object_id
         own.rules += [groups[name]] if name in groups and not is_own(builder, groups[name]) else []
     for group in groups.values():
         if is_own(builder, group):
-            found[survive.vmid_of(group.subject.name.removeprefix(GROUP_PREFIX))].rules.append(
+            found[ha_objects.vmid_of(group.subject.name.removeprefix(GROUP_PREFIX))].rules.append(
                 group
             )
-    for _, rule in sorted(survive.objects_of(observed, SubjectKind.HA_RULE).items()):
-        if rule.options.get("type") != survive.NODE_RULE:
+    for _, rule in sorted(ha_objects.objects_of(observed, SubjectKind.HA_RULE).items()):
+        if rule.options.get("type") != ha_objects.NODE_RULE:
             continue
         if is_own(builder, rule):
             name_in_mark = rule.options[COMMENT].rpartition("Guest ")[2]
-            found[survive.vmid_of(name_in_mark)].rules.append(rule)
+            found[ha_objects.vmid_of(name_in_mark)].rules.append(rule)
         elif rule.options["disable"] == "0":
-            for sid in survive.resources_in(rule.options):
-                found[survive.vmid_of(sid)].rules.append(rule)
+            for sid in ha_objects.resources_in(rule.options):
+                found[ha_objects.vmid_of(sid)].rules.append(rule)
     return {vmid: one for vmid, one in found.items() if vmid is not None}
 
 

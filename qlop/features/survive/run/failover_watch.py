@@ -16,14 +16,13 @@ from pydantic import AwareDatetime, TypeAdapter, ValidationError
 from qlop import atomic_file
 from qlop.features.drain.plan.ha_recovery import local_disks
 from qlop.guests.changes import power, replication_targets
+from qlop.model.features.survive import Failover, SurviveStatus
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition
-from qlop.model.history.survive import Failover
 from qlop.model.ids import NodeName, VmId
-from qlop.model.observed.reading import Known
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import Plan, PlanInput
-from qlop.model.survive_status import SurviveStatus
+from qlop.model.reading import Known
 
 log = structlog.get_logger()
 

@@ -4,14 +4,14 @@ from datetime import datetime
 
 from qlop.features.survive.plan import outlook
 from qlop.model.desired.state import Desired
+from qlop.model.features.drain import NodeFailure
+from qlop.model.features.survive import SurviveState, SurviveStatus
 from qlop.model.ids import GuestName, VmId
-from qlop.model.observed.survive import RUN_ON, vmid_of
-from qlop.model.plan.drain_node_failure import NodeFailure
+from qlop.model.observed.ha_objects import RUN_ON, vmid_of
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.plan.questions import NONE, Questions
-from qlop.model.plan.verdict import Held, Hold, held_in
 from qlop.model.subject import Subject, SubjectKind
-from qlop.model.survive_status import SurviveState, SurviveStatus
+from qlop.model.verdict import Held, Hold, held_in
 
 _QUESTIONS = Questions(node_limits=True, replication=True, ha_services=True)
 

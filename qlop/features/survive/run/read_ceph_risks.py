@@ -11,8 +11,8 @@ from qlop.model.evidence import Fact, ReadTimes
 from qlop.model.ids import NodeName
 from qlop.model.observed import ceph
 from qlop.model.observed.ha_services import CephRisks
-from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.state import Observed
+from qlop.model.reading import Known, Unknown
 from qlop.ports import Json, PveApi
 from qlop.pve.parsers.payload import FormatError, Row, flag, row_of, rows_of, text
 

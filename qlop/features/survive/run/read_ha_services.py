@@ -5,7 +5,7 @@ from datetime import datetime, timedelta
 
 from qlop.model.evidence import Fact
 from qlop.model.observed.ha_services import HaServices, Votes
-from qlop.model.observed.reading import Known, Unknown
+from qlop.model.reading import Known, Unknown
 from qlop.ports import PveApi
 from qlop.pve import migration
 from qlop.pve.calls import read_calls

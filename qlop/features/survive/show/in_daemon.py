@@ -4,9 +4,9 @@ from datetime import timedelta
 from typing import Final
 
 from qlop.features.survive.show.outlook import outlook_text
+from qlop.model.features.survive import SurviveState
 from qlop.model.problem import SLOW, Problem, Problems, Proof, Topic
 from qlop.model.status import Status
-from qlop.model.survive_status import SurviveState
 from qlop.text.gauge import GUEST, StatusGauge, of_each
 
 FIRST_COPY: Final = timedelta(hours=12)

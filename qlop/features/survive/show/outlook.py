@@ -3,8 +3,7 @@
 from collections.abc import Iterable
 from datetime import datetime, timedelta
 
-from qlop.model.history.survive import Failover
-from qlop.model.survive_status import SurviveState, SurviveStatus
+from qlop.model.features.survive import Failover, SurviveState, SurviveStatus
 from qlop.model.units import counted, format_span
 from qlop.text.duration import age_text
 from qlop.text.json_value import Document, json_value

@@ -11,14 +11,14 @@ from qlop.guests.config import drives
 from qlop.guests.ownership.built_templates import TemplateVm
 from qlop.guests.ownership.marks import config_of
 from qlop.model.action.action import CleanIdentity, MakeTemplate, ShutdownGuest
-from qlop.model.desired.features.images import CD_NAME
 from qlop.model.desired.state import DesiredTemplate
+from qlop.model.guest.build_mark import Stage
 from qlop.model.guest.device import CLOUD_INIT_VOLUME, nic_text
 from qlop.model.guest.guest import Power
-from qlop.model.guest.software_run import RunKind, RunState
-from qlop.model.guest.template_mark import Stage
-from qlop.model.observed.reading import Known
+from qlop.model.guest.guest_run import RunKind, RunState
+from qlop.model.guest.source_file import CD_NAME
 from qlop.model.plan.questions import Questions
+from qlop.model.reading import Known
 from qlop.model.units import format_span
 
 INSTALL_MAX = timedelta(minutes=30)

@@ -17,10 +17,10 @@ from qlop.model.desired.state import (
     DesiredTemplate,
     name_in_pve,
 )
+from qlop.model.features.templates import TEST_KEY, TEST_USER, BootReport
+from qlop.model.guest.build_mark import Stage
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition
-from qlop.model.guest.template_boot import TEST_KEY, TEST_USER, BootReport
-from qlop.model.guest.template_mark import Stage
 from qlop.model.units import GIB, format_span
 
 BOOT_MAX = timedelta(minutes=15)

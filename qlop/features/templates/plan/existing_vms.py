@@ -9,13 +9,13 @@ from qlop.guests.builder.proposal import Proposal, on_guest
 from qlop.guests.ownership import ownership
 from qlop.guests.ownership.built_templates import TemplateVm
 from qlop.guests.ownership.marks import config_of, mark_of
-from qlop.model.action.action import MakeTemplate, MigrateGuest, MigrationMode
+from qlop.model.action.action import MakeTemplate, MigrateGuest
 from qlop.model.desired.state import DesiredTemplate
-from qlop.model.guest.guest import Power
-from qlop.model.guest.template_mark import Stage
+from qlop.model.guest.build_mark import Stage
+from qlop.model.guest.guest import MigrationMode, Power
 from qlop.model.history.records import EXPECTS_HARDWARE_ID
 from qlop.model.ids import NodeName
-from qlop.model.plan.verdict import Hold
+from qlop.model.verdict import Hold
 
 
 def next_step(

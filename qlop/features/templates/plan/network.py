@@ -9,10 +9,10 @@ from qlop.guests.ownership.built_templates import TemplateVm
 from qlop.model.action.action import StartGuest
 from qlop.model.desired.contact_address import ip_config
 from qlop.model.desired.state import CloneSource, DesiredGuest, DesiredTemplate
+from qlop.model.guest.build_mark import Stage
 from qlop.model.guest.guest import Power
-from qlop.model.guest.template_mark import Stage
 from qlop.model.guest_addresses import observed_addresses
-from qlop.model.plan.verdict import Hold
+from qlop.model.verdict import Hold
 
 
 def on_network(builder: PlanBuilder, template: DesiredTemplate) -> DesiredGuest:

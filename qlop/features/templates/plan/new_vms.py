@@ -25,15 +25,15 @@ from qlop.model.desired.state import (
     Placement,
     name_in_pve,
 )
+from qlop.model.features.restore_tests import EXPECTS_RUN
+from qlop.model.guest.build_mark import Build, Stage, name_for
 from qlop.model.guest.device import CLOUD_INIT_VOLUME
 from qlop.model.guest.guest import Power
 from qlop.model.guest.owner_mark import derived_mac
-from qlop.model.guest.restore_test_copy import Purpose, service_of_copy
-from qlop.model.guest.template_mark import Build, Stage, name_for
-from qlop.model.history.restore_tests import EXPECTS_RUN
+from qlop.model.guest.purpose import Purpose, service_of_copy
 from qlop.model.ids import NodeName, ServiceName, VmId
-from qlop.model.plan.verdict import Held, Hold
 from qlop.model.privileges import BEFORE_9
+from qlop.model.verdict import Held, Hold
 
 _COMMANDS = "VM.GuestAgent.Unrestricted"
 

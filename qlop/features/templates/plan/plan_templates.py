@@ -24,12 +24,12 @@ from qlop.guests.ownership.built_templates import TemplateVm
 from qlop.guests.placement import choose_node, find_template
 from qlop.guests.preconditions import availability, in_flight, suspend
 from qlop.model.desired.state import CloneSource, DesiredGuest, DesiredTemplate
-from qlop.model.guest.restore_test_copy import Purpose, service_of_copy
-from qlop.model.guest.template_mark import Build, Stage, name_for, parse_build
+from qlop.model.guest.build_mark import Build, Stage, name_for, parse_build
+from qlop.model.guest.purpose import Purpose, service_of_copy
 from qlop.model.ids import GuestName, NodeName, ServiceName
 from qlop.model.local_time import utc_text
-from qlop.model.plan.verdict import Act, Converged, Held, Hold, held_in
 from qlop.model.subject import Subject, SubjectKind
+from qlop.model.verdict import Act, Converged, Held, Hold, held_in
 
 _REMOVED = "no longer in the manifests, and kept (policy.prune, or another Template is not built)"
 _GOES_ON = frozenset({

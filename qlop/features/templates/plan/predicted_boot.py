@@ -3,11 +3,11 @@
 from dataclasses import replace
 
 from qlop.model.action.action import CleanIdentity, StartGuest
-from qlop.model.guest.restore_test_copy import Purpose, purpose_of
-from qlop.model.guest.template_boot import BootReport
-from qlop.model.observed.reading import Known
+from qlop.model.features.templates import BootReport
+from qlop.model.guest.purpose import Purpose, purpose_of
 from qlop.model.observed.state import Observed
 from qlop.model.plan.plan import PlannedAction
+from qlop.model.reading import Known
 
 
 def with_boot(observed: Observed, planned: PlannedAction) -> Observed:

@@ -16,12 +16,12 @@ from qlop.model.action.action import DeleteCopy, StopCopy
 from qlop.model.action.action_id import action_id
 from qlop.model.desired.site_policy import Prune
 from qlop.model.desired.state import CloneSource, DesiredTemplate
+from qlop.model.guest.build_mark import Stage
 from qlop.model.guest.guest import Power
-from qlop.model.guest.template_mark import Stage
 from qlop.model.ids import NodeName
 from qlop.model.local_time import utc_text
-from qlop.model.observed.reading import Known
-from qlop.model.plan.verdict import Held, Hold
+from qlop.model.reading import Known
+from qlop.model.verdict import Held, Hold
 
 RETRY = timedelta(hours=6)
 """The time from the beginning of a failed build to the next one."""

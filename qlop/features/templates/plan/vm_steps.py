@@ -12,17 +12,17 @@ from qlop.guests.ownership.marks import config_of, mark_of
 from qlop.model.action.action import ConfigureGuest, GuestAction
 from qlop.model.action.action_id import subject_and_verb
 from qlop.model.desired.state import DesiredGuest
+from qlop.model.features.templates import BootReport
+from qlop.model.guest.build_mark import Stage
+from qlop.model.guest.guest_run import RunPlace
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.owner_mark import signed_description, strip_mark
-from qlop.model.guest.software_run import RunPlace
-from qlop.model.guest.template_boot import BootReport
-from qlop.model.guest.template_mark import Stage
 from qlop.model.history.records import EXPECTS_DIGEST
 from qlop.model.local_time import utc_text
-from qlop.model.observed.reading import Known, Unknown
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.plan.questions import Questions
-from qlop.model.plan.verdict import Held, Hold
+from qlop.model.reading import Known, Unknown
+from qlop.model.verdict import Held, Hold
 
 NOTES = "Built by qlop. Changes here are lost with the next version."
 DNS_OPTIONS = ("nameserver", "searchdomain")

@@ -2,8 +2,8 @@
 
 from itertools import repeat
 
-from qlop.model.guest.software_run import RunPlace
-from qlop.model.guest.template_boot import BootReport
+from qlop.model.features.templates import BootReport
+from qlop.model.guest.guest_run import RunPlace
 from qlop.ports import Clock, ErrorKind, PortError, PveApi
 from qlop.pve.calls import template_scripts
 from qlop.pve.parsers.parse_template_boot import parse_boot_report

@@ -2,9 +2,9 @@
 
 from collections.abc import Iterator
 
-from qlop.model.plan.verdict import held_in
 from qlop.model.status import ObjectStatus, Status
 from qlop.model.subject import SubjectKind
+from qlop.model.verdict import held_in
 from qlop.text.gauge import Series, StatusGauge, of_each, timestamp
 
 

@@ -13,8 +13,8 @@ from qlop.manifest.generated import packages
 from qlop.manifest.generated.balancer.haproxy import RELOAD
 from qlop.manifest.generated.balancer.published import CERTIFICATES, Published
 from qlop.manifest.schema.features.balancer import Acme
-from qlop.model.desired.features.balancer import CHALLENGE_PORT, CONFIG_FILE
-from qlop.model.guest.guest_file import NEW_FILE, DesiredFile
+from qlop.model.features.balancer import CHALLENGE_PORT, CONFIG_FILE
+from qlop.model.features.files import NEW_FILE, DesiredFile
 
 ACME_UNIT = "qlop-acme.service"
 LETS_ENCRYPT = "https://acme-v02.api.letsencrypt.org/directory"

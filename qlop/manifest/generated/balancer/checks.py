@@ -12,7 +12,7 @@ from qlop.manifest.inherit.resolve import ValueOrigins
 from qlop.manifest.schema.features.balancer import BalancerSettings
 from qlop.manifest.schema.validate import Entry
 from qlop.model.desired.contact_address import static_address
-from qlop.model.desired.features.balancer import CHALLENGE_PORT, STATUS_PORT
+from qlop.model.features.balancer import CHALLENGE_PORT, STATUS_PORT
 from qlop.model.finding import Finding
 
 SERVERS_MAX = 100

@@ -8,16 +8,21 @@ from datetime import timedelta
 
 from qlop.manifest.generated.balancer import waf_files
 from qlop.manifest.generated.balancer.published import HTTP_PORT, HTTPS_PORT, Published
-from qlop.model.desired.features.balancer import (
+from qlop.model.features.balancer import (
+    ANSWER_HEADER,
     CHALLENGE_PORT,
     CLIENTS_KEPT,
     CONFIG_FILE,
+    OWN_ADDRESS,
+    REPLICA,
+    REQUEST_NOTE,
+    RESERVE,
+    SLOT_HOST,
     SOCKET,
+    STATE_FILE,
     STATUS_PORT,
 )
-from qlop.model.guest.balancer_request import ANSWER_HEADER, OWN_ADDRESS, REQUEST_NOTE
-from qlop.model.guest.balancer_server import REPLICA, RESERVE, SLOT_HOST, STATE_FILE
-from qlop.model.guest.guest_file import NEW_FILE, DesiredFile
+from qlop.model.features.files import NEW_FILE, DesiredFile
 
 SLOTS = 16
 """The number of slots of a service is a multiple of this."""

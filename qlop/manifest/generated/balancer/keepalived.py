@@ -3,8 +3,8 @@
 from collections.abc import Iterator, Sequence
 from ipaddress import IPv4Interface
 
-from qlop.model.desired.features.balancer import STATUS_PORT
-from qlop.model.guest.guest_file import NEW_FILE, DesiredFile
+from qlop.model.features.balancer import STATUS_PORT
+from qlop.model.features.files import NEW_FILE, DesiredFile
 
 _CONFIG = """\
 global_defs {{

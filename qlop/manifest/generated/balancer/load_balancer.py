@@ -19,7 +19,7 @@ from qlop.manifest.schema.features.balancer import BalancerSettings
 from qlop.manifest.schema.validate import Entry
 from qlop.manifest.yaml.positions import Yaml
 from qlop.model.desired.contact_address import static_address
-from qlop.model.desired.features.balancer import STATUS_PORT, Balancer
+from qlop.model.features.balancer import STATUS_PORT, Balancer
 from qlop.model.ids import GuestName
 
 

@@ -6,8 +6,7 @@ from dataclasses import dataclass, replace
 from qlop.manifest.convert_service import Converted
 from qlop.manifest.generated.service_files import Site
 from qlop.manifest.schema.features.balancer import Publish
-from qlop.model.desired.features.balancer import Route
-from qlop.model.guest.balancer_request import RouteRequest
+from qlop.model.features.balancer import Route, RouteRequest
 from qlop.model.guest.health import HttpCheck
 
 KIND = "LoadBalancer"

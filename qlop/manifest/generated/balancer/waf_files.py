@@ -10,8 +10,8 @@ from hashlib import sha256
 
 from qlop.manifest.generated import packages
 from qlop.manifest.schema.features.waf import WafException, WafPart
-from qlop.model.desired.features import waf
-from qlop.model.guest.guest_file import NEW_FILE, DesiredFile
+from qlop.model.features import gateways
+from qlop.model.features.files import NEW_FILE, DesiredFile
 
 NGINX_PORT, RETURN_PORT = 8410, 8411
 
@@ -28,7 +28,7 @@ _TOO_LARGE = {
     "host_ip": "$server_addr",
     "request": {"method": "$request_method", "uri": "$request_uri"},
     "producer": {"secrules_engine": "Enabled"},
-    "messages": [{"details": {"ruleId": waf.TOO_LARGE, "data": ""}}],
+    "messages": [{"details": {"ruleId": gateways.TOO_LARGE, "data": ""}}],
 }
 """nginx refuses a large body before ModSecurity sees it. It logs this in the same format."""
 
@@ -90,9 +90,9 @@ SecAuditLog /dev/stdout
 {_TYPE} "@rx (?i)^[^;]*[/+]json *(?:;|$)" "id:11,{_QUIET},ctl:requestBodyProcessor=JSON"
 SecAction "id:12,{_QUIET},setvar:'tx.allowed_methods=GET HEAD POST PUT PATCH DELETE OPTIONS'"
 SecAction "id:13,{_QUIET},setvar:'tx.allowed_request_content_type=|{"| |".join(_CONTENT_TYPES)}|'"
-SecRule REQBODY_ERROR "!@eq 0" "id:{waf.UNREADABLE},{_REFUSE}"
-SecRule MULTIPART_STRICT_ERROR "!@eq 0" "id:{waf.BAD_UPLOAD},{_REFUSE}"
-SecRule &ARGS "@ge {_FIELDS_MAX}" "id:{waf.TOO_MANY_FIELDS},{_REFUSE}"
+SecRule REQBODY_ERROR "!@eq 0" "id:{gateways.UNREADABLE},{_REFUSE}"
+SecRule MULTIPART_STRICT_ERROR "!@eq 0" "id:{gateways.BAD_UPLOAD},{_REFUSE}"
+SecRule &ARGS "@ge {_FIELDS_MAX}" "id:{gateways.TOO_MANY_FIELDS},{_REFUSE}"
 Include /etc/modsecurity/crs/crs-setup.conf
 Include /usr/share/modsecurity-crs/rules/REQUEST-*.conf
 """
@@ -136,7 +136,7 @@ def files(services: Mapping[str, WafPart]) -> Iterator[DesiredFile]:
     yield DesiredFile(path=f"{packages.FOLDER}/waf.conf", content=_MAIN, apply=apply)
     for name, part in sorted(services.items()):
         yield DesiredFile(
-            path=waf.SERVICE_FILE.format(name),
+            path=gateways.SERVICE_FILE.format(name),
             content=_server(name, part),
             check=packages.command_of("waf", "check", NEW_FILE),
             apply=apply,
@@ -153,7 +153,7 @@ def _server(name: str, part: WafPart) -> str:
 # service {name} {address}:{NGINX_PORT} {part.mode} {version}
 server {{
   listen {address}:{NGINX_PORT} default_server;
-  client_max_body_size {part.max_body or waf.DEFAULT_BODY_BYTES};
+  client_max_body_size {part.max_body or gateways.DEFAULT_BODY_BYTES};
   modsecurity on;
   {rules}
   # The module never frees a chunked body that is too large. So nginx first reads such a body
@@ -172,7 +172,7 @@ server {{
 
 def _rules(part: WafPart) -> Iterator[str]:
     yield f"SecRuleEngine {'On' if part.mode == 'block' else 'DetectionOnly'}"
-    yield f"SecRequestBodyLimit {part.max_body or waf.DEFAULT_BODY_BYTES}"
+    yield f"SecRequestBodyLimit {part.max_body or gateways.DEFAULT_BODY_BYTES}"
     yield f'SecAction "id:20,phase:1,pass,nolog,setvar:tx.paranoia_level={part.paranoia}"'
     for number, exception in enumerate(part.exceptions or (), start=100):
         yield _exception(number, exception)

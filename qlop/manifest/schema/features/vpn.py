@@ -12,7 +12,7 @@ from qlop.manifest.schema.guest.health_and_updates import Port
 from qlop.manifest.schema.secrets import FileSecret
 from qlop.manifest.schema.values import field_types
 from qlop.manifest.schema.values.value_formats import invalid_value
-from qlop.model.guest.vpn_peer import KEY_PATTERN
+from qlop.model.features.gateways import KEY_PATTERN
 
 PEERS_MAX = 250
 """The list of peers must fit into one file."""

@@ -7,12 +7,16 @@ from pydantic import AfterValidator, Field, model_validator
 from qlop.manifest.schema.base import ManifestModel
 from qlop.manifest.schema.values import field_types
 from qlop.manifest.schema.values.value_formats import invalid_value
-from qlop.model.desired.features import waf
+from qlop.model.features import gateways
 
 
 def _rule(number: int) -> int:
-    if not waf.allows_exception(number):
-        hint = "raise maxBody" if number == waf.TOO_LARGE else "write a rule that `qlop waf` shows"
+    if not gateways.allows_exception(number):
+        hint = (
+            "raise maxBody"
+            if number == gateways.TOO_LARGE
+            else "write a rule that `qlop waf` shows"
+        )
         raise invalid_value("out-of-range", f"rule {number} can't have an exception", hint)
     return number
 

@@ -15,7 +15,7 @@ from pydantic_core import PydanticCustomError
 
 from qlop.manifest.schema.values import pve_limits
 from qlop.manifest.schema.values.placeholder import sample
-from qlop.model.desired import maintenance_window
+from qlop.model import windows
 from qlop.model.units import MIB, TEXT_MAX, format_size, parse_size, parse_span
 
 SHARE_PATTERN = r"^\d{1,4}(\.\d+)?%$"
@@ -211,14 +211,10 @@ def _text(value: object, *, parse: Callable[[str], object], hint: str) -> str:
     return value
 
 
-cron = partial(_text, parse=maintenance_window.parse_cron, hint="write it like 0 2 * * sat")
-time_of_day = partial(
-    _text, parse=maintenance_window.parse_time, hint='write it in quotes: "22:00"'
-)
-weekdays = partial(
-    _text, parse=maintenance_window.parse_weekdays, hint="write it like sat or mon-fri"
-)
-day = partial(_text, parse=maintenance_window.parse_date, hint='write it like "2026-12-24"')
+cron = partial(_text, parse=windows.parse_cron, hint="write it like 0 2 * * sat")
+time_of_day = partial(_text, parse=windows.parse_time, hint='write it in quotes: "22:00"')
+weekdays = partial(_text, parse=windows.parse_weekdays, hint="write it like sat or mon-fri")
+day = partial(_text, parse=windows.parse_date, hint='write it like "2026-12-24"')
 zone = partial(_text, parse=_time_zone, hint="write it like Asia/Jakarta or UTC")
 
 

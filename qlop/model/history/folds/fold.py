@@ -12,13 +12,15 @@ from typing import assert_never
 
 from qlop.model.action.action import Verb
 from qlop.model.action.traits import TRAITS
+from qlop.model.features.drain import NO_SERVICE, Home
+from qlop.model.features.firewall import AccessProbed
+from qlop.model.features.healing import Recovered, StepDue
+from qlop.model.features.load_tests import LoadTested
+from qlop.model.features.restore_tests import CopyChecked, RestoreTested
 from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.owner_mark import OPEN_HARDWARE_ID
-from qlop.model.guest.restore_test_copy import purpose_of
-from qlop.model.history.backup_retention import RetentionApproved
+from qlop.model.guest.purpose import purpose_of
 from qlop.model.history.commits import CommitActive, CommitDone, CommitFold
-from qlop.model.history.drain import NO_SERVICE, Home
-from qlop.model.history.firewall import AccessProbed
 from qlop.model.history.folds.drain_fold import DrainFold
 from qlop.model.history.folds.healing_fold import HealingFold
 from qlop.model.history.folds.object_fold import ObjectFold
@@ -26,9 +28,7 @@ from qlop.model.history.folds.outcomes import Outcomes
 from qlop.model.history.folds.restore_test_fold import CopyFold
 from qlop.model.history.folds.software_fold import RunFold
 from qlop.model.history.folds.trial_fold import Trials
-from qlop.model.history.healing import Recovered, StepDue
 from qlop.model.history.interrupted_creation import InterruptedCreation
-from qlop.model.history.load_tests import LoadTested
 from qlop.model.history.records import (
     EXPECTS_CLOUD_INIT,
     EXPECTS_HARDWARE_ID,
@@ -51,7 +51,6 @@ from qlop.model.history.records import (
     Tombstone,
     TombstoneCleared,
 )
-from qlop.model.history.restore_tests import CopyChecked, RestoreTested
 from qlop.model.history.trial import TrialJudged
 from qlop.model.history.uptime import Heartbeat, Run, with_beat
 from qlop.model.ids import ActionId, GuestName, ReplicaId, Upid, VmId
@@ -62,6 +61,7 @@ from qlop.model.observed.last_known import (
     KnownSource,
     VanishedGuest,
 )
+from qlop.model.retention import RetentionApproved
 
 _ENDS_INTERRUPTION = frozenset({Verb.CREATE, Verb.CLONE, Verb.RESTORE, Verb.DELETE_COPY})
 """After these actions, nothing is left of an interrupted creation."""

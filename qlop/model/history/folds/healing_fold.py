@@ -2,7 +2,7 @@
 
 from dataclasses import replace
 
-from qlop.model.history.healing import HealingCase, Recovered, StepDue, StepTaken
+from qlop.model.features.healing import HealingCase, Recovered, StepDue, StepTaken
 from qlop.model.history.records import EXPECTS_HEALING, EXPECTS_ORDER, Finished, Intended, Outcome
 from qlop.model.ids import OrderId, ReplicaId
 

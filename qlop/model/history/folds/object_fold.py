@@ -3,8 +3,8 @@
 from dataclasses import replace
 
 from qlop.model.action.action import Verb
-from qlop.model.history.backup_retention import RetentionApproved
-from qlop.model.history.firewall import AccessProbed
+from qlop.model.features.firewall import AccessProbed, service_of
+from qlop.model.features.images import VOLUME
 from qlop.model.history.records import (
     OBSERVATION_TIME_MAX,
     Dispatched,
@@ -14,8 +14,7 @@ from qlop.model.history.records import (
     Outcome,
 )
 from qlop.model.ids import ObjectId, ServiceName
-from qlop.model.observed.firewall import service_of
-from qlop.model.observed.images import VOLUME
+from qlop.model.retention import RetentionApproved
 
 
 class ObjectFold:

@@ -6,9 +6,8 @@ from datetime import datetime
 
 from qlop.model.action.action import Verb
 from qlop.model.action.traits import TRAITS
-from qlop.model.history.load_tests import RECORDS_MAX, LoadTested
-from qlop.model.history.records import Finished, Inflight, Intended, Outcome
-from qlop.model.history.restore_tests import (
+from qlop.model.features.load_tests import RECORDS_MAX, LoadTested
+from qlop.model.features.restore_tests import (
     EXPECTS_BACKUP,
     EXPECTS_RUN,
     EXPECTS_STEP,
@@ -19,6 +18,7 @@ from qlop.model.history.restore_tests import (
     MeasuredStep,
     RestoreTested,
 )
+from qlop.model.history.records import Finished, Inflight, Intended, Outcome
 from qlop.model.ids import ReplicaId, ServiceName
 
 

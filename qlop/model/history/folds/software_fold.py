@@ -5,7 +5,7 @@ from hashlib import sha256
 
 from qlop.model.action.action import Verb
 from qlop.model.action.traits import TRAITS
-from qlop.model.guest.software_run import RunKind, RunPlace, run_fingerprint
+from qlop.model.guest.guest_run import RunKind, RunPlace, run_fingerprint
 from qlop.model.history.records import Intended
 from qlop.model.ids import ReplicaId, VmId
 

@@ -5,7 +5,7 @@ from datetime import datetime, timedelta
 
 from qlop.model.action.action import Verb
 from qlop.model.action.traits import TRAITS
-from qlop.model.guest.software_run import RunKind
+from qlop.model.guest.guest_run import RunKind
 from qlop.model.history.folds import software_fold
 from qlop.model.history.records import (
     EXPECTS_COMPLETION,

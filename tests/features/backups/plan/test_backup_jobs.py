@@ -9,21 +9,21 @@ import pytest
 from qlop.model.action.action import AddObject, EditObject, ObjectAction, RemoveObject
 from qlop.model.action.action_id import approval_key
 from qlop.model.active_orders import Orders
-from qlop.model.desired.backup_retention import Retention
-from qlop.model.desired.features.backups import BackupPolicy
-from qlop.model.desired.schedule import parse_schedule
+from qlop.model.archives import Archive, Archives, by_guest
+from qlop.model.cluster_object import ObservedObject, ObservedObjects
 from qlop.model.desired.site_policy import Policy, Prune, Pruning
+from qlop.model.features.backups import BackupPolicy
 from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import NodeName, OrderId, PoolId, StorageId, VmId
-from qlop.model.observed.backups import Archive, Archives, by_guest
-from qlop.model.observed.cluster_object import ObservedObject, ObservedObjects
 from qlop.model.observed.node import ObservedStorage
-from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.orders import Approve
 from qlop.model.plan.plan import Plan, PlanInput
-from qlop.model.plan.verdict import Converged, Held, Hold
+from qlop.model.reading import Known, Unknown
+from qlop.model.retention import Retention
+from qlop.model.schedule import parse_schedule
 from qlop.model.subject import Subject, SubjectKind
+from qlop.model.verdict import Converged, Held, Hold
 from qlop.planner import planner
 from qlop.safety.audit import audit
 from tests import builders as b

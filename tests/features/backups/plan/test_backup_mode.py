@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from qlop.model.desired.features.backups import BackupMode
+from qlop.model.features.backups import BackupMode
 from tests.features.backups.plan.test_backup_jobs import DAILY, OPTIONS, source
 from tests.laws.recovery.clinic import BACKUP, Clinic, vm
 from tests.planner import planning

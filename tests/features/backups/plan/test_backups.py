@@ -7,12 +7,12 @@ import pytest
 
 from qlop.model.action.action import BackUpGuest, DeleteBackup
 from qlop.model.action.action_id import action_id
-from qlop.model.desired.features.backups import BackupMode
+from qlop.model.archives import Archive
+from qlop.model.features.backups import BackupMode
 from qlop.model.guest.impact import Impact
 from qlop.model.history.records import Failure, History, Repetition
-from qlop.model.observed.backups import Archive
 from qlop.model.plan.plan import Plan, PlanInput
-from qlop.model.plan.verdict import Act, Held, Hold
+from qlop.model.verdict import Act, Held, Hold
 from qlop.planner import planner
 from qlop.safety.audit import audit
 from tests import builders as b

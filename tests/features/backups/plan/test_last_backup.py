@@ -8,11 +8,11 @@ import pytest
 from qlop.model.action.action import BackUpGuest, OlderBackups
 from qlop.model.action.action_id import action_id
 from qlop.model.desired.site_policy import Prune
-from qlop.model.guest.line import Turn
+from qlop.model.guest.lineage import Turn
 from qlop.model.history.records import Failure, History
-from qlop.model.observed.reading import Known
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import PlanInput
+from qlop.model.reading import Known
 from tests import builders as b
 from tests.features.backups.plan.retention.test_jobs import (
     KNOWN,

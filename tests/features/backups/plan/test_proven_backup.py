@@ -5,10 +5,10 @@ from dataclasses import replace
 import pytest
 
 from qlop.model.action.action import ProtectBackup
+from qlop.model.archives import Archive
+from qlop.model.features.restore_tests import RestoreTested, TestResult
 from qlop.model.history.records import History
-from qlop.model.history.restore_tests import RestoreTested, TestResult
 from qlop.model.ids import GuestName, VmId
-from qlop.model.observed.backups import Archive
 from qlop.planner import planner
 from qlop.safety.audit import audit
 from tests import builders as b

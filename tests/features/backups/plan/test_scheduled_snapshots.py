@@ -6,13 +6,12 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from qlop.model.action.action import CreateSnapshot, DeleteSnapshot
-from qlop.model.desired.backup_retention import Retention, RetentionPolicy
-from qlop.model.desired.schedule import parse_schedule
 from qlop.model.desired.state import Snapshots
-from qlop.model.history.backup_retention import Kept
-from qlop.model.observed.reading import Known
 from qlop.model.observed.state import ObservedSnapshot
 from qlop.model.plan.plan import Plan, PlanInput
+from qlop.model.reading import Known
+from qlop.model.retention import Kept, Retention, RetentionPolicy
+from qlop.model.schedule import parse_schedule
 from qlop.planner import planner
 from qlop.safety.audit import audit
 from tests import builders as b

@@ -8,16 +8,14 @@ import pytest
 from qlop.features.backups.run.backup_list import backups_of, questions
 from qlop.features.backups.run.backup_status import backups
 from qlop.features.backups.show.backups import NEEDS_QLOP, backup_lines, list_lines
-from qlop.model.backup_status import BackupState, BackupStatus
-from qlop.model.desired.features.backups import BackupPolicy
-from qlop.model.desired.schedule import parse_schedule
+from qlop.model.archives import Archive, Verification
+from qlop.model.features.backups import BackupPolicy, BackupState, BackupStatus
+from qlop.model.features.restore_tests import RestoreTested, TestResult
 from qlop.model.history.records import History
-from qlop.model.history.restore_tests import RestoreTested, TestResult
 from qlop.model.ids import GuestName
-from qlop.model.observed.backup_verification import Verification
-from qlop.model.observed.backups import Archive
 from qlop.model.observed.last_known import KnownGuest, VanishedGuest
-from qlop.model.observed.reading import Unknown
+from qlop.model.reading import Unknown
+from qlop.model.schedule import parse_schedule
 from qlop.model.status import BEFORE_FIRST_CYCLE
 from qlop.planner import planner
 from qlop.render.page import situation

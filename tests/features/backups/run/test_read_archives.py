@@ -5,12 +5,11 @@ from dataclasses import dataclass, field, replace
 from datetime import timedelta
 
 from qlop.features.backups.run.read_archives import PERIOD, WAIT_S, ArchiveReader
+from qlop.model.archives import PruneRequest, Verification
 from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import NodeName, StorageId, Upid, VmId
-from qlop.model.observed.backup_verification import Verification
-from qlop.model.observed.backups import PruneRequest
-from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.state import ObservedTask
+from qlop.model.reading import Known, Unknown
 from qlop.ports import ErrorKind, Json, PortError, PveCall
 from tests.pve.reads.test_backups import NOW, overview, store
 

@@ -16,10 +16,10 @@ from qlop.model.active_orders import fold
 from qlop.model.desired.state import Placement
 from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import NodeName, OrderId, VmId
-from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.orders import Freeze, Order, Rebalance
 from qlop.model.plan.plan import PlanInput
+from qlop.model.reading import Known, Unknown
 from qlop.ports import Json
 from qlop.pve.migration import parse_limits
 from tests import builders as b

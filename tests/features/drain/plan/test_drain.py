@@ -11,15 +11,14 @@ from qlop.guests.ownership.marks import config_of
 from qlop.model.action.action_id import approval_key
 from qlop.model.desired.change_policy import PLACEMENT, ChangeMode, ChangePolicy
 from qlop.model.desired.state import Placement
+from qlop.model.features.drain import DrainHistory, DrainState, Home, MoveState
 from qlop.model.guest.guest import GuestKind
-from qlop.model.history.drain import DrainHistory, Home
 from qlop.model.ids import GuestName, NodeName, OrderId, VmId
 from qlop.model.observed.migration import MigrationCheck
 from qlop.model.observed.own_machine import OwnMachine
-from qlop.model.observed.reading import Known, Unknown
 from qlop.model.orders import Approve, CancelReturn, Freeze, Order, Scope, ScopeKind, Suspend
-from qlop.model.plan.drain import DrainState, MoveState
 from qlop.model.plan.plan import PlanInput
+from qlop.model.reading import Known, Unknown
 from qlop.model.units import GIB
 from qlop.pve.calls.action_calls import call_for
 from qlop.safety.audit import audit

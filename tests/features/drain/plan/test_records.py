@@ -10,7 +10,7 @@ from qlop.journal.compact import forgettable
 from qlop.manifest.load import load
 from qlop.model.action.action import Verb
 from qlop.model.desired.manifest_files import SourceFile, SourceTree
-from qlop.model.history.drain import ENABLE, HA_MODE
+from qlop.model.features.drain import ENABLE, HA_MODE
 from qlop.model.history.records import Dispatched, Inflight, JournalRecord, ObjectIntended, Outcome
 from qlop.model.ids import ActionId, CycleId, ObjectId
 from tests import builders as b

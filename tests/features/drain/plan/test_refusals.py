@@ -15,13 +15,13 @@ from qlop.model.history.folds.fold import HistoryFold
 from qlop.model.history.records import Finished, Outcome
 from qlop.model.ids import CycleId, OrderId
 from qlop.model.observed.migration import MigrationCheck, NodeLimits
-from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.replication import ReplicationJob
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.orders import Rebalance
 from qlop.model.plan.plan import PlanInput
-from qlop.model.plan.verdict import held_in
+from qlop.model.reading import Known, Unknown
 from qlop.model.units import GIB
+from qlop.model.verdict import held_in
 from qlop.ports import Json
 from qlop.pve.migration import parse_limits
 from tests import builders as b

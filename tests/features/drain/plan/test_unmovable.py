@@ -6,10 +6,9 @@ import pytest
 
 from qlop.executor.intent import intended_for
 from qlop.guests.ownership.marks import config_of
-from qlop.model.action.action import MigrationMode
-from qlop.model.guest.guest import GuestKind, Power
+from qlop.model.guest.guest import GuestKind, MigrationMode, Power
 from qlop.model.history.folds.fold import HistoryFold
-from qlop.model.observed.reading import Known
+from qlop.model.reading import Known
 from tests import builders as b
 from tests.features.drain.plan.clusters import audited, cluster, ours
 from tests.features.drain.plan.test_drain import checked, seen

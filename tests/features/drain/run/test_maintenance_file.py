@@ -10,7 +10,7 @@ from qlop.features.drain.run.maintenance_file import MaintenanceFile, Progress, 
 from qlop.features.drain.show import in_daemon
 from qlop.journal import order_json
 from qlop.model.command_error import CommandError
-from qlop.model.plan.drain import MaintenanceStep
+from qlop.model.features.drain import MaintenanceStep
 from tests import builders as b
 from tests.features.drain.plan.clusters import DRAIN, cluster
 

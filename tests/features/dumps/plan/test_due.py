@@ -6,12 +6,17 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from qlop.features.dumps.plan.due import Due, due, pause_after
-from qlop.model.desired.backup_retention import Retention
-from qlop.model.desired.features.dumps import DatabaseEngine, DesiredDump, LocalFolder
-from qlop.model.desired.schedule import parse_schedule
+from qlop.model.features.dumps import (
+    DatabaseEngine,
+    DesiredDump,
+    LocalFolder,
+    RestoreTest,
+    StoredDump,
+)
 from qlop.model.finding import Origin
 from qlop.model.ids import GuestName
-from qlop.model.stored_dump import RestoreTest, StoredDump
+from qlop.model.retention import Retention
+from qlop.model.schedule import parse_schedule
 from tests.features.dumps.test_archive import FLAWED, dump
 
 NIGHTLY = DesiredDump(

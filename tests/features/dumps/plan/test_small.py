@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from qlop.features.dumps.plan.small import small
-from qlop.model.stored_dump import StoredDump
+from qlop.model.features.dumps import StoredDump
 from tests.features.dumps.test_archive import BAD, FILE, dump
 
 

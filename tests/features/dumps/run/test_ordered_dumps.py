@@ -9,7 +9,7 @@ import pytest
 from qlop.features.dumps.plan import ordered_dump
 from qlop.features.dumps.run.failure import LOAD_FAILED
 from qlop.features.dumps.run.load_record import OrderedLoads
-from qlop.model.dump_status import DumpTask
+from qlop.model.features.dumps import DumpTask
 from qlop.model.orders import Revoke
 from tests import builders as b
 from tests.features.dumps.run.test_runner import ACCESS, DUMP, Site, ordered_site

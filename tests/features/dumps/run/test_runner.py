@@ -13,19 +13,23 @@ import pytest
 from qlop.features.dumps.run.archive import Archive
 from qlop.features.dumps.run.job import Job, JobResult, RemoveExpired, Step
 from qlop.features.dumps.run.runner import DumpAccess, DumpRunner
-from qlop.model.desired.backup_retention import Retention
-from qlop.model.desired.features.dumps import DesiredDump
-from qlop.model.desired.schedule import parse_schedule
-from qlop.model.dump_status import DumpTask, RestoreRequest, TakeRequest
 from qlop.model.event import Event, EventKind
+from qlop.model.features.dumps import (
+    DesiredDump,
+    DumpTask,
+    RestoreRequest,
+    RestoreTest,
+    StoredDump,
+    TakeRequest,
+)
 from qlop.model.guest.guest import Power
-from qlop.model.history.backup_retention import Kept
 from qlop.model.history.records import History
 from qlop.model.ids import GuestName
 from qlop.model.observed.state import Observed
 from qlop.model.orders import NO_END, Restore, Revoke
 from qlop.model.plan.plan import PlanInput
-from qlop.model.stored_dump import RestoreTest, StoredDump
+from qlop.model.retention import Kept, Retention
+from qlop.model.schedule import parse_schedule
 from qlop.ports import PortError
 from qlop.settings.connections import DumpSettings, GuestSshSettings
 from tests import builders as b

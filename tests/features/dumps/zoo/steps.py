@@ -11,7 +11,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from qlop.model.stored_dump import StoredDump
+from qlop.model.features.dumps import StoredDump
 from tests.e2e.served import wait_until
 from tests.features.dumps.servers import ADMIN, USER, Server
 from tests.features.dumps.site import Guest, Pair, restorer

@@ -16,7 +16,7 @@ from pathlib import Path
 import pytest
 
 from qlop.features.dumps.run.failure import DumpError
-from qlop.model.stored_dump import StoredDump
+from qlop.model.features.dumps import StoredDump
 from tests.e2e.served import wait_until
 from tests.features.dumps import servers, site
 from tests.features.dumps.servers import ADMIN, USER, Server

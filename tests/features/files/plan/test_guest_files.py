@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from qlop.model.desired.change_policy import ChangeMode, ChangePolicy
-from qlop.model.guest.guest_file import (
+from qlop.model.features.files import (
     DesiredFile,
     FileLocation,
     ObservedFile,
@@ -14,10 +14,10 @@ from qlop.model.guest.guest_file import (
     with_secrets,
 )
 from qlop.model.ids import GuestName, ObjectId
-from qlop.model.observed.reading import Absent, Known, Reading, Unknown
 from qlop.model.plan.plan import PlanInput
-from qlop.model.plan.verdict import Act, Converged, Held, Hold
+from qlop.model.reading import Absent, Known, Reading, Unknown
 from qlop.model.secret import SecretKind, SecretRef
+from qlop.model.verdict import Act, Converged, Held, Hold
 from qlop.planner import planner
 from qlop.safety.audit import audit, checked
 from tests import builders as b

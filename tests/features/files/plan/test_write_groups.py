@@ -8,12 +8,12 @@ import pytest
 
 from qlop.audit_trail.decisions import DecisionTrail
 from qlop.model.action.action_id import approval_key
-from qlop.model.desired.features.balancer import CONFIG_FILE
-from qlop.model.guest.guest_file import DesiredFile, FileLocation, observed_file, with_mark
-from qlop.model.observed.reading import Absent, Known
+from qlop.model.features.balancer import CONFIG_FILE
+from qlop.model.features.files import DesiredFile, FileLocation, observed_file, with_mark
 from qlop.model.orders import Approve
 from qlop.model.plan import write_group
 from qlop.model.plan.plan import PlanInput
+from qlop.model.reading import Absent, Known
 from qlop.planner import planner
 from qlop.safety.audit import checked
 from tests import builders as b

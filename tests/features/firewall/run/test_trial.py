@@ -9,11 +9,19 @@ from pvesim.cluster_spec import GuestSpec, hospital
 from qlop.features.firewall.plan.security_group import content_of
 from qlop.features.firewall.run.read_firewall import service_firewall
 from qlop.model.action.action import AddObject, RemoveObject
+from qlop.model.cluster_object import mark_text
+from qlop.model.features.firewall import (
+    AccessChange,
+    FirewallQuestion,
+    GroupContent,
+    GuestEdit,
+    GuestPlace,
+    Place,
+    ProbePath,
+    access_of,
+)
 from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.health import Answer, Reply
-from qlop.model.observed.cluster_object import mark_text
-from qlop.model.observed.firewall import FirewallQuestion, GuestPlace, access_of
-from qlop.model.plan.firewall import AccessChange, GroupContent, GuestEdit, Place, ProbePath
 from qlop.ports import Method, PveCall
 from tests.executor.executor_harness import Harness
 from tests.executor.fake_cluster import EPOCH, VirtualClock

@@ -4,9 +4,8 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from datetime import timedelta
 
-from qlop.model.desired.features.healing import HealingMode, HealingRule, HealingStep, StepKind
-from qlop.model.desired.maintenance_window import Window
 from qlop.model.desired.state import Desired
+from qlop.model.features.healing import HealingMode, HealingRule, HealingStep, StepKind
 from qlop.model.guest.health import Check, CheckState, Condition, Health, TcpCheck, health_of
 from qlop.model.history.folds.fold import fold
 from qlop.model.history.records import JournalRecord
@@ -14,6 +13,7 @@ from qlop.model.ids import NodeName, ServiceName, VmId
 from qlop.model.observed.state import Observed, ObservedGuest, ObservedTask
 from qlop.model.orders import Order
 from qlop.model.plan.plan import Plan
+from qlop.model.windows import Window
 from qlop.planner import planner
 from qlop.safety.audit import checked
 from tests import builders as b

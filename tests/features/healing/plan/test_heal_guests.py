@@ -8,17 +8,16 @@ import pytest
 
 from qlop.guests.ownership.marks import config_of
 from qlop.model.action.action import ResetGuest, RestartGuest, RestartUnit, Verb
-from qlop.model.desired.features.healing import HealingMode
-from qlop.model.desired.maintenance_window import CalendarWindow
+from qlop.model.features.healing import HealingMode, Recovered, StepDue
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition, health_of
-from qlop.model.history.healing import Recovered, StepDue
 from qlop.model.history.records import EXPECTS_HEALING, Finished, JournalRecord, Outcome
 from qlop.model.ids import GuestName, OrderId, Upid
-from qlop.model.observed.reading import Known
 from qlop.model.observed.state import ObservedTask
 from qlop.model.orders import Freeze
-from qlop.model.plan.verdict import Converged, Hold
+from qlop.model.reading import Known
+from qlop.model.verdict import Converged, Hold
+from qlop.model.windows import CalendarWindow
 from tests import builders as b
 from tests.features.healing.plan.site import (
     BAD,

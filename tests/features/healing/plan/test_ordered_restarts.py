@@ -10,7 +10,7 @@ from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.history.records import EXPECTS_ORDER, Finished, JournalRecord, Outcome
 from qlop.model.ids import GuestName, OrderId, VmId
 from qlop.model.orders import Restart
-from qlop.model.plan.verdict import Hold
+from qlop.model.verdict import Hold
 from tests import builders as b
 from tests.features.healing.plan.site import GOOD, UNKNOWN, Site, health
 from tests.journal.records import intended

@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from qlop.journal import record_json
-from qlop.model.plan.verdict import Act
+from qlop.model.verdict import Act
 from tests.features.healing.plan.site import CHECK, GOOD, VMIDS, Site, health
 
 HEALTHY = {name: health(GOOD) for name in VMIDS}

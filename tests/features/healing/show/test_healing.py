@@ -4,7 +4,7 @@ import pytest
 
 from qlop.features.healing.show.healing import Result, judged_cases, report_lines, reports
 from qlop.model.action.action import Verb
-from qlop.model.history.healing import Recovered, StepDue
+from qlop.model.features.healing import Recovered, StepDue
 from qlop.model.history.records import EXPECTS_CHECK, EXPECTS_HEALING, JournalRecord, Outcome
 from qlop.model.ids import GuestName, ServiceName
 from qlop.text import line

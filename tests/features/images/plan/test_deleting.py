@@ -4,7 +4,7 @@ import pytest
 
 from pvesim.accidents import commands
 from pvesim.cluster_spec import VolumeSpec
-from qlop.model.desired.features.images import Content, DesiredImage
+from qlop.model.guest.source_file import Content, DesiredImage
 from tests import virtual_time
 from tests.features.images.site import CLUSTER, ISO, Site, manifests
 from tests.simulated import node_commands

@@ -8,22 +8,22 @@ import pytest
 
 from qlop.model.action.action import AddObject, EditObject, ObjectAction, RemoveObject, Verb
 from qlop.model.action.action_id import action_id
-from qlop.model.desired.manifest_reads import ManifestReads
-from qlop.model.desired.site_policy import Policy, Prune, Pruning
-from qlop.model.finding import Origin
-from qlop.model.history.records import Failure, History, Inflight, ObjectIntended
-from qlop.model.ids import ActionId, CycleId, PoolId
-from qlop.model.observed.cluster_object import (
+from qlop.model.cluster_object import (
     DesiredObject,
     ObservedObject,
     ObservedObjects,
     is_ours,
     with_mark,
 )
-from qlop.model.observed.reading import Known, Reading, Unknown
+from qlop.model.desired.manifest_reads import ManifestReads
+from qlop.model.desired.site_policy import Policy, Prune, Pruning
+from qlop.model.finding import Origin
+from qlop.model.history.records import Failure, History, Inflight, ObjectIntended
+from qlop.model.ids import ActionId, CycleId, PoolId
 from qlop.model.plan.plan import Plan, PlanInput, PlannedObject
-from qlop.model.plan.verdict import Converged, Held, Hold
+from qlop.model.reading import Known, Reading, Unknown
 from qlop.model.subject import Subject, SubjectKind
+from qlop.model.verdict import Converged, Held, Hold
 from qlop.planner import planner
 from qlop.safety.audit import audit
 from tests import builders as b

@@ -3,12 +3,12 @@
 from dataclasses import replace
 from datetime import timedelta
 
-from qlop.model.guest.restore_test_copy import Purpose
-from qlop.model.history.restore_tests import CopyChecked, RestoreTested, TestResult
-from qlop.model.observed.reading import Known
+from qlop.model.features.restore_tests import CopyChecked, RestoreTested, TestResult
+from qlop.model.guest.purpose import Purpose
 from qlop.model.observed.state import Observed
 from qlop.model.plan.plan import Plan
-from qlop.model.plan.verdict import Hold
+from qlop.model.reading import Known
+from qlop.model.verdict import Hold
 from tests import builders as b
 from tests.features.healing.plan.site import BAD, health
 from tests.features.restore_tests.plan.test_plan_copies import (

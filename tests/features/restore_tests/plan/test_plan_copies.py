@@ -6,20 +6,19 @@ from datetime import timedelta
 import pytest
 
 from qlop.model.action.action import DeleteCopy, RestoreGuest, StartGuest, Verb
-from qlop.model.desired.features.restore_tests import TestNetwork
 from qlop.model.desired.state import Desired
+from qlop.model.features.restore_tests import EXPECTS_RUN, TestNetwork
 from qlop.model.guest.guest import Power
-from qlop.model.guest.restore_test_copy import Purpose
+from qlop.model.guest.purpose import Purpose
 from qlop.model.history.records import Dispatched, Finished, JournalRecord, Outcome
-from qlop.model.history.restore_tests import EXPECTS_RUN
 from qlop.model.ids import GuestName, OrderId, StorageId, Upid, VmId
 from qlop.model.observed.node_offers import Bridge, Site
-from qlop.model.observed.reading import Known, Unknown
 from qlop.model.observed.state import BackupContent, Observed, ObservedGuest
 from qlop.model.observed.vmid_uses import VmidUses
 from qlop.model.orders import MakeCopy
 from qlop.model.plan.plan import Plan
-from qlop.model.plan.verdict import Hold
+from qlop.model.reading import Known, Unknown
+from qlop.model.verdict import Hold
 from qlop.safety.audit import checked
 from tests import builders as b
 from tests.planner import planning

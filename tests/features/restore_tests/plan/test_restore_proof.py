@@ -8,10 +8,10 @@ import pytest
 from qlop.model.desired.change_policy import REPLACE, ChangeMode
 from qlop.model.desired.site_policy import ProofMode, RestoreProof
 from qlop.model.desired.state import CloneSource
-from qlop.model.history.restore_tests import RestoreTested, TestResult
+from qlop.model.features.restore_tests import RestoreTested, TestResult
 from qlop.model.ids import GuestName
 from qlop.model.plan.plan import Plan
-from qlop.model.plan.verdict import Hold
+from qlop.model.verdict import Hold
 from tests import builders as b
 from tests.planner import planning
 

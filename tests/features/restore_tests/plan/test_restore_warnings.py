@@ -2,10 +2,10 @@
 
 from dataclasses import replace
 
-from qlop.model.desired.features.backups import BackupPolicy
-from qlop.model.desired.features.restore_tests import DesiredRestoreTest
+from qlop.model.features.backups import BackupPolicy
+from qlop.model.features.restore_tests import DesiredRestoreTest
 from qlop.model.ids import GuestName
-from qlop.model.observed.reading import Known
+from qlop.model.reading import Known
 from tests import builders as b
 from tests.features.restore_tests.plan.test_plan_copies import RUNNER, WEB, seen, wanted
 from tests.features.restore_tests.plan.test_result import DAILY

@@ -8,12 +8,17 @@ import pytest
 from qlop.features.restore_tests.plan.result import note_deleted
 from qlop.features.restore_tests.plan.wanted import WantedCopy
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.model.desired.features.backups import BackupPolicy
-from qlop.model.desired.features.restore_tests import DesiredRestoreTest
-from qlop.model.desired.schedule import parse_schedule
-from qlop.model.guest.restore_test_copy import Purpose, service_of_copy
-from qlop.model.history.restore_tests import CopyChecked, CopyRun, RestoreTested, TestResult
+from qlop.model.features.backups import BackupPolicy
+from qlop.model.features.restore_tests import (
+    CopyChecked,
+    CopyRun,
+    DesiredRestoreTest,
+    RestoreTested,
+    TestResult,
+)
+from qlop.model.guest.purpose import Purpose, service_of_copy
 from qlop.model.ids import GuestName, VmId
+from qlop.model.schedule import parse_schedule
 from tests import builders as b
 
 DAILY = parse_schedule("02:30")

@@ -9,13 +9,13 @@ from qlop.model.action.action import ConfigureGuest
 from qlop.model.desired.contact_address import gateway
 from qlop.model.desired.state import DesiredNic
 from qlop.model.desired.tried_commit import TriedCommit
+from qlop.model.features.restore_tests import CopyChecked, CopyRun, MeasuredStep, TestResult
 from qlop.model.guest.health import Condition, Health
-from qlop.model.guest.restore_test_copy import Purpose, Recovery
-from qlop.model.history.restore_tests import CopyChecked, CopyRun, MeasuredStep, TestResult
+from qlop.model.guest.purpose import Purpose, Recovery
 from qlop.model.ids import GuestName, ServiceName, VmId
 from qlop.model.plan.plan import Plan
-from qlop.model.plan.verdict import Hold
 from qlop.model.units import GIB
+from qlop.model.verdict import Hold
 from tests import builders as b
 from tests.features.healing.plan.site import BAD, GOOD, UNKNOWN, health
 from tests.features.restore_tests.plan.test_plan_copies import (

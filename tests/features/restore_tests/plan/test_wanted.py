@@ -6,12 +6,12 @@ from datetime import timedelta
 import pytest
 
 from qlop.model.action.action import Verb
-from qlop.model.desired.features.backups import BackupPolicy
-from qlop.model.desired.schedule import parse_schedule
-from qlop.model.history.restore_tests import RestoreTested, TestResult
-from qlop.model.observed.reading import Known
+from qlop.model.features.backups import BackupPolicy
+from qlop.model.features.restore_tests import RestoreTested, TestResult
 from qlop.model.observed.state import ObservedBackup
 from qlop.model.plan.plan import Plan
+from qlop.model.reading import Known
+from qlop.model.schedule import parse_schedule
 from tests import builders as b
 from tests.features.restore_tests.plan.test_plan_copies import RUNNER, seen, wanted
 from tests.features.restore_tests.plan.test_result import weekly

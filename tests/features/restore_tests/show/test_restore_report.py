@@ -10,8 +10,8 @@ from qlop.features.restore_tests.show.restore_report import (
     report_svg,
 )
 from qlop.model.action.action import Verb
-from qlop.model.guest.restore_test_copy import Recovery
-from qlop.model.history.restore_tests import CopyChecked, RestoreTested, TestResult
+from qlop.model.features.restore_tests import CopyChecked, RestoreTested, TestResult
+from qlop.model.guest.purpose import Recovery
 from qlop.model.history.trial import TrialJudged, TrialResult
 from qlop.model.ids import GuestName
 from qlop.text.line import plain

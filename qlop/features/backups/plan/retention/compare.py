@@ -10,9 +10,9 @@ from datetime import datetime, timedelta
 
 from qlop.features.backups.plan.retention import forecast
 from qlop.guests.builder import schedule_times
-from qlop.model.desired.backup_retention import RetentionPolicy, kept
-from qlop.model.desired.maintenance_window import parse_cron
-from qlop.model.desired.schedule import PAUSE_DAYS, PAUSE_START
+from qlop.model.retention import RetentionPolicy, kept
+from qlop.model.schedule import PAUSE_DAYS, PAUSE_START
+from qlop.model.windows import parse_cron
 
 _WEEK, _MONTH, _YEAR = 7.0, 30.4, 365.25
 _ROUNDING = 0.001

@@ -8,15 +8,14 @@ from qlop.features.backups.plan.retention import compare, forecast
 from qlop.guests.builder import approvals
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.model.action.action_id import approval_key, subject_and_verb
-from qlop.model.desired.backup_retention import RetentionPolicy
 from qlop.model.guest.impact import Impact
-from qlop.model.history.backup_retention import Kept
 from qlop.model.ids import VmId
 from qlop.model.orders import approval_id
 from qlop.model.plan.plan import Change, PlannedObject
-from qlop.model.plan.verdict import Held, Hold
+from qlop.model.retention import Kept, RetentionPolicy
 from qlop.model.text import first_names
 from qlop.model.units import counted
+from qlop.model.verdict import Held, Hold
 
 SHOWN_MAX = 3
 """How many backups a message names. The plan lists all of them."""

@@ -11,7 +11,7 @@ from itertools import islice
 from zoneinfo import ZoneInfo
 
 from qlop.guests.builder import schedule_times
-from qlop.model.desired.backup_retention import Periods, RetentionPolicy, kept_periods, periods_of
+from qlop.model.retention import Periods, RetentionPolicy, kept_periods, periods_of
 
 RUNS_MAX = 20_000
 """The end of a forecast: 54 years of daily backups, or 2 years of hourly ones."""

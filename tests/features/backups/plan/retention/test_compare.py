@@ -10,10 +10,9 @@ from qlop.features.backups.plan.retention.consent import Affected, as_data_loss
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.model.action.action import EditObject
 from qlop.model.action.action_id import action_id
-from qlop.model.desired.backup_retention import Retention, RetentionPolicy, parse_retention
-from qlop.model.desired.schedule import cron_line, parse_schedule, pve_calendar_event
-from qlop.model.history.backup_retention import Kept
 from qlop.model.plan.plan import PlannedObject
+from qlop.model.retention import Kept, Retention, RetentionPolicy, parse_retention
+from qlop.model.schedule import cron_line, parse_schedule, pve_calendar_event
 from qlop.model.subject import Subject, SubjectKind
 from tests import builders as b
 

@@ -7,21 +7,20 @@ import pytest
 
 from qlop.model.action.action import AddObject, EditObject, RemoveObject
 from qlop.model.action.action_id import action_id
-from qlop.model.desired.backup_retention import Retention
-from qlop.model.desired.features.backups import BackupPolicy
-from qlop.model.desired.schedule import parse_schedule
 from qlop.model.desired.site_policy import Fuse, Policy
+from qlop.model.features.backups import BackupPolicy
 from qlop.model.guest.guest import Power
 from qlop.model.guest.impact import Impact
-from qlop.model.history.backup_retention import Kept, RetentionApproved
 from qlop.model.history.records import History
 from qlop.model.ids import ServiceName, StorageId, VmId
 from qlop.model.observed.last_known import KnownGuest, VanishedGuest
-from qlop.model.observed.reading import Known, Reading, Unknown
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import PlanInput
-from qlop.model.plan.verdict import Hold
+from qlop.model.reading import Known, Reading, Unknown
+from qlop.model.retention import Kept, Retention, RetentionApproved
+from qlop.model.schedule import parse_schedule
 from qlop.model.subject import Subject, SubjectKind
+from qlop.model.verdict import Hold
 from qlop.planner import planner
 from qlop.safety.audit import audit
 from tests import builders as b

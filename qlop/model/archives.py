@@ -1,0 +1,119 @@
+"""Describe the archives of guests on PVE's storages, whoever has made them."""
+
+import re
+from collections.abc import Collection, Iterable, Mapping
+from dataclasses import dataclass, field
+from datetime import datetime
+from enum import Enum
+
+from qlop.model.guest.guest import GuestKind
+from qlop.model.ids import ClusterName, NodeName, StorageId, VmId
+from qlop.model.reading import Known, Reading, Unknown
+
+# Define whether a backup was verified.
+
+
+class Verification(Enum):
+    """Whether a backup was verified."""
+
+    GOOD = "good"
+    FAILED = "failed"
+    PENDING = "pending"
+    """The storage has not verified this backup yet."""
+    NOT_OFFERED = "not-offered"
+    """The storage does not verify backups."""
+
+
+# Describe the backups on the storages of the cluster, and what the storages can do.
+
+_MARK = re.compile(r"\[qlop/v1 (?P<cluster>\S+)\]$")
+_CONTAINER = re.compile(r"vzdump-lxc-|backup/ct/")
+"""In the file name of a container's backup, or in its group on a Proxmox Backup Server."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Archive:
+    """A backup of a guest. ``taken_at`` is its start, ``notes`` has the first line of its notes."""
+
+    vmid: VmId
+    kind: GuestKind
+    volume: str
+    storage: StorageId
+    node: NodeName
+    taken_at: datetime
+    size_bytes: int
+    verification: Verification = Verification.NOT_OFFERED
+    is_protected: bool = False
+    notes: str = ""
+
+    @property
+    def is_usable(self) -> bool:
+        """Return whether nothing speaks against a restore from this backup."""
+        return self.size_bytes > 0 and self.verification is not Verification.FAILED
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class PruneRequest:
+    """A question to PVE: which backups of a guest would ``keep`` delete?"""
+
+    storage: StorageId
+    vmid: VmId
+    kind: GuestKind
+    keep: str
+    """The rules, as in PVE's option ``prune-backups``."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Archives:
+    """The backups of all guests, with data about storages and nodes that backups depend on."""
+
+    on_storage: Mapping[StorageId, Reading[Mapping[VmId, tuple[Archive, ...]]]]
+    """The backups of each guest on each storage, oldest first."""
+    encrypting: Reading[frozenset[StorageId]]
+    """The storages that encrypt backups."""
+    zones: Mapping[NodeName, str] = field(default_factory=dict)
+    """The time zone of each node that answered."""
+
+    def of(
+        self, vmid: VmId, kind: GuestKind | None, storage: StorageId
+    ) -> Reading[tuple[Archive, ...]]:
+        """Return the backups of a guest on a storage, oldest first. ``kind`` None: of any kind."""
+        found = self.on_storage.get(storage, Unknown(f"storage {storage} is not available"))
+        if not isinstance(found, Known):
+            return found
+        backups = found.value.get(vmid, ())
+        return Known(tuple(backup for backup in backups if kind in {None, backup.kind}))
+
+
+def by_guest(backups: Iterable[Archive]) -> Mapping[VmId, tuple[Archive, ...]]:
+    """Return the backups of each guest, oldest first."""
+    found: dict[VmId, list[Archive]] = {}
+    for backup in sorted(backups, key=lambda backup: (backup.taken_at, backup.volume)):
+        found.setdefault(backup.vmid, []).append(backup)
+    return {vmid: tuple(own) for vmid, own in found.items()}
+
+
+def notes_template(cluster: ClusterName) -> str:
+    """Return the notes of qlop's backups, with a placeholder of PVE for the guest's name."""
+    return f"{{{{guestname}}}} [qlop/v1 {cluster}]"
+
+
+def is_made_by_qlop(backup: Archive, clusters: Collection[ClusterName]) -> bool:
+    """Return whether qlop or one of its jobs made a backup. ``clusters``: all names so far."""
+    return cluster_in(backup.notes) in clusters
+
+
+def cluster_in(notes: str) -> ClusterName | None:
+    """Return the cluster whose qlop wrote the notes of a backup, None if no qlop did."""
+    found = _MARK.search(notes)
+    return ClusterName(found["cluster"]) if found is not None else None
+
+
+def guest_name_in(notes: str) -> str:
+    """Return the name of the guest in the notes of a backup, as qlop and PVE write it by default."""
+    return _MARK.sub("", notes).strip()
+
+
+def kind_of(volume: str) -> GuestKind:
+    """Return whether a backup contains a VM or a container."""
+    return GuestKind.CONTAINER if _CONTAINER.search(volume) is not None else GuestKind.VM

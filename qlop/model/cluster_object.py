@@ -1,0 +1,90 @@
+"""Describe objects that PVE keeps for the whole cluster, and find out which of them qlop manages.
+
+qlop manages an object if the mark at the end of its comment names this cluster and this object.
+A copied comment on another object does not count.
+"""
+
+import re
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass
+from datetime import datetime
+
+from qlop.model.finding import Origin
+from qlop.model.ids import ClusterName, ObjectId
+from qlop.model.reading import Reading
+from qlop.model.subject import Subject
+
+COMMENT = "comment"
+"""The option that has the owner mark, for every kind of object."""
+
+_MARK = re.compile(r"\[qlop/v1 (?P<cluster>\S+) (?P<object>\S+)\]$")
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ObjectMark:
+    """The owner mark at the end of a comment."""
+
+    cluster: ClusterName
+    object_id: ObjectId
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class DesiredObject:
+    """An object in the Cluster document. Its comment has no mark."""
+
+    subject: Subject
+    options: Mapping[str, str]
+    origin: Origin
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ObservedObject:
+    """An object in PVE. Its comment may have a mark."""
+
+    subject: Subject
+    options: Mapping[str, str]
+
+    @property
+    def mark(self) -> ObjectMark | None:
+        """Return the mark in the comment, or None."""
+        found = _MARK.search(self.options.get(COMMENT, ""))
+        if found is None:
+            return None
+        return ObjectMark(
+            cluster=ClusterName(found["cluster"]), object_id=ObjectId(found["object"])
+        )
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ObservedObjects:
+    """The objects of one kind at the time ``read_at``."""
+
+    read_at: datetime
+    found: Reading[Mapping[ObjectId, ObservedObject]]
+    lacking: str = ""
+    """The privilege that the token lacks to change them, empty if it may."""
+
+
+def is_ours(found: ObservedObject, clusters: Collection[ClusterName]) -> bool:
+    """Return whether qlop manages an object. ``clusters`` are all names that the cluster had."""
+    mark, name = found.mark, found.subject.object_id
+    # The upgrade to PVE 9 makes a rule of each HA group, with its comment (PVE/HA/Groups.pm).
+    names = {name, name.replace("ha-rule/ha-rule-", "ha-group/", 1)}
+    return mark is not None and mark.cluster in clusters and mark.object_id in names
+
+
+def without_mark(comment: str) -> str:
+    """Return a comment without its owner mark."""
+    return _MARK.sub("", comment).strip()
+
+
+def with_mark(want: DesiredObject, cluster: ClusterName) -> Mapping[str, str]:
+    """Return the options to write to PVE, with the owner mark at the end of the comment."""
+    mark = mark_text(cluster, want.subject)
+    comment = f"{want.options.get(COMMENT, '')} {mark}".strip()
+    return {**want.options, COMMENT: comment}
+
+
+def mark_text(cluster: ClusterName, subject: Subject) -> str:
+    """Return the owner mark of an object."""
+    return f"[qlop/v1 {cluster} {subject}]"

@@ -1,1 +1,0 @@
-"""What manifests say about each feature."""

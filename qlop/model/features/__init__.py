@@ -1,0 +1,1 @@
+"""The values of each feature: what is declared, observed, planned and remembered."""

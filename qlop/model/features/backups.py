@@ -1,0 +1,148 @@
+"""The values of backups and scheduled snapshots: their policy and their status."""
+
+import re
+from dataclasses import dataclass, field
+from datetime import datetime, timedelta
+from enum import Enum
+from zoneinfo import ZoneInfo
+
+from qlop.model.features.restore_tests import RestoreTested
+from qlop.model.ids import GuestName, StorageId, VmId
+from qlop.model.retention import Retention, RetentionPolicy
+from qlop.model.schedule import Schedule
+
+# Describe how the guests of a service are backed up.
+
+
+class BackupMode(Enum):
+    """What PVE does with a running guest during a backup."""
+
+    SNAPSHOT = "snapshot"
+    """The guest keeps running."""
+    SUSPEND = "suspend"
+    """The guest is paused for a moment."""
+    STOP = "stop"
+    """The guest is shut down, and started again."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class BackupPolicy:
+    """When the guests of a service are backed up, where to, and how long backups are kept.
+
+    ``data_loss_max`` is how old the newest backup may be. None: as old as two scheduled times.
+    ``restore_time_max`` is how long a restore may take in a restore test.
+    """
+
+    schedule: Schedule
+    storage: StorageId
+    keep: Retention = field(default_factory=Retention)
+    mode: BackupMode = BackupMode.SNAPSHOT
+    data_loss_max: timedelta | None = None
+    restore_time_max: timedelta | None = None
+    encrypted: bool = False
+    """Only a storage that encrypts backups may be used."""
+
+    @property
+    def retention(self) -> RetentionPolicy:
+        """Return all that decides how long a backup is kept."""
+        return RetentionPolicy(keep=self.keep, cron=self.schedule.cron.text, place=self.storage)
+
+
+# Define the names and the limits of scheduled snapshots.
+
+SNAPSHOTS_MAX = 24
+"""How many scheduled snapshots a guest may have."""
+
+DAYS_MAX = 7
+AGE_MAX = timedelta(days=DAYS_MAX)
+"""How old scheduled snapshots become. They keep all data that was overwritten since then, and so
+they fill the storage."""
+
+_NAME = re.compile(r"qlop-auto-\d{8}-\d{4}")
+
+
+def snapshot_name(due: datetime, zone: str) -> str:
+    """Return the name of the snapshot for a scheduled time: ``qlop-auto-20261224-0230``."""
+    return f"qlop-auto-{due.astimezone(ZoneInfo(zone)):%Y%m%d-%H%M}"
+
+
+def is_scheduled(name: str) -> bool:
+    """Return whether a snapshot has the name of a scheduled one."""
+    return _NAME.fullmatch(name) is not None
+
+
+# Describe how well each guest is backed up.
+
+
+class BackupState(Enum):
+    """The state of a guest's backups. The values are for metrics and people."""
+
+    GOOD = "good"
+    LATE = "late"
+    """The newest usable backup is older than the manifest allows."""
+    MISSING = "missing"
+    """The guest has no usable backup."""
+    DAMAGED = "damaged"
+    """The newest backup is empty, or its verification or its restore test has failed."""
+    SMALL = "small"
+    """The newest backup is much smaller than the ones before."""
+    UNKNOWN = "unknown"
+    """A storage does not answer, so newer backups may exist."""
+    HELD = "held"
+    """The newest backup is good, but the job for the next ones is held."""
+    UNDECLARED = "undeclared"
+    """The manifest declares no backups for the guest."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class BackupStatus:
+    """The backups of a guest. ``newest_at`` is the start of its newest usable backup."""
+
+    guest: GuestName
+    state: BackupState
+    message: str = ""
+    """What is wrong, and what to do. Empty if nothing is."""
+    newest_at: datetime | None = None
+    storage: StorageId | None = None
+    size_bytes: int = 0
+    usual_bytes: int = 0
+    """The median size of the backups before. 0 if there are too few."""
+    left_out: tuple[str, ...] = ()
+    """Disks of the guest that are in no backup."""
+    needs_root: tuple[str, ...] = ()
+    """Why only root can restore the guest. Empty if qlop can."""
+    data_loss_max: timedelta | None = None
+    is_guest_missing: bool = False
+    needs_qlop: bool = False
+    """No job of PVE makes the backups, so none is made while qlop is off."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ListedBackup:
+    """One backup of a guest, or of a guest that it has replaced."""
+
+    taken_at: datetime
+    vmid: VmId
+    volume: str
+    size_bytes: int
+    is_protected: bool
+    counts: bool
+    is_in_doubt: bool
+    reason: str
+    """Why the backup does not count, or why this is in doubt."""
+    is_default: bool
+    """``qlop restore`` takes this backup, unless it is given a time."""
+    restore_test: RestoreTested | None
+    """The last restore test of this backup."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class GuestBackups:
+    """All backups of a guest, the newest first. The storages ``unread`` may have more."""
+
+    guest: GuestName
+    backups: tuple[ListedBackup, ...]
+    unread: tuple[StorageId, ...]
+    unreadable: tuple[str, ...] = ()
+    """What else may be a backup of this guest, and could not be read."""
+    hint: str = ""

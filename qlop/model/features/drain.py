@@ -1,0 +1,191 @@
+"""The values of drains: their progress, the homes of guests, and the check of node failures."""
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from datetime import datetime
+from enum import Enum
+
+from qlop.model.guest.guest import MigrationMode
+from qlop.model.ids import GuestName, NodeName, ObjectId, ServiceName, VmId
+from qlop.model.lifetime import Lifetime
+from qlop.model.verdict import Hold
+
+# Remember the node to which each guest returns after a drain, and how fast migrations are.
+
+NO_SERVICE = ServiceName("@unmanaged")
+"""The service in actions on unmanaged guests. No manifest can have this name."""
+
+EXPECTS_BYTES = "copy-bytes"
+"""A key of ``Intended.expects``: how much data a migration copies."""
+
+HA_MODE = "maintenance"
+"""The option of a node for the maintenance mode of PVE HA: ``enable`` or ``disable``."""
+ENABLE, DISABLE = "enable", "disable"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Home:
+    """A guest returns to ``node`` after a drain. None: the guest is back, or stays where it is."""
+
+    lifetime = Lifetime.IN_HISTORY
+    at: datetime
+    name: GuestName
+    service: ServiceName
+    vmid: VmId
+    hardware_id: str
+    node: NodeName | None = None
+    may_move: bool = False
+    """A person has allowed qlop to move this unmanaged guest."""
+    awaits_ha: bool = False
+    """The node has left the maintenance mode, so PVE HA can return the guest now."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class DrainHistory:
+    """The result of all records about drains and migrations."""
+
+    homes: Mapping[VmId, Home] = field(default_factory=dict)
+    ha_modes: Mapping[ObjectId, datetime] = field(default_factory=dict)
+    """The nodes whose maintenance mode qlop may have enabled and has not disabled, and when."""
+    durations: tuple[tuple[int, float], ...] = ()
+    """The bytes and seconds of the last migrations."""
+    restarts: Mapping[str, datetime] = field(default_factory=dict)
+    """When a migration last restarted each container."""
+
+
+# Describe what would happen to the guests of a node if it failed.
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class UnplacedGuest:
+    """A guest that no other node could run."""
+
+    name: str
+    vmid: VmId
+    message: str
+    remedy: str
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class HaRecovery:
+    """The nodes among which PVE HA would choose for a guest, and why it might not run there."""
+
+    nodes: tuple[NodeName, ...]
+    needs_copy: bool
+    """The guest has local disks. Whether ``nodes`` have their copies is not checked."""
+    reason: str = ""
+    remedy: str = ""
+    doubt: tuple[str, str] | None = None
+    """What qlop could not check, and the remedy."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class NodeFailure:
+    """The running guests of a node that would have no place, or no disks, on the other nodes."""
+
+    node: NodeName
+    unplaced: tuple[UnplacedGuest, ...] = ()
+    with_local_disks: tuple[str, ...] = ()
+    """Guests that would need a replica or a backup."""
+    without_ha_rule: tuple[UnplacedGuest, ...] = ()
+    """Replicated guests that PVE HA may send to a node without their disks."""
+    is_proven: bool = True
+    """False if the search has reached its limit, so fewer guests may be without a place."""
+    recoveries: Mapping[VmId, HaRecovery] = field(default_factory=dict, repr=False)
+    """For each guest that PVE HA manages, also if it is stopped."""
+
+
+# Describe the progress of a drain, and of the return of the guests afterwards.
+
+BY_MANIFEST = "spec.maintenance of the Cluster document"
+"""The cause of a drain without an order."""
+MAINTENANCE_INTERRUPTED = "maintenance-interrupted"
+
+
+class DrainState(Enum):
+    """The state of a node in maintenance. Only ``DRAINED`` means that no guest is left."""
+
+    DRAINING = "draining"
+    BLOCKED = "blocked"
+    """Guests are left, and none of them can move now."""
+    DRAINED = "drained"
+    RETURNING = "returning"
+    """The drain has ended, and some guests are not back yet."""
+    UNKNOWN = "unknown"
+
+
+class MoveState(Enum):
+    """The state of a guest that has to leave a node, or return to it."""
+
+    MOVING = "moving"
+    WAITING = "waiting"
+    """The guest will move without the help of a person."""
+    BLOCKED = "blocked"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class GuestMove:
+    """A guest that has not arrived yet. ``target`` is None if it has none, or PVE HA chooses it."""
+
+    name: str
+    vmid: VmId
+    is_managed: bool
+    state: MoveState
+    mode: MigrationMode
+    target: NodeName | None = None
+    copy_bytes: int = 0
+    message: str = ""
+    remedy: str = ""
+    hold: Hold | None = None
+    approval: str = ""
+    """The id for ``qlop approve``, if the move waits for an approval."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class NodeDrain:
+    """A node in maintenance. ``moved`` guests have arrived, ``guests`` have not."""
+
+    node: NodeName
+    state: DrainState
+    cause: str = ""
+    """Who ordered the drain, and why."""
+    is_declared: bool = False
+    """The Cluster document lists the node, so no order can end the drain."""
+    moved: int = 0
+    guests: tuple[GuestMove, ...] = ()
+    expected_s: int = 0
+    """The expected time for the guests that are not blocked."""
+    warning: str = ""
+
+    @property
+    def copy_bytes(self) -> int:
+        """Return the memory and the local disks of the guests that have not arrived."""
+        return sum(guest.copy_bytes for guest in self.guests)
+
+    @property
+    def is_blocked(self) -> bool:
+        """Return whether guests have not arrived, and none of them can move now."""
+        return {guest.state for guest in self.guests} == {MoveState.BLOCKED}
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class MaintenanceStep:
+    """The expected drain of a node, before anything moves. ``expected_s`` is for both ways."""
+
+    node: NodeName
+    guests: tuple[GuestMove, ...]
+    expected_s: int
+    runs_qlop: bool
+    obstacles: tuple[str, ...]
+    """Why the node can't be emptied and rebooted, each with the way around it."""
+    without_spare: tuple[str, ...]
+    """Guests that would have no place if another node failed meanwhile."""
+    targets: Mapping[VmId, NodeName] = field(default_factory=dict)
+    """The nodes for which ``without_spare`` is true."""
+    warnings: tuple[str, ...] = ()
+    """What may go wrong, each with the way to prevent it."""
+
+    @property
+    def restarted(self) -> frozenset[VmId]:
+        """Return the guests that are restarted on each way."""
+        return frozenset(one.vmid for one in self.guests if one.mode is MigrationMode.RESTART)

@@ -1,0 +1,161 @@
+"""The values of restore tests: the test network, the runs and their results."""
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field, replace
+from datetime import datetime, timedelta
+from enum import Enum
+
+from qlop.model.finding import Origin
+from qlop.model.guest.purpose import Recovery
+from qlop.model.ids import GuestName, NodeName, ServiceName, StorageId, VmId
+from qlop.model.lifetime import Lifetime
+from qlop.model.schedule import Schedule
+
+# Describe the closed network for copies of guests, and regular restore tests.
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class TestNetwork:
+    """Where copies of guests run, separated from all other guests.
+
+    ``bridge`` has no physical port. ``vmids`` are only for copies. ``runner`` is a small VM on this
+    bridge, whose guest agent runs the health checks.
+    """
+
+    __test__ = False  # The name does not make this a test of pytest.
+
+    bridge: str
+    storage: StorageId
+    vmids: tuple[int, int]
+    runner: VmId
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class DesiredRestoreTest:
+    """Regular test restores of services. ``time_max`` and ``data_loss_max`` are the objectives.
+
+    Without objectives (None), a test passes however long it takes.
+    """
+
+    name: str
+    services: tuple[ServiceName, ...]
+    schedule: Schedule
+    time_max: timedelta | None
+    data_loss_max: timedelta | None
+    origin: Origin
+    recoveries: tuple[Recovery, ...] = ()
+
+
+# Describe copies of guests, and the results of restore tests, as the journal has them.
+
+EXPECTS_RUN = "run"
+"""A key of ``Intended.expects``: why this copy was made, an id of an order or a scheduled time."""
+EXPECTS_BACKUP, EXPECTS_TAKEN_AT = "backup", "taken-at"
+"""Keys of ``Intended.expects``: the backup of a copy, and when the backup was made."""
+EXPECTS_STEP = "measured-step"
+"""A key of ``Intended.expects``: which step of a measured recovery an action on a copy is."""
+
+RESTORE_TEST_FAILED = "restore-test-failed"
+"""The code of the finding about a guest whose last restore test has failed."""
+
+RESULTS_MAX = 100
+"""How many results of each guest are kept, for trends."""
+
+
+class TestResult(Enum):
+    """The result of a restore test."""
+
+    __test__ = False  # The name does not make this a test of pytest.
+
+    PASSED = "passed"
+    FAILED = "failed"
+    """The backup could not be restored, or the restored guest does not work."""
+    NOT_VERIFIED = "not-verified"
+    """The test could not be completed, so it says nothing about the backup."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class CopyChecked:
+    """A copy was checked. ``service`` is the service name of the copy."""
+
+    lifetime = Lifetime.FOR_EVER
+    at: datetime
+    service: ServiceName
+    index: int
+    vmid: VmId
+    name: GuestName
+    result: TestResult
+    message: str = ""
+    recovery: Recovery | None = None
+    """The recovery before this check. None for the first check, after the restore."""
+    took: timedelta | None = None
+    """The time from the beginning of ``recovery`` until the copy worked. None if it did not."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class RestoreTested:
+    """A restore test has ended, and its copy ``vmid`` no longer exists.
+
+    ``taken_at`` is when the backup was made, ``begun_at`` when the test began. ``took`` is the time
+    from the beginning of the restore until the guest worked. None if it did not.
+    """
+
+    lifetime = Lifetime.FOR_EVER
+    at: datetime
+    service: ServiceName
+    index: int
+    vmid: VmId
+    name: GuestName
+    run: str
+    backup: str
+    taken_at: datetime
+    begun_at: datetime
+    result: TestResult
+    message: str = ""
+    took: timedelta | None = None
+    time_max: timedelta | None = None
+    data_loss_max: timedelta | None = None
+    """The objectives of the test, None if it had none."""
+
+    @property
+    def age(self) -> timedelta:
+        """Return the age of the backup: how much data a disaster at this time would have cost."""
+        return self.begun_at - self.taken_at
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class MeasuredStep:
+    """An action of a measured recovery that has ended. ``error`` is empty if it succeeded."""
+
+    begun_at: datetime
+    error: str = ""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class CopyRun:
+    """The progress of one copy."""
+
+    run: str
+    vmid: VmId
+    node: NodeName
+    backup: str
+    taken_at: datetime
+    begun_at: datetime
+    restored_at: datetime | None = None
+    started_at: datetime | None = None
+    deleted_at: datetime | None = None
+    checked: CopyChecked | None = None
+    failures: int = 0
+    """How often PVE could not restore the backup."""
+    error: str = ""
+    """The last error of the restore."""
+    steps: Mapping[str, MeasuredStep] = field(default_factory=dict)
+    recoveries: Mapping[Recovery, TestResult] = field(default_factory=dict)
+
+    def with_check(self, checked: CopyChecked) -> "CopyRun":
+        """Return the copy with the result of its checks. A check of another copy is ignored."""
+        if checked.vmid != self.vmid:
+            return self
+        if checked.recovery is None:
+            return replace(self, checked=checked)
+        return replace(self, recoveries={**self.recoveries, checked.recovery: checked.result})

@@ -1,1 +1,0 @@
-"""What the clusters of a fleet tell each other."""
