@@ -34,7 +34,7 @@ from qlop.features.images.run.http_mirrors import HttpMirrors
 from qlop.features.images.run.progress import Meter
 from qlop.features.images.run.unpack import Unpacker
 from qlop.model.ids import NodeName
-from qlop.pve.calls import image_calls
+from qlop.pve.calls import images
 from qlop.pve.http.client import ProxmoxerApi
 from qlop.settings.connections import ApiSettings
 
@@ -144,7 +144,7 @@ def _qlop(image: Path, checksum: str, mirror: str, sink: str) -> tuple[float, fl
             async with unpacker.unpacked(
                 f"{mirror}/{image.name}", checksum, "xz", Meter()
             ) as file:
-                await api.call(image_calls.upload(NodeName("pve1"), "local:import/a.raw", file))
+                await api.call(images.upload(NodeName("pve1"), "local:import/a.raw", file))
 
     began, before = time.perf_counter(), _cpu_s(resource.RUSAGE_SELF)
     asyncio.run(transfer())

@@ -140,7 +140,7 @@ class WholeDaemon:
                 group.create_task(self._monitor.run())
                 group.create_task(self._agents.run())
                 group.create_task(
-                    probes.run(
+                    probes.run_probes(
                         self._access,
                         self.cycle_runner.history,
                         self._paths,

@@ -26,7 +26,7 @@ from qlop.model.ids import NodeName, StorageId, Upid, VmId
 from qlop.model.pauses import grown
 from qlop.ports import Clock, ErrorKind, PortError, PveApi
 from qlop.pve.calls import read_calls
-from qlop.pve.parsers.parse_backup_archives import parse_archives
+from qlop.pve.parsers.parse_archives import parse_archives
 from qlop.pve.parsers.parse_config import parse_snapshots
 from qlop.pve.parsers.parse_resources import vmid_in
 from qlop.pve.parsers.payload import FormatError, rows_of
@@ -113,7 +113,7 @@ async def _wait_for_ha(api: PveApi, clock: Clock, intended: Intended) -> Missing
     while True:
         error_kind, state = ErrorKind.TRANSIENT, None
         try:
-            state, node = await ha_requests.state_of(api, intended.vmid)
+            state, node = await ha_requests.ha_state_of(api, intended.vmid)
             # The manager may start a guest on another node.
             found = replace(intended, node=NodeName(node) or intended.node)
             text = await _missing(api, found, clock.now())
@@ -123,13 +123,13 @@ async def _wait_for_ha(api: PveApi, clock: Clock, intended: Intended) -> Missing
                 error_kind = ErrorKind.AMBIGUOUS
         if not text:
             return None
-        if state in ha_requests.FAILED:
+        if state in ha_requests.HA_FAILED:
             message = f"PVE HA has not carried out the request (state: {state})"
             return MissingEffect(message=message, error=ErrorKind.TRANSIENT)
         # A migration that has failed, or a command that was dropped, leaves the old state.
-        is_idle = is_command and state is not None and state not in ha_requests.WORKING
-        limit = ha_requests.BEGIN if is_idle else HA_TIMEOUT
-        if waited_s >= limit.total_seconds() and state not in ha_requests.MOVING:
+        is_idle = is_command and state is not None and state not in ha_requests.HA_WORKING
+        limit = ha_requests.HA_BEGIN if is_idle else HA_TIMEOUT
+        if waited_s >= limit.total_seconds() and state not in ha_requests.HA_MOVING:
             hint = ". The tasks of the guest in PVE may show why" if is_idle else ""
             return MissingEffect(message=text + hint, error=error_kind)
         await clock.sleep(timedelta(seconds=pause_s))

@@ -23,7 +23,7 @@ from qlop.model.observed.state import GuestConfig, ObservedBackup
 from qlop.model.plan.plan import OtherGuest, Planned, PlannedAction, PlannedObject, Precondition
 from qlop.model.subject import SubjectKind
 from qlop.ports import ErrorKind, PortError, PveApi
-from qlop.pve.calls import object_calls, read_calls
+from qlop.pve.calls import objects, read_calls
 from qlop.pve.parsers import parse, parse_objects
 from qlop.pve.reads import live_guest
 
@@ -84,7 +84,7 @@ async def _object_change(api: PveApi, planned: PlannedObject) -> str:
         return ""  # PVE HA ignores a request for the mode that a node has already.
     if kind is SubjectKind.IMAGE:
         return ""  # The name of such a file follows from its content.
-    answer = await api.call(object_calls.listing(kind))
+    answer = await api.call(objects.listing(kind))
     found = live_guest.value_of(parse_objects.parse_objects(kind, answer))
     is_same = found.get(subject) == planned.found
     return "" if is_same else f"{subject} has changed since it was last read"

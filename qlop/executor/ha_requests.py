@@ -12,15 +12,15 @@ from qlop.pve.calls import read_calls
 from qlop.pve.parsers.parse_resources import vmid_in
 from qlop.pve.parsers.payload import FormatError, rows_of, text
 
-BEGIN = timedelta(minutes=2)
+HA_BEGIN = timedelta(minutes=2)
 """The manager and the local manager each run every ten seconds. A node may be busy for longer."""
 
-MOVING = frozenset({"migrate", "relocate", "request_start_balance"})
-WORKING = MOVING | {"request_start", "request_stop"}
-FAILED = frozenset({"error", "fence", "recovery"})
+HA_MOVING = frozenset({"migrate", "relocate", "request_start_balance"})
+HA_WORKING = HA_MOVING | {"request_start", "request_stop"}
+HA_FAILED = frozenset({"error", "fence", "recovery"})
 
 
-async def state_of(api: PveApi, vmid: VmId) -> tuple[str, str]:
+async def ha_state_of(api: PveApi, vmid: VmId) -> tuple[str, str]:
     """Return the state of a guest in PVE HA, and its node. Both are empty if it is not listed.
 
     Raises:

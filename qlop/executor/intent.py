@@ -18,7 +18,7 @@ from qlop.model.action.action import (
 )
 from qlop.model.action.action_id import approval_key
 from qlop.model.guest.source_file import own_files_in
-from qlop.model.history.folds import software_fold
+from qlop.model.history.folds import software
 from qlop.model.history.records import (
     EXPECTS_HOLDER,
     EXPECTS_IMAGES,
@@ -97,9 +97,9 @@ def _expected_effect(action: GuestAction) -> Mapping[str, str]:
     match action:
         case act.ProvisionGuest() | act.UpdatePackages() | act.CheckSoftware():
             return {
-                software_fold.EXPECTS_RUN: action.run.value,
-                software_fold.EXPECTS_BASIS: action.basis,
-                software_fold.EXPECTS_TIMEOUT: str(action.timeout_s),
+                software.EXPECTS_RUN: action.run.value,
+                software.EXPECTS_BASIS: action.basis,
+                software.EXPECTS_TIMEOUT: str(action.timeout_s),
             }
         case act.ResizeDisk():
             return {EXPECTS_SLOT: action.slot, EXPECTS_SIZE: str(action.size_bytes)}

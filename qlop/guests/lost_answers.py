@@ -17,7 +17,7 @@ from qlop.model.features.firewall import RULES, FirewallReading, service_of
 from qlop.model.guest.guest import Power
 from qlop.model.guest.guest_run import RunState
 from qlop.model.guest.source_file import planned_id
-from qlop.model.history.folds import software_fold
+from qlop.model.history.folds import software
 from qlop.model.history.records import (
     EXPECTS_DIGEST,
     EXPECTS_FILE,
@@ -221,8 +221,8 @@ def _settle_run(in_flight: Inflight, observed: Observed, now: datetime) -> Settl
     """Return the result in the record of the guest. A silent guest must be free for healing."""
     intended = in_flight.intended
     found = observed.guest_runs.get(intended.vmid)
-    run = found.value.get(software_fold.kind_of(intended)) if isinstance(found, Known) else None
-    if run is not None and run.id == software_fold.run_id(intended):
+    run = found.value.get(software.kind_of(intended)) if isinstance(found, Known) else None
+    if run is not None and run.id == software.run_id(intended):
         if run.state is RunState.SUCCEEDED:
             return Settled(outcome=Outcome.SUCCEEDED, message=_SEEN)
         if run.state is RunState.FAILED:

@@ -18,7 +18,7 @@ from qlop.model.features.firewall import service_of
 from qlop.model.features.images import VOLUME
 from qlop.model.history.folds.fold import fold
 from qlop.model.history.folds.outcomes import FAILS_BY_TARGET
-from qlop.model.history.folds.software_fold import CHANGING_RUNS, fingerprint_of
+from qlop.model.history.folds.software import CHANGING_RUNS, fingerprint_of
 from qlop.model.history.records import (
     EXPECTS_CLOUD_INIT,
     EXPECTS_COMPLETION,

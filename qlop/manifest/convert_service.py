@@ -1,41 +1,31 @@
 """Convert a service to its guests, with all defaults."""
 
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from datetime import timedelta
 from hashlib import sha256
 from ipaddress import ip_address
-from typing import Literal
 
+from qlop.manifest.check_service import check_service
 from qlop.manifest.checks.exporters import check_exporters
-from qlop.manifest.checks.load_tests import check_load_test
 from qlop.manifest.checks.secrets import check_secrets
-from qlop.manifest.checks.service import check_service
-from qlop.manifest.checks.software import check_software
-from qlop.manifest.checks.survive import check_survive
 from qlop.manifest.checks.user_data import check_user_data
-from qlop.manifest.convert import (
-    backups,
-    devices,
-    guest_files,
-    health_and_updates,
-    options,
-    secrets,
-    software,
-    user_data,
-)
+from qlop.manifest.convert import devices, health_and_updates, options, secrets, user_data
+from qlop.manifest.convert.converted import Converted, UniqueValue
 from qlop.manifest.convert.exporters import with_exporters
-from qlop.manifest.convert.firewall import declared_access
-from qlop.manifest.convert.load_tests import load_test
 from qlop.manifest.convert.source import Sources
-from qlop.manifest.convert.survive import survival
 from qlop.manifest.convert.user_data_digest import meaning_of
+from qlop.manifest.features import backups, software
+from qlop.manifest.features import files as guest_files
+from qlop.manifest.features.firewall import declared_access
+from qlop.manifest.features.load_tests import check_load_test, load_test
+from qlop.manifest.features.software import check_software
+from qlop.manifest.features.survive import check_survive, survival
 from qlop.manifest.inherit.resolve import Resolved, ValueOrigins
 from qlop.manifest.schema import maintenance_windows
-from qlop.manifest.schema.cluster.policy import PolicyPart
 from qlop.manifest.schema.documents import DEFAULT_VMID_RANGE, ClusterSpec
-from qlop.manifest.schema.features.balancer import Publish
 from qlop.manifest.schema.guest.lifecycle import Changes, Placement, Shutdown
+from qlop.manifest.schema.policy import PolicyPart
 from qlop.manifest.schema.service import ServiceSpec
 from qlop.manifest.yaml.positions import Path
 from qlop.model.desired import state
@@ -43,44 +33,13 @@ from qlop.model.desired.change_policy import ChangeMode, ChangePolicy
 from qlop.model.desired.contact_address import ip_config
 from qlop.model.desired.manifest_files import SourceFile
 from qlop.model.desired.state import DesiredGuest, DesiredService
-from qlop.model.finding import Finding, Severity
+from qlop.model.finding import Severity
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.ids import GuestName, NodeName, PoolId, ServiceName, VmId
 from qlop.model.windows import Window
 
 DEFAULT_SHUTDOWN = timedelta(minutes=3)
 """Three times PVE's default, because a database may need time to write its data."""
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class UniqueValue:
-    """A value that only one guest can have, with its place in the manifest."""
-
-    kind: Literal["vmid", "mac", "address", "volume"]
-    value: str
-    guest: GuestName
-    path: Path
-
-
-@dataclass(frozen=True, slots=True, kw_only=True, eq=False)
-class Converted:
-    """A service and its guests. ``guests`` is empty if any finding is an error.
-
-    ``inputs`` are the documents that the result depends on. As long as they are the same objects,
-    the result can be used again. ``digest`` depends on the meaning of the manifest, not on its
-    text.
-    """
-
-    inputs: tuple[object, ...]
-    origins: ValueOrigins
-    service: DesiredService
-    guests: tuple[DesiredGuest, ...]
-    placement: state.Placement
-    publish: Publish | None
-    template: int | str | None
-    unique_values: tuple[UniqueValue, ...]
-    findings: tuple[Finding, ...]
-    digest: bytes
 
 
 def convert_service(

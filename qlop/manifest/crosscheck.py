@@ -3,8 +3,8 @@
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 
-from qlop.manifest.checks.load_tests import check_runner
-from qlop.manifest.convert_service import Converted, UniqueValue
+from qlop.manifest.convert.converted import Converted, UniqueValue
+from qlop.manifest.features.load_tests import check_runner
 from qlop.manifest.schema import suggestions
 from qlop.manifest.schema.documents import ClusterSpec
 from qlop.manifest.schema.validate import Entry, error

@@ -4,15 +4,16 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from hashlib import sha256
 
-from qlop.manifest import crosscheck, firewall_sources
-from qlop.manifest.convert.cluster import check_cluster, convert_cluster, image_storage
-from qlop.manifest.convert.restore_tests import ConvertedTests, convert_restore_tests
-from qlop.manifest.convert.software import is_for_guests
+from qlop.manifest import crosscheck
+from qlop.manifest.convert.converted import Converted
 from qlop.manifest.convert.source import Sources
-from qlop.manifest.convert_dumps import ConvertedDumps, convert_dumps
-from qlop.manifest.convert_followers import with_following
-from qlop.manifest.convert_service import Converted, convert_service
-from qlop.manifest.convert_templates import ConvertedTemplates, convert_templates
+from qlop.manifest.convert_cluster import check_cluster, convert_cluster, image_storage
+from qlop.manifest.convert_service import convert_service
+from qlop.manifest.features import firewall
+from qlop.manifest.features.dumps import ConvertedDumps, convert_dumps
+from qlop.manifest.features.restore_tests import ConvertedTests, convert_restore_tests
+from qlop.manifest.features.software import is_for_guests
+from qlop.manifest.features.templates import ConvertedTemplates, convert_templates, with_following
 from qlop.manifest.generated import kinds
 from qlop.manifest.generated.balancer.checks import check_references
 from qlop.manifest.generated.service_files import Site
@@ -111,10 +112,8 @@ def load(tree: SourceTree, before: Loaded | None = None) -> Loaded:
     memory = _with_sources(_with_files_for_guests(tree, memory), entries, cluster, spec)
     plain = _services(entries, cluster, spec, memory, secrets)
     site = Site(cluster=spec, entries=entries, services=plain, secrets=secrets)
-    services = firewall_sources.with_addresses(
-        replace(site, services=kinds.add_generated_files(site))
-    )
-    findings.extend(firewall_sources.check_probes(site))
+    services = firewall.with_addresses(replace(site, services=kinds.add_generated_files(site)))
+    findings.extend(firewall.check_probes(site))
     if sum(len(converted.guests) for converted in services.values()) > MAX_GUESTS:
         findings.append(_too_much(f"more than {MAX_GUESTS} guests in all manifests"))
     for converted in services.values():
@@ -125,7 +124,7 @@ def load(tree: SourceTree, before: Loaded | None = None) -> Loaded:
     findings.extend(tests.findings)
     dumps = convert_dumps(entries, services, known, zone_of(spec))
     findings.extend(dumps.findings)
-    templates = convert_templates(site, memory.sources, memory.for_guests)
+    templates = convert_templates(site, memory.sources, memory.for_guests, convert_service)
     findings.extend(templates.findings)
     ordered = _shortened(sorted(findings, key=_sort_key))
     is_valid = all(finding.severity is not Severity.ERROR for finding in ordered)
@@ -188,7 +187,7 @@ def _check_file(file: SourceFile, known: CheckedFile | None) -> CheckedFile:
     checked = _check_documents(file)
     if (normal := spaces.with_normal_spaces(file, checked.findings)) is not None:
         other = _check_documents(normal)
-        if (cause := spaces.cause(file, checked.findings, other.findings)) is not None:
+        if (cause := spaces.invisible_cause(file, checked.findings, other.findings)) is not None:
             return replace(other, digest=checked.digest, findings=(cause, *other.findings))
     return checked
 

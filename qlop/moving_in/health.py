@@ -13,7 +13,7 @@ PAUSE = timedelta(seconds=1)
 Ask = Callable[[str, Check], Awaitable[Answer]]
 
 
-async def require(
+async def require_health(
     ask: Ask, checks: Sequence[Check], clock: Clock, address: str, watch: timedelta
 ) -> None:
     """Return after all checks have passed, and none has failed during ``watch``.

@@ -70,7 +70,7 @@ class NewGuest:
                 return await runner.ask(checked, check)
 
             try:
-                yield partial(health.require, ask, checks, SystemClock())
+                yield partial(health.require_health, ask, checks, SystemClock())
             finally:
                 await prober.close()
 

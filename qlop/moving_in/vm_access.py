@@ -22,7 +22,7 @@ from qlop.moving_in.vm_record import identity_of
 from qlop.ports import Clock, ErrorKind, PortError, PveApi, PveCall
 from qlop.pve.calls import action_calls, read_calls
 from qlop.pve.parsers import parse
-from qlop.pve.parsers.parse_backup_archives import parse_archives
+from qlop.pve.parsers.parse_archives import parse_archives
 from qlop.pve.reads import live_guest
 from qlop.pve.reads.live_guest import value_of
 

@@ -36,8 +36,8 @@ from qlop.pve.parsers.parse_resources import ClusterStatus
 from qlop.pve.parsers.payload import FormatError, objects_of
 from qlop.pve.reads import api_reads, assemble
 from qlop.pve.reads.api_reads import Listings
+from qlop.pve.reads.archives import BackupReader
 from qlop.pve.reads.assemble import Overview
-from qlop.pve.reads.backups import BackupReader
 from qlop.pve.reads.limits import ObserverLimits, WantedReads
 
 _UNLISTED_PAUSE = timedelta(seconds=1)

@@ -169,7 +169,7 @@ def _changes(
     if not steps:
         steps += rollback_snapshot.cleanup(builder, want, guest, have)
     if not steps and not holds:
-        needed = replication_base.needed(builder, want, guest)
+        needed = replication_base.needed_by_replication(builder, want, guest)
         taken = snapshots.plan_snapshots(builder, want, guest, have, needed)
         steps += taken.steps
         holds += [taken.held] if taken.held is not None else []
@@ -312,7 +312,11 @@ def _unsupported_hold(
 
 def _user_text(builder: PlanBuilder, vmid: VmId) -> str:
     other = builder.source.observed.guests.get(vmid)
-    return "" if other is None else f" VMID {vmid} is used by {vmid_owner.text(builder, other)}."
+    return (
+        ""
+        if other is None
+        else f" VMID {vmid} is used by {vmid_owner.owner_text(builder, other)}."
+    )
 
 
 def _merged(holds: list[Held]) -> Held | None:

@@ -92,7 +92,7 @@ def plan(source: PlanInput) -> Plan:
     """
     builder = PlanBuilder(source)
     builder.capacity.emptied_nodes = node_tasks.nodes_being_emptied(source.observed, source.now)
-    held = _cluster_hold(source) or cluster_rename.hold(builder)
+    held = _cluster_hold(source) or cluster_rename.other_cluster_name_hold(builder)
     if held is not None:
         return _all_held(builder, held)
     cluster_objects.plan_objects(builder)
@@ -125,7 +125,7 @@ def plan(source: PlanInput) -> Plan:
     with room.kept_free(builder):
         balance = rebalance.plan_move(builder)
     balancers.plan_servers(builder)
-    restore_warnings.warn(builder)
+    restore_warnings.warn_of_unrestorable(builder)
     spread.warn(builder)
     software.set_verdicts()
     for template in templates:

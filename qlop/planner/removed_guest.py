@@ -156,7 +156,7 @@ def _next_step(builder: PlanBuilder, orphan: _Orphan) -> Proposal | _Deletion:
     if held is not None:
         return Proposal(held=held)
     if orphan.guest.power is not Power.STOPPED:
-        held = removal_delay.hold(builder, orphan.replica)
+        held = removal_delay.removal_delay_hold(builder, orphan.replica)
         return Proposal(held=held) if held else Proposal(steps=(_shutdown(orphan),))
     return _kept(orphan) if mode is Prune.STOP else _deletion(builder, orphan)
 
@@ -165,7 +165,7 @@ def _deletion(builder: PlanBuilder, orphan: _Orphan) -> Proposal | _Deletion:
     """Return the deletion of a stopped guest, or why it is still kept."""
     guest, pruning = orphan.guest, builder.source.desired.cluster.policy.prune
     tombstone = waiting_for_deletion.valid_tombstone(builder, orphan.replica, guest, orphan.have)
-    unconfirmed = removal_delay.hold(builder, orphan.replica)
+    unconfirmed = removal_delay.removal_delay_hold(builder, orphan.replica)
     if tombstone is None:
         if unconfirmed:
             return Proposal(held=unconfirmed)

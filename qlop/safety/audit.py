@@ -26,22 +26,20 @@ from qlop.model.reading import Known
 from qlop.model.verdict import Act, Held, Hold, SubjectVerdict
 from qlop.safety import renames
 from qlop.safety.addresses import check_addresses
-from qlop.safety.backup_deletions import check_deleted_copies
-from qlop.safety.backup_retention import check_retentions
+from qlop.safety.backups import check_deleted_copies, check_retentions
 from qlop.safety.balancer import check_balancers
 from qlop.safety.budgets import check_budgets, check_rollbacks
 from qlop.safety.creations import check_creations
 from qlop.safety.disk_data import check_disk_data, is_approved_loss
 from qlop.safety.drain import check_drains, moves_included_guest
+from qlop.safety.files import check_files
 from qlop.safety.finding import broken, refused
 from qlop.safety.firewall import check_first_starts
-from qlop.safety.followers import check_followers, with_followers_consent
-from qlop.safety.guest_files import check_files
 from qlop.safety.guest_running_qlop import check_own_guest
 from qlop.safety.ha_guests import check_ha_guests
 from qlop.safety.healing import check_healing
 from qlop.safety.identity import check_duplicates, only_marks
-from qlop.safety.lines import check_lines
+from qlop.safety.lineage import check_lines
 from qlop.safety.managed_guests import known_config
 from qlop.safety.node_resources import check_node_limits
 from qlop.safety.objects import check_objects
@@ -50,7 +48,12 @@ from qlop.safety.replacements import check_replacements, is_predecessor
 from qlop.safety.restore_tests import check_copies, check_load_test, removes_remains
 from qlop.safety.restores import overwrites_nothing
 from qlop.safety.software import check_runs
-from qlop.safety.templates import check_templates, is_on_template
+from qlop.safety.templates import (
+    check_followers,
+    check_templates,
+    is_on_template,
+    with_followers_consent,
+)
 from qlop.safety.user_data import check_user_data
 
 Name = TypeVar("Name", GuestName, ObjectId)

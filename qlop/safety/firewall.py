@@ -20,7 +20,7 @@ from qlop.model.history.records import Intended
 from qlop.model.ids import ClusterName, GuestName, ServiceName, VmId
 from qlop.model.orders import Rename
 from qlop.model.plan.plan import Plan, PlanInput, PlannedObject
-from qlop.safety import firewall_cut_off, renames
+from qlop.safety import cut_off, renames
 from qlop.safety.finding import refused
 from qlop.safety.managed_guests import known_config
 from qlop.safety.orders import is_approved
@@ -32,9 +32,7 @@ def check_access(
     """Yield the reasons why a change of firewall rules is not safe."""
     name, orders = change.question.service, in_force(source.orders, source.now)
     edited = {edit.place.vmid for edit in change.guests}
-    if firewall_cut_off.known_firewall(source, name) != change.found or edited - {
-        *change.found.guests
-    }:
+    if cut_off.known_firewall(source, name) != change.found or edited - {*change.found.guests}:
         yield refused(planned, "no-evidence", "changes firewall rules that were not read")
         return
     if change.found.group is not None and not is_ours(change.found.group, names):
@@ -56,7 +54,7 @@ def check_access(
         if not renames.is_replaced(source, change, owner):
             yield refused(planned, "unfiltered", "removes rules before the new name has them")
     elif not is_allowed and (
-        is_removal or firewall_cut_off.rules_cut_off(renames.under_new_name(source, change))
+        is_removal or cut_off.rules_cut_off(renames.under_new_name(source, change))
     ):
         yield refused(planned, "consent", "lacks a required approval")
     if renames.opens_guests(source, change):
@@ -71,7 +69,7 @@ def check_first_starts(source: PlanInput, plan: Plan) -> Iterator[Finding]:
         mode = service.access.mode if service and service.access else None
         if mode is not AccessMode.ENFORCE or not source.history.never_ran(planned.action.vmid):
             continue
-        found = firewall_cut_off.known_firewall(source, planned.service)
+        found = cut_off.known_firewall(source, planned.service)
         if found and found.version and not found.version.is_enforced:
             continue
         last = source.history.ended.get(planned.action.subject)

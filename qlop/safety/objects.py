@@ -13,7 +13,7 @@ from qlop.model.orders import RenameCluster
 from qlop.model.plan.plan import Plan, PlanInput, PlannedObject
 from qlop.model.reading import Known
 from qlop.model.subject import SURVIVE_KINDS, Subject, SubjectKind
-from qlop.safety.backup_jobs import check_job, has_successor
+from qlop.safety.backups import check_job, has_successor
 from qlop.safety.finding import broken, refused
 from qlop.safety.firewall import check_access
 from qlop.safety.images import check_images

@@ -44,7 +44,7 @@ from qlop.model.ids import GuestName, ServiceName, VmId
 from qlop.model.plan.plan import Plan, PlanInput, Planned, PlannedAction
 from qlop.model.retention import RetentionApproved
 from qlop.model.schedule import pve_calendar_event
-from qlop.safety import firewall_cut_off, limit_cuts, restores
+from qlop.safety import cut_off, limit_cuts, restores
 from qlop.safety.finding import broken, refused
 from qlop.safety.managed_guests import known_config, managed_guests
 from qlop.safety.templates import is_on_template
@@ -296,7 +296,7 @@ def _mode(
             modes |= {policy.of(change.field, change.impact) for change in planned.changes}
             return strictest(ChangeMode.DO, *(modes - {ChangeMode.WARN, ChangeMode.IGNORE}))
         case WriteFile():
-            cuts_off = firewall_cut_off.write_cuts_off(source, want.service, action)
+            cuts_off = cut_off.write_cuts_off(source, want.service, action)
             return ChangeMode.ASK if cuts_off else policy.hot
         case MigrateGuest():
             return policy.of(PLACEMENT, planned.impact)

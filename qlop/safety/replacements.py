@@ -27,7 +27,7 @@ from qlop.model.ids import ReplicaId, VmId
 from qlop.model.plan.plan import OtherGuest, Plan, PlanInput, PlannedAction
 from qlop.safety.disk_data import is_approved_loss
 from qlop.safety.finding import refused
-from qlop.safety.lines import last_turn
+from qlop.safety.lineage import last_turn
 from qlop.safety.managed_guests import ManagedGuest, managed_guests
 from qlop.safety.restores import is_just_restored, is_ordered_swap
 

@@ -17,7 +17,7 @@ CREDENTIAL_PREFIX: Final = "secret_"
 """``LoadCredential=secret:DIRECTORY`` gives this prefix to the name of each file."""
 
 
-def read_all(directory: Path) -> dict[str, FoundSecret]:
+def read_local_secrets(directory: Path) -> dict[str, FoundSecret]:
     """Return the files in ``directory`` and the systemd credentials by name. Credentials win."""
     credentials = os.environ.get("CREDENTIALS_DIRECTORY")
     passed = _read(Path(credentials), CREDENTIAL_PREFIX) if credentials else {}

@@ -28,7 +28,7 @@ class SecretStore:
         self.local: Mapping[str, FoundSecret] = {}
         """The secrets of this machine. The daemon keeps them up to date."""
         if settings is not None:
-            self.local = local.read_all(settings.directory)
+            self.local = local.read_local_secrets(settings.directory)
         self.is_locked = False
         """The manifests are only proposed. Their author must not get any value."""
         self._desired: Desired | None = None

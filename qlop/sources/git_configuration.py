@@ -7,7 +7,7 @@ from pathlib import Path
 from qlop.settings.git import GitSettings
 
 
-def file_text(settings: GitSettings, credentials: Path) -> str:
+def configuration_text(settings: GitSettings, credentials: Path) -> str:
     """Return git's settings. They are in a file, because git also runs other programs."""
     values = {
         "core.hooksPath": os.devnull,

@@ -190,7 +190,9 @@ class GitCopy:
             self._descriptor = lock
             try:
                 credentials = self.directory / "credentials"
-                self.write("config", git_configuration.file_text(self.settings, credentials))
+                self.write(
+                    "config", git_configuration.configuration_text(self.settings, credentials)
+                )
                 yield True
             except OSError as error:
                 raise _unwritable(error) from error

@@ -86,7 +86,7 @@ def decide(
         return Refusal.FORBIDDEN
     if path in OPEN_PATHS:
         return Caller(right=Right.READ)
-    if path in {webhook.PATH, STANDBY_ROUTE}:  # Each checks a secret of its own.
+    if path in {webhook.WEBHOOK_PATH, STANDBY_ROUTE}:  # Each checks a secret of its own.
         return Caller(right=Right.OPERATE)
     if tokens is not None:
         return _caller(headers.get("Authorization", ""), tokens) or Refusal.TOKEN_NEEDED

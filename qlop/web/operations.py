@@ -39,7 +39,7 @@ class Operations:
         parts = ((key.split(), partial(self._answer, handler)) for key, handler in more.items())
         return [
             web.post("/trigger", self._trigger),
-            web.post(webhook.PATH, self._webhook),
+            web.post(webhook.WEBHOOK_PATH, self._webhook),
             web.post("/orders", self._orders),
             web.post("/plan", self._plan),
             *(web.route(method, path, answer) for (method, path), answer in parts),

@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from hashlib import sha256
 from typing import Final
 
-PATH: Final = "/webhook/git"
+WEBHOOK_PATH: Final = "/webhook/git"
 BODY_BYTES_MAX: Final = 4 * 1024**2
 """Servers describe all commits of a push, but at most a few dozen."""
 

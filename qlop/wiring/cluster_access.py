@@ -9,7 +9,7 @@ from qlop.controller.lease.cluster_lease import ClusterLease
 from qlop.controller.lease.file_lease import FileLease
 from qlop.controller.lease.quorate_api import QuorateApi
 from qlop.ports import ErrorKind, PortError, PveApi
-from qlop.remote.drain_node_shell import NodeShell
+from qlop.remote.node_shell import NodeShell
 from qlop.settings.settings import Settings
 from qlop.telemetry.metrics import Metrics
 from qlop.wiring.reading import open_api

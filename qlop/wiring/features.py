@@ -111,7 +111,7 @@ def _firewall(parts: Components) -> Iterator[Task]:
         executor.note([record])
         parts.triggers.request_cycle()
 
-    yield Silent(partial(probes.run, access, cycles.history, prober, parts.clock, note))
+    yield Silent(partial(probes.run_probes, access, cycles.history, prober, parts.clock, note))
 
 
 _DUMP_ROUTES = {**dumps.ROUTES, "POST /dumps": requests.start}

@@ -20,7 +20,7 @@ FOR_PROGRAMS = {
     "cli/setup/files.py",
     "features/dumps/run/swap.py",
     "render/change_policy.py",
-    "cli/commands/recovery/restore_dump.py",
+    "cli/commands/features/dumps.py",
 }
 """Files with a format of their own: for names of files, databases and snapshots, marks, and windows."""
 

@@ -103,7 +103,9 @@ def test_trail_leads_from_commit_and_person_to_the_call(guide: Guide, home: Path
             assert received(home) == []
             with rsyslog(home, "siem", siem_rules(home, port, "siem-ca")):
                 wait_until(lambda: "daemon-stopped" in str(received(home)), why=errors.read_text)
-        results = [one.outcome.value for one in trail.check(socket, shell.path("/etc/rsyslog.d"))]
+        results = [
+            one.outcome.value for one in trail.check_trail(socket, shell.path("/etc/rsyslog.d"))
+        ]
 
     records = [*{one["number"]: one for one in received(home)}.values()]
     assert [one["number"] for one in records] == [*range(1, len(records) + 1)]

@@ -9,8 +9,8 @@ from qlop.features.templates.plan.clone_test import GROWTH
 from qlop.guests.creation import cloud_init_cd
 from qlop.model.desired.state import DesiredNic
 from qlop.model.features.templates import TEST_KEY, TEST_USER
-from qlop.pve.calls.template_scripts import CLEAN, REPORT
-from qlop.pve.parsers.parse_template_boot import parse_boot_report
+from qlop.pve.calls.templates import CLEAN, REPORT
+from qlop.pve.parsers.parse_templates import parse_boot_report
 from tests import builders
 from tests.cloud_image import vm as vms
 

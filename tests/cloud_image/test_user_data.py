@@ -42,7 +42,7 @@ def _cd(more=""):
         },
         nics=(DesiredNic(slot="net0", mac=MAC, properties={}),),
     )
-    return cd_bytes(user_data_cd.cd(vm, USER_DATA % TEST_USER + more).cd_files)
+    return cd_bytes(user_data_cd.user_data_cd(vm, USER_DATA % TEST_USER + more).cd_files)
 
 
 def test_user_data_runs_once_and_survives_the_drive_of_pve(machine):

@@ -116,7 +116,9 @@ async def watched(answers: str) -> None:
     async def ask(*_: object) -> Answer:
         return GOOD if next(left) == "+" else Answer(reply=Reply.SILENT, text="refused")
 
-    await health.require(ask, [TcpCheck(port=80)], VirtualClock(), "a", timedelta(seconds=40))
+    await health.require_health(
+        ask, [TcpCheck(port=80)], VirtualClock(), "a", timedelta(seconds=40)
+    )
 
 
 async def test_failures_in_a_row_count_also_at_the_end_of_the_watch() -> None:

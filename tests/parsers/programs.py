@@ -21,7 +21,7 @@ from qlop.model.privileges import LEASE_HELD
 from qlop.moving_in import databases, machine, rsync, server_checks
 from qlop.moving_in.failure import CopyError
 from qlop.ports import CommandResult, PortError
-from qlop.pve.parsers import parse_template_boot
+from qlop.pve.parsers import parse_templates
 from qlop.remote.guest_shell import ERRORS_BYTES_MAX, OUTPUT_BYTES_MAX
 from qlop.sources import forge, git_command, git_reports
 from qlop.web import uptime_kuma
@@ -94,7 +94,7 @@ def _lease_in_etcd(text: str) -> object:
 
 PROGRAMS: Mapping[str, Parser] = {
     "boot of a template": Parser(
-        parse_template_boot.parse_boot_report,
+        parse_templates.parse_boot_report,
         """== result\n{"v1": {"errors": ["('scripts_user'", "('scripts_vendor'"]}}\n== host\na b\n"""
         "== addresses\n inet a\n== root\na\nb 1 2\n== log\nE: a\nFailed to run module scripts_user",
     ),

@@ -14,7 +14,6 @@ from qlop.features.balancer.run import haproxy_clients
 from qlop.features.dumps.run import failure
 from qlop.features.dumps.run import requests as dump_requests
 from qlop.features.firewall.run import read_firewall
-from qlop.features.gateways.run import parse_gateway
 from qlop.features.software.run import run_records
 from qlop.guests.builder import missing_privilege
 from qlop.journal import order_json, record_json
@@ -33,13 +32,14 @@ from qlop.model.privileges import LEASE_MAP
 from qlop.model.subject import Subject, SubjectKind, parse_subject
 from qlop.ports import CommandResult, Json, PortError
 from qlop.pve import migration
-from qlop.pve.calls import balancer_socket, lease_calls
+from qlop.pve.calls import balancer as balancer_socket
+from qlop.pve.calls import lease_calls
 from qlop.pve.http import answer
 from qlop.pve.parsers import (
     parse_accounts,
     parse_agent,
-    parse_backup_archives,
-    parse_backup_content,
+    parse_archives,
+    parse_gateways,
     parse_members,
     parse_objects,
     parse_replication,
@@ -283,7 +283,7 @@ GUESTS: Mapping[str, Parser] = {
         "# Requests\nanswer a HTTP/1.1 200 qlop-answer Ended 0\n",
     ),
     "gateway": of_json(
-        parse_gateway.parse_report, {"content": '{"at": 1, "error": "a", "events": []}'}
+        parse_gateways.parse_report, {"content": '{"at": 1, "error": "a", "events": []}'}
     ),
     "program": of_json(parse_agent.parse_program_result, {"exited": 1, "exitcode": 0}),
     "file systems": of_json(
@@ -317,16 +317,14 @@ CLUSTER: Mapping[str, Parser] = {
         "1 6 GROUP-a-IN 24/Nov/2026:00:00:00 +0700 a SRC=10.0.0.1 DST=10.0.0.2 b PROTO=TCP",
     ),
     "configuration in a backup": Parser(
-        partial(parse_backup_content.parse_backup_config, VM), "#a\nscsi0: a:b,size=1G\nlxc.a: b"
+        partial(parse_archives.parse_backup_config, VM), "#a\nscsi0: a:b,size=1G\nlxc.a: b"
     ),
     "archives": of_json(
-        partial(
-            parse_backup_archives.parse_archives, node=NODE, storage=StorageId("a"), verifies=True
-        ),
+        partial(parse_archives.parse_archives, node=NODE, storage=StorageId("a"), verifies=True),
         _BACKUP,
     ),
     "volumes": of_json(partial(parse_site.parse_stored, node=NODE), _BACKUP),
-    "pruned": of_json(parse_backup_archives.parse_pruned, [{"volid": "a", "mark": "remove"}]),
+    "pruned": of_json(parse_archives.parse_pruned, [{"volid": "a", "mark": "remove"}]),
     "accounts": of_json(
         parse_accounts.parse_accounts, [{"userid": "a", "expire": 1, "tokens": [{"tokenid": "b"}]}]
     ),
@@ -366,15 +364,15 @@ CLUSTER: Mapping[str, Parser] = {
     "pools": of_json(parse_site.parse_pools, [{"poolid": "a"}]),
     "guests of jobs": of_json(parse_site.parse_job_vmids, [{"vmid": "100,101"}]),
     "encrypting": of_json(
-        parse_backup_archives.parse_encrypting,
+        parse_archives.parse_encrypting,
         [{"storage": "a", "type": "pbs", "encryption-key": "b"}],
     ),
-    "zone": of_json(parse_backup_archives.parse_zone, {"timezone": ZONE}),
+    "zone": of_json(parse_archives.parse_zone, {"timezone": ZONE}),
     "certificates": of_json(
         parse_members.parse_certificates,
         [{"filename": "a", "fingerprint": "b"}, {"filename": "pve-root-ca.pem", "pem": "c"}],
     ),
-    "size of a backup": of_json(parse_backup_content.parse_data_bytes, {"size": 1}),
+    "size of a backup": of_json(parse_archives.parse_data_bytes, {"size": 1}),
     "storage history": of_json(parse_usage.parse_storage_history, [{"time": 1, "used": 2}]),
     "lease": of_json(lease_calls.parse_entry, {"digest": "a", "map": [LEASE_MAP]}, PortError),
     "expiries": of_json(

@@ -21,7 +21,6 @@ from typing import Any
 
 from qlop.features.drain.run.read_ceph import ceph_call
 from qlop.features.firewall.plan.security_group import PASSING_OPTIONS
-from qlop.features.firewall.run import firewall_calls
 from qlop.model.action.action import (
     AddObject,
     BackUpGuest,
@@ -40,7 +39,7 @@ from qlop.model.observed.migration import MigrationQuestion
 from qlop.model.subject import Subject, SubjectKind
 from qlop.ports import PveCall, Scalar, Upload
 from qlop.pve import migration
-from qlop.pve.calls import action_calls, image_calls, lease_calls, object_calls, read_calls
+from qlop.pve.calls import action_calls, firewall, images, lease_calls, objects, read_calls
 from qlop.pve.versions import remark_on
 from tests.pve.test_calls import ACTIONS
 
@@ -56,13 +55,13 @@ UPID = Upid("UPID:pve1:00003869:0003B2E9:6B04FC3A:qmcreate:101:root@pam!test:")
 
 
 def _image_calls() -> Iterator[PveCall]:
-    yield image_calls.download(NODE, "local:iso/a.iso", "https://a.example/a", "sha256:00")
-    yield image_calls.upload(NODE, "local:iso/a.iso", Upload(size=0, parts=list))
-    yield image_calls.head(NODE, "https://a.example/a")
-    yield image_calls.storage_status(NODE, "local:import/a.raw")
-    yield image_calls.appliances(NODE)
-    yield image_calls.node_status(NODE)
-    yield image_calls.node_dns(NODE)
+    yield images.download(NODE, "local:iso/a.iso", "https://a.example/a", "sha256:00")
+    yield images.upload(NODE, "local:iso/a.iso", Upload(size=0, parts=list))
+    yield images.head(NODE, "https://a.example/a")
+    yield images.storage_status(NODE, "local:import/a.raw")
+    yield images.appliances(NODE)
+    yield images.node_status(NODE)
+    yield images.node_dns(NODE)
 
 
 def _node_calls() -> Iterator[PveCall]:
@@ -119,7 +118,7 @@ def every_call() -> Iterator[PveCall]:
     yield read_calls.backup_size(NODE, "nas:backup/vzdump-qemu-110-2026_03_02-01_00_00.vma.zst")
     yield read_calls.replication_jobs()
     yield read_calls.replication_states(NODE)
-    yield object_calls.listing(SubjectKind.POOL)
+    yield objects.listing(SubjectKind.POOL)
     yield from _survive_calls()
     for _, action, *_ in ACTIONS:
         yield action_calls.call_for(action)
@@ -133,7 +132,7 @@ def optional_calls() -> Iterator[PveCall]:
     """Yield the calls that a supported version may lack. qlop then works without them."""
     yield from (read_calls.mappings(kind) for kind in ("pci", "usb", "dir"))
     yield from (read_calls.mapping_checks(kind, NODE) for kind in ("pci", "usb", "dir"))
-    yield image_calls.pull(NODE, "local:vztmpl/a.tar", "a.example/app:1")
+    yield images.pull(NODE, "local:vztmpl/a.tar", "a.example/app:1")
     rule = {"type": "node-affinity", "resources": "vm:100", "nodes": "pve1", "strict": "1"}
     yield from _object_calls(SubjectKind.HA_RULE, "qlop-100", rule, {**rule, "disable": "0"})
     group = {"nodes": "pve1", "restricted": "1"}
@@ -157,7 +156,7 @@ def _survive_calls() -> Iterator[PveCall]:
     yield from _object_calls(SubjectKind.REPLICATION, "100-0", job, {"rate": "", "disable": "0"})
     for kind, options in ((EditObject, {RUN_ON: NODE}), (RemoveObject, {"force": "1"})):
         about = Subject(SubjectKind.REPLICATION, "100-0")
-        yield object_calls.call_for(kind(about=about, options=options))
+        yield objects.call_for(kind(about=about, options=options))
     limits = {"state": "started", "max_restart": "1", "max_relocate": "1", "group": "qlop-100"}
     yield from _object_calls(SubjectKind.HA_RESOURCE, "vm:100", {"state": "ignored"}, limits)
 
@@ -166,10 +165,10 @@ def _object_calls(
     kind: SubjectKind, name: str, added: dict[str, str], edited: dict[str, str]
 ) -> Iterator[PveCall]:
     about = Subject(kind, name)
-    yield object_calls.listing(kind)
-    yield object_calls.call_for(AddObject(about=about, options={**added, "comment": "mark"}))
-    yield object_calls.call_for(EditObject(about=about, options={**edited, "comment": "mark"}))
-    yield object_calls.call_for(RemoveObject(about=about))
+    yield objects.listing(kind)
+    yield objects.call_for(AddObject(about=about, options={**added, "comment": "mark"}))
+    yield objects.call_for(EditObject(about=about, options={**edited, "comment": "mark"}))
+    yield objects.call_for(RemoveObject(about=about))
 
 
 @functools.cache
@@ -180,7 +179,7 @@ def listed() -> frozenset[str]:
 
 
 def _firewall_calls() -> Iterator[PveCall]:
-    fw, name = firewall_calls, "qlop-web"
+    fw, name = firewall, "qlop-web"
     rules, members = fw.group_rules(name), fw.members(name)
     yield from (fw.CLUSTER_OPTIONS, fw.GROUPS, fw.SETS, rules, members)
     yield fw.add(fw.GROUPS, {"group": name, "rename": name, "comment": "mark"})

@@ -51,9 +51,9 @@ from qlop.model.guest.guest_run import RunKind
 from qlop.model.ids import GuestName, NodeName, PoolId, StorageId, VmId
 from qlop.model.subject import Subject, SubjectKind
 from qlop.ports import Scalar
-from qlop.pve.calls import balancer_socket, file_script, template_scripts
+from qlop.pve.calls import balancer, files, templates
 from qlop.pve.calls.action_calls import call_for
-from qlop.pve.calls.software_scripts import upload_command
+from qlop.pve.calls.software import upload_command
 
 GIB = 1024**3
 VM = GuestKind.VM
@@ -219,9 +219,9 @@ ACTIONS: list[tuple[str, Action, str, str, dict[str, Scalar | tuple[str, ...]]]]
     ("restart-unit", RestartUnit(subject=NAME, vmid=VMID, kind=VM, node=NODE, unit="a.service"),
      "POST", "/nodes/pve1/qemu/110/agent/exec", {"command": ("systemctl", "restart", "a.service")}),
     ("set-servers", SERVERS, "POST", "/nodes/pve1/qemu/110/agent/exec",
-     {"command": balancer_socket.write_command(SERVERS)}),
+     {"command": balancer.write_command(SERVERS)}),
     ("write-file", WRITE, "POST", "/nodes/pve1/qemu/110/agent/exec",
-     {"command": file_script.command_for(WRITE)}),
+     {"command": files.command_for(WRITE)}),
     ("provision", ProvisionGuest(subject=NAME, vmid=VMID, kind=VM, node=NODE, run=RunKind.PROVISION,
      timeout_s=60), "POST", "/nodes/pve1/qemu/110/agent/exec", {"command": UPLOAD}),
     ("update", UpdatePackages(subject=NAME, vmid=VMID, kind=VM, node=NODE, run=RunKind.UPDATE,
@@ -299,7 +299,7 @@ ACTIONS: list[tuple[str, Action, str, str, dict[str, Scalar | tuple[str, ...]]]]
     ("delete-a-copy", DeleteCopy(subject=NAME, vmid=VMID, kind=CT, node=NODE), "DELETE",
      "/nodes/pve1/lxc/110", {"purge": 1, "destroy-unreferenced-disks": 1}),
     ("clean-identity", CleanIdentity(subject=NAME, vmid=VMID, kind=VM, node=NODE), "POST",
-     "/nodes/pve1/qemu/110/agent/exec", {"command": ("sh", "-c", template_scripts.CLEAN)}),
+     "/nodes/pve1/qemu/110/agent/exec", {"command": ("sh", "-c", templates.CLEAN)}),
     ("make-a-template", MakeTemplate(subject=NAME, vmid=VMID, kind=VM, node=NODE), "POST",
      "/nodes/pve1/qemu/110/template", {}),
     ("add-a-pool", AddObject(about=POOL, options={"comment": "x"}), "POST", "/pools",

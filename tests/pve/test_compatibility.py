@@ -7,7 +7,7 @@ import pytest
 
 from qlop.ports import PveCall
 from qlop.pve import versions
-from qlop.pve.calls import action_calls, image_calls, lease_calls, read_calls
+from qlop.pve.calls import action_calls, images, lease_calls, read_calls
 from tests.pve import compatibility
 from tests.pve.compatibility import REFERENCE, VERSIONS
 
@@ -105,10 +105,10 @@ def test_page_is_up_to_date() -> None:
 
 @pytest.mark.parametrize("version", VERSIONS)
 def test_token_can_fetch_disk_images_from_8_4_and_oci_images_from_9_1(version: str) -> None:
-    disk = image_calls.download(
+    disk = images.download(
         compatibility.NODE, "local:import/a.qcow2", "https://a.example/a", "sha256:00"
     )
-    oci = image_calls.pull(compatibility.NODE, "local:vztmpl/a.tar", "a.example/app:1")
+    oci = images.pull(compatibility.NODE, "local:vztmpl/a.tar", "a.example/app:1")
     release = tuple(map(int, version.split(".")))
 
     for call, since in ((disk, (8, 4)), (oci, (9, 1))):

@@ -12,7 +12,7 @@ from qlop.model.action.action import WriteFile
 from qlop.model.features.files import DesiredFile, observed_file, with_mark
 from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import GuestName, NodeName, VmId
-from qlop.pve.calls.file_script import command_for
+from qlop.pve.calls.files import command_for
 
 pytestmark = pytest.mark.real
 

@@ -1,8 +1,8 @@
 """The scripts for the VMs of a template work in the simulator as in ``tests/cloud_image``."""
 
 from qlop.guests.creation.cloud_init_cd import install_script
-from qlop.pve.calls.template_scripts import CLEAN, REPORT
-from qlop.pve.parsers.parse_template_boot import parse_boot_report
+from qlop.pve.calls.templates import CLEAN, REPORT
+from qlop.pve.parsers.parse_templates import parse_boot_report
 from tests.pvesim.cloud_images import VM, boot, clones, lab_with_image, sh
 
 

@@ -14,7 +14,7 @@ from pvesim.http.server import SimServer
 from qlop.controller.lease.quorate_api import QuorateApi
 from qlop.model.history.records import Finished
 from qlop.ports import PortError, Upload
-from qlop.pve.calls import image_calls, read_calls
+from qlop.pve.calls import images, read_calls
 from qlop.pve.http import no_answer
 from qlop.pve.http.adapter import TrustingAdapter
 from qlop.settings.connections import ApiSettings
@@ -22,7 +22,7 @@ from tests import virtual_time
 from tests.features.images.site import UNPACKED, Site
 from tests.pve.http.test_client import REFUSED, client
 
-UPLOAD = image_calls.upload("pve2", "local:iso/a.iso", Upload(size=1, parts=lambda: [b"a"]))
+UPLOAD = images.upload("pve2", "local:iso/a.iso", Upload(size=1, parts=lambda: [b"a"]))
 
 
 @pytest.fixture
@@ -81,7 +81,7 @@ def test_last_wait_of_an_upload_grows_with_its_size(connect, monkeypatch):
     monkeypatch.setattr(TrustingAdapter, "extend", lambda _, seconds: waits.append(seconds))
     file = Upload(size=2 << 20, parts=lambda: [bytes(1 << 20)] * 2)
 
-    asyncio.run(connect(2).call(image_calls.upload("pve2", "local:iso/a.iso", file)))
+    asyncio.run(connect(2).call(images.upload("pve2", "local:iso/a.iso", file)))
 
     assert [one - waits[0] for one in waits] == [0, 0, 1]
 

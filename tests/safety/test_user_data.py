@@ -34,7 +34,9 @@ def codes(source, planned):
     ],
 )
 def test_cd_has_no_secret(name, text, is_refused):
-    cd = user_data_cd.cd(b.desired_guest(options={"cipassword": "secret:admin@3"}), "#!/bin/sh")
+    cd = user_data_cd.user_data_cd(
+        b.desired_guest(options={"cipassword": "secret:admin@3"}), "#!/bin/sh"
+    )
     cd = replace(cd, cd_files=(*cd.cd_files, (name, text)))
 
     assert bool(codes(WEB, on_object(AddObject, subject_of(CD, None), image=cd))) is is_refused

@@ -5,7 +5,7 @@ from dataclasses import replace
 from datetime import datetime
 from itertools import count
 
-from qlop.cli.commands.nodes.drain import unmanaged_on
+from qlop.cli.commands.features.drain.drain import unmanaged_on
 from qlop.cli.commands.ownership import claim as claims
 from qlop.cli.commands.ownership import rename
 from qlop.cli.commands.recovery.confirm_missing import agreed, unconfirmed

@@ -22,7 +22,7 @@ from qlop.model.desired.manifest_files import SourceFile, SourceTree
 from qlop.model.desired.source_name import source_name
 from qlop.model.desired.state import Desired
 from qlop.model.guest.lineage import TIME
-from qlop.model.history.folds.software_fold import run_id
+from qlop.model.history.folds.software import run_id
 from qlop.render.plan import plan_fingerprint
 from tests.executor.planned import GUEST_VERBS, action_of
 from tests.journal.records import intended

@@ -39,7 +39,7 @@ def send(control: Obedient, headers: Mapping[str, str], secret: str | None = SEC
         async with (
             listening(Port(address=listen), app) as listener,
             aiohttp.ClientSession(base_url=f"http://127.0.0.1:{listener.port}") as session,
-            session.post(webhook.PATH, headers=headers, data=BODY) as response,
+            session.post(webhook.WEBHOOK_PATH, headers=headers, data=BODY) as response,
         ):
             return response.status
 

@@ -4,9 +4,10 @@ import asyncio
 import contextlib
 
 from qlop.cli.doctor import (
-    backup_keys,
+    backups,
     cluster,
     connection,
+    drain,
     dumps,
     firewall,
     fleet,
@@ -14,7 +15,6 @@ from qlop.cli.doctor import (
     images,
     lease,
     machine,
-    node_ssh,
     notifications,
     secrets,
     token,
@@ -42,7 +42,7 @@ async def check_all(settings: Settings) -> tuple[CheckedArea, ...]:
         connection.check((lease_setup.api_settings(settings) if is_standby else settings).api),
         _read_manifests(settings),
         machine.check_ssh(settings),
-        notifications.check(settings),
+        notifications.check_notifications(settings),
     )
     areas = [CheckedArea(name="the connection", results=connected.results)]
     observed = None
@@ -55,11 +55,11 @@ async def check_all(settings: Settings) -> tuple[CheckedArea, ...]:
     else:
         found, observed = await _cluster_areas(settings, connected, manifests)
         areas += found
-    ssh += await node_ssh.check(settings, observed)
+    ssh += await drain.check(settings, observed)
     local = await asyncio.to_thread(_machine_results, settings)
     about_manifests = cluster.check_manifests(manifests.desired, manifests.findings, observed)
-    about_manifests += secrets.check(settings.secrets, manifests.desired)
-    about_manifests += await fleet.check(settings)
+    about_manifests += secrets.check_secrets(settings.secrets, manifests.desired)
+    about_manifests += await fleet.check_fleet(settings)
     if settings.git is not None:
         if manifests.commit is not None:
             text = f"{settings.git.url} can be fetched. The newest commit is {manifests.commit.id[:12]}."
@@ -88,7 +88,7 @@ def _machine_results(settings: Settings) -> list[CheckResult]:
     return [
         *machine.check_service(settings),
         *machine.check_space(settings),
-        *trail.check(settings.log.audit_socket),
+        *trail.check_trail(settings.log.audit_socket),
     ]
 
 
@@ -107,7 +107,7 @@ async def _cluster_areas(
     with contextlib.closing(ProxmoxerApi(api_settings)) as api:
         privileges = await _privilege_results(api, settings, connected, manifests)
         rules = await firewall.check(api, settings, manifests.desired)
-        keys = await backup_keys.check(api)
+        keys = await backups.check(api)
         agents: list[CheckResult] = []
         servers: list[CheckResult] = []
         if manifests.desired is not None:
@@ -157,4 +157,4 @@ async def _privilege_results(
     if isinstance(rights, Unknown):
         return [skipped(f"The privileges of the token could not be read: {rights.reason}")]
     results = token.check(manifests.desired, rights)
-    return results + await lease.check(api, settings, rights, connected.version)
+    return results + await lease.check_lease(api, settings, rights, connected.version)

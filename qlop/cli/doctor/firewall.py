@@ -9,7 +9,7 @@ from qlop.model.desired.state import Desired
 from qlop.model.features.firewall import Network
 from qlop.model.guest.health import Reply
 from qlop.ports import PortError, PveApi
-from qlop.remote import firewall_probe
+from qlop.remote import tcp_probe
 from qlop.settings.settings import Settings
 
 TIMEOUT_S = 4.0
@@ -34,7 +34,7 @@ async def check(api: PveApi, settings: Settings, desired: Desired | None) -> lis
 
 async def _probe(settings: Settings, name: str, network: Network) -> CheckResult:
     server, itself = (network.ssh_host, network.ssh_port), ("127.0.0.1", network.ssh_port)
-    answer = await firewall_probe.probe(settings.probe_ssh, server, itself, TIMEOUT_S)
+    answer = await tcp_probe.probe(settings.probe_ssh, server, itself, TIMEOUT_S)
     if answer.reply is Reply.NOT_SENT:
         return warning(
             f"The probe of network {name} can't run: {answer.text}",

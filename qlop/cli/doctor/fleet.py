@@ -10,7 +10,7 @@ from qlop.sources.git_command import GitError
 from qlop.sources.git_reports import GitReports
 
 
-async def check(settings: Settings) -> list[CheckResult]:
+async def check_fleet(settings: Settings) -> list[CheckResult]:
     """Return one result for each of these clusters, none without a fleet."""
     if settings.fleet is None or settings.git is None:
         return []

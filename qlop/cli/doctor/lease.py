@@ -17,7 +17,7 @@ from qlop.settings.settings import Settings
 _STEPS = "Compare the installation with the steps of `qlop setup --standby`."
 
 
-async def check(
+async def check_lease(
     api: PveApi, settings: Settings, rights: Rights, version: tuple[int, ...]
 ) -> list[CheckResult]:
     """Return the result, or none for a token that only reads."""

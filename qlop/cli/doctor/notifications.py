@@ -7,7 +7,7 @@ from qlop.notify import destination
 from qlop.settings.settings import Settings
 
 
-async def check(settings: Settings) -> list[CheckResult]:
+async def check_notifications(settings: Settings) -> list[CheckResult]:
     """Return whether each URL is valid."""
     found = destination.destinations(settings.notify)
     if not found:

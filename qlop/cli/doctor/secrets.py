@@ -10,7 +10,7 @@ from qlop.secrets.store import SecretStore
 from qlop.settings.settings import SecretSettings
 
 
-def check(settings: SecretSettings, desired: Desired | None) -> Iterator[CheckResult]:
+def check_secrets(settings: SecretSettings, desired: Desired | None) -> Iterator[CheckResult]:
     """Yield the results for the key and for each secret that can't be used."""
     if settings.key is not None:
         try:

@@ -11,7 +11,7 @@ from qlop.model.check_result import CheckResult, passed, skipped, warning
 RSYSLOG = Path("/etc/rsyslog.d")
 
 
-def check(socket: Path, rsyslog: Path = RSYSLOG) -> Iterator[CheckResult]:
+def check_trail(socket: Path, rsyslog: Path = RSYSLOG) -> Iterator[CheckResult]:
     """Yield the results. No record is written."""
     if socket == Path(os.devnull):
         yield skipped("The audit trail is turned off (log.audit_socket).")

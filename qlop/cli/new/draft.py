@@ -10,7 +10,7 @@ from qlop.cli.setup.dialog import Dialog
 from qlop.cli.support.terminal import CommandError
 from qlop.manifest.inherit.resolve import Resolver
 from qlop.manifest.schema import suggestions
-from qlop.manifest.schema.guest.images import APPLIANCES, CLOUD_IMAGES
+from qlop.manifest.schema.guest.source import APPLIANCES, CLOUD_IMAGES
 from qlop.manifest.schema.validate import Entry
 from qlop.manifest.yaml.paths import value_at
 from qlop.manifest.yaml.positions import Yaml
@@ -158,7 +158,7 @@ class Draft:
         elif not inherited:
             own |= {"unprivileged": True, "features": {"nesting": True}}  # As PVE's wizard does.
         if wishes.ssh_key or not inherited.get("sshKeys"):
-            keys = ssh_keys.choose(wishes.ssh_key, self.dialog)
+            keys = ssh_keys.choose_ssh_keys(wishes.ssh_key, self.dialog)
             own |= {"sshKeys": [*keys]} if keys else {}
         return {key: own} if own or key not in base else {}
 

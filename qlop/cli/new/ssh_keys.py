@@ -17,7 +17,7 @@ _FILES = ("id_ed25519.pub", "id_ecdsa.pub", "id_rsa.pub", "id_ed25519_sk.pub", "
 _CHARS_MAX = 64 * 1024
 
 
-def choose(given: str, dialog: Dialog) -> list[str]:
+def choose_ssh_keys(given: str, dialog: Dialog) -> list[str]:
     """Return the keys in the file ``given``, else the user's own, else those that a person names.
 
     Raises:

@@ -135,7 +135,7 @@ def load(
             _load(path, normal, environ, overrides)
         except SettingsError as again:
             others = again.findings
-        if (cause := spaces.cause(source, error.findings, others)) is None:
+        if (cause := spaces.invisible_cause(source, error.findings, others)) is None:
             raise
         raise SettingsError(cause, *others) from None
 

@@ -13,7 +13,7 @@ CA_NAME = "pve-root-ca.pem"
 _HEAD = "# All settings: docs/settings.md. The secret of the API token is in the file api-token.\n"
 
 
-def existing(config: Path) -> dict[str, object]:
+def existing_settings(config: Path) -> dict[str, object]:
     """Return the settings in ``config``, empty if there are none or the file is invalid."""
     try:
         content = config.read_bytes()
@@ -30,19 +30,19 @@ def is_system_file(config: Path) -> bool:
 
 def desired_state(config: Path) -> Path:
     """Return the directory of the manifests: the one in the settings, or one beside them."""
-    found = existing(config).get("desired_state")
+    found = existing_settings(config).get("desired_state")
     return Path(str(found)) if found else config.with_name(paths.DESIRED_STATE.name)
 
 
 def git_url(config: Path) -> str:
     """Return the repository of the manifests, empty if they are in a directory."""
-    section = existing(config).get("git")
+    section = existing_settings(config).get("git")
     return str(section.get("url") or "") if isinstance(section, dict) else ""
 
 
 def settings_text(config: Path, cluster: Cluster, token_id: str) -> str:
     """Return the new content of ``config``. Only the connection to the cluster changes."""
-    before = existing(config)
+    before = existing_settings(config)
     section = before.get("api")
     replaced = {"endpoints", "token_id", "token_secret_file", "ca_file", "fingerprints"}
     others = section if isinstance(section, dict) else {}

@@ -90,7 +90,7 @@ def end_of(end: EndOptions, start: datetime, *, default: timedelta | None = None
     if end.span is not None and end.until is not None:
         raise typer.BadParameter("use --for or --until, not both")
     if end.until is not None:
-        found = typed_time.parse("--until", end.until)
+        found = typed_time.parse_time("--until", end.until)
         if found <= start:
             raise typer.BadParameter(f"--until {end.until}: this time is in the past")
         return found

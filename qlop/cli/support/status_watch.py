@@ -15,7 +15,7 @@ NO_DAEMON = "No daemon answers. Run `systemctl status qlop`. Guests keep running
 Ask = Callable[[], DaemonReply | Refusal | None]
 
 
-def watch(ask: Ask) -> None:
+def watch_status(ask: Ask) -> None:
     """Show each status until Ctrl-C. A terminal has only the newest one, a pipe gets all."""
     console = terminal.console()
     if not console.is_terminal:

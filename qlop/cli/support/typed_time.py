@@ -13,7 +13,7 @@ from qlop.model import local_time
 HELP: Final = "2026-11-25T08:00, in the time zone of the site, or with an offset such as +07:00."
 
 
-def parse(option: str, text: str, *, next_after: datetime | None = None) -> datetime:
+def parse_time(option: str, text: str, *, next_after: datetime | None = None) -> datetime:
     """Return the time that a person gave with ``option``.
 
     With ``next_after``, a time of day is valid too. It means the next one. Otherwise today and

@@ -15,7 +15,7 @@ from qlop.model.reading import Known
 from qlop.model.verdict import Hold, held_in
 
 
-def ended(observed: Observed, plan: Plan) -> Observed:
+def ended_first_boots(observed: Observed, plan: Plan) -> Observed:
     """Return the cluster after the first boots for which a plan waits."""
     stopped = {
         guest.vmid: replace(guest, power=Power.STOPPED)
@@ -31,7 +31,7 @@ def _has_cd(guest: ObservedGuest) -> bool:
     return config is not None and bool(cd_slot(config)) and not template_of(config.mark)
 
 
-def after(observed: Observed, planned: Planned, at: datetime) -> Observed:
+def after_first_boots(observed: Observed, planned: Planned, at: datetime) -> Observed:
     """Return the cluster after such a start. ``at`` is by the cluster's clock."""
     action = planned.action
     guest = observed.guests.get(action.vmid) if isinstance(action, StartGuest) else None

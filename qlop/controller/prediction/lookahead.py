@@ -64,7 +64,9 @@ class _Prediction:
         )
         self.observed = predicted_effect.after(self.observed, planned, self.now)
         self.observed = new_guest_files.after(self.observed, self.desired, planned)
-        self.observed = first_boots.after(self.observed, planned, self.now + self.cluster_ahead)
+        self.observed = first_boots.after_first_boots(
+            self.observed, planned, self.now + self.cluster_ahead
+        )
         self.done.pop(planned.id, None)  # A repeated action is shown at its last place.
         self.done[planned.id] = planned
 
@@ -85,7 +87,7 @@ def look_ahead(source: PlanInput, plan: Plan, records: Iterable[JournalRecord]) 
         folding.add(record)
     future = _Prediction(
         desired=source.desired,
-        observed=first_boots.ended(source.observed, plan),
+        observed=first_boots.ended_first_boots(source.observed, plan),
         now=source.now,
         cluster_ahead=source.cluster_ahead,
         folding=folding,

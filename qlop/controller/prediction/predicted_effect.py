@@ -28,7 +28,7 @@ from qlop.model.guest.option import base_of, render, render_properties
 from qlop.model.guest.option_table import DISK_BASES
 from qlop.model.guest.owner_mark import derived_mac, derived_uuid, parse_mark
 from qlop.model.guest.source_file import planned_id
-from qlop.model.history.folds.software_fold import EXPECTS_RUN
+from qlop.model.history.folds.software import EXPECTS_RUN
 from qlop.model.ids import ClusterName, NodeName, PoolId, ServiceName, StorageId, VmId
 from qlop.model.observed.state import GuestConfig, Observed, ObservedGuest, ObservedSnapshot
 from qlop.model.plan.plan import Planned, PlannedAction, PlannedObject

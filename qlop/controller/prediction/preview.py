@@ -72,7 +72,7 @@ async def planned(
     result = await cycle_runner.cycle(read_manifests=True, act=False)
     if result.plan is not None and not problem_of(result):
         asked = seen.plan.questions if seen.plan is not None else result.plan.questions
-        unread.check(result.plan.questions, asked, source.observed)
+        unread.check_read(result.plan.questions, asked, source.observed)
     return with_future(result, records)
 
 

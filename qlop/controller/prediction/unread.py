@@ -16,7 +16,7 @@ class UnreadError(PortError):
         self.questions = questions
 
 
-def check(needed: Questions, asked: Questions, observed: Observed) -> None:
+def check_read(needed: Questions, asked: Questions, observed: Observed) -> None:
     """Check that an observation has the ``needed`` data. The daemon itself has ``asked``.
 
     Bridges, files and used VMIDs are left out: a plan without them assumes the best.

@@ -13,7 +13,7 @@ from qlop.model.units import counted
 from qlop.model.verdict import Held, Hold
 
 
-def hold(builder: PlanBuilder) -> Held | None:
+def other_cluster_name_hold(builder: PlanBuilder) -> Held | None:
     """Return the hold of all guests after a change of the cluster name, else None.
 
     If one guest has the current name, the others belong to another qlop. Then only guests with

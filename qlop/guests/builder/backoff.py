@@ -42,10 +42,15 @@ def hold(
         if refused is not None:
             return refused, at
         if is_fetch:
-            at = max(retry_at(failure, policy), failure.at + image_failures.least_pause(failure))
+            at = max(
+                retry_at(failure, policy),
+                failure.at + image_failures.least_download_pause(failure),
+            )
             name = subject.rpartition("/")[2].split("-", 3)[-1]
             message = f"Fetching {name} failed {_times(failure)}. Last error: {failure.message}"
-            remedy = f"{image_failures.remedy(failure)} Next attempt: {utc_seconds_text(at)}."
+            remedy = (
+                f"{image_failures.download_remedy(failure)} Next attempt: {utc_seconds_text(at)}."
+            )
             if unsent is None or resend_at(unsent, policy) <= at:
                 return _held(sentence(message), remedy.lstrip()), at
         message = f"{verb} failed {_times(failure)}. Last error: {failure.message}"

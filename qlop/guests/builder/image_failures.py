@@ -50,13 +50,13 @@ _OTHERS = {
 }
 
 
-def remedy(failure: Failure) -> str:
+def download_remedy(failure: Failure) -> str:
     """Return what helps after a failure, empty if that is unknown."""
     message, known = failure.message.lower(), _AFTER_DOWNLOAD | _OTHERS
     return next((text for error, text in known.items() if error in message), "")
 
 
-def least_pause(failure: Failure) -> timedelta:
+def least_download_pause(failure: Failure) -> timedelta:
     """Return the pause that keeps qlop from transferring a useless file again and again."""
     if not any(error in failure.message.lower() for error in _AFTER_DOWNLOAD):
         return timedelta()

@@ -104,7 +104,7 @@ def _hold(
     return (
         unread
         or local_device_hold(guest, have, builder.source.observed)
-        or unmovable_disks.hold(guest, builder.source.observed)
+        or unmovable_disks.unmovable_disks_hold(guest, builder.source.observed)
         or replication_targets.unread_hold(builder, guest)
         or ha_move.unread_hold(builder, guest)
     )

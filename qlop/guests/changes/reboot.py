@@ -56,7 +56,7 @@ def plan_reboot(
         return Proposal()
     step = _step(want, guest, have, tuple(sorted(names)))
     mode = strictest(
-        undeclared_pending.strictest_mode(policy, have, names),
+        undeclared_pending.strictest_pending_mode(policy, have, names),
         *(modes[name] for name in names),
         *(policy.of(change.field, change.impact) for change in step.changes),
     )
@@ -83,7 +83,7 @@ def _step(
     others = sorted(have.pending - {*pending})
     if others:
         reason += f". The reboot also applies pending changes of {', '.join(others)}"
-    changes = undeclared_pending.disconnecting(want, have)
+    changes = undeclared_pending.disconnecting_pending(want, have)
     if changes:
         slots = ", ".join(change.field for change in changes)
         reason += f". Users would be disconnected: no manifest asks for the new {slots}"

@@ -14,7 +14,7 @@ _COPIES_SNAPSHOTS = frozenset({"zfspool", "btrfs"})
 """Storage types whose snapshots PVE migrates, as it does those in qcow2 files."""
 
 
-def hold(
+def unmovable_disks_hold(
     guest: ObservedGuest, observed: Observed, in_snapshots: Collection[str] = ()
 ) -> Held | None:
     """Return why a local volume can't move. Unused volumes move with the guest too."""

@@ -155,7 +155,7 @@ def needs_of(guest: ObservedGuest, want: DesiredGuest | None = None) -> StartNee
     """
     have = config_of(guest)
     paths = {slot: (disk.volume, disk.properties) for slot, disk in have.disks.items()}
-    ties = sorted(node_ties.of_options(have.options) | node_ties.of_disks(paths))
+    ties = sorted(node_ties.ties_of_options(have.options) | node_ties.ties_of_disks(paths))
     is_placed = want is None or want.placement.allowed is not None
     settings = {**have.options, **{slot: one.properties for slot, one in have.disks.items()}}
     settings |= {slot: one.properties for slot, one in have.nics.items()}

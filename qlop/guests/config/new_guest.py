@@ -24,7 +24,7 @@ def with_cloud_hardware(want: DesiredGuest) -> DesiredGuest:
     return replace(want, options=options)
 
 
-def completed(want: DesiredGuest) -> DesiredGuest:
+def completed_options(want: DesiredGuest) -> DesiredGuest:
     """Return the guest without empty options, and with its cloud-init slot and boot order."""
     options: dict[str, OptionValue] = {
         key: found

@@ -18,7 +18,7 @@ _DELETE_RAW_LINES = r"/^lxc\.environment\.runtime/!{/^lxc\./d}"
 """For sed. The variables are the option ``env``."""
 
 
-def line(words: list[str], options: Mapping[str, str]) -> str:
+def command_line(words: list[str], options: Mapping[str, str]) -> str:
     """Return a command with its options."""
     return shlex.join(
         [*words, *(word for key in sorted(options) for word in (f"--{key}", options[key]))]
@@ -32,10 +32,13 @@ def set_options(guest: ObservedGuest, have: GuestConfig, values: Mapping[str, st
     options = {key: value for key, value in values.items() if value and key not in in_file}
     if removed := sorted(values.keys() - options.keys() - in_file.keys()):
         options["delete"] = ",".join(removed)
-    commands = [line(words, options)] if options else []
+    commands = [command_line(words, options)] if options else []
     if have.options.get("protection") == "1" and "mp" in map(base_of, options):
         # PVE refuses changes of the volumes of a protected container.
-        commands = [line(words, {"protection": "0"}), line(words, {**options, "protection": "1"})]
+        commands = [
+            command_line(words, {"protection": "0"}),
+            command_line(words, {**options, "protection": "1"}),
+        ]
     return " && ".join([*commands, _edit(guest, in_file)] if in_file else commands)
 
 

@@ -24,7 +24,7 @@ def applied_values(want: DesiredGuest, have: GuestConfig, known: Collection[str]
     ]
 
 
-def disconnecting(want: DesiredGuest, have: GuestConfig) -> tuple[Change, ...]:
+def disconnecting_pending(want: DesiredGuest, have: GuestConfig) -> tuple[Change, ...]:
     """Return the pending changes of NICs that disconnect users and are in no manifest."""
     return tuple(
         change
@@ -34,7 +34,9 @@ def disconnecting(want: DesiredGuest, have: GuestConfig) -> tuple[Change, ...]:
     )
 
 
-def strictest_mode(policy: ChangePolicy, have: GuestConfig, known: Collection[str]) -> ChangeMode:
+def strictest_pending_mode(
+    policy: ChangePolicy, have: GuestConfig, known: Collection[str]
+) -> ChangeMode:
     """Return the strictest policy of all pending options except ``known``.
 
     Options with ``warn`` or ``ignore`` never prevent a reboot.

@@ -91,7 +91,7 @@ def _declared(builder: PlanBuilder, want: DesiredGuest, vmid: VmId, uses: VmidUs
     """
     other = builder.source.observed.guests.get(vmid)
     if other is not None or not builder.is_free(vmid):
-        user = vmid_owner.text(builder, other) if other else "a guest that is being created"
+        user = vmid_owner.owner_text(builder, other) if other else "a guest that is being created"
         return Held(
             reason=Hold.NOT_OURS,
             message=f"VMID {vmid} is used by {user}.",

@@ -338,7 +338,7 @@ def _with_following(
 
 
 def _create_params(request: CreationRequest) -> Mapping[str, str]:
-    guest = new_guest.completed(request.guest)
+    guest = new_guest.completed_options(request.guest)
     params = {key: render(guest.kind, key, value) for key, value in guest.options.items()}
     params.update(guest.create_options)
     params["description"] = _description(request)

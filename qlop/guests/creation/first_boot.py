@@ -118,7 +118,7 @@ def _insert(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> P
         for slot, nic in sorted(have.nics.items())
     }
     nics = tuple(DesiredNic(slot=slot, mac=mac, properties={}) for slot, mac in macs.items())
-    cd = user_data_cd.cd(replace(want, options=have.options, nics=nics), text)
+    cd = user_data_cd.user_data_cd(replace(want, options=have.options, nics=nics), text)
     volume = source_images.volume_of(builder, cd)
     inserted = have.disks[cd_slot(have)].volume if cd_slot(have) else ""
     if inserted not in {"", volume} and not never_started(builder, want, guest):

@@ -8,7 +8,7 @@ those that a token can't write: ``args``, hook scripts, serial ports, ``devN`` a
 
 from collections.abc import Callable, Iterator, Mapping
 
-from qlop.guests.config.root_command import line
+from qlop.guests.config.root_command import command_line
 from qlop.guests.creation import restored_disks
 from qlop.guests.creation.restored_options import RestoredGuest
 from qlop.model.action.action import RestoreGuest, Verb
@@ -126,10 +126,10 @@ def command(
         words = ["qm", "create", vmid, "--archive", action.volume] if options else words
     options |= {"storage": action.storage} if action.storage else {}
     options |= {"force": "1"} if action.over_remains else {}
-    text = line(words, options)
+    text = command_line(words, options)
     if not paths:
         return text
     attached = {
         slot: disk_text(disk.volume, None, disk.properties) for slot, disk in paths.items()
     }
-    return f"{text} && {line([tool, 'set', vmid], {**attached, 'description': notes})}"
+    return f"{text} && {command_line([tool, 'set', vmid], {**attached, 'description': notes})}"

@@ -27,7 +27,7 @@ _HAS_SUCCEEDED = (
 )
 
 
-def cd(vm: DesiredGuest, text: str) -> DesiredImage:
+def user_data_cd(vm: DesiredGuest, text: str) -> DesiredImage:
     """Return the CD with the name, the user, the keys and the network of a VM."""
     options = {key: str(vm.options.get(key, "")) for key in ("name", "ciuser", "sshkeys")}
     config = {

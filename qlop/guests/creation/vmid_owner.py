@@ -6,7 +6,7 @@ from qlop.guests.removal import waiting_for_deletion
 from qlop.model.observed.state import ObservedGuest
 
 
-def text(builder: PlanBuilder, guest: ObservedGuest) -> str:
+def owner_text(builder: PlanBuilder, guest: ObservedGuest) -> str:
     """Return a guest with its owner, such as ``VM shop on pve1, which qlop does not manage``."""
     kind = guest.kind.noun
     kind += " template" if guest.template else ""

@@ -18,7 +18,7 @@ def hold(builder: PlanBuilder, name: GuestName, guest: ObservedGuest) -> Held | 
         return (
             locked.hold(builder, name, guest)
             or node_tasks.hold(builder, guest)
-            or ha_state.busy_hold(builder, guest)
+            or ha_state.ha_busy_hold(builder, guest)
         )
     return Held(
         reason=Hold.NODE_OFFLINE,

@@ -23,7 +23,7 @@ _WORK = {
 }
 
 
-def busy_hold(builder: PlanBuilder, guest: ObservedGuest) -> Held | None:
+def ha_busy_hold(builder: PlanBuilder, guest: ObservedGuest) -> Held | None:
     """Return the hold while PVE HA starts, stops, moves or recovers a guest."""
     state = guest.ha_state
     is_restarted = state == "started" and guest.power is Power.STOPPED

@@ -6,7 +6,7 @@ from qlop.model.local_time import local_text
 from qlop.model.verdict import Held, Hold
 
 
-def hold(builder: PlanBuilder, replica: ReplicaId) -> Held | None:
+def removal_delay_hold(builder: PlanBuilder, replica: ReplicaId) -> Held | None:
     """Return why a removed guest is not changed yet, None if its removal counts.
 
     A file can be missing for a moment, and so can the removal policy in the Cluster document.

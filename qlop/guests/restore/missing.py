@@ -148,7 +148,7 @@ def _vmid_hold(builder: PlanBuilder, want: DesiredGuest, known: KnownGuest) -> H
     return possible_duplicate.hold(builder, want) or Held(
         reason=Hold.NOT_OURS,
         message=f"{want.name} can't be restored: its VMID {known.vmid} is used by"
-        f" {vmid_owner.text(builder, other)}.",
+        f" {vmid_owner.owner_text(builder, other)}.",
         remedy=f"Delete or renumber guest {known.vmid}. qlop then restores {want.name}.",
     )
 

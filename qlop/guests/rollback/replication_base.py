@@ -16,7 +16,9 @@ from qlop.model.plan.questions import Questions
 from qlop.model.reading import Known
 
 
-def needed(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> dict[str, str]:
+def needed_by_replication(
+    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest
+) -> dict[str, str]:
     """Return the snapshots of trials that replication may still need, each with the reason."""
     names = builder.source.history.leftovers.get(want.replica)
     at = _rolled_back_at(builder, want) if names else None

@@ -49,9 +49,9 @@ def prepare(
         return _no_snapshot(f"a snapshot {name} exists that qlop did not create")
     if earlier is not None and _is_usable(builder, want, earlier):
         return ()
-    if kept := replication_base.needed(builder, want, guest).get(name):
+    if kept := replication_base.needed_by_replication(builder, want, guest).get(name):
         return _no_snapshot(f"its name is in use: {kept}", "Repair the replication of the guest.")
-    if kept := tpm_snapshot.undeletable(builder, want, guest, have).get(name):
+    if kept := tpm_snapshot.undeletable_with_tpm(builder, want, guest, have).get(name):
         remedy = f"Take a newer snapshot on {guest.node}: `qm snapshot {guest.vmid} newer`."
         return _no_snapshot(f"its name is in use: {kept}", remedy)
     why = snapshot_support.refusal(
@@ -114,8 +114,8 @@ def cleanup(
         return ()
     if not isinstance(guest.snapshots, Known):
         return ()
-    names -= replication_base.needed(builder, want, guest).keys()
-    names -= tpm_snapshot.undeletable(builder, want, guest, have).keys()
+    names -= replication_base.needed_by_replication(builder, want, guest).keys()
+    names -= tpm_snapshot.undeletable_with_tpm(builder, want, guest, have).keys()
     return tuple(
         _deletion(want, guest, have, snapshot, "the change is complete")
         for snapshot in guest.snapshots.value
@@ -129,9 +129,9 @@ def note(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, have: G
     A person can then act before the next change waits for a snapshot.
     """
     rollback = builder.source.desired.services[want.service].rollback
-    notes = [*replication_base.needed(builder, want, guest).values()]
+    notes = [*replication_base.needed_by_replication(builder, want, guest).values()]
     leftovers = builder.source.history.leftovers.get(want.replica, frozenset())
-    stuck = tpm_snapshot.undeletable(builder, want, guest, have)
+    stuck = tpm_snapshot.undeletable_with_tpm(builder, want, guest, have)
     notes += [why for name, why in stuck.items() if name in leftovers]
     if rollback.mode is RollbackMode.NONE or not isinstance(guest.snapshots, Known):
         return "; ".join(notes)

@@ -15,7 +15,7 @@ from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.reading import Known
 
 
-def undeletable(
+def undeletable_with_tpm(
     builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, have: GuestConfig
 ) -> dict[str, str]:
     """Return this snapshot with the reason, if qlop has taken it."""

@@ -4,7 +4,7 @@ import re
 from dataclasses import dataclass
 from urllib.parse import unquote
 
-from qlop.manifest.schema.guest.images import APPLIANCES, CLOUD_IMAGES, Download
+from qlop.manifest.schema.guest.source import APPLIANCES, CLOUD_IMAGES, Download
 from qlop.manifest.schema.service import ServiceSpec
 from qlop.model.desired import state
 from qlop.model.guest.source_file import COMPRESSIONS, DEFAULT_STORAGE, OCI, Content, DesiredImage

@@ -3,8 +3,8 @@
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 
-from qlop.manifest.convert_service import Converted
-from qlop.manifest.generated import vpn
+from qlop.manifest.convert.converted import Converted
+from qlop.manifest.generated import gateways
 from qlop.manifest.generated.balancer import load_balancer
 from qlop.manifest.generated.service_files import Site, with_findings
 from qlop.manifest.inherit import merge
@@ -24,7 +24,9 @@ class Kind:
 
 
 KINDS: Mapping[str, Kind] = {
-    "Vpn": Kind(defaults=lambda _: {"onBoot": True}, add_generated_files=vpn.add_generated_files),
+    "Vpn": Kind(
+        defaults=lambda _: {"onBoot": True}, add_generated_files=gateways.add_generated_files
+    ),
     "LoadBalancer": Kind(
         defaults=load_balancer.defaults, add_generated_files=load_balancer.add_generated_files
     ),

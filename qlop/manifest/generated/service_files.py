@@ -4,12 +4,11 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import astuple, dataclass, replace
 from hashlib import sha256
 
-from qlop.manifest.checks.guest_files import CONTENT_BYTES_MAX
-from qlop.manifest.convert_service import Converted
+from qlop.manifest.convert.converted import Converted
 from qlop.manifest.inherit.resolve import ValueOrigins
 from qlop.manifest.schema.documents import ClusterSpec
 from qlop.manifest.schema.validate import Entry
-from qlop.model.features.files import DesiredFile
+from qlop.model.features.files import CONTENT_BYTES_MAX, DesiredFile
 from qlop.model.finding import Finding
 
 

@@ -6,14 +6,28 @@ from pydantic import Field
 
 from qlop.manifest.schema import maintenance_windows
 from qlop.manifest.schema.base import ManifestModel
-from qlop.manifest.schema.cluster.inventory import NodeHardware
-from qlop.manifest.schema.cluster.policy import PolicyPart
-from qlop.manifest.schema.features import cluster_objects, dumps, restore_tests, templates
+from qlop.manifest.schema.features import dumps, objects, restore_tests, templates
 from qlop.manifest.schema.features.balancer import BalancerSettings
 from qlop.manifest.schema.features.firewall import NamedNetwork
-from qlop.manifest.schema.features.vpn import VpnSettings
+from qlop.manifest.schema.features.gateways import VpnSettings
+from qlop.manifest.schema.policy import PolicyPart
 from qlop.manifest.schema.service import GuestSpec, ServiceSpec
 from qlop.manifest.schema.values import field_types
+
+# The schema of the inventory in the Cluster document.
+
+
+class NodeHardware(ManifestModel):
+    """The hardware of a node, for the handbook. It changes nothing in the cluster."""
+
+    node: field_types.NodeRef = Field(description="Name of the node.")
+    model: str | None = Field(None, description="Maker and model (`Dell R250`).")
+    serial: str | None = Field(None, description="Serial number or service tag.")
+    rack: str | None = Field(None, description="Room and rack (`server room, rack A`).")
+    position: str | None = Field(None, description="Position in the rack (`U12`).")
+
+
+# Define the kinds of document.
 
 API_VERSION = "qlop/v1"
 DEFAULT_VMID_RANGE = (10_000, 19_999)
@@ -50,7 +64,7 @@ class ClusterSpec(ManifestModel):
         description="How often qlop checks the cluster if nothing else triggers it, 1s to 2m;"
         " 30s by default.",
     )
-    pools: list[cluster_objects.Pool] | None = Field(
+    pools: list[objects.Pool] | None = Field(
         None,
         description="Resource pools that qlop creates and keeps. Other pools are not changed."
         " See [pools](changes.md#pools).",

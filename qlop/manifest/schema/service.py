@@ -5,7 +5,8 @@ from typing import Literal
 from pydantic import Field
 
 from qlop.manifest.schema.base import OptionsModel, keys
-from qlop.manifest.schema.features import backups, guest_files
+from qlop.manifest.schema.features import backups
+from qlop.manifest.schema.features import files as guest_files
 from qlop.manifest.schema.features.balancer import Publish
 from qlop.manifest.schema.features.firewall import AccessPart, AllowFrom
 from qlop.manifest.schema.features.load_tests import LoadTest

@@ -19,7 +19,7 @@ _OUT_OF_RANGE = frozenset({"greater_than", "greater_than_equal", "less_than", "l
 """Errors of a number in a place where a number fits."""
 
 
-def settled(
+def with_settled_spellings(
     data: dict[str, Yaml], errors_of: Callable[[Yaml], Errors], *, has_words: bool
 ) -> tuple[dict[str, Yaml], Errors, dict[Path, BooleanWord]]:
     """Return the document with the meanings that fit, its errors, and the ambiguous words."""

@@ -84,7 +84,7 @@ def check_document(document: Document) -> tuple[Entry | None, tuple[Finding, ...
     if model is None:
         findings.extend(_unknown_kind(document, kind))
         return None, tuple(findings)
-    data, errors, ambiguous = spellings.settled(
+    data, errors, ambiguous = spellings.with_settled_spellings(
         document.data, partial(_errors, model), has_words=document.has_words
     )
     if data is not document.data:

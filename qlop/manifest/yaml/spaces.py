@@ -26,7 +26,9 @@ def with_normal_spaces(file: SourceFile, findings: Sequence[Finding]) -> SourceF
     return SourceFile(path=file.path, content=content, size_bytes=len(content))
 
 
-def cause(file: SourceFile, before: Sequence[Finding], after: Sequence[Finding]) -> Finding | None:
+def invisible_cause(
+    file: SourceFile, before: Sequence[Finding], after: Sequence[Finding]
+) -> Finding | None:
     """Return the error for the character that causes errors, None if there is none.
 
     ``before`` are the findings of the file, ``after`` those of ``with_normal_spaces``.

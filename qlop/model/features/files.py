@@ -20,6 +20,10 @@ from qlop.model.ids import GuestName, NodeName, VmId
 from qlop.model.secret import SecretRef
 from qlop.model.subject import Subject, SubjectKind
 
+CONTENT_BYTES_MAX = 32 * 1024
+"""The encoded file must fit into one request. Older versions of PVE accept 64 KiB."""
+
+
 NEW_FILE = "{file}"
 """The placeholder for the new file in the command that checks it."""
 

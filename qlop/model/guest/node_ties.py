@@ -7,7 +7,7 @@ from qlop.model.guest.guest import Properties
 from qlop.model.guest.option import base_of
 
 
-def of_options(options: node_device.Options) -> dict[str, str]:
+def ties_of_options(options: node_device.Options) -> dict[str, str]:
     """Return the options that are devices of the node, each with the change that frees the guest."""
     found = {}
     for key, value in sorted(options.items()):
@@ -20,7 +20,7 @@ def of_options(options: node_device.Options) -> dict[str, str]:
     return found
 
 
-def of_disks(disks: Mapping[str, tuple[str, Properties]]) -> dict[str, str]:
+def ties_of_disks(disks: Mapping[str, tuple[str, Properties]]) -> dict[str, str]:
     """Return the same for disks. ``disks`` has the volume and the properties of each slot."""
     return {
         slot: "empty the drive" if volume == "cdrom" else "use a volume of a storage"

@@ -17,7 +17,7 @@ from qlop.model.observed.vmid_uses import StoredVolume, VmidUses
 from qlop.model.reading import Known, Unknown
 from qlop.ports import PveApi
 from qlop.pve.calls import read_calls
-from qlop.pve.parsers import parse_backup_content
+from qlop.pve.parsers import parse_archives
 from qlop.pve.reads import api_reads
 
 WAIT_S = 30.0
@@ -109,7 +109,7 @@ class BackupSearcher:
     async def _read(self, backup: StoredVolume, now: datetime) -> None:
         call = read_calls.backup_config(backup.node, backup.volume)
         kind = kind_of(backup.volume)
-        parse = partial(parse_backup_content.parse_backup_config, kind)
+        parse = partial(parse_archives.parse_backup_config, kind)
         found = await api_reads.ask(self._api, call, parse, TIMEOUT_S)
         if isinstance(found, Unknown) and backup.volume not in self._configs:
             # A person must confirm a new journal after a failure, so one accident is not enough.

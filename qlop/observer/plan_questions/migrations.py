@@ -53,7 +53,7 @@ class MigrationReader:
         due = sorted(asked - self._known.keys(), key=lambda guest: guest.vmid)
         rules: Known[NodeLimits] | Unknown = Known(NodeLimits())
         if any(guest.is_ha for guest in due):
-            rules = await ha_rules.read(self._api, TIMEOUT_S)
+            rules = await ha_rules.read_ha_rules(self._api, TIMEOUT_S)
         deadline = asyncio.get_running_loop().time() + TIMEOUT_S
         slots = asyncio.Semaphore(READS_MAX)
         reads = [self._read(migration.preconditions(guest), deadline, slots) for guest in due]

@@ -13,13 +13,7 @@ from qlop.model.guest.device import pve_size
 from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import NodeName, VmId
 from qlop.ports import Method, PveCall, Scalar
-from qlop.pve.calls import (
-    balancer_socket,
-    file_script,
-    object_calls,
-    software_scripts,
-    template_scripts,
-)
+from qlop.pve.calls import balancer, files, objects, software, templates
 
 _ALLOCATION = re.compile(r"(?:file=)?[^/:\s]+:(?:\d+(?:\.\d+)?|cloudinit)(?:,|$)")
 """``STORAGE:GIB`` allocates a new volume (``$NEW_DISK_RE``, PVE/QemuServer/Drive.pm)."""
@@ -86,15 +80,15 @@ def call_for(action: Action) -> PveCall:  # noqa: C901, PLR0912 - one case for e
         case act.ResetGuest():
             return _on_guest(action, Method.POST, "/status/reset", {})
         case act.CleanIdentity():
-            return agent_exec(action.node, action.vmid, ("sh", "-c", template_scripts.CLEAN))
+            return agent_exec(action.node, action.vmid, ("sh", "-c", templates.CLEAN))
         case act.SetServers():
-            return agent_exec(action.node, action.vmid, balancer_socket.write_command(action))
+            return agent_exec(action.node, action.vmid, balancer.write_command(action))
         case act.RestartUnit():
             return agent_exec(action.node, action.vmid, ("systemctl", "restart", action.unit))
         case act.WriteFile():
-            return agent_exec(action.node, action.vmid, file_script.command_for(action))
+            return agent_exec(action.node, action.vmid, files.command_for(action))
         case act.ProvisionGuest() | act.UpdatePackages() | act.CheckSoftware():
-            command = software_scripts.upload_command(is_first=True, is_last=True)
+            command = software.upload_command(is_first=True, is_last=True)
             return agent_exec(action.node, action.vmid, command)
         case act.MigrateGuest():
             return _on_guest(action, Method.POST, "/migrate", _migration(action))
@@ -117,7 +111,7 @@ def call_for(action: Action) -> PveCall:  # noqa: C901, PLR0912 - one case for e
         case act.ProtectBackup():
             return _on_backup(action, Method.PUT, {"protected": int(action.protected)})
         case act.AddObject() | act.EditObject() | act.RemoveObject():
-            return object_calls.call_for(action)
+            return objects.call_for(action)
         case _ as never:
             assert_never(never)
 

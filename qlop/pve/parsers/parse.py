@@ -11,7 +11,7 @@ from contextlib import suppress
 from qlop.model.ids import NodeName, StorageId, Upid, VmId
 from qlop.model.observed.state import ObservedBackup, ObservedTask
 from qlop.ports import Json
-from qlop.pve.parsers.parse_backup_archives import SUBTYPES, is_unfinished, verification_of
+from qlop.pve.parsers.parse_archives import SUBTYPES, is_unfinished, verification_of
 from qlop.pve.parsers.payload import (
     FormatError,
     Row,

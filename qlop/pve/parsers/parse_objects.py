@@ -8,7 +8,7 @@ from qlop.model.ids import ObjectId
 from qlop.model.subject import OBJECT_KINDS, Subject, SubjectKind
 from qlop.ports import Json
 from qlop.pve.parsers import parse_survive
-from qlop.pve.parsers.parse_backup_job import parse_job
+from qlop.pve.parsers.parse_backups import parse_job
 from qlop.pve.parsers.payload import Row, name_in, reading_of, rows_of, text
 
 

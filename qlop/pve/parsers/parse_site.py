@@ -4,7 +4,7 @@ from qlop.model.ids import NodeName, PoolId, VmId
 from qlop.model.observed.node_offers import Bridge, Cpu
 from qlop.model.observed.vmid_uses import StoredVolume
 from qlop.ports import Json
-from qlop.pve.parsers.parse_backup_archives import is_unfinished
+from qlop.pve.parsers.parse_archives import is_unfinished
 from qlop.pve.parsers.payload import (
     Row,
     flag,

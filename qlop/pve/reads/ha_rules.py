@@ -12,7 +12,7 @@ from qlop.pve import migration
 from qlop.pve.reads import api_reads
 
 
-async def read(api: PveApi, timeout_s: float) -> Known[NodeLimits] | Unknown:
+async def read_ha_rules(api: PveApi, timeout_s: float) -> Known[NodeLimits] | Unknown:
     """Return the rules with the restricted groups. PVE 9 has groups until all nodes are upgraded."""
     rules, members = await asyncio.gather(
         _rules(api, timeout_s),

@@ -15,7 +15,7 @@ from qlop.model.observed.node_offers import Site
 from qlop.model.reading import Known, Unknown
 from qlop.model.subject import SubjectKind
 from qlop.ports import Json, PveApi, PveCall
-from qlop.pve.calls import image_calls, object_calls, read_calls
+from qlop.pve.calls import images, objects, read_calls
 from qlop.pve.parsers import parse, parse_objects, parse_site
 from qlop.pve.reads import api_reads
 from qlop.pve.reads.assemble import Overview
@@ -92,10 +92,10 @@ class SiteReader:
             if overview.storages[storage, node].is_same_everywhere:
                 readers[storage, node] = next(one for one in readers if one[0] == storage)
         stores = sorted({*readers.values()})
-        statuses = [image_calls.node_status(node) for node in nodes if cpus]
+        statuses = [images.node_status(node) for node in nodes if cpus]
         rights, pools, bridges, files, processors = await asyncio.gather(
             self._ask(read_calls.permissions(), parse.parse_permissions),
-            self._ask(object_calls.listing(SubjectKind.POOL), parse_site.parse_pools),
+            self._ask(objects.listing(SubjectKind.POOL), parse_site.parse_pools),
             asyncio.gather(
                 *(
                     self._ask(read_calls.node_bridges(node), parse_site.parse_bridges)

@@ -39,7 +39,7 @@ def files(facts: Facts) -> Mapping[str, str]:
     for name, service in sorted(facts.desired.services.items()):
         pages[cells.runbook_file(name)] = _page(f"Runbook: {name}", runbook.page(facts, service))
     diagram = dependencies.diagram(facts)
-    texts = {**pages, dependencies.FILE: diagram, HTML: html_file.document(pages, diagram)}
+    texts = {**pages, dependencies.FILE: diagram, HTML: html_file.html_document(pages, diagram)}
     return {file: MARK + text for file, text in texts.items() if text}
 
 

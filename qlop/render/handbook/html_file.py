@@ -43,7 +43,7 @@ blockquote { margin: 0; padding-left: 1rem; border-left: 4px solid var(--link) }
 _WIDE = '<div class="wide" tabindex="0">'
 
 
-def document(pages: Mapping[str, str], diagram: str) -> str:
+def html_document(pages: Mapping[str, str], diagram: str) -> str:
     """Return Markdown pages as HTML. Each page begins with its title, and the first is the cover."""
     parser = MarkdownIt("commonmark", {"html": False}).enable("table").disable("image")
     titles = {file: escape(text.partition("\n")[0][2:]) for file, text in pages.items()}

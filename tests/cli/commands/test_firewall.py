@@ -1,6 +1,6 @@
 """``qlop access`` says why it can't show the rules of a service."""
 
-from qlop.cli.commands.traffic.firewall import not_shown
+from qlop.cli.commands.features.firewall.access import not_shown
 from qlop.model.verdict import Held, Hold
 
 

@@ -19,7 +19,8 @@ from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import GuestName, NodeName, ServiceName, VmId
 from qlop.model.reading import Known
 from qlop.ports import CommandResult
-from qlop.pve.calls import balancer_socket, file_script
+from qlop.pve.calls import balancer as balancer_socket
+from qlop.pve.calls import files
 
 WEB = ServiceName("web")
 TIMEOUT_S = 60
@@ -45,7 +46,7 @@ class RealBalancer:
             )
             values = dict.fromkeys(file.secrets, secret)
             data = with_secrets(file, values, "0" * 32) if values else with_mark(file)
-            done = self.machine.run(file_script.command_for(action), stdin=b64encode(data))
+            done = self.machine.run(files.command_for(action), stdin=b64encode(data))
             if done.status:
                 return f"{file.path}: {(done.out + done.err).decode()}"
             self.written[file.path] = file

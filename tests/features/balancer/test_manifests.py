@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from qlop.manifest.generated.balancer.dns_providers import PROVIDERS
+from qlop.manifest.generated.balancer.dns_providers import DNS_PROVIDERS
 from qlop.model.ids import ServiceName
 from tests.features.balancer.manifests import ADDRESS, HOST, Edit, desired, loaded, second_service
 
@@ -24,7 +24,7 @@ def test_providers_are_those_in_the_real_program() -> None:
     program = Path(shutil.which("lego") or "lego").read_bytes()
     linked = re.findall(rb"providers/dns/(\w+)\.NewDNSProvider", program)
 
-    assert {name.decode() for name in linked} == PROVIDERS
+    assert {name.decode() for name in linked} == DNS_PROVIDERS
 
 
 @pytest.mark.parametrize(

@@ -13,7 +13,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from qlop.cli.commands.recovery import restore_dump
+from qlop.cli.commands.features import dumps
 from qlop.cli.support import daemon_client
 from qlop.cli.support.recovery import verified_dumps
 from qlop.features.dumps.run import process, worker
@@ -105,7 +105,7 @@ def listed(nas: Nas) -> object:
 
 
 def restored(nas: Nas, at: str | None = None) -> object:
-    return restore_dump.chosen_dump(DUMP.name, nas.root, at)[0]["began_at"]
+    return dumps.chosen_dump(DUMP.name, nas.root, at)[0]["began_at"]
 
 
 def offered(nas: Nas) -> object:

@@ -9,7 +9,7 @@ import pytest
 from pvesim.real.machine import Machine
 from pvesim.real.network import closed_network
 from qlop.model.guest.health import Reply
-from qlop.remote import firewall_probe
+from qlop.remote import tcp_probe
 from qlop.settings.connections import ProbeSshSettings
 from tests.e2e.served import run_daemon, wait_until
 from tests.guides.guide import Guide
@@ -100,9 +100,7 @@ def test_ssh_server_that_forbids_forwarding_proves_nothing(tmp_path: Path) -> No
 
         def reply(options: str, port: int) -> Reply:
             login = account(tmp_path, outside, options)
-            return asyncio.run(
-                firewall_probe.probe(login, (OUTSIDE, 22), (OUTSIDE, port), 30)
-            ).reply
+            return asyncio.run(tcp_probe.probe(login, (OUTSIDE, 22), (OUTSIDE, port), 30)).reply
 
         assert reply("restrict,port-forwarding", 22) is Reply.GOOD
         assert reply("restrict,port-forwarding", 81) is Reply.SILENT

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from qlop.cli.commands.traffic.gateway_vpn import new_peer
+from qlop.cli.commands.features.gateways import new_peer
 from qlop.guest_programs import vpn as program
 from qlop.manifest.load import load
 from qlop.model.features.files import DesiredFile, with_mark

@@ -12,8 +12,8 @@ from qlop.features.software.run.guest_runs import GuestRunner
 from qlop.features.software.run.run_records import RunReader, parse_records
 from qlop.journal import run_output
 from qlop.model.guest.guest_run import RunKind, RunState
-from qlop.model.history.folds.software_fold import place_of
-from qlop.pve.calls.software_scripts import HOME, RECORDS
+from qlop.model.history.folds.software import place_of
+from qlop.pve.calls.software import HOME, RECORDS
 from qlop.secrets.store import SecretStore
 from tests import builders as b
 from tests.features.software.test_run_scripts import script

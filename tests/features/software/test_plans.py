@@ -18,7 +18,7 @@ from qlop.model.guest.guest_run import GuestRun, GuestRuns, RunKind, RunState
 from qlop.model.guest.health import Condition
 from qlop.model.guest.impact import Impact
 from qlop.model.history.folds.fold import fold
-from qlop.model.history.folds.software_fold import run_id
+from qlop.model.history.folds.software import run_id
 from qlop.model.history.records import (
     Dispatched,
     Finished,

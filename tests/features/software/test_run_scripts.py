@@ -17,16 +17,16 @@ from qlop.model.action.action import ProvisionGuest
 from qlop.model.features.software import DesiredProvision
 from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.guest_run import GuestRun, RunKind, RunState
-from qlop.model.history.folds.software_fold import run_id
+from qlop.model.history.folds.software import run_id
 from qlop.model.ids import GuestName
-from qlop.pve.calls import software_scripts
+from qlop.pve.calls import software
 from tests import builders as b
 from tests.e2e.served import wait_until
 from tests.packaging.machine import HAS_SYSTEMD, booted
 
 pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.timeout(300)]
 
-START = software_scripts.upload_command(is_first=True, is_last=True)
+START = software.upload_command(is_first=True, is_last=True)
 RUN = ProvisionGuest(
     subject=GuestName("web"),
     vmid=b.WEB_VMID,
@@ -95,17 +95,15 @@ def start(machine: Machine, action: ProvisionGuest, **secrets: str) -> GuestRun 
     intended = b.intended(action=f"web/provision/{uuid.uuid4().hex}")
     if status := machine.run(START, stdin=archive(action, intended, secrets).encode()).status:
         return status
-    wait_until(
-        lambda: run_id(intended).encode() in machine.run(["cat", software_scripts.RECORDS]).out
-    )
-    return parse_records(machine.sh(f"cat {software_scripts.RECORDS}"))[action.run]
+    wait_until(lambda: run_id(intended).encode() in machine.run(["cat", software.RECORDS]).out)
+    return parse_records(machine.sh(f"cat {software.RECORDS}"))[action.run]
 
 
 def run(machine: Machine, action: ProvisionGuest, **secrets: str) -> GuestRun:
     assert isinstance(start(machine, action, **secrets), GuestRun)
-    return parse_records(
-        machine.sh(f"flock {software_scripts.HOME}/lock cat {software_scripts.RECORDS}")
-    )[action.run]
+    return parse_records(machine.sh(f"flock {software.HOME}/lock cat {software.RECORDS}"))[
+        action.run
+    ]
 
 
 def test_failed_script_is_reported_without_its_secret_and_can_be_undone(machine: Machine) -> None:
@@ -126,14 +124,14 @@ def test_failed_script_is_reported_without_its_secret_and_can_be_undone(machine:
 def test_runs_end_in_time_and_never_overlap(machine: Machine) -> None:
     late = run(machine, replace(script("sleep 600"), timeout_s=1))
     assert late.error == "it did not end within 1 s"
-    assert start(machine, replace(script("true"), after="0" * 16)) == software_scripts.CONFLICT
+    assert start(machine, replace(script("true"), after="0" * 16)) == software.CONFLICT
     assert run(machine, script("setsid sleep 600 &")).state is RunState.SUCCEEDED
 
     running = start(machine, script("sleep 600"))
 
     assert isinstance(running, GuestRun)
     assert running.id in machine.sh(f"cat /proc/{running.pid}/cmdline")
-    assert start(machine, script("true")) == software_scripts.CONFLICT
+    assert start(machine, script("true")) == software.CONFLICT
 
 
 def test_check_counts_differences_and_changes_nothing(machine: Machine) -> None:
@@ -219,7 +217,7 @@ def test_playbook_needs_neither_space_nor_programs_in_run(machine: Machine) -> N
 
     assert (found.error, found.changes) == ("", 2)
     assert machine.sh("cat /srv/hello; wc -c < /srv/copy") == f"hello\n{26 * 2**20}\n"
-    assert machine.sh(f"find /run {software_scripts.HOME} -name 'qlop-run.*' -o -name work") == ""
+    assert machine.sh(f"find /run {software.HOME} -name 'qlop-run.*' -o -name work") == ""
 
 
 def test_run_with_incomplete_files_is_not_started(machine: Machine) -> None:
@@ -238,16 +236,14 @@ def test_second_start_of_a_run_does_nothing(machine: Machine) -> None:
     machine.run(["sh", "-c", 'sh /srv/run.sh "$(cat /srv/private)"'])
 
     assert (done.state, machine.sh("cat /srv/runs")) == (RunState.SUCCEEDED, "run\n")
-    assert parse_records(machine.sh(f"cat {software_scripts.RECORDS}")) == {
-        RunKind.PROVISION: done
-    }
+    assert parse_records(machine.sh(f"cat {software.RECORDS}")) == {RunKind.PROVISION: done}
 
 
 def test_run_is_not_restarted_with_the_services(tmp_path: Path) -> None:
     """After an update of libc, Ubuntu's needrestart restarts all services with one command."""
     intended = b.intended()
     restart = f"systemctl restart qlop-run-{run_id(intended)}.service systemd-journald.service"
-    holds_lock = f"! flock -n {software_scripts.HOME}/lock true"
+    holds_lock = f"! flock -n {software.HOME}/lock true"
     job = f"echo run >> /srv/runs; {restart if HAS_SYSTEMD else 'true'} || true; {holds_lock}"
     with booted(tmp_path / "machine") as guest:
         guest.path("/srv/archive").write_text(archive(script(job), intended, {}))
@@ -255,7 +251,7 @@ def test_run_is_not_restarted_with_the_services(tmp_path: Path) -> None:
             f"{'' if HAS_SYSTEMD else 'rmdir /run/systemd/system'}\n{shlex.join(START)} < /srv/archive"
         )
         wait_until(lambda: guest.path("/srv/runs").exists())
-        read = f"flock {software_scripts.HOME}/lock cat {software_scripts.RECORDS}"
+        read = f"flock {software.HOME}/lock cat {software.RECORDS}"
         wait_until(lambda: " running " not in guest.run(read))
 
         assert parse_records(guest.run(read))[RunKind.PROVISION].state is RunState.SUCCEEDED

@@ -13,7 +13,7 @@ from qlop.model.ids import NodeName, StorageId
 from qlop.model.observed.state import BackupContent, Observed
 from qlop.model.reading import Known
 from qlop.model.units import GIB
-from qlop.pve.parsers.parse_backup_content import parse_backup_config
+from qlop.pve.parsers.parse_archives import parse_backup_config
 from tests import builders as b
 from tests.planner import planning
 

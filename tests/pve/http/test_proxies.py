@@ -7,15 +7,15 @@ from http import HTTPStatus
 import pytest
 
 from qlop.ports import ErrorKind, PortError, Upload
-from qlop.pve.calls import image_calls
+from qlop.pve.calls import images
 from tests.pve.http.https_server import Answer, make_certificate, serving
 from tests.pve.http.test_client import BOTH, MUTATION, READ, REFUSED, always, client, settings
 
 pytestmark = pytest.mark.real
 
 SIGNED = (("Server", "pve-api-daemon/3.0"),)
-SIZE = image_calls.head("pve1", "https://images.example/a.iso")
-UPLOAD = image_calls.upload("pve1", "local:iso/a.iso", Upload(size=1, parts=lambda: [b"a"]))
+SIZE = images.head("pve1", "https://images.example/a.iso")
+UPLOAD = images.upload("pve1", "local:iso/a.iso", Upload(size=1, parts=lambda: [b"a"]))
 
 
 def error(status, body=b"", reason=None, headers=()):

@@ -4,7 +4,7 @@ import pytest
 
 from qlop.model.subject import Subject, SubjectKind
 from qlop.ports import Json
-from qlop.pve.parsers.parse_backup_job import parse_job
+from qlop.pve.parsers.parse_backups import parse_job
 
 BASE: dict[str, Json] = {"id": "qlop-web", "schedule": "2:30"}
 DEFAULTS = {"schedule": "2:30", "enabled": "1", "repeat-missed": "0"}

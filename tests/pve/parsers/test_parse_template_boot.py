@@ -5,7 +5,7 @@ import json
 import pytest
 
 from qlop.model.features.templates import TEST_KEY, BootReport
-from qlop.pve.parsers.parse_template_boot import parse_boot_report
+from qlop.pve.parsers.parse_templates import parse_boot_report
 
 REPORT = f"""== result
 {{"v1": {{"datasource": "DataSourceNoCloud [seed=/dev/sr0]", "errors": []}}}}

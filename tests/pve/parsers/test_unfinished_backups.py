@@ -3,7 +3,7 @@
 from qlop.model.ids import NodeName, StorageId
 from qlop.model.reading import Known
 from qlop.ports import Json
-from qlop.pve.parsers import parse, parse_backup_archives, parse_site
+from qlop.pve.parsers import parse, parse_archives, parse_site
 
 NODE, PBS = NodeName("pve1"), StorageId("pbs")
 DONE: dict[str, Json] = {
@@ -23,7 +23,7 @@ RUNNING = DONE | {
 
 
 def test_unfinished_backup_is_in_no_list_of_backups() -> None:
-    for parser in (parse.parse_backups, parse_backup_archives.parse_archives):
+    for parser in (parse.parse_backups, parse_archives.parse_archives):
         found = parser([DONE, RUNNING], NODE, PBS, verifies=True)
 
         assert isinstance(found, Known)

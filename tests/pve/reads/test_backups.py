@@ -9,8 +9,8 @@ from qlop.model.ids import NodeName, StorageId, VmId
 from qlop.model.observed.node import ObservedNode, ObservedStorage
 from qlop.model.reading import Known, Unknown
 from qlop.ports import ErrorKind, Json, PortError, PveCall
+from qlop.pve.reads.archives import BackupReader
 from qlop.pve.reads.assemble import Overview
-from qlop.pve.reads.backups import BackupReader
 from qlop.pve.reads.limits import ObserverLimits
 
 NOW = datetime(2026, 11, 24, 8, 0, tzinfo=UTC)

@@ -85,10 +85,12 @@ def apply(
         )
     else:
         terminal.show(result_lines(result))
-        if result.last and (guests := new_guests.running(result.last, result.were_absent)):
+        if result.last and (guests := new_guests.running_guests(result.last, result.were_absent)):
             terminal.show_note("Waiting until the new guests have booted. Ctrl-C ends only this.")
             with contextlib.suppress(KeyboardInterrupt):
-                terminal.show(map(line, asyncio.run(new_guests.describe(settings.api, guests))))
+                terminal.show(
+                    map(line, asyncio.run(new_guests.describe_new_guests(settings.api, guests)))
+                )
     return EXIT_CODES[result.state]
 
 

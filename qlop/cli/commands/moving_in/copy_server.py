@@ -11,9 +11,9 @@ from typing import Annotated
 import typer
 
 from qlop.audit_trail.writer import Trail
+from qlop.cli.commands.features.drain import drain
+from qlop.cli.commands.features.dumps import Confirm
 from qlop.cli.commands.moving_in import permission, records, server_guest
-from qlop.cli.commands.nodes import drain
-from qlop.cli.commands.recovery.restore_dump import Confirm
 from qlop.cli.support import options, terminal
 from qlop.cli.support.order_options import OrderOptions
 from qlop.cli.support.terminal import CommandError

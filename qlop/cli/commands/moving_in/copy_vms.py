@@ -13,9 +13,9 @@ from pydantic import ValidationError
 
 from qlop.audit_trail.recorded_api import RecordedApi
 from qlop.audit_trail.writer import Trail
+from qlop.cli.commands.features.dumps import Confirm
 from qlop.cli.commands.moving_in import permission, records
 from qlop.cli.commands.moving_in.copy_server import say
-from qlop.cli.commands.recovery.restore_dump import Confirm
 from qlop.cli.support import options, read_cluster
 from qlop.cli.support.order_options import OrderOptions
 from qlop.cli.support.terminal import CommandError

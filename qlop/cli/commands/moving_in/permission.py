@@ -2,7 +2,7 @@
 
 import signal
 
-from qlop.cli.commands.nodes import drain_progress
+from qlop.cli.commands.features.drain import progress
 from qlop.cli.support import daemon_client, options, order_options, terminal
 from qlop.cli.support.order_options import OrderOptions
 from qlop.moving_in.failure import CopyError
@@ -17,7 +17,7 @@ def check_daemon(given: OrderOptions) -> None:
     check_no_freeze(given)
     if daemon_client.ask(options.socket_of(given.config, given.overrides), "orders") is None:
         raise CopyError("No daemon is running. Start it: `systemctl start qlop`.")
-    status = drain_progress.daemon_status(given)
+    status = progress.daemon_status(given)
     if status.stalled or not status.acting:
         raise CopyError(
             f"qlop may not change anything now: {status.stalled or 'the daemon runs with --dry-run'}."

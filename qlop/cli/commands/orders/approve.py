@@ -242,7 +242,7 @@ def _start(option: str, at: str, now: datetime) -> datetime:
     Raises:
         typer.BadParameter: if it is invalid or in the past.
     """
-    found = typed_time.parse(option, at, next_after=now)
+    found = typed_time.parse_time(option, at, next_after=now)
     if found <= now:
         raise typer.BadParameter(f"{option} {at}: this time is in the past")
     return found

@@ -6,7 +6,7 @@ from typing import Annotated
 
 import typer
 
-from qlop.cli.commands.nodes import drain
+from qlop.cli.commands.features.drain import drain
 from qlop.cli.support import options, order_options, terminal, typed_name
 from qlop.cli.support.order_options import OrderOptions, State
 from qlop.cli.support.terminal import CommandError

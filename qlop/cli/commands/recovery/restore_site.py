@@ -96,7 +96,7 @@ def restore_site(
     settings = options.settings_of(given.config, given.overrides)
     wishes = Wishes(
         node=NodeName(site.node) if site.node else None,
-        at=None if at is None else typed_time.parse("--at", at),
+        at=None if at is None else typed_time.parse_time("--at", at),
         storage=storage,
         with_dumps=site.dumps,
         ignores_unreadable=site.ignores_unreadable,

@@ -39,7 +39,7 @@ def status(
             raise typer.BadParameter("--watch can't be used with --unmanaged, --fresh or --json")
         socket = options.socket_of(config, overrides)
         with contextlib.suppress(KeyboardInterrupt):
-            status_watch.watch(lambda: daemon_client.ask(socket, *path))
+            status_watch.watch_status(lambda: daemon_client.ask(socket, *path))
         return 0
     reply, code = None, 0
     if not fresh:

@@ -25,7 +25,7 @@ PAUSE_S = 1
 NewGuest = tuple[DesiredGuest, NodeName, VmId]
 
 
-def running(last: CycleResult, were_absent: Collection[GuestName]) -> list[NewGuest]:
+def running_guests(last: CycleResult, were_absent: Collection[GuestName]) -> list[NewGuest]:
     """Return the first new guests that run, and that can tell their address."""
     wanted = last.source.desired.guests if last.source is not None else {}
     return [
@@ -43,7 +43,7 @@ def _can_tell(want: DesiredGuest) -> bool:
     return isinstance(source, ArchiveSource) and source.image is not None and bool(want.nics)
 
 
-async def describe(settings: ApiSettings, guests: Collection[NewGuest]) -> list[str]:
+async def describe_new_guests(settings: ApiSettings, guests: Collection[NewGuest]) -> list[str]:
     """Return a line for each guest. Wait until it has booted, and reports an address."""
     with contextlib.closing(ProxmoxerApi(settings)) as api:
         return await asyncio.gather(*(_describe(api, *guest) for guest in guests))

@@ -39,7 +39,7 @@ def read(
         CommandError: if there is none, or the cluster could not be read.
         typer.BadParameter: if ``at`` is not a time.
     """
-    until = None if at is None else typed_time.parse("--at", at)
+    until = None if at is None else typed_time.parse_time("--at", at)
 
     def read_backups() -> CycleResult:
         return read_cluster.read_more(
@@ -53,7 +53,7 @@ def read(
     replica = restore_orders.wanted_guest(seen, guest).replica
     if replica not in seen.source.history.vanished and restore_orders.is_missing(seen, guest):
         terminal.show_note(f"{guest} is missing. qlop first records that in its journal.")
-        record_missing.record(settings, replica)
+        record_missing.record_missing(settings, replica)
         seen = read_backups()
     chosen = restore_orders.choose(
         seen, restore_orders.wanted_guest(seen, guest), until, ignores=ignores

@@ -18,7 +18,7 @@ PATIENCE_S: Final = 60.0
 """A daemon reads the cluster at least once in this time, unless its interval was raised."""
 
 
-def record(settings: Settings, replica: ReplicaId) -> None:
+def record_missing(settings: Settings, replica: ReplicaId) -> None:
     """Wait until the daemon has recorded the guest. Without one, run cycles that change nothing."""
     end_s = time.monotonic() + PATIENCE_S
     if daemon_client.ask(settings.socket_file, "time-zone") is None:

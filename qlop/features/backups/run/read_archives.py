@@ -17,10 +17,10 @@ from qlop.model.observed.state import ObservedTask
 from qlop.model.reading import Known, Reading, Unknown
 from qlop.ports import PveApi
 from qlop.pve.calls import read_calls
-from qlop.pve.parsers import parse_backup_archives
+from qlop.pve.parsers import parse_archives
 from qlop.pve.reads import api_reads
+from qlop.pve.reads.archives import VERIFYING
 from qlop.pve.reads.assemble import Overview
-from qlop.pve.reads.backups import VERIFYING
 
 TIMEOUT_S = 30.0
 """The timeout of pveproxy for requests to other nodes."""
@@ -130,7 +130,7 @@ class ArchiveReader:
         nodes = sorted(overview.online)
         encrypting, lists, zones = await asyncio.gather(
             api_reads.ask(
-                self._api, read_calls.storages(), parse_backup_archives.parse_encrypting, TIMEOUT_S
+                self._api, read_calls.storages(), parse_archives.parse_encrypting, TIMEOUT_S
             ),
             asyncio.gather(*(self._archives(store) for store in stores)),
             asyncio.gather(
@@ -138,7 +138,7 @@ class ArchiveReader:
                     api_reads.ask(
                         self._api,
                         read_calls.node_time(node),
-                        parse_backup_archives.parse_zone,
+                        parse_archives.parse_zone,
                         TIMEOUT_S,
                     )
                     for node in nodes
@@ -157,7 +157,7 @@ class ArchiveReader:
 
     async def _archives(self, store: ObservedStorage) -> Known[tuple[Archive, ...]] | Unknown:
         parse_answer = partial(
-            parse_backup_archives.parse_archives,
+            parse_archives.parse_archives,
             node=store.node,
             storage=store.storage,
             verifies=store.plugin in VERIFYING,
@@ -173,7 +173,7 @@ class ArchiveReader:
                 api_reads.ask(
                     self._api,
                     read_calls.prune_preview(store.node, asked),
-                    parse_backup_archives.parse_pruned,
+                    parse_archives.parse_pruned,
                     PREVIEW_TIMEOUT_S,
                 )
                 for store in stores

@@ -11,7 +11,7 @@ from qlop.model.observed.state import BackupContent
 from qlop.model.reading import Known, Reading, Unknown
 from qlop.ports import PveApi
 from qlop.pve.calls import read_calls
-from qlop.pve.parsers import parse_backup_content
+from qlop.pve.parsers import parse_archives
 from qlop.pve.reads import api_reads
 from qlop.pve.reads.assemble import Overview
 
@@ -68,12 +68,12 @@ class BackupContentReader:
             if store.storage != storage:
                 continue
             call = read_calls.backup_config(store.node, volume)
-            parse = partial(parse_backup_content.parse_backup_config, kind)
+            parse = partial(parse_archives.parse_backup_config, kind)
             reading = await api_reads.ask(self._api, call, parse, TIMEOUT_S)
             if isinstance(reading, Known):
                 call = read_calls.backup_size(store.node, volume)
                 size = await api_reads.ask(
-                    self._api, call, parse_backup_content.parse_data_bytes, TIMEOUT_S
+                    self._api, call, parse_archives.parse_data_bytes, TIMEOUT_S
                 )
                 content = BackupContent(
                     kind=kind,

@@ -82,7 +82,7 @@ def _verdict(
     if certificate and certificate.is_outage:
         # A new certificate is loaded only with the new configuration.
         return certificate if isinstance(own, Converged) else own
-    if held := request_holds.hold_of(builder, balancer, route.service):
+    if held := request_holds.request_hold(builder, balancer, route.service):
         return held
     outside = (want for want in wants if not _has_joined(slots[want.name]))
     starting = (want for want in outside if readiness_of(builder, want)[0] is Condition.UNKNOWN)
@@ -102,7 +102,9 @@ def _verdict(
         return Held(reason=Hold.UNHEALTHY, message=f"{name} is unhealthy: {why}.", remedy=remedy)
     if balancer.written_port(route.service) not in {None, route.port}:
         return own
-    return certificate or Converged(note=states + request_holds.note(balancer, route.service))
+    return certificate or Converged(
+        note=states + request_holds.request_note(balancer, route.service)
+    )
 
 
 def _disagreement(

@@ -9,14 +9,14 @@ from qlop.model.features.balancer import REQUEST_S, RequestResult, RouteAnswer, 
 from qlop.model.ids import ServiceName
 from qlop.model.verdict import Held, Hold
 
-REPLAN_AFTER = timedelta(seconds=3)
+NEXT_REQUEST_AFTER = timedelta(seconds=3)
 
 _OWN_CHECK = "add an `http` health check on publish.port, with a path that works"
 _MAY_WORK = frozenset({RequestResult.NO_ANSWER, RequestResult.NOT_UNDERSTOOD})
 """Other requests may get a good answer, so these results are no outage."""
 
 
-def note(balancer: BalancerGuest, service: ServiceName) -> str:
+def request_note(balancer: BalancerGuest, service: ServiceName) -> str:
     """Return the end of the note of a converged route, empty unless its request proves nothing."""
     answer = balancer.answers.get(service)
     if answer is None or answer.result is not RequestResult.UNKNOWN:
@@ -25,14 +25,16 @@ def note(balancer: BalancerGuest, service: ServiceName) -> str:
     return f"; unknown whether requests of users work, because the test request {got}"
 
 
-def hold_of(builder: PlanBuilder, balancer: BalancerGuest, service: ServiceName) -> Held | None:
+def request_hold(
+    builder: PlanBuilder, balancer: BalancerGuest, service: ServiceName
+) -> Held | None:
     """Return the hold of a route whose request has failed, else None."""
     guest = balancer.want.name
     answer, request = balancer.answers.get(service), balancer.request(service)
     if answer is None or request is None or not answer.has_failed:
         return None
     if not answer.is_repeated:
-        builder.replan_at(builder.source.now + REPLAN_AFTER)
+        builder.replan_at(builder.source.now + NEXT_REQUEST_AFTER)
         message = f"A test request through {guest} has failed. qlop tries again."
         return Held(reason=Hold.ROLLOUT, message=message, remedy="No action needed.")
     problem, remedy = _explained(guest, request, answer)

@@ -11,7 +11,7 @@ from qlop.model.ids import ServiceName, VmId
 from qlop.model.pauses import grown
 from qlop.model.reading import Known, Reading, Unknown
 from qlop.ports import Clock, PortError, PveApi
-from qlop.pve.calls import balancer_socket
+from qlop.pve.calls import balancer
 from qlop.pve.reads import guest_agent
 
 PERIOD = timedelta(seconds=30)
@@ -86,7 +86,7 @@ class BalancerReader:
 
     async def _read(self, question: BalancerQuestion) -> Reading[ObservedBalancer]:
         vm = question.node, question.vmid
-        command = balancer_socket.read_command(question.certificates, question.requests)
+        command = balancer.read_command(question.certificates, question.requests)
         pauses_s = (grown(POLL_S, POLL_MAX_S, times) for times in count())
         try:
             async with asyncio.timeout(DEADLINE_S):
@@ -97,4 +97,4 @@ class BalancerReader:
         except TimeoutError:
             return Unknown(f"no answer in {DEADLINE_S:.0f} s")
         assert result is not None, "the pauses have no end"
-        return balancer_socket.parse_balancer(result, question.requests)
+        return balancer.parse_balancer(result, question.requests)

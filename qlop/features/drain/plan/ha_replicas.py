@@ -11,7 +11,7 @@ from qlop.model.features.drain import UnplacedGuest
 from qlop.model.observed.state import Observed, ObservedGuest
 
 
-def at_risk(moves: Iterable[Move], observed: Observed) -> Iterator[UnplacedGuest]:
+def replicas_at_risk(moves: Iterable[Move], observed: Observed) -> Iterator[UnplacedGuest]:
     """Yield the guests that no rule keeps on the nodes of their replication jobs."""
     for move in moves:
         guest = move.guest

@@ -32,7 +32,7 @@ def open_moves(builder: PlanBuilder) -> list[Move]:
         one
         for one in source.observed.guests.values()
         if one.vmid in homes or one.node in drained
-        if one.node not in drained or not runner.stays(builder, one)
+        if one.node not in drained or not runner.runner_stays(builder, one)
     )
     moves, found = [], moves_of(builder, guests)
     _mark_single_moves(builder, found, homes)

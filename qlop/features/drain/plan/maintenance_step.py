@@ -40,7 +40,7 @@ def step_of(source: PlanInput, plan: Plan, node: NodeName) -> MaintenanceStep:
         targets=planned,
         warnings=tuple(
             f"{one.message} {one.remedy}"
-            for one in ha_replicas.at_risk(
+            for one in ha_replicas.replicas_at_risk(
                 (move for move in moves if move.is_moved_by_ha), source.observed
             )
         ),

@@ -120,7 +120,7 @@ def _failure(
             for move, demand in demands.items()
             if demand.space and all(demand.space_on.values())
         ),
-        without_ha_rule=tuple(ha_replicas.at_risk(moves, builder.source.observed)),
+        without_ha_rule=tuple(ha_replicas.replicas_at_risk(moves, builder.source.observed)),
         is_proven=placed.is_proven,
     )
 

@@ -164,7 +164,7 @@ def _hardware_hold(builder: PlanBuilder, move: Move) -> Held | None:
         )
     if held := device_check.tie_hold(move.want, guest, have):
         return replace(held, reason=Hold.DRAIN)
-    if held := unmovable_disks.hold(guest, observed, move.check.in_snapshots):
+    if held := unmovable_disks.unmovable_disks_hold(guest, observed, move.check.in_snapshots):
         return replace(held, reason=Hold.DRAIN)
     if move.check.companions and not move.is_moved_by_ha:
         return blocked(

@@ -82,7 +82,7 @@ def _drain(builder: PlanBuilder, node: NodeName, moves: Sequence[Move]) -> NodeD
         state, warning = _state(builder, node, moves, guests)
     if state is DrainState.DRAINED:
         ceph = "Ceph must be healthy before a reboot: `ceph status`." * has_ceph_storage(source)
-        warning = " ".join(filter(None, (runner.note(builder, node), warning, ceph)))
+        warning = " ".join(filter(None, (runner.runner_note(builder, node), warning, ceph)))
     return NodeDrain(
         node=node,
         state=state,

@@ -16,7 +16,7 @@ def is_runner(builder: PlanBuilder, guest: ObservedGuest) -> bool:
     return bridges == {network.bridge} and not power.is_ha_managed(guest)
 
 
-def stays(builder: PlanBuilder, guest: ObservedGuest) -> bool:
+def runner_stays(builder: PlanBuilder, guest: ObservedGuest) -> bool:
     """Return whether a guest is the runner, and no other node has its bridge."""
     network = builder.source.desired.cluster.test_network
     if network is None or not is_runner(builder, guest):
@@ -27,7 +27,7 @@ def stays(builder: PlanBuilder, guest: ObservedGuest) -> bool:
     )
 
 
-def note(builder: PlanBuilder, node: NodeName) -> str:
+def runner_note(builder: PlanBuilder, node: NodeName) -> str:
     """Return a sentence about the runner if it is on a drained node, else an empty text."""
     network = builder.source.desired.cluster.test_network
     guest = builder.source.observed.guests.get(network.runner) if network is not None else None

@@ -35,6 +35,6 @@ class NodeLimitReader:
     async def read(self, now: datetime) -> None:
         """Read the rules now."""
         self._tried_at = now
-        rules = await ha_rules.read(self._api, TIMEOUT_S)
+        rules = await ha_rules.read_ha_rules(self._api, TIMEOUT_S)
         if isinstance(rules, Known):
             self.found, self.read_at = rules.value, {Fact.HA_RULES: now}

@@ -143,7 +143,9 @@ class DumpFolder:
         """Describe the new dump, and give it its name."""
         sums = "".join(f"{file.sha256}  {file.name}\n" for file in dump.files)
         await self._write(f"{path}/{CHECKSUMS}", sums.encode())
-        await self._write(f"{path}/{by_hand.FILE}", by_hand.commands(dump).encode())
+        await self._write(
+            f"{path}/{by_hand.RESTORE_SCRIPT}", by_hand.restore_commands(dump).encode()
+        )
         await self._write(f"{path}/{DESCRIPTION}", _description(dump))
         await self.storage.rename(path, self.path_of(dump))
 
@@ -232,7 +234,7 @@ class DumpFolder:
     async def _described(self, path: str) -> StoredDump | None:
         try:
             async with self.storage.open(f"{path}/{DESCRIPTION}") as file:
-                text = await limit.whole(
+                text = await limit.read_whole(
                     parts_of(file), f"{self.storage.title}/{path}/{DESCRIPTION}"
                 )
         except PortError as error:

@@ -8,11 +8,11 @@ from qlop.features.dumps.run.mariadb import mariadb_scripts
 from qlop.features.dumps.run.mariadb.mariadb_tables import quoted
 from qlop.model.features.dumps import DatabaseEngine, StoredDump
 
-FILE: Final = "restore.sh"
+RESTORE_SCRIPT: Final = "restore.sh"
 _START: Final = f"""\
 #!/bin/bash
 # Restores this dump without qlop. Run it as root on the database server:
-#     bash {FILE} /path/to/offline.key
+#     bash {RESTORE_SCRIPT} /path/to/offline.key
 # It needs age and zstd. It stops if a database already exists.
 # To restore only some databases, delete the lines of the others in a copy of this folder.
 set -euo pipefail
@@ -42,7 +42,7 @@ packet=$(sql -Ne 'SELECT @@global.max_allowed_packet')
 """
 
 
-def commands(dump: StoredDump) -> str:
+def restore_commands(dump: StoredDump) -> str:
     """Return a script of bash that restores all accounts and databases of ``dump``."""
     accounts = f"accounts() {{ decrypt {shlex.quote(dump.accounts.name)}; }}"
     steps = _postgresql if dump.engine is DatabaseEngine.POSTGRESQL else _mariadb

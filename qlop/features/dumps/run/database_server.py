@@ -204,7 +204,9 @@ async def exchange(shell: GuestShell, script: str, *arguments: str, feed: Feed) 
             process.end_input()
 
         async def receive() -> bytes:
-            return await limit.whole(output_of(process, LONGEST_S), "An SQL script or its output")
+            return await limit.read_whole(
+                output_of(process, LONGEST_S), "An SQL script or its output"
+            )
 
         _, output = await together(send(), receive())
         return replace(await process.wait(), output=output.decode(errors="surrogateescape"))

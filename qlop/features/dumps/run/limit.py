@@ -15,7 +15,7 @@ def check_size(size: int, what: str) -> None:
         raise DumpError(f"{what} is larger than {TEXT_BYTES_MAX >> 20} MiB, the limit of qlop.")
 
 
-async def whole(parts: AsyncIterator[bytes], what: str) -> bytes:
+async def read_whole(parts: AsyncIterator[bytes], what: str) -> bytes:
     """Return all parts. Reading ends with ``DumpError`` as soon as they are too long."""
     text = bytearray()
     async for part in parts:

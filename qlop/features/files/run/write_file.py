@@ -6,7 +6,7 @@ from secrets import token_hex
 from qlop.model.action.action import WriteFile
 from qlop.model.features.files import with_mark, with_secrets
 from qlop.ports import ErrorKind, PortError
-from qlop.pve.calls import file_script
+from qlop.pve.calls import files
 from qlop.pve.reads.guest_agent import SENT, GuestAgent, error_text
 from qlop.secrets.store import SecretStore
 
@@ -29,7 +29,7 @@ async def write_file(agent: GuestAgent, action: WriteFile, secrets: SecretStore)
     values = {secret: secrets.reveal(secret) for secret in file.secrets}
     data = with_secrets(file, values, token_hex(16)) if values else with_mark(file)
     result = await agent.run(
-        file_script.command_for(action),
+        files.command_for(action),
         timeout_s=INSTALL_S if file.prepare else WRITE_S,
         stdin=b64encode(data).decode(),
     )

@@ -11,7 +11,7 @@ from qlop.model.features.firewall import ProbePath
 from qlop.model.guest.health import Answer, Reply, TcpCheck
 from qlop.ports import Clock, PathProber, Prober, PveApi
 from qlop.pve.reads.guest_prober import GuestProber
-from qlop.remote import firewall_probe
+from qlop.remote import tcp_probe
 from qlop.settings.connections import ProbeSshSettings, SimulatedNetworkSettings
 
 TEXT_MAX = 300
@@ -36,7 +36,7 @@ class SiteProber(PathProber):
             TcpCheck(port=path.port, timeout=timedelta(seconds=self.timeout_s)),
         )
         if place.ssh is not None:
-            answer = await firewall_probe.probe(
+            answer = await tcp_probe.probe(
                 self.ssh, place.ssh, (path.address, path.port), self.timeout_s
             )
         elif place.guest is not None:

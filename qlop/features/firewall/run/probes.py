@@ -11,7 +11,7 @@ from qlop.ports import Clock, PathProber
 PAUSE = timedelta(seconds=10)
 
 
-async def run(
+async def run_probes(
     access: Callable[[], Sequence[AccessStatus]],
     history: Callable[[], History],
     prober: PathProber,

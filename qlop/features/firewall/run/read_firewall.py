@@ -8,7 +8,6 @@ from collections.abc import AsyncIterator, Mapping
 from datetime import datetime
 from ipaddress import ip_address, ip_network
 
-from qlop.features.firewall.run import firewall_calls as calls
 from qlop.model.cluster_object import COMMENT, ObservedObject
 from qlop.model.features.firewall import (
     FirewallQuestion,
@@ -21,6 +20,7 @@ from qlop.model.features.firewall import (
 )
 from qlop.model.ids import NodeName
 from qlop.ports import ErrorKind, PortError, PveApi, PveCall
+from qlop.pve.calls import firewall as calls
 from qlop.pve.parsers.payload import FormatError, row_of, rows_of, text
 
 LOG_LINES_MAX = 1_000_000

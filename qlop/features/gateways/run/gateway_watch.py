@@ -79,7 +79,7 @@ class GatewayWatch:
     async def _read(
         self, kind: GatewayKind, guest: SubjectStatus | None
     ) -> Reading[GatewayReport]:
-        from qlop.features.gateways.run.parse_gateway import parse_report  # noqa: PLC0415 - most sites have none
+        from qlop.pve.parsers.parse_gateways import parse_report  # noqa: PLC0415 - most sites have none
 
         if guest is None or guest.vmid is None or guest.node is None:
             return Absent()

@@ -32,7 +32,7 @@ def _report(view: View, kind: str) -> Answer:
         raise NoAnswerError(503)
     found = [one for one in view.status.gateways if one.kind.value == kind]
     if kind == "waf":
-        return waf.document(found), [*waf.lines(found, view.status.zone)]
+        return waf.waf_document(found), [*waf.waf_lines(found, view.status.zone)]
     return vpn.document(found, view.now), [*vpn.lines(found, view.now, view.status.zone)]
 
 

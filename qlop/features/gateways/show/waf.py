@@ -10,7 +10,7 @@ from qlop.text.json_value import Plain, json_value
 from qlop.text.line import Line, Span, Tone, line, table
 
 
-def lines(gateways: Sequence[GatewayStatus], zone: str) -> Iterator[Line]:
+def waf_lines(gateways: Sequence[GatewayStatus], zone: str) -> Iterator[Line]:
     """Yield the state of each guest, and one table for all of them."""
     if not gateways:
         yield line("No service has a web application firewall. Add `waf: report` to `publish`.")
@@ -40,7 +40,7 @@ def lines(gateways: Sequence[GatewayStatus], zone: str) -> Iterator[Line]:
     yield line("If a row is a false alarm, add its rule, path and field to `waf.exceptions`.")
 
 
-def document(gateways: Sequence[GatewayStatus]) -> Plain:
+def waf_document(gateways: Sequence[GatewayStatus]) -> Plain:
     """Return the same for JSON."""
     return {
         "guests": [*map(summary_document, gateways)],

@@ -19,7 +19,8 @@ from qlop.model.history.records import AnyIntended, ObjectIntended
 from qlop.model.ids import NodeName, StorageId, SubjectId, Upid
 from qlop.model.plan.plan import PlannedObject
 from qlop.ports import Clock, ErrorKind, Method, PortError, PveApi, PveCall, Upload
-from qlop.pve.calls import image_calls, read_calls
+from qlop.pve.calls import images as image_calls
+from qlop.pve.calls import read_calls
 from qlop.pve.parsers.parse_images import (
     parse_appliances,
     parse_architecture,

@@ -13,7 +13,7 @@ from qlop.model.ids import ObjectId
 from qlop.model.reading import Known, Unknown
 from qlop.model.subject import SubjectKind
 from qlop.ports import PveApi
-from qlop.pve.calls import object_calls, read_calls
+from qlop.pve.calls import objects, read_calls
 from qlop.pve.parsers import parse, parse_objects
 from qlop.pve.reads import api_reads
 
@@ -65,5 +65,5 @@ class ObjectReader:
         lacking = parse_objects.missing_privilege(kind, given.value)
         if lacking:
             return Unknown(f"the token lacks {lacking}")
-        call, parse_answer = object_calls.listing(kind), partial(parse_objects.parse_objects, kind)
+        call, parse_answer = objects.listing(kind), partial(parse_objects.parse_objects, kind)
         return await api_reads.ask(self._api, call, parse_answer, TIMEOUT_S)

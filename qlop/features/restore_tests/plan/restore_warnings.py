@@ -13,7 +13,7 @@ from qlop.model.guest.device import is_local_path
 from qlop.model.observed.state import BackupContent, ObservedGuest
 
 
-def warn(builder: PlanBuilder) -> None:
+def warn_of_unrestorable(builder: PlanBuilder) -> None:
     """Add the warnings of all guests whose service has backups or a restore test."""
     desired = builder.source.desired
     tested = {service for test in desired.restore_tests for service in test.services}

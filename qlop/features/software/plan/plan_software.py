@@ -19,7 +19,7 @@ from qlop.model.features.software import DesiredProvision
 from qlop.model.guest import agent_limits
 from qlop.model.guest.guest import Power
 from qlop.model.guest.guest_run import RunKind
-from qlop.model.history.folds.software_fold import EXPECTS_RUN
+from qlop.model.history.folds.software import EXPECTS_RUN
 from qlop.model.ids import GuestName, ObjectId
 from qlop.model.plan.questions import Questions
 from qlop.model.subject import Subject, SubjectKind

@@ -16,7 +16,7 @@ from qlop.model.features.software import UPDATE_TIMEOUT
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.guest_run import GuestRuns, RunKind, RunPlace, RunState
 from qlop.model.guest.impact import Impact
-from qlop.model.history.folds import software_fold
+from qlop.model.history.folds import software
 from qlop.model.history.records import EXPECTS_SNAPSHOT
 from qlop.model.history.trial import TrialRole
 from qlop.model.observed.state import ObservedGuest
@@ -102,8 +102,8 @@ def run_step(
         precondition=precondition_of(have, Power.RUNNING),
         hardware_id=have.hardware_id,
         expects={
-            software_fold.EXPECTS_ADDRESS: place.address,
-            software_fold.EXPECTS_MACS: " ".join(place.macs),
+            software.EXPECTS_ADDRESS: place.address,
+            software.EXPECTS_MACS: " ".join(place.macs),
         },
     )
 

@@ -20,7 +20,7 @@ from qlop.model.guest.guest import Power
 from qlop.model.guest.guest_run import GuestRun, RunKind, RunState
 from qlop.model.guest.health import Condition
 from qlop.model.guest.impact import Impact
-from qlop.model.history.folds.software_fold import EXPECTS_RUN
+from qlop.model.history.folds.software import EXPECTS_RUN
 from qlop.model.history.trial import RunOnTrial, Trial, TrialResult, TrialRole
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import ProposedAction

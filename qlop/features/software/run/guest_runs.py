@@ -15,12 +15,12 @@ from qlop.features.software.run.run_records import RunReader, as_root, printable
 from qlop.journal import run_output
 from qlop.model.action.action import RunAction
 from qlop.model.guest.guest_run import GuestRun, RunKind, RunState
-from qlop.model.history.folds.software_fold import EXPECTS_TIMEOUT, kind_of, place_of, run_id
+from qlop.model.history.folds.software import EXPECTS_TIMEOUT, kind_of, place_of, run_id
 from qlop.model.history.records import Intended
 from qlop.model.pauses import grown
 from qlop.model.units import counted
 from qlop.ports import Clock, CommandResult, ErrorKind, PortError
-from qlop.pve.calls import software_scripts
+from qlop.pve.calls import software
 from qlop.pve.reads.guest_agent import GuestAgent, error_text
 from qlop.secrets.store import SecretStore
 
@@ -70,7 +70,7 @@ class GuestRunner:
                 return
             raise
         if result.status:
-            is_conflict = result.status == software_scripts.CONFLICT
+            is_conflict = result.status == software.CONFLICT
             kind = ErrorKind.CONFLICT if is_conflict else ErrorKind.INVALID
             raise PortError(kind, f"the run was not started: {printable(error_text(result))}")
 
@@ -98,14 +98,14 @@ class GuestRunner:
         agent, result = GuestAgent(self.reader.api, self.clock, action), CommandResult(status=0)
         for at in range(0, len(data), PART_CHARS):
             end = at + PART_CHARS
-            command = software_scripts.upload_command(is_first=not at, is_last=end >= len(data))
+            command = software.upload_command(is_first=not at, is_last=end >= len(data))
             result = await agent.run(command, timeout_s=UPLOAD_S, stdin=data[at:end])
             if result.status:
                 break
         return result
 
     async def _send_over_ssh(self, intended: Intended, data: str) -> CommandResult:
-        command = as_root(software_scripts.upload_command(is_first=True, is_last=True))
+        command = as_root(software.upload_command(is_first=True, is_last=True))
         async with (
             self.reader.required_logins()(place_of(intended)) as shell,
             shell.start(command, timeout_s=UPLOAD_S) as process,
@@ -138,8 +138,8 @@ class GuestRunner:
             return
         kind = kind_of(intended)
         try:
-            text = await self.reader.text(place_of(intended), software_scripts.log_path(kind))
-            text = printable(text[-software_scripts.LOG_BYTES_MAX :]) or run.error
+            text = await self.reader.text(place_of(intended), software.log_path(kind))
+            text = printable(text[-software.LOG_BYTES_MAX :]) or run.error
             run_output.save(self.outputs / intended.subject, intended.at, kind, run.state, text)
         except (PortError, OSError) as error:
             log.warning("output not kept", subject=intended.subject, error=str(error))

@@ -11,10 +11,10 @@ from qlop.features.software.run import run_records
 from qlop.model.action.action import RunAction
 from qlop.model.features.software import DesiredProvision
 from qlop.model.guest.guest_run import GuestRun, RunKind, RunState
-from qlop.model.history.folds.software_fold import run_id
+from qlop.model.history.folds.software import run_id
 from qlop.model.history.records import Intended
 from qlop.model.masking import spellings
-from qlop.pve.calls import software_scripts
+from qlop.pve.calls import software
 
 LINE_CHARS_MIN = 4
 """Shorter lines of a secret, such as a bracket, are not masked on their own."""
@@ -31,22 +31,22 @@ def archive(action: RunAction, intended: Intended, secrets: Mapping[str, str]) -
         fallback=action.fallback,
     )
     files: dict[str, str | bytes] = {
-        "run.sh": software_scripts.run(action, run_records.heading(action.run, record)),
+        "run.sh": software.run(action, run_records.heading(action.run, record)),
         "changes": "0",
         "reboot": "0",
     }
     kept = b""
     if (provision := action.provision) is None:
-        files["job.sh"] = software_scripts.update_job(action.run)
+        files["job.sh"] = software.update_job(action.run)
     else:
         digest = action.basis if action.run is RunKind.PROVISION else provision.digest
-        files["job.sh"] = software_scripts.provision_job(action, digest)
-        files["secrets.sh"] = software_scripts.exports(secrets)
+        files["job.sh"] = software.provision_job(action, digest)
+        files["secrets.sh"] = software.exports(secrets)
         files["secrets.yml"] = _literal_variables(secrets)
         files["masks"] = _masks(secrets.values())
         if digest == provision.digest:  # To undo a run, the guest uses the files that it has.
             kept = _tar(_kept_files(provision, intended))
-    files["launch.sh"] = software_scripts.launch(action, record.id, len(kept))
+    files["launch.sh"] = software.launch(action, record.id, len(kept))
     return "\n".join(b64encode(packed).decode() for packed in (_tar(files), kept))
 
 
@@ -59,12 +59,12 @@ def _kept_files(provision: DesiredProvision, intended: Intended) -> Mapping[str,
         **json.loads(provision.variables),
     }
     if provision.script:
-        return {**provision.files, "start.sh": software_scripts.start_script(provision, variables)}
+        return {**provision.files, "start.sh": software.start_script(provision, variables)}
     groups = {"all", intended.service, *provision.groups} - {intended.subject}
     hosts = {"hosts": {intended.subject: {"ansible_connection": "local"}}}
     return {
         **provision.files,
-        "start.sh": software_scripts.start_playbooks(provision),
+        "start.sh": software.start_playbooks(provision),
         "inventory.json": json.dumps(dict.fromkeys(sorted(groups), hosts)),
         "vars.json": json.dumps(variables),
     }

@@ -9,7 +9,7 @@ from qlop.model.masking import Masker
 from qlop.model.reading import Absent, Known
 from qlop.ports import ErrorKind, GuestLogins, PortError, PveApi
 from qlop.pve.calls import read_calls
-from qlop.pve.calls.software_scripts import RECORDS
+from qlop.pve.calls.software import RECORDS
 from qlop.pve.parsers import parse_agent
 
 READ_S = 20.0

@@ -115,7 +115,7 @@ def needs_of(
     ]
     options = have.options if have else want.options
     paths = {slot: (disk.volume, disk.properties) for slot, disk in disks.items()}
-    devices = node_ties.of_options(options) | node_ties.of_disks(paths)
+    devices = node_ties.ties_of_options(options) | node_ties.ties_of_disks(paths)
     for key, hint in devices.items() if wanted.ha else ():
         message = f"{key} exists only on one node, so the guest can't start on another node."
         ties.append(

@@ -16,7 +16,7 @@ from qlop.model.reading import Known, Unknown
 from qlop.ports import Json, PveApi
 from qlop.pve.parsers.payload import FormatError, Row, flag, row_of, rows_of, text
 
-TIMEOUT_S = 12.0
+CEPH_TIMEOUT_S = 12.0
 _STOPS_IO = re.compile(r"(PG_AVAILABILITY|OSD_FULL) |OSDMAP_FLAGS .*(pause|nodown)")
 """With ``nodown``, clients keep waiting for the OSDs of a dead node."""
 _REPAIR = "Repair Ceph: see `ceph health detail` on a node."
@@ -45,7 +45,7 @@ class CephRiskReader:
         now = observed.taken_at
         if self._tried_at is None or abs(now - self._tried_at) >= PERIOD:
             try:
-                self.found = Known(await asyncio.wait_for(self._read(observed), TIMEOUT_S))
+                self.found = Known(await asyncio.wait_for(self._read(observed), CEPH_TIMEOUT_S))
                 self.read_at = {Fact.CEPH: now}
             except (ValueError, TimeoutError) as error:
                 self.found = Unknown(str(error) or "no answer in time")

@@ -12,7 +12,7 @@ from qlop.model.privileges import privileges_at
 from qlop.model.reading import Absent, Known, Reading, Unknown
 from qlop.model.subject import SURVIVE_KINDS, SubjectKind
 from qlop.ports import PveApi
-from qlop.pve.calls import object_calls, read_calls
+from qlop.pve.calls import objects, read_calls
 from qlop.pve.parsers import parse, parse_objects
 from qlop.pve.parsers.payload import Row
 from qlop.pve.reads import api_reads
@@ -101,5 +101,5 @@ class ProtectionReader:
     ) -> Reading[Mapping[ObjectId, ObservedObject]]:
         if lacking := parse_objects.missing_privilege(kind, rights):
             return Unknown(f"the token lacks {lacking}")
-        call, parse_answer = object_calls.listing(kind), partial(parse_objects.parse_objects, kind)
+        call, parse_answer = objects.listing(kind), partial(parse_objects.parse_objects, kind)
         return await api_reads.ask(self._api, call, parse_answer, TIMEOUT_S)

@@ -1,7 +1,7 @@
 """Remove the identity of the machine from a VM that becomes a template."""
 
 from qlop.ports import ErrorKind, PortError
-from qlop.pve.calls import template_scripts
+from qlop.pve.calls import templates
 from qlop.pve.reads.guest_agent import SENT, CommandRunner, error_text
 
 TIMEOUT_S = 120.0
@@ -13,7 +13,7 @@ async def clean_identity(runner: CommandRunner) -> None:
     Raises:
         PortError: if it has failed; ``AMBIGUOUS`` if this is unknown.
     """
-    result = await runner.run(("sh", "-c", template_scripts.CLEAN), timeout_s=TIMEOUT_S)
+    result = await runner.run(("sh", "-c", templates.CLEAN), timeout_s=TIMEOUT_S)
     if result.status:
         message = error_text(result) or f"the script ended with status {result.status}"
         raise PortError(ErrorKind.INVALID, message, status=SENT)

@@ -5,8 +5,8 @@ from itertools import repeat
 from qlop.model.features.templates import BootReport
 from qlop.model.guest.guest_run import RunPlace
 from qlop.ports import Clock, ErrorKind, PortError, PveApi
-from qlop.pve.calls import template_scripts
-from qlop.pve.parsers.parse_template_boot import parse_boot_report
+from qlop.pve.calls import templates
+from qlop.pve.parsers.parse_templates import parse_boot_report
 from qlop.pve.reads import guest_agent
 
 _PAUSE_S, _PAUSES = 0.2, 20
@@ -14,7 +14,7 @@ _PAUSE_S, _PAUSES = 0.2, 20
 
 async def read_boot(api: PveApi, clock: Clock, place: RunPlace) -> BootReport:
     """Return the report, or raise ``PortError``."""
-    command = ("sh", "-c", template_scripts.REPORT)
+    command = ("sh", "-c", templates.REPORT)
     program = await guest_agent.start(api, (place.node, place.vmid), command, only_reads=True)
     result = await program.wait(clock, repeat(_PAUSE_S, _PAUSES))
     if result is None:

@@ -4,7 +4,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from ipaddress import IPv4Interface, ip_address
 
 from qlop.manifest.checks.secrets import check_use
-from qlop.manifest.convert_service import Converted
+from qlop.manifest.convert.converted import Converted
 from qlop.manifest.generated.balancer import dns_providers
 from qlop.manifest.generated.balancer.published import HTTP_PORT, KIND, Published
 from qlop.manifest.generated.balancer.waf_files import NGINX_PORT, RETURN_PORT
@@ -48,9 +48,9 @@ def check_balancer(
     if spec.acme is not None and spec.acme.dns is not None:
         path = ("acme", "dns", "credentials")
         yield from check_use(origins, path, spec.acme.dns.credentials, secrets)
-        if (provider := spec.acme.dns.provider) not in dns_providers.PROVIDERS:
+        if (provider := spec.acme.dns.provider) not in dns_providers.DNS_PROVIDERS:
             message = f"Debian's lego does not have the DNS provider {provider}"
-            hint = dns_providers.hint_for(provider)
+            hint = dns_providers.provider_hint(provider)
             yield origins.error(("acme", "dns", "provider"), "unknown-provider", message, hint)
     addresses = [static_address(guest) for guest in converted.guests]
     if not all(addresses):

@@ -2,7 +2,7 @@
 
 from difflib import get_close_matches
 
-PROVIDERS = frozenset({
+DNS_PROVIDERS = frozenset({
     "allinkl", "arvancloud", "autodns", "bluecat", "checkdomain", "clouddns", "cloudns",
     "cloudxns", "conoha", "constellix", "desec", "digitalocean", "dnsmadeeasy", "dode",
     "domeneshop", "dreamhost", "duckdns", "dyn", "dynu", "easydns", "epik", "exec", "gandi",
@@ -16,8 +16,8 @@ PROVIDERS = frozenset({
 })  # fmt: skip
 
 
-def hint_for(name: str) -> str:
+def provider_hint(name: str) -> str:
     """Return what to write instead of a provider that is not in the list."""
-    close = get_close_matches(name, sorted(PROVIDERS), n=1, cutoff=0.85)
+    close = get_close_matches(name, sorted(DNS_PROVIDERS), n=1, cutoff=0.85)
     other_ways = "use rfc2136, httpreq or exec, or remove dns so that the CA connects to port 80"
     return f"write {close[0]}, or {other_ways}" if close else other_ways

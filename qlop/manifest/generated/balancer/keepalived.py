@@ -42,7 +42,7 @@ vrrp_instance qlop {{
 With another ``script_user``, the ``--config-test`` of keepalived 2.2 ends with a signal."""
 
 
-def config_files(address: str, interface: str, guests: Sequence[str]) -> Iterator[DesiredFile]:
+def keepalived_files(address: str, interface: str, guests: Sequence[str]) -> Iterator[DesiredFile]:
     """Yield keepalived.conf for each guest. ``guests`` are their own addresses."""
     for index, own in enumerate(guests, start=1):
         yield DesiredFile(

@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 from dataclasses import replace
 
-from qlop.manifest.convert_service import Converted, UniqueValue
+from qlop.manifest.convert.converted import Converted, UniqueValue
 from qlop.manifest.generated import packages as generated
 from qlop.manifest.generated import service_files
 from qlop.manifest.generated.balancer import (
@@ -54,7 +54,7 @@ def add_generated_files(entry: Entry, converted: Converted, site: Site) -> Conve
     if spec.address is not None:
         packages += ["keepalived", "curl"]
         units.append("keepalived")
-        files += keepalived.config_files(spec.address, spec.interface or "eth0", addresses)
+        files += keepalived.keepalived_files(spec.address, spec.interface or "eth0", addresses)
         converted = _with_shared_address(converted, spec.address)
     if spec.acme is not None:
         packages.append("lego")

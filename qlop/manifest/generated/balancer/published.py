@@ -3,7 +3,7 @@
 import re
 from dataclasses import dataclass, replace
 
-from qlop.manifest.convert_service import Converted
+from qlop.manifest.convert.converted import Converted
 from qlop.manifest.generated.service_files import Site
 from qlop.manifest.schema.features.balancer import Publish
 from qlop.model.features.balancer import Route, RouteRequest

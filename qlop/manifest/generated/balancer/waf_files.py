@@ -9,7 +9,7 @@ from collections.abc import Iterator, Mapping
 from hashlib import sha256
 
 from qlop.manifest.generated import packages
-from qlop.manifest.schema.features.waf import WafException, WafPart
+from qlop.manifest.schema.features.gateways import WafException, WafPart
 from qlop.model.features import gateways
 from qlop.model.features.files import NEW_FILE, DesiredFile
 

@@ -5,7 +5,7 @@ from typing import Annotated, Literal
 from pydantic import Field
 
 from qlop.manifest.schema.base import ManifestModel
-from qlop.manifest.schema.features.waf import WafField
+from qlop.manifest.schema.features.gateways import WafField
 from qlop.manifest.schema.guest.health_and_updates import Port
 from qlop.manifest.schema.secrets import FileSecret
 from qlop.manifest.schema.values import field_types

@@ -6,7 +6,7 @@ from pydantic import Field
 
 from qlop.manifest.schema.base import ManifestModel
 from qlop.manifest.schema.features.software import Provision
-from qlop.manifest.schema.guest import hardware, health_and_updates, images
+from qlop.manifest.schema.guest import hardware, health_and_updates, source
 from qlop.manifest.schema.guest.user_data import TemplateUserData
 from qlop.manifest.schema.schedules import ScheduleText
 from qlop.manifest.schema.values import field_types, pve_limits
@@ -19,7 +19,7 @@ Package = Annotated[
 class TemplateSpec(ManifestModel):
     """The image, what is installed in it, and where it is built."""
 
-    image: images.DiskImage = Field(
+    image: source.DiskImage = Field(
         description="A cloud image: a short name (`debian-13`), a download, or a volume."
     )
     storage: field_types.StorageRef = Field(description="Storage for the disk of the template.")

@@ -21,12 +21,12 @@ from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.owner_mark import OPEN_HARDWARE_ID
 from qlop.model.guest.purpose import purpose_of
 from qlop.model.history.commits import CommitActive, CommitDone, CommitFold
-from qlop.model.history.folds.drain_fold import DrainFold
-from qlop.model.history.folds.healing_fold import HealingFold
-from qlop.model.history.folds.object_fold import ObjectFold
+from qlop.model.history.folds.drain import DrainFold
+from qlop.model.history.folds.healing import HealingFold
+from qlop.model.history.folds.objects import ObjectFold
 from qlop.model.history.folds.outcomes import Outcomes
-from qlop.model.history.folds.restore_test_fold import CopyFold
-from qlop.model.history.folds.software_fold import RunFold
+from qlop.model.history.folds.restore_tests import CopyFold
+from qlop.model.history.folds.software import RunFold
 from qlop.model.history.folds.trial_fold import Trials
 from qlop.model.history.interrupted_creation import InterruptedCreation
 from qlop.model.history.records import (

@@ -6,7 +6,7 @@ from datetime import datetime, timedelta
 from qlop.model.action.action import Verb
 from qlop.model.action.traits import TRAITS
 from qlop.model.guest.guest_run import RunKind
-from qlop.model.history.folds import software_fold
+from qlop.model.history.folds import software
 from qlop.model.history.records import (
     EXPECTS_COMPLETION,
     EXPECTS_OWNER,
@@ -76,7 +76,7 @@ class Trials:
         if succeeded:
             self._succeed(intended, finished.at)
         replica = intended.replica
-        if software_fold.EXPECTS_RUN in intended.expects and intended.role is not TrialRole.UNDO:
+        if software.EXPECTS_RUN in intended.expects and intended.role is not TrialRole.UNDO:
             if succeeded or may_have_effect or in_flight.ambiguous:
                 self._end_run(intended, finished)
             return
@@ -113,10 +113,10 @@ class Trials:
         if intended.verb is Verb.REBOOT and trial is not None and trial.run is not None:
             run = replace(trial.run, is_rebooted=True)
             self.trials[replica] = replace(trial, run=run, applied_at=finished.at)
-        if intended.verb not in software_fold.CHANGING_RUNS:
+        if intended.verb not in software.CHANGING_RUNS:
             return
         # The result of this attempt replaces that of an earlier one.
-        fingerprint = software_fold.fingerprint_of(intended)
+        fingerprint = software.fingerprint_of(intended)
         if others := tuple(
             judged
             for judged in self.bad.pop(intended.service, ())
@@ -125,10 +125,10 @@ class Trials:
             self.bad[intended.service] = others
         if finished.outcome is Outcome.SUCCEEDED:
             self.lost.discard(replica)
-            self._kept.pop((replica, software_fold.kind_of(intended)), None)
+            self._kept.pop((replica, software.kind_of(intended)), None)
         if intended.role is not TrialRole.APPLY:
             return
-        timeout = timedelta(seconds=int(intended.expects[software_fold.EXPECTS_TIMEOUT]))
+        timeout = timedelta(seconds=int(intended.expects[software.EXPECTS_TIMEOUT]))
         self.trials[replica] = Trial(
             fingerprint=fingerprint,
             vmid=intended.vmid,
@@ -136,8 +136,8 @@ class Trials:
             failed=finished.outcome is not Outcome.SUCCEEDED,
             snapshot=_snapshot(intended),
             run=RunOnTrial(
-                kind=software_fold.kind_of(intended),
-                id=software_fold.run_id(intended),
+                kind=software.kind_of(intended),
+                id=software.run_id(intended),
                 ends_by=min(finished.at, intended.at + timeout),
             ),
         )

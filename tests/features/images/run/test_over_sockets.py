@@ -23,7 +23,7 @@ from qlop.features.images.run import unpack
 from qlop.features.images.run.http_mirrors import HttpMirrors
 from qlop.features.images.run.progress import Meter
 from qlop.ports import ErrorKind, PortError, Upload
-from qlop.pve.calls import image_calls
+from qlop.pve.calls import images
 from qlop.pve.http.client import ProxmoxerApi
 from qlop.settings.connections import ApiSettings
 
@@ -63,7 +63,7 @@ def transfer(server, folder, content, compression, checksum=""):
         with api_of(server) as api:
             async with unpacker.unpacked(URL, checksum, compression, Meter()) as file:
                 assert [*folder.iterdir()] == []
-                upid = await api.call(image_calls.upload("pve2", VOLUME, file))
+                upid = await api.call(images.upload("pve2", VOLUME, file))
         while server.cluster.world.tasks[upid].end_at is None:  # noqa: ASYNC110 - another thread
             await asyncio.sleep(0.01)
 
@@ -123,7 +123,7 @@ def test_closed_client_ends_an_upload_that_would_never_end(server):
 
     async def main():
         with api_of(server) as api:
-            call = image_calls.upload("pve1", VOLUME, Upload(size=2**40, parts=parts))
+            call = images.upload("pve1", VOLUME, Upload(size=2**40, parts=parts))
             sending = asyncio.create_task(api.call(call))
             await asyncio.to_thread(began.wait)
         with pytest.raises(PortError, match="upload was interrupted"):

@@ -79,7 +79,7 @@ async def check_privileges(connect: Connect, databases: Sequence[str]) -> None:
         account = await session.value("SELECT current_user()")
         grants = [row[0] for row in await session.rows("SHOW GRANTS")]
         wanted = databases or (await survey(session, "")).databases
-    mariadb_privileges.check(grants, account, wanted, are_all=not databases)
+    mariadb_privileges.check_grants(grants, account, wanted, are_all=not databases)
 
 
 async def dump(

@@ -16,7 +16,9 @@ _GRANT: Final = re.compile(r"GRANT ([A-Z_, ]+) ON (?:\*|`((?:[^`]|``)+)`)\.\* TO
 _WILDCARDS: Final = {"%": ".*", "_": "."}
 
 
-def check(grants: Sequence[str], account: str, databases: Sequence[str], *, are_all: bool) -> None:
+def check_grants(
+    grants: Sequence[str], account: str, databases: Sequence[str], *, are_all: bool
+) -> None:
     """Check that the lines of ``SHOW GRANTS`` allow a complete dump of ``databases``.
 
     Raises:

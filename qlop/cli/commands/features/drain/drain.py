@@ -1,0 +1,258 @@
+"""``qlop drain``: move all guests away from a node, and back."""
+
+import asyncio
+import contextlib
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+from datetime import timedelta
+from typing import Annotated
+
+import typer
+
+from qlop import paths
+from qlop.cli.commands.features.drain.progress import follow
+from qlop.cli.support import options, order_options, terminal
+from qlop.cli.support.order_options import OrderOptions
+from qlop.cli.support.terminal import CommandError
+from qlop.features.drain.run.maintenance_file import MaintenanceFile
+from qlop.features.drain.run.read_ceph import CephState, read_ceph
+from qlop.features.drain.show.drain import drain_lines, guest_lines
+from qlop.model.active_orders import orders_of
+from qlop.model.features.drain import BY_MANIFEST, DrainState, MoveState, NodeDrain
+from qlop.model.ids import NodeName, VmId
+from qlop.model.order_head import REVOKED_FOR
+from qlop.model.orders import NO_END, CancelReturn, Drain, Order, Revoke
+from qlop.model.plan.plan import Plan, PlanInput
+from qlop.model.reading import Known
+from qlop.model.verdict import Hold
+from qlop.ports import PortError
+from qlop.text.json_value import json_value
+from qlop.text.line import line
+
+STAY_FOR = timedelta(days=30)
+"""The order is used when the guests of PVE HA are back. The node may be offline until then."""
+
+Node = Annotated[str, typer.Argument(help="A node of the cluster.")]
+DryRun = Annotated[
+    bool, typer.Option("--dry-run", help="Show what would move, and change nothing.")
+]
+Unmanaged = Annotated[
+    bool,
+    typer.Option("--include-unmanaged", help="Also move unmanaged guests, after a confirmation."),
+]
+NoWait = Annotated[
+    bool, typer.Option("--no-wait", help="Give the order, and do not show the progress.")
+]
+Stay = Annotated[
+    bool,
+    typer.Option(
+        "--stay",
+        help="For a node: leave the guests where they are. PVE HA still returns its guests.",
+    ),
+]
+
+
+def drain(
+    node: Node,
+    *,
+    dry_run: DryRun = False,
+    include_unmanaged: Unmanaged = False,
+    yes: options.Yes = False,
+    no_wait: NoWait = False,
+    given: OrderOptions,
+    as_json: options.Json = False,
+) -> int:
+    """Move all guests away from a node, to patch, reboot or repair it.
+
+    The node gets no guests until `qlop revoke NODE`. Ctrl-C does not stop the drain.
+    Exit codes: 0 the node is empty, 3 guests are left, 1 error.
+    """
+    order = _new_drain(checked_node(node, given), given)
+    if include_unmanaged:
+        source, plan = asyncio.run(read_with([], given))
+        order = replace(order, unmanaged=unmanaged_on(order.node, source, plan))
+        if order.unmanaged and not dry_run and not is_confirmed(source, order.unmanaged, yes=yes):
+            return options.ERROR
+    if dry_run:
+        (found,) = (
+            one for one in asyncio.run(read_with([order], given))[1].drains if one.node == node
+        )
+        later = f"Start the drain first: `qlop drain {node}`. It shows how to approve this move."
+        guests = (
+            replace(one, remedy=later) if one.hold in {Hold.APPROVAL, Hold.FUSE} else one
+            for one in found.guests
+        )
+        found = replace(found, guests=tuple(guests))
+        if as_json:
+            terminal.show_json(json_value(found))
+        else:
+            terminal.show(
+                [
+                    line("Dry run: nothing is changed. The drain would begin like this:"),
+                    *drain_lines([found]),
+                ]
+            )
+        _warn_of_ceph(order.node, given)
+        return (
+            options.HELD if any(guest.state is MoveState.BLOCKED for guest in found.guests) else 0
+        )
+    if no_wait:
+        return order_options.give([order], given, as_json=as_json)
+    order_options.deliver([order], given)
+    last = follow(order.node, given, order.id, is_quiet=as_json)
+    if last is None or last.state is DrainState.RETURNING:
+        raise CommandError(f"somebody has ended the drain of {node}", "`qlop history` shows who.")
+    if last.state is DrainState.DRAINED:
+        _show_end(last, f"When your work is done: `qlop revoke {node}`", as_json=as_json)
+        _warn_of_ceph(order.node, given)
+        return 0
+    _show_end(
+        last, f"These guests are still on {node}. The drain stays in force:", as_json=as_json
+    )
+    return options.HELD
+
+
+def undrain(
+    node: Node,
+    *,
+    stay: Stay = False,
+    no_wait: NoWait = False,
+    given: OrderOptions,
+    as_json: options.Json = False,
+) -> int:
+    """End the maintenance of a node. Its guests return to it.
+
+    Exit codes: 0 all guests are back, 3 some can't return, 1 error.
+    """
+    name = checked_node(node, given)
+    orders: list[Order] = [*_revocations(name, given)]
+    if stay:
+        orders.insert(0, CancelReturn(**order_options.head(given, default=STAY_FOR), node=name))
+    if no_wait and orders:
+        return order_options.give(orders, given, as_json=as_json)
+    if orders:
+        order_options.deliver(orders, given)
+    last = follow(name, given, None, is_quiet=as_json)
+    if last is None:
+        _show_end(
+            last,
+            f"Node {node} is not drained, and no guest has to return.",
+            as_json=as_json,
+        )
+        return 0
+    if last.is_declared:
+        raise CommandError(f"{node} is in {BY_MANIFEST}", "Remove it there to end the drain.")
+    _show_end(last, f"These guests are not back on {node}. qlop keeps trying:", as_json=as_json)
+    return options.HELD
+
+
+def end_maintenance(
+    node: str, *, stay: bool, no_wait: bool, given: OrderOptions, as_json: bool
+) -> int:
+    """Give up an interrupted ``qlop maintain`` that has stopped at a node, and end its drain."""
+    file = MaintenanceFile(paths.maintenance_of(options.journal_of(given.config, given.overrides)))
+    # If the file can't be used, the status says so, with its remedy.
+    with contextlib.suppress(OSError, CommandError), file.locked() as is_free:
+        if is_free and (run := file.read()) is not None and run.steps[0].node == node:
+            file.path.unlink()
+            terminal.show_note(f"The interrupted `{run.command}` is given up.")
+    return undrain(node, stay=stay, no_wait=no_wait, given=given, as_json=as_json)
+
+
+def _new_drain(node: NodeName, given: OrderOptions) -> Drain:
+    """Return the order to drain a node. It has no end: guests must not return during a repair."""
+    return replace(
+        Drain(**order_options.head(given, default=timedelta()), node=node), until=NO_END
+    )
+
+
+def _revocations(node: NodeName, given: OrderOptions) -> list[Revoke]:
+    """Return the orders that end all drains of a node."""
+    return [
+        Revoke(**order_options.head(given, default=REVOKED_FOR), order=order.id)
+        for order in order_options.active_orders(given).drains
+        if order.node == node
+    ]
+
+
+async def read_with(orders: Sequence[Order], given: OrderOptions) -> tuple[PlanInput, Plan]:
+    """Read the cluster, and return the plan that more ``orders`` would give.
+
+    Raises:
+        CommandError: if the cluster can't be read completely, or the manifests have errors.
+    """
+    from qlop.cli.support import read_cluster
+    from qlop.controller.prediction.preview import problem_of
+    from qlop.wiring import for_commands
+
+    assumed = orders_of([*order_options.active_orders(given), *orders])
+
+    async with for_commands.read_only(options.settings_of(given.config, given.overrides)) as parts:
+        parts.cycle_runner.order_watch.read_orders = lambda: assumed
+        result = await read_cluster.observe(parts)
+    if (problem := problem_of(result)) or result.source is None or result.plan is None:
+        raise CommandError(problem)
+    return result.source, result.plan
+
+
+async def ceph_of(
+    node: NodeName, asked: Sequence[NodeName], given: OrderOptions
+) -> CephState | None:
+    """Return whether Ceph needs a node now. None: the nodes have no Ceph."""
+    from qlop.wiring.reading import open_api
+
+    with open_api(options.settings_of(given.config, given.overrides), None) as api:
+        return await read_ceph(api, node, asked)
+
+
+def _warn_of_ceph(node: NodeName, given: OrderOptions) -> None:
+    from qlop.cli.settings.settings_file import SettingsError
+
+    # A drain needs no API token. Without one, the daemon's warning about Ceph must do.
+    with contextlib.suppress(SettingsError, PortError):
+        if (ceph := asyncio.run(ceph_of(node, [node], given))) and ceph.problem:
+            terminal.show_on_stderr([line(f"WARNING: do not reboot {node} now. {ceph.problem}")])
+
+
+def unmanaged_on(node: NodeName, source: PlanInput, plan: Plan) -> dict[VmId, str]:
+    """Return the hardware ids of the unmanaged guests of a node, by VMID."""
+    configs = {
+        one.vmid: source.observed.guests[one.vmid].config
+        for one in plan.unmanaged
+        if one.node == node
+    }
+    return {vmid: one.value.hardware_id for vmid, one in configs.items() if isinstance(one, Known)}
+
+
+def is_confirmed(source: PlanInput, unmanaged: Mapping[VmId, str], *, yes: bool) -> bool:
+    """List unmanaged guests, and return whether the person lets qlop move them."""
+    guests = (source.observed.guests[vmid] for vmid in unmanaged)
+    terminal.show_on_stderr(
+        [
+            line(
+                "qlop will move these unmanaged guests away and back. It changes nothing else in them:"
+            ),
+            *(line(f"  {guest.name} ({guest.vmid}), {guest.power.value}") for guest in guests),
+        ]
+    )
+    return yes or terminal.is_confirmed("yes", "Type yes to move them", flag="--yes")
+
+
+def checked_node(node: str, given: OrderOptions) -> NodeName:
+    """Return the name of a node. A drained node may have been removed from the cluster."""
+    known = order_options.read_state(given).nodes | {
+        one.node for one in order_options.active_orders(given).drains
+    }
+    if node not in known:
+        raise typer.BadParameter(
+            f"node {node} not found (known: {', '.join(sorted(known)) or 'none'})"
+        )
+    return NodeName(node)
+
+
+def _show_end(last: NodeDrain | None, text: str, *, as_json: bool) -> None:
+    if as_json:
+        terminal.show_json(json_value(last))
+        return
+    guests = last.guests if last is not None else ()
+    terminal.show([line(text), *(shown for guest in guests for shown in guest_lines(guest))])

@@ -1,0 +1,207 @@
+"""``qlop maintain``: drain, patch, reboot and refill nodes, one after the other."""
+
+import asyncio
+import socket
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import Annotated
+
+import typer
+
+from qlop.cli.commands.features.drain import drain
+from qlop.cli.commands.features.drain import progress as drain_progress
+from qlop.cli.support import options, order_options, terminal
+from qlop.cli.support.order_options import OrderOptions
+from qlop.cli.support.terminal import CommandError
+from qlop.features.drain.plan.progress import has_ceph_storage
+from qlop.features.drain.run.maintain import DaemonView, DeviationError, Maintenance
+from qlop.features.drain.run.maintenance_file import MaintenanceFile
+from qlop.features.drain.run.read_ceph import CephState
+from qlop.features.drain.show.drain import step_lines
+from qlop.model.guest.health import Condition
+from qlop.model.guest.purpose import purpose_of
+from qlop.model.ids import NodeName
+from qlop.model.orders import Order
+from qlop.model.plan.plan import Plan, PlanInput
+from qlop.ports import ErrorKind, PortError
+from qlop.remote.node_shell import NodeShell
+from qlop.telemetry.clock import SystemClock, SystemIds
+from qlop.wiring import cluster_access
+
+COMMAND_TIMEOUT_S = {"upgrade": 2 * 3600.0, "upgraded": 2 * 3600.0, "reboot": 60.0}
+
+Nodes = Annotated[
+    list[str] | None, typer.Argument(help="Nodes of the cluster.", show_default=False)
+]
+All = Annotated[bool, typer.Option("--all", help="All nodes.")]
+Patch = Annotated[
+    bool,
+    typer.Option(
+        "--patch", help="Upgrade and reboot each node over SSH. Without it, you do that."
+    ),
+]
+NoSpare = Annotated[
+    bool, typer.Option("--no-spare", help="Do not require room for the failure of another node.")
+]
+Cancel = Annotated[bool, typer.Option("--cancel", help="Give up a run that was interrupted.")]
+
+
+def maintain(
+    context: typer.Context,
+    nodes: Nodes = None,
+    *,
+    everything: All = False,
+    patch: Patch = False,
+    no_spare: NoSpare = False,
+    cancel: Cancel = False,
+    dry_run: drain.DryRun = False,
+    include_unmanaged: drain.Unmanaged = False,
+    yes: options.Yes = False,
+    given: OrderOptions,
+) -> int:
+    """Drain, patch, reboot and refill nodes, one after the other.
+
+    All steps are checked before anything moves. After an interruption, run the same command again.
+    Exit codes: 0 done, 3 not possible, 1 stopped.
+    """
+    if [everything, bool(nodes), cancel].count(True) != 1 or (cancel and dry_run):
+        raise typer.BadParameter("give either nodes or --all, or only --cancel")
+    file = MaintenanceFile(options.settings_of(given.config, given.overrides).maintenance_file)
+    if not (dry_run or context.with_resource(file.locked())):
+        raise CommandError("Another `qlop maintain` is running.", "Wait for it, or end it.")
+    if cancel:
+        file.path.unlink(missing_ok=True)
+        terminal.say(
+            "No maintenance is left to continue. A drained node stays so until `qlop revoke NODE`."
+        )
+        return 0
+    terminal.show_note("Reading the cluster.")
+    source, plan = asyncio.run(drain.read_with([], given))
+    names = sorted(
+        {drain.checked_node(node, given) for node in nodes or ()} or source.observed.nodes
+    )
+    run = Maintenance(
+        site=_Site(given, _shells(names, source, given) if patch else {}),
+        file=file,
+        clock=SystemClock(),
+        ids=SystemIds(),
+        say=terminal.say,
+        show_progress=terminal.show_note,
+        by=order_options.claimed_author(),
+        reason=given.reason or "qlop maintain",
+        needs_spare=not no_spare,
+        unmanaged={
+            vmid: hardware_id
+            for node in (names if include_unmanaged else ())
+            for vmid, hardware_id in drain.unmanaged_on(node, source, plan).items()
+        },
+        hand_over=None if patch else _hand_over,
+    )
+    flags = {"--all": everything, "--patch": patch, "--no-spare": no_spare}
+    flags["--include-unmanaged"] = include_unmanaged
+    command = " ".join(["qlop maintain", *(nodes or ()), *filter(flags.get, flags)])
+    progress = asyncio.run(run.planned(names, source, command))
+    steps = progress.steps
+    if progress.done or progress.stage:
+        terminal.say(
+            f"Continuing at node {steps[0].node}. Done: {', '.join(progress.done) or 'none'}."
+        )
+    terminal.show(step_lines(steps))
+    if any(map(run.obstacles, steps)):
+        hint = "" if any(step.obstacles for step in steps) else " To accept this risk: --no-spare"
+        terminal.say(f"The maintenance is not possible, and nothing was changed.{hint}")
+        return options.HELD
+    if 2 * (len(source.observed.nodes) - 2) <= len(source.observed.nodes):
+        terminal.say(
+            "Note: if another node fails during a reboot, the cluster has no quorum until one is back."
+        )
+    if dry_run:
+        return 0
+    if not (
+        yes
+        or terminal.is_confirmed("yes", "Type yes to approve these moves and begin", flag="--yes")
+    ):
+        return options.ERROR
+    try:
+        asyncio.run(run.carry_out(progress))
+    except (DeviationError, PortError, CommandError, KeyboardInterrupt, typer.Abort) as error:
+        last = file.read() or progress
+        problem = f"The maintenance has stopped at {last.steps[0].node}. {error}"
+        raise CommandError(problem, last.remedy()) from None
+    terminal.say("All nodes are done.")
+    return 0
+
+
+def _hand_over(node: NodeName) -> None:
+    question = f"Node {node} is drained, over to you. Patch and reboot it. When it is up again, type its name"
+    while typer.prompt(question) != node:
+        pass
+
+
+def _shells(
+    nodes: Sequence[NodeName], source: PlanInput, given: OrderOptions
+) -> dict[str, NodeShell]:
+    """Return the shell of each node.
+
+    Raises:
+        CommandError: if qlop must not patch these nodes, or can't reach one.
+    """
+    shell = cluster_access.node_shell(options.settings_of(given.config, given.overrides))
+    by_hand = "Leave out --patch, and patch each node yourself."
+    if shell is None:
+        raise CommandError("--patch needs the setting node_ssh", by_hand)
+    asked = sorted(source.observed.nodes)
+    if has_ceph_storage(source) and not asyncio.run(drain.ceph_of(nodes[0], asked, given)):
+        raise CommandError(
+            "a storage is on a Ceph that PVE does not manage, so qlop can't check its health",
+            by_hand,
+        )
+    if (own := socket.gethostname().partition(".")[0]) in nodes:
+        raise CommandError(f"qlop runs on node {own} itself", "Name only the other nodes.")
+    shells = asyncio.run(shell.by_node())
+    if missing := [node for node in nodes if node not in shells]:
+        raise CommandError(
+            f"no SSH host is known for {', '.join(missing)}", "List all nodes in node_ssh.hosts."
+        )
+    return shells
+
+
+@dataclass(frozen=True, slots=True)
+class _Site:
+    """The running daemon and the real nodes."""
+
+    given: OrderOptions
+    shells: dict[str, NodeShell]
+
+    async def read(self, assumed: Sequence[Order]) -> tuple[PlanInput, Plan]:
+        try:
+            return await drain.read_with(assumed, self.given)
+        except CommandError as error:
+            raise PortError(ErrorKind.TRANSIENT, str(error)) from None
+
+    async def ceph(self, node: NodeName, asked: Sequence[NodeName]) -> CephState | None:
+        return await drain.ceph_of(node, asked, self.given)
+
+    def view(self) -> DaemonView:
+        status = drain_progress.daemon_status(self.given)
+        return DaemonView(
+            orders=frozenset(order.id for order in status.orders),
+            drains=status.drains,
+            asks=[ask.action for ask in status.asks],
+            working=frozenset(
+                guest.name
+                for guest in status.guests
+                if guest.power == "running"
+                and not (guest.orphan or purpose_of(guest.service))
+                and (guest.health is None or guest.health["condition"] == Condition.HEALTHY.value)
+            ),
+        )
+
+    def give(self, orders: Sequence[Order]) -> None:
+        if orders:
+            order_options.deliver(orders, self.given)
+
+    async def run_on(self, node: NodeName, command: str) -> str:
+        return await self.shells[node].run(
+            f"{command} {node}", timeout_s=COMMAND_TIMEOUT_S[command]
+        )

@@ -1,0 +1,85 @@
+"""``qlop rebalance``: move VMs from full nodes to emptier ones."""
+
+import asyncio
+import time
+from datetime import timedelta
+from typing import Annotated
+
+import typer
+
+from qlop.cli.commands.features.drain import progress
+from qlop.cli.commands.features.drain.drain import DryRun, read_with
+from qlop.cli.support import daemon_client, options, order_options, terminal
+from qlop.cli.support.applying import apply_state
+from qlop.cli.support.order_options import EndOptions, OrderOptions
+from qlop.cli.support.progress import step_bar
+from qlop.cli.support.recovery import follow_order
+from qlop.features.drain.plan.rebalance import BUSY, NOTHING_TO_MOVE
+from qlop.model.orders import Rebalance
+from qlop.text.line import Span, Tone, line
+
+ORDERED_FOR = timedelta(hours=1)
+
+
+Wait = Annotated[
+    bool | None,
+    typer.Option(
+        "--wait/--no-wait",
+        help="Wait until nothing is left to move. Exit codes: 0 done, 3 held."
+        " [default: wait on a terminal]",
+    ),
+]
+
+
+def rebalance(
+    *,
+    dry_run: DryRun = False,
+    wait: Wait = None,
+    end: EndOptions,
+    given: OrderOptions,
+    as_json: options.Json = False,
+) -> int:
+    """Move VMs live from full nodes to emptier ones, one at a time.
+
+    The order lasts an hour by default. Ctrl-C does not end it.
+    """
+    order = Rebalance(**order_options.head(given, end, default=ORDERED_FOR))
+    if not dry_run:
+        code = order_options.give([order], given, as_json=as_json)
+        if not follow_order.should_wait(wait=wait, as_json=as_json):
+            return code
+        socket = options.socket_of(given.config, given.overrides)
+        if wait is None and daemon_client.ask(socket, "time-zone") is None:
+            return code
+        return _follow(order.id, given)
+    text = asyncio.run(read_with([order], given))[1].balance
+    if as_json:
+        terminal.show_json({"balance": text})
+    else:
+        terminal.say(text)
+    return 0
+
+
+def _follow(order: str, given: OrderOptions) -> int:
+    """Show each move, then how the rebalancing has ended. Return the exit code."""
+    last, changed_at, has_begun = "", time.monotonic(), False
+    with step_bar(terminal.error_console()) as show:
+        while True:
+            status, now = progress.daemon_status(given), time.monotonic()
+            is_in_force = any(one.id == order for one in status.orders)
+            text = status.stalled or (status.balance if is_in_force else "")
+            has_begun = has_begun or is_in_force
+            if text != last or text == BUSY:
+                last, changed_at = text, now
+            is_stuck = now - changed_at > apply_state.TIMEOUT.total_seconds()
+            if text == NOTHING_TO_MOVE or is_stuck or (has_begun and not is_in_force):
+                break
+            if text:
+                show(text)
+            time.sleep(progress.POLL_S)
+    is_done = text == NOTHING_TO_MOVE
+    word = Span("done: ", Tone.GOOD) if is_done else Span("held: ", Tone.WARN)
+    lines = [line(word, text or "The order is not in force. See `qlop history`.")]
+    lines += [line(f"  The order stays. To end it: `qlop revoke {order}`.")] if is_in_force else []
+    terminal.show_on_stderr(lines)
+    return options.CONVERGED if is_done else options.HELD

@@ -1,0 +1,242 @@
+"""The commands that take, list and restore dumps."""
+
+from collections.abc import Mapping, Sequence
+from datetime import datetime, timedelta
+from pathlib import Path
+from typing import Annotated
+from zoneinfo import ZoneInfo
+
+import typer
+
+from qlop.cli.support import daemon_client, options, order_options, terminal
+from qlop.cli.support.order_options import OrderOptions
+from qlop.cli.support.recovery import dump_tasks
+from qlop.cli.support.terminal import CommandError
+from qlop.model.features.dumps import RestoreRequest, TakeRequest
+from qlop.model.ids import GuestName
+from qlop.model.local_time import local_text, parse_typed
+from qlop.text.json_value import Plain, texts_in
+from qlop.text.line import Span, Tone, line
+
+# ``qlop dump NAME``: take a dump now, and test it.
+
+Name = Annotated[str, typer.Argument(help="Name of a DatabaseDump.")]
+
+
+def dump(name: Name, *, config: options.Config = None, overrides: options.Overrides = None) -> int:
+    """Take a dump of databases now, and restore it in the test guest.
+
+    Ctrl-C ends only this command. The dump continues.
+    """
+    socket = options.socket_of(config, overrides)
+    dump_tasks.do(TakeRequest(dump=name), socket)
+    warnings = dump_tasks.dumps_of(name, socket)[0][-1].get("warnings")
+    terminal.say(Span("verified", Tone.GOOD), f": all rows of the dump {name} were restored")
+    for warning in warnings if isinstance(warnings, list) else ():
+        terminal.say(Span(str(warning), Tone.WARN))
+    return options.CONVERGED
+
+
+# ``qlop dumps``: which dumps exist, and whether they were verified.
+
+ListedName = Annotated[
+    str | None, typer.Argument(help="Name of a DatabaseDump. [default: all]", show_default=False)
+]
+
+
+def dumps(
+    name: ListedName = None,
+    *,
+    config: options.Config = None,
+    overrides: options.Overrides = None,
+    as_json: options.Json = False,
+) -> int:
+    """List the dumps of databases: time, size, rows, and whether they were restored in a test."""
+    path = ("dumps", name) if name else ("dumps",)
+    answer = daemon_client.ask(options.socket_of(config, overrides), *path)
+    if answer is None:
+        raise CommandError(dump_tasks.NO_DAEMON, dump_tasks.NO_DAEMON_REMEDY)
+    return daemon_client.show(answer, as_json=as_json)
+
+
+# ``qlop restore-dump NAME``: restore databases from a dump into a guest.
+
+RestoredName = Annotated[str, typer.Argument(help="Name of a DatabaseDump.")]
+At = Annotated[
+    str | None,
+    typer.Option(
+        "--at",
+        metavar="TIME",
+        help="Use the newest dump of this minute or before, in the time zone of the site."
+        " [default: the newest verified one]",
+        show_default=False,
+    ),
+]
+Into = Annotated[
+    str, typer.Option("--into", metavar="GUEST", help="Guest with the server, or its service.")
+]
+Database = Annotated[
+    str | None,
+    typer.Option(
+        "--database",
+        metavar="NAME",
+        help="Only restore this one. [default: all]",
+        show_default=False,
+    ),
+]
+As = Annotated[
+    str | None,
+    typer.Option("--as", metavar="NAME", help="New name of the database.", show_default=False),
+]
+Replace = Annotated[
+    bool,
+    typer.Option(
+        "--replace",
+        help="Replace databases that exist under these names, and disconnect their clients. The"
+        " old ones are kept under other names. Needs a dump that was restored in a test. With"
+        " --yes, it also needs --database.",
+    ),
+]
+Accounts = Annotated[
+    bool,
+    typer.Option(
+        "--accounts",
+        help="First create the accounts of the dump. Existing accounts get the passwords from the dump.",
+    ),
+]
+Confirm = Annotated[str | None, typer.Option("--confirm", hidden=True)]
+"""The old form of ``--yes``: the text that the command asks for."""
+
+
+def restore_dump(
+    name: RestoredName,
+    into: Into,
+    *,
+    at: At = None,
+    database: Database = None,
+    new_name: As = None,
+    replace: Replace = False,
+    accounts: Accounts = False,
+    yes: options.Yes = False,
+    confirm: Confirm = None,
+    config: options.Config = None,
+    overrides: options.Overrides = None,
+) -> int:
+    """Restore databases from a dump into a guest.
+
+    Existing databases are not changed without `--replace`.
+    """
+    if new_name is not None and database is None:
+        raise typer.BadParameter("--as needs --database")
+    if yes and replace and database is None:
+        raise typer.BadParameter("--yes --replace needs --database: name what may be replaced")
+    socket = options.socket_of(config, overrides)
+    chosen, zone = chosen_dump(name, socket, at)
+    into = order_options.state_if_possible(
+        OrderOptions(config=config, overrides=overrides)
+    ).one_guest(into)
+    names = [database] if database is not None else texts_in(chosen.get("databases"))
+    request = RestoreRequest(
+        dump=name,
+        began_at=_began_at(chosen),
+        into=GuestName(into),
+        databases=tuple((one, new_name or one) for one in names),
+        replace=replace,
+        accounts=accounts,
+    )
+    _show(request, zone, chosen)
+    if not yes:
+        _confirm(request, confirm)
+    note = dump_tasks.do(request, socket)
+    text = f": {', '.join(new for _, new in request.databases)} in {into}, with all rows"
+    text += " of this dump, which has flaws" if chosen.get("flaws") else ""
+    terminal.say(Span("restored", Tone.GOOD), text)
+    if note:
+        dump_tasks.warn(note)
+    return options.CONVERGED
+
+
+def chosen_dump(name: str, socket: Path, at: str | None) -> tuple[Mapping[str, Plain], ZoneInfo]:
+    """Return the dump to restore, and the time zone of the site. A small dump needs ``at``."""
+    dumps, zone = dump_tasks.dumps_of(name, socket)
+    chosen = _chosen(dumps, None if at is None else _time(at, zone), zone)
+
+    def option(dump: Mapping[str, Plain]) -> str:
+        return f'--at "{local_text(_began_at(dump), zone.key)}"'
+
+    if at is None and chosen is not dumps[-1]:
+        dump_tasks.warn(
+            f"A newer dump exists, but it is not verified. To use it: {option(dumps[-1])}"
+        )
+    if at is None and chosen.get("small"):
+        usual = [one for one in dumps if one.get("restorable") and not one.get("small")]
+        raise CommandError(
+            f"The dump is unusually small: {chosen['small']} Nothing was changed.",
+            f"To use it, add {option(chosen)}"
+            + "".join(
+                f". For the last one of the usual size: {option(one)}" for one in usual[-1:]
+            ),
+        )
+    return chosen, zone
+
+
+def _time(text: str, zone: ZoneInfo) -> datetime:
+    try:
+        return parse_typed(text, lambda: zone, today=datetime.now(zone))
+    except ValueError as error:
+        raise typer.BadParameter(f"--at {text}: {error}") from None
+
+
+def _began_at(dump: Mapping[str, Plain]) -> datetime:
+    return datetime.fromisoformat(str(dump["began_at"]))
+
+
+def _chosen(
+    dumps: Sequence[Mapping[str, Plain]], at: datetime | None, zone: ZoneInfo
+) -> Mapping[str, Plain]:
+    """Return the newest verified dump, or the newest one of the minute ``at`` or before.
+
+    Raises:
+        CommandError: if there is none.
+    """
+    if at is None:
+        good = [one for one in dumps if one.get("verified")]
+        return (good or [one for one in dumps if one.get("restorable")] or dumps)[-1]
+    end = at + (timedelta(seconds=1) if at.second else timedelta(minutes=1))
+    older = [one for one in dumps if _began_at(one) < end]
+    if not older:
+        raise CommandError(f"There is no dump from {local_text(at, zone.key)} or before.")
+    return older[-1]
+
+
+def _show(request: RestoreRequest, zone: ZoneInfo, dump: Mapping[str, Plain]) -> None:
+    """Show what will be restored."""
+    when = Span(local_text(request.began_at, zone.key), Tone.STRONG)
+    terminal.show_on_stderr([line("Dump from ", when, f", into guest {request.into}:")])
+    for old, new in request.databases:
+        terminal.show_on_stderr([line(f"  {old}" if old == new else f"  {old} as {new}")])
+    if not dump.get("verified"):
+        dump_tasks.warn("This dump is not verified. It may be incomplete.")
+    if dump.get("small"):
+        dump_tasks.warn(f"This dump is unusually small: {dump['small']}")
+    for flaw in texts_in(dump.get("flaws")):
+        dump_tasks.warn(flaw)
+
+
+def _confirm(request: RestoreRequest, given: str | None) -> None:
+    """Ask for the name of the guest, and of each database that may be replaced.
+
+    Raises:
+        CommandError: if the answer is another one.
+    """
+    words: str = request.into
+    question = "Type the name of the guest to restore into it"
+    if request.replace:
+        words = " ".join(new for _, new in request.databases)
+        question = (
+            "Existing databases are replaced, and their clients are disconnected meanwhile."
+            f" To agree, type: {words}"
+        )
+    flag = "--yes and --database NAME" if request.replace else "--yes"
+    if given != words and not terminal.is_confirmed(words, question, flag=flag):
+        raise CommandError("Nothing was changed.")

@@ -1,0 +1,72 @@
+"""``qlop access``: who may reach a service, and who would be cut off."""
+
+from typing import TYPE_CHECKING, Annotated
+
+import typer
+
+from qlop.cli.support import options, terminal, typed_name
+from qlop.cli.support.terminal import CommandError
+
+if TYPE_CHECKING:
+    from qlop.model.verdict import Held
+
+
+def access(
+    name: Annotated[str, typer.Argument(help="A service with allowFrom.")],
+    *,
+    days: Annotated[int, typer.Option(min=1, max=366, help="Days of the firewall logs.")] = 7,
+    config: options.Config = None,
+    overrides: options.Overrides = None,
+    as_json: options.Json = False,
+) -> int:
+    """Show who may reach a service, what probes have proved, and who would be cut off."""
+    import asyncio
+    import contextlib
+
+    from qlop.cli.commands.features.firewall import clients
+    from qlop.cli.support import read_cluster
+    from qlop.controller.prediction.preview import problem_of
+    from qlop.features.firewall.show.firewall import access_document, access_lines
+    from qlop.model.features.firewall import access_of
+    from qlop.model.ids import ServiceName
+    from qlop.model.verdict import held_in
+    from qlop.pve.http.client import ProxmoxerApi
+
+    settings = options.settings_of(config, overrides)
+    result, _ = read_cluster.read(settings)
+    if (problem := problem_of(result)) or result.source is None:
+        raise CommandError(problem)
+    name = typed_name.found_in(result, name).name
+    status = next((one for one in result.status.access if one.service == name), None)
+    if status is None:
+        for one in result.status.objects:
+            if one.name == access_of(ServiceName(name)).object_id:
+                raise not_shown(name, held_in(one.verdict))
+        known = ", ".join(
+            one.name for one in result.source.desired.services.values() if one.access
+        )
+        raise CommandError(
+            f"{name} is not a service with allowFrom. Services with allowFrom: {known or 'none'}."
+        )
+    with contextlib.closing(ProxmoxerApi(settings.api)) as api:
+        undeclared = asyncio.run(
+            clients.read(api, result.source, status, result.status.subjects, days)
+        )
+    if as_json:
+        terminal.show_json(access_document(status, undeclared))
+    else:
+        terminal.show(access_lines(status, undeclared))
+    return options.ERROR if undeclared.unread else 0
+
+
+def not_shown(name: str, held: "Held | None") -> CommandError:
+    """Return why the rules of a service can't be shown."""
+    from qlop.model.verdict import Hold
+
+    if held is not None and held.reason is not Hold.IN_FLIGHT:
+        return CommandError(held.message, held.remedy)
+    return CommandError(
+        f"The rules of {name} are being changed, so they can't be shown now."
+        f" {held.message if held else 'See `qlop plan`.'}",
+        "a change and its probes take about half a minute; then run this command again",
+    )

@@ -1,0 +1,100 @@
+"""The commands that report on healing, and restart a guest."""
+
+from typing import Annotated
+
+import typer
+
+from qlop.cli.support import daemon_client, options, order_options, terminal
+from qlop.cli.support.order_options import OrderOptions
+from qlop.cli.support.recovery import follow_order
+from qlop.cli.support.terminal import CommandError
+from qlop.model.ids import GuestName, ServiceName, VmId
+from qlop.model.order_head import RESTART_WITHIN
+from qlop.model.orders import Restart
+
+# ``qlop healing``: show how reliable the healing rules are.
+
+
+def application() -> typer.Typer:
+    """Return the old form, ``qlop heal report``."""
+    app = typer.Typer(help="Show how qlop heals guests.", no_args_is_help=True)
+    app.command("report")(report)
+    return app
+
+
+def report(
+    *,
+    config: options.Config = None,
+    overrides: options.Overrides = None,
+    as_json: options.Json = False,
+) -> int:
+    """Show for each healing rule whether its steps were needed.
+
+    With `heal: {mode: report}` qlop only records which step was due. This shows whether the guest
+    recovered by itself, which would have made the step a mistake.
+    """
+    reply = daemon_client.ask(options.socket_of(config, overrides), "healing")
+    if reply is not None:
+        return daemon_client.show(reply, as_json=as_json)
+    from qlop.cli.support import stored_history
+    from qlop.features.healing.show import healing
+
+    found = healing.reports(stored_history.records(config, overrides))
+    if as_json:
+        terminal.show_json([*healing.report_document(found)])
+    else:
+        terminal.show(healing.report_lines(found))
+    return 0
+
+
+# ``qlop restart NAME``: restart a guest that does not work.
+
+Name = Annotated[
+    str, typer.Argument(help="A running guest, or a service for all its running guests.")
+]
+Reset = Annotated[
+    bool,
+    typer.Option(
+        "--reset",
+        help="Reset the VM without a shutdown. Data that it has not written yet is lost.",
+    ),
+]
+
+
+def restart(
+    name: Name,
+    *,
+    reset: Reset = False,
+    wait: follow_order.Wait = None,
+    given: OrderOptions,
+    as_json: options.Json = False,
+) -> int:
+    """Restart a guest: shut it down and start it again.
+
+    The guests of a service restart in turn, as its `maxUnavailable` allows.
+    The order is valid for one restart, within ten minutes for each guest.
+    """
+    state = order_options.read_state(given)
+    name = state.one_guest(name) if reset else state.name_of(name)
+    named = [name] if name in state.guests else state.guests_of(name)
+    running = {one: state.running[one] for one in named if one in state.running}
+    if not running:
+        raise CommandError(
+            f"{name} is not a running guest that qlop manages",
+            "`qlop status` lists all guests. A stopped guest is started by itself, unless its"
+            " manifest says power: stopped.",
+        )
+    if stopped := [one for one in named if one not in running]:
+        terminal.show_note(f"Not running, so not restarted: {', '.join(stopped)}.")
+    orders = [
+        Restart(
+            **order_options.head(given, default=RESTART_WITHIN * len(running)),
+            service=ServiceName(service),
+            index=index,
+            name=GuestName(guest),
+            vmid=VmId(vmid),
+            reset=reset,
+        )
+        for guest, (service, index, vmid) in running.items()
+    ]
+    return follow_order.give(orders, given, wait=wait, as_json=as_json)

@@ -1,0 +1,1 @@
+"""The conversion and the checks of the keys of each feature."""

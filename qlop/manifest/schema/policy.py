@@ -1,0 +1,170 @@
+"""The schema of ``policy`` in the Cluster document."""
+
+from typing import Annotated, Literal
+
+from pydantic import Field
+
+from qlop.manifest.schema.base import ManifestModel
+from qlop.manifest.schema.features import restore_tests
+from qlop.manifest.schema.features.drain import RebalancePart
+from qlop.manifest.schema.maintenance_windows import Blackout, Window
+from qlop.manifest.schema.values import field_types
+
+
+class FuseLimit(ManifestModel):
+    """A separate limit for this type of change."""
+
+    guests: int | None = Field(None, ge=0, description="Number of guests; 0 by default.")
+    share: field_types.ShareOfWhole | None = Field(
+        None, description="Share of all guests of qlop; 0% by default."
+    )
+
+
+class LostServices(ManifestModel):
+    """How many services may be removed from the manifests at once."""
+
+    services: int | None = Field(None, ge=0, description="Number of services; 3 by default.")
+    share: field_types.ShareOfWhole | None = Field(
+        None, description="Share of all services of qlop; 20% by default."
+    )
+
+
+class FusePart(ManifestModel):
+    """Limits for one plan.
+
+    If it would destroy, stop, reboot, disconnect or migrate more guests, the whole plan is held
+    until a person acknowledges it (`qlop approve`). The larger of ``guests`` and ``share``
+    counts.
+    """
+
+    guests: int | None = Field(None, ge=0, description="Number of guests; 3 by default.")
+    share: field_types.ShareOfWhole | None = Field(
+        None, description="Share of all guests of qlop; 10% by default."
+    )
+    destroy: FuseLimit | None = Field(
+        None, description="A separate limit for guests that are destroyed."
+    )
+    stop: FuseLimit | None = Field(None, description="The same for guests that are shut down.")
+    reboot: FuseLimit | None = Field(None, description="The same for guests that are rebooted.")
+    move: FuseLimit | None = Field(
+        None, description="The same for guests that are migrated with an interruption."
+    )
+    disconnect: FuseLimit | None = Field(
+        None,
+        description="The same for running guests that get another bridge, VLAN, MAC or address,"
+        " or firewall rules that need an approval.",
+    )
+    lost_services: LostServices | None = Field(
+        None, description="Services with managed guests that are no longer in any manifest."
+    )
+
+
+class LimitsPart(ManifestModel):
+    """How many actions may run at the same time."""
+
+    cluster: int | None = Field(
+        None, ge=1, le=1000, description="In the whole cluster; 24 by default."
+    )
+    node: int | None = Field(None, ge=1, le=1000, description="On a node; 6 by default.")
+    node_migrations: int | None = Field(
+        None, ge=1, le=100, description="Migrations from or to a node; 2 by default."
+    )
+    storage_clones: int | None = Field(
+        None, ge=1, le=100, description="Clones to a storage; 1 by default."
+    )
+
+
+class BudgetPart(ManifestModel):
+    """How many guests may be down at the same time.
+
+    Changes that would exceed this wait. Each service also has its own budget,
+    `update.maxUnavailable`. Starting a guest is always allowed.
+    """
+
+    node: int | None = Field(None, ge=1, description="On each node; no limit by default.")
+    cluster: int | None = Field(
+        None, ge=1, description="In the whole cluster; no limit by default."
+    )
+
+
+class BackoffPart(ManifestModel):
+    """How long qlop waits after a failed action. The pause doubles with each failure."""
+
+    first: field_types.Span | None = Field(
+        None, description="Pause after the first failure; 10s by default."
+    )
+    max: field_types.Span | None = Field(None, description="Longest pause; 15m by default.")
+
+
+class PrunePart(ManifestModel):
+    """What happens to guests that were removed from the manifests."""
+
+    mode: Literal["never", "stop", "destroy"] | None = Field(
+        None,
+        description="`never` (the default): the guest stays as it is. `stop`: it is shut down"
+        " and kept. `destroy`: it is shut down, kept for `grace`, and then"
+        " destroyed **with its disks**.",
+    )
+    grace: field_types.Span | None = Field(
+        None,
+        description="How long a stopped guest is kept before it is destroyed; 7d by default."
+        " Until then `qlop keep` or its manifest brings it back.",
+    )
+    backup: Literal["required", "notNeeded"] | None = Field(
+        None,
+        description="`required` (the default): a guest is destroyed only if there is a backup"
+        " from after it was stopped, verified where the storage does that."
+        " `notNeeded`: it is destroyed without a backup.",
+    )
+    settle: field_types.Span | None = Field(
+        None,
+        description="How long a guest must be missing from the manifests before the removal"
+        " counts, 2m to 7d; 2m by default. Until then the guest is left as it is.",
+    )
+    services: dict[field_types.Name, Literal["never", "stop", "destroy"]] | None = Field(
+        None,
+        description="The `mode` for single services (`{simrs-db: never}`). It is set here,"
+        " so that it still counts when the manifest of the service is gone.",
+    )
+
+
+class PolicyPart(ManifestModel):
+    """Policies that apply to all services."""
+
+    prune: Annotated[PrunePart, field_types.Shorthand("mode")] | None = Field(
+        None,
+        description="What happens to guests that were removed from the manifests. `prune:"
+        " stop` is short for `prune: {mode: stop}`.",
+    )
+    fuse: FusePart | None = Field(None, description="Limits against accidental mass changes.")
+    limits: LimitsPart | None = Field(None, description="Actions at the same time.")
+    budget: BudgetPart | None = Field(
+        None, description="Guests that may be down at the same time."
+    )
+    memory_reserve: field_types.ShareOfWhole | None = Field(
+        None, description="Share of a node's memory kept free of guests; 10% by default."
+    )
+    memory_overcommit: field_types.Share | None = Field(
+        None,
+        description="Share of a node's memory that may be promised to guests; 100% by default.",
+    )
+    storage_reserve: field_types.ShareOfWhole | None = Field(
+        None, description="Share of a storage kept free; 5% by default."
+    )
+    restore_test: restore_tests.RestoreProof | None = Field(
+        None,
+        description="Whether a change that could lose data needs a recent restore test."
+        " `restoreTest: require` is short for `restoreTest: {mode: require}`.",
+    )
+    rebalance: RebalancePart | None = Field(
+        None, description="See [placement](nodes.md#room-and-rebalancing)."
+    )
+    backoff: BackoffPart | None = Field(None, description="Pauses after failed actions.")
+    timezone: field_types.Zone | None = Field(
+        None,
+        description="Time zone for windows, black-outs and messages; `UTC` by default.",
+    )
+    blackouts: list[Blackout] | None = Field(
+        None, description="Days on which no maintenance window opens."
+    )
+    windows: list[Window] | None = Field(None, description="Maintenance windows for the services.")
