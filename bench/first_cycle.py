@@ -26,7 +26,7 @@ from qlop.cli.start import DAEMON_GC_THRESHOLD
 from qlop.ports import PveCall
 from qlop.pve.http.client import ProxmoxerApi
 from qlop.pve.reads.limits import ObserverLimits
-from qlop.tls import client_context
+from qlop.system.tls import client_context
 from tests.local_manifests import Manifests
 
 ROUNDS = 3

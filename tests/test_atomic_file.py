@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from qlop import atomic_file
+from qlop.system import atomic_file
 
 
 @pytest.mark.parametrize("mode", [0o600, 0o644])

@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from qlop import http_client
-from qlop.tls import client_context
+from qlop.system import http_client
+from qlop.system.tls import client_context
 from tests.observer.health.test_network import HOST, Serve, answering, serving
 from tests.pve.http import https_server
 

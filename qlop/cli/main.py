@@ -10,14 +10,14 @@ from typing import Annotated
 
 import typer
 
+from qlop.cli import options, terminal
+from qlop.cli.find_zone import with_site_zone
 from qlop.cli.help import overview
 from qlop.cli.help.command_table import COMMANDS, GROUPS, OLD_COMMANDS
 from qlop.cli.help.command_text import PlainCommand, PlainGroup
-from qlop.cli.support import options, terminal
-from qlop.cli.support.find_zone import with_site_zone
-from qlop.cli.support.recovery.unread import with_failed_reads
-from qlop.cli.support.site_zone import SITE_ZONE
-from qlop.cli.support.terminal import CommandError
+from qlop.cli.recovery.unread import with_failed_reads
+from qlop.cli.site_zone import SITE_ZONE
+from qlop.cli.terminal import CommandError
 from qlop.version import full_version
 
 DEBUG = "--debug"
@@ -127,8 +127,8 @@ def _unknown_text(typed: str) -> str:
 
 def _user_errors() -> tuple[type[Exception], ...]:
     """Return the errors whose messages are written for users. All others are bugs."""
+    from qlop.cli import simulator
     from qlop.cli.settings.settings_file import SettingsError
-    from qlop.cli.support import simulator
     from qlop.ports import PortError
 
     return (

@@ -10,9 +10,9 @@ from contextlib import nullcontext
 from pathlib import Path
 from urllib.parse import quote
 
-from qlop import paths
+from qlop.cli import output
 from qlop.cli.settings import setting_text
-from qlop.cli.support import output
+from qlop.system import paths
 from qlop.web import local_socket
 
 TIMEOUT_S = 2.0
@@ -69,7 +69,7 @@ def _plan(socket: Path, directory: Path | None, config: Path | None) -> int | No
     if directory is None and setting_text.find("git.url", config, {}) is None:
         directory = Path(setting_text.find("desired_state", config, {}) or paths.DESIRED_STATE)
     with tree_process.loading(directory) if directory else nullcontext() as load:
-        from qlop.cli.support import daemon_plan  # While the other process reads.
+        from qlop.cli import daemon_plan  # While the other process reads.
 
         tree = load and load()
     reply = daemon_plan.ask(socket, tree, revision="")

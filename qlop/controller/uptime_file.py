@@ -9,12 +9,12 @@ from zoneinfo import ZoneInfo
 import structlog
 from pydantic import TypeAdapter, ValidationError
 
-from qlop import atomic_file
 from qlop.controller.cycle import CycleResult
 from qlop.model.action.action import verb_of
 from qlop.model.finding import Finding
 from qlop.model.ids import ServiceName
 from qlop.model.service_uptime import ServiceState, ServiceUptime, interrupts, service_states
+from qlop.system import atomic_file
 
 SAVED_EVERY = timedelta(minutes=5)
 """After a crash, at most this much of the watched time is unknown."""

@@ -8,9 +8,9 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Generic, TypeVar
 
-from qlop import atomic_file
 from qlop.journal.json_values import NewerRecordError, RecordError
 from qlop.ports import ErrorKind, PortError
+from qlop.system import atomic_file
 
 T = TypeVar("T")
 

@@ -11,9 +11,9 @@ from dataclasses import asdict, dataclass, field
 from hashlib import sha256
 from typing import Final
 
-from qlop import workers
 from qlop.notify.message import Message
 from qlop.settings.reporting import NotifySettings
+from qlop.system import workers
 
 SEND_S: Final = 90.0
 """The time for the start of the process and all requests. Each request has a shorter limit."""

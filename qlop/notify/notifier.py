@@ -8,7 +8,6 @@ from typing import Final
 
 import structlog
 
-from qlop import atomic_file
 from qlop.model.finding import Finding
 from qlop.model.pauses import grown
 from qlop.model.problem import FindProblems
@@ -18,6 +17,7 @@ from qlop.notify.destination import Destination
 from qlop.notify.message import Message, Sender
 from qlop.notify.tracker import Tracker
 from qlop.settings.reporting import NotifySettings
+from qlop.system import atomic_file
 
 RETRY_MAX_S: Final = 300.0
 PROCESSES_MAX: Final = 3

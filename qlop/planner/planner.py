@@ -31,14 +31,14 @@ from qlop.features.backups.plan import last_backup
 from qlop.features.balancer.plan import balancers
 from qlop.features.drain.plan import move_order, plan_moves, progress, rebalance
 from qlop.features.files.plan import guest_files
-from qlop.features.firewall.plan import first_start, plan_firewall
+from qlop.features.firewall.plan import first_start, pending_rename, plan_firewall
 from qlop.features.healing.plan import heal_guests, ordered_restarts
 from qlop.features.images.plan.plan_images import plan_images
 from qlop.features.load_tests.plan import gate as load_tests
 from qlop.features.objects.plan import cluster_objects
 from qlop.features.restore_tests.plan import plan_copies, restore_proof, restore_warnings
 from qlop.features.software.plan.plan_software import SoftwarePlan
-from qlop.features.survive.plan import room
+from qlop.features.survive.plan import failover_memory
 from qlop.features.survive.plan.plan_survive import plan_survive
 from qlop.features.templates.plan.plan_templates import plan_templates
 from qlop.guests import unmanaged_guests
@@ -59,7 +59,6 @@ from qlop.guests.gates import (
     failing_start,
     fuse,
     ha_manager,
-    pending_rename,
     restore_order,
     rollout,
 )
@@ -72,7 +71,7 @@ from qlop.guests.preconditions import (
     wrong_clock,
 )
 from qlop.guests.removal import rename_check
-from qlop.guests.replacement import duties, failed_start, following, predecessor
+from qlop.guests.replacement import failed_start, following, ha_and_replication, predecessor
 from qlop.guests.restore import missing as restore_missing
 from qlop.guests.restore import undo
 from qlop.guests.rollback import bad_revision
@@ -122,7 +121,7 @@ def plan(source: PlanInput) -> Plan:
     fuse.trip(builder, disruptions)
     move_order.hold_later_moves(builder, moves)
     drains = progress.drains(builder, moves)
-    with room.kept_free(builder):
+    with failover_memory.kept_free(builder):
         balance = rebalance.plan_move(builder)
     balancers.plan_servers(builder)
     restore_warnings.warn_of_unrestorable(builder)
@@ -133,7 +132,7 @@ def plan(source: PlanInput) -> Plan:
     guest_files.conclude(builder, differing_files)
     plan_survive(builder)
     ha_manager.release_guests(builder)
-    duties.hold_unprotected(builder)
+    ha_and_replication.hold_unprotected(builder)
     failed_start.recommend_undo(builder)
     own_backups.ask_for_proofs(builder)
     builder.seen = journal_gap.noted(builder, last_seen.changes(builder))
@@ -169,7 +168,7 @@ def _plan_guests(builder: PlanBuilder) -> None:
             **missing_under_old_name.creation_holds(builder, missing),
             **rename_check.creation_holds(builder, missing),
         }
-        with room.kept_free(builder):
+        with failover_memory.kept_free(builder):
             for want in sorted(
                 missing, key=lambda one: (-one.memory_bytes, one.service, one.index)
             ):

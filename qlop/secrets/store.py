@@ -4,7 +4,6 @@ from collections.abc import Mapping
 from dataclasses import replace
 from pathlib import Path
 
-from qlop import age
 from qlop.model.desired.state import Desired
 from qlop.model.secret import (
     PASSWORD_OPTION,
@@ -18,6 +17,7 @@ from qlop.ports import ErrorKind, PortError, PveCall
 from qlop.secrets import local, secret_file
 from qlop.secrets.secret_file import FoundSecret, SecretFile
 from qlop.settings.settings import SecretSettings
+from qlop.system import age
 
 
 class SecretStore:

@@ -10,9 +10,9 @@ from pydantic import (
     SecretStr,
 )
 
-from qlop import paths
 from qlop.model.problem import Topic
 from qlop.settings.values import DEFAULT_LISTEN_PORT, Address, Listen, Section, Span, split_list
+from qlop.system import paths
 
 
 class LogFormat(Enum):

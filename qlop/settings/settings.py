@@ -10,7 +10,6 @@ from pydantic import (
     field_validator,
 )
 
-from qlop import paths
 from qlop.model.privileges import LEASE_MAPPING
 from qlop.settings.connections import (
     ApiSettings,
@@ -25,6 +24,7 @@ from qlop.settings.git import FleetSettings, GitSettings
 from qlop.settings.high_availability import EtcdSettings, StandbySettings
 from qlop.settings.reporting import LogSettings, NotifySettings, UptimeKumaSettings, WebSettings
 from qlop.settings.values import Interval, OwnGuest, Section, Span
+from qlop.system import paths
 
 
 class SecretSettings(Section):

@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from enum import Enum
 from hashlib import sha256
 
-from qlop.paths import STANDBY_ROUTE
+from qlop.system.paths import STANDBY_ROUTE
 from qlop.web import webhook
 
 OPEN_PATHS = frozenset({"/healthz", "/readyz", "/cluster-ok", "/metrics"})

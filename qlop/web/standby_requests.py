@@ -5,7 +5,7 @@ from collections.abc import Callable
 
 from aiohttp import web
 
-from qlop.paths import STANDBY_ROUTE
+from qlop.system.paths import STANDBY_ROUTE
 
 BODY_S = 3.0
 """The sender does not wait longer."""

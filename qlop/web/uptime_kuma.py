@@ -8,11 +8,11 @@ from http import HTTPStatus
 
 import structlog
 
-from qlop import http_client
 from qlop.model.finding import Finding
 from qlop.model.view import View
 from qlop.settings.reporting import UptimeKumaSettings
-from qlop.tls import client_context
+from qlop.system import http_client
+from qlop.system.tls import client_context
 from qlop.web import health
 
 HTTP = http_client.Client(timeout_s=10, bytes_max=4096)

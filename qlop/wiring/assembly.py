@@ -12,7 +12,6 @@ from qlop.audit_trail.decisions import DecisionTrail
 from qlop.audit_trail.recorded_api import RecordedApi
 from qlop.audit_trail.writer import Trail
 from qlop.controller.background import Silent
-from qlop.controller.guest_shells import GuestShellOpener, logins_for_runs
 from qlop.controller.lease.cluster_lease import ClusterLease, LeaseState
 from qlop.controller.manifests.active import ManifestSource
 from qlop.executor.executor import Executor
@@ -33,6 +32,7 @@ from qlop.telemetry.clock import SystemClock
 from qlop.telemetry.metrics import Metrics
 from qlop.wiring.cluster_access import api_for_changes, node_shell
 from qlop.wiring.components import Components
+from qlop.wiring.guest_shells import GuestShellOpener, logins_for_runs
 from qlop.wiring.reading import assemble, open_api, stored_records, with_new_names
 
 JOURNAL_KEPT = timedelta(days=180)

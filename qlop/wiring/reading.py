@@ -144,7 +144,7 @@ def _read_only_shell(settings: Settings) -> "SshShell | None":
 def _logins(api: PveApi, settings: Settings) -> GuestLogins | None:
     if settings.guest_ssh is None:
         return None
-    from qlop.controller.guest_shells import logins_for_runs  # noqa: PLC0415
+    from qlop.wiring.guest_shells import logins_for_runs  # noqa: PLC0415
 
     return logins_for_runs(api, settings.guest_ssh)
 

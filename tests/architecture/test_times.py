@@ -6,8 +6,7 @@ from pathlib import Path
 import typer
 
 import qlop
-from qlop.cli import main
-from qlop.cli.support import typed_time
+from qlop.cli import arguments, main
 
 ROOT = Path(qlop.__file__).parent
 
@@ -45,13 +44,13 @@ def test_messages_have_no_time_format_of_their_own() -> None:
 
 def test_zone_of_the_machine_is_used_only_where_the_site_is_unknown() -> None:
     assert files_with(MACHINE_ZONE) == {
-        "cli/support/typed_time.py",
+        "cli/arguments.py",
         "cli/commands/installation/setup.py",
     }
 
 
 def test_commands_have_no_parser_for_times_of_their_own() -> None:
-    assert files_with(OWN_PARSER, "cli") == set(), "use cli/support/typed_time.py"
+    assert files_with(OWN_PARSER, "cli") == set(), "use cli/arguments.py"
 
 
 def test_every_option_with_a_time_says_that_it_is_in_the_zone_of_the_site() -> None:
@@ -65,6 +64,6 @@ def test_every_option_with_a_time_says_that_it_is_in_the_zone_of_the_site() -> N
     }
 
     assert {"restore --at", "approve --at", "suspend --until"} <= options.keys()
-    assert [name for name, text in options.items() if typed_time.HELP not in text] == [
+    assert [name for name, text in options.items() if arguments.HELP not in text] == [
         "restore-dump --at"
     ]

@@ -12,10 +12,9 @@ from pathlib import Path
 from aiohttp.test_utils import make_mocked_request
 from typer.main import get_command
 
-from qlop.cli import main
+from qlop.cli import main, options
 from qlop.cli.settings.setting_text import variable_of
 from qlop.cli.settings.settings_file import LEAF_PATHS
-from qlop.cli.support import options
 from qlop.manifest.schema.jsonschema import json_schema
 from qlop.telemetry.metrics import Metrics
 from qlop.web import secret_requests, server, standby_requests

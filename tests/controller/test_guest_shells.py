@@ -7,11 +7,11 @@ from pathlib import Path
 
 import pytest
 
-from qlop.controller.guest_shells import GuestShellOpener
 from qlop.model.ids import GuestName
 from qlop.model.plan.plan import PlanInput
 from qlop.ports import CommandResult, ErrorKind, Json, PortError
 from qlop.settings.connections import GuestSshSettings
+from qlop.wiring.guest_shells import GuestShellOpener
 from tests import builders as b
 from tests.features.dumps.run.test_reachable_guest import Agent
 from tests.remote.sshd import Node, guest

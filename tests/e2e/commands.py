@@ -13,8 +13,7 @@ from pvesim.cluster import Cluster
 from pvesim.cluster_spec import ClusterSpec
 from pvesim.http.server import SimServer
 from pvesim.serve import running
-from qlop.cli import main
-from qlop.cli.support import simulator
+from qlop.cli import main, simulator
 from tests.warm_start import programs
 
 

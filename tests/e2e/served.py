@@ -26,8 +26,7 @@ from pvesim.core.call import Call
 from pvesim.http.server import SimServer
 from pvesim.messages import SimRequest, SimResponse
 from pvesim.serve import running
-from qlop.cli import main
-from qlop.cli.support import simulator
+from qlop.cli import main, simulator
 from qlop.journal import sqlite
 from qlop.journal.sqlite import SqliteJournal
 from qlop.model.guest.guest import GuestKind

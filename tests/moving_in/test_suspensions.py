@@ -6,9 +6,9 @@ from pathlib import Path
 
 import pytest
 
+from qlop.cli import order_options
 from qlop.cli.commands.moving_in import server_guest
-from qlop.cli.support import order_options
-from qlop.cli.support.order_options import OrderOptions
+from qlop.cli.order_options import OrderOptions
 from qlop.journal import order_json
 from qlop.model.orders import NO_END, Scope, ScopeKind, Suspend
 from qlop.moving_in.server_record import Step

@@ -6,9 +6,9 @@ from pathlib import Path
 import orjson
 from pydantic import TypeAdapter
 
+from qlop.cli.applying import plan_file
 from qlop.cli.commands.moving_in import records
-from qlop.cli.support.applying import plan_file
-from qlop.cli.support.terminal import CommandError
+from qlop.cli.terminal import CommandError
 from qlop.features.dumps.run.failure import DumpError
 from qlop.features.dumps.run.postgresql import server as postgresql
 from qlop.features.gateways.run import gateway_trail

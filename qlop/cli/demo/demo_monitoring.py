@@ -10,8 +10,8 @@ from pathlib import Path
 
 import yaml
 
-from qlop.cli.support.shipped_files import shipped_file
-from qlop.cli.support.terminal import CommandError
+from qlop.cli.shipped_files import shipped_file
+from qlop.cli.terminal import CommandError
 
 _PROGRAMS = {
     "prometheus": ("prometheus",),

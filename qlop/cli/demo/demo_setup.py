@@ -15,12 +15,12 @@ from typing import TYPE_CHECKING
 
 import yaml
 
-from qlop import paths, workers
+from qlop.cli import simulator, terminal
 from qlop.cli.demo import demo_administrator, demo_cluster, demo_monitoring, demo_network
 from qlop.cli.demo.demo_monitoring import Changes, Monitoring
-from qlop.cli.support import simulator, terminal
-from qlop.cli.support.terminal import CommandError
+from qlop.cli.terminal import CommandError
 from qlop.settings.values import DEFAULT_LISTEN_PORT, Address
+from qlop.system import paths, workers
 from qlop.text.line import line
 
 if TYPE_CHECKING:

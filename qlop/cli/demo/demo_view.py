@@ -13,9 +13,9 @@ from rich.live import Live
 from rich.panel import Panel
 from rich.text import Text
 
+from qlop.cli import terminal
+from qlop.cli.daemon_client import DaemonReply
 from qlop.cli.demo.demo_setup import DemoSetup
-from qlop.cli.support import terminal
-from qlop.cli.support.daemon_client import DaemonReply
 from qlop.text.json_value import Document, Plain, documents_in
 from qlop.text.line import Line, Span, Tone, line
 

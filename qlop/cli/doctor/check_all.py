@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 
+from qlop.cli import read_cluster
 from qlop.cli.doctor import (
     backups,
     cluster,
@@ -21,7 +22,6 @@ from qlop.cli.doctor import (
     trail,
 )
 from qlop.cli.doctor.connection import Connection
-from qlop.cli.support import read_site
 from qlop.controller.lease import lease_setup
 from qlop.controller.manifests.active import ActiveManifests
 from qlop.model.check_result import CheckedArea, CheckResult, failure, passed, skipped, warning
@@ -100,7 +100,7 @@ async def _cluster_areas(
     api_settings = settings.api.model_copy(update={"endpoints": usable})
     settings = settings.model_copy(update={"api": api_settings})
     try:
-        observed = await read_site.read_site(settings, manifests.desired)
+        observed = await read_cluster.read_site(settings, manifests.desired)
     except PortError as error:
         failed = failure(f"The cluster could not be read: {error}")
         return [CheckedArea(name="the cluster", results=(failed,))], None

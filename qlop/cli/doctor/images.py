@@ -3,8 +3,8 @@
 import contextlib
 from collections.abc import Iterator
 
+from qlop.cli import read_cluster
 from qlop.cli.doctor import token
-from qlop.cli.support import read_site
 from qlop.model.check_result import CheckResult, Outcome, failure, passed, skipped
 from qlop.model.desired.state import Desired, FileSource
 from qlop.model.guest.source_file import DEFAULT_STORAGE, OCI, Content
@@ -49,7 +49,7 @@ async def problems(
 
     Without ``features``, return what they lack for any image.
     """
-    observed = observed or await read_site.read_site(settings, None)
+    observed = observed or await read_cluster.read_site(settings, None)
     with contextlib.closing(ProxmoxerApi(settings.api)) as api:
         version = await api_reads.ask(api, read_calls.version(), parse.parse_version)
         if isinstance(version, Unknown):

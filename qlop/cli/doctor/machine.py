@@ -7,8 +7,8 @@ import subprocess
 from collections.abc import Iterator
 from pathlib import Path
 
-from qlop.cli.support import daemon_client
-from qlop.cli.support.daemon_client import DaemonReply, Refusal
+from qlop.cli import daemon_client
+from qlop.cli.daemon_client import DaemonReply, Refusal
 from qlop.model.check_result import CheckResult, failure, passed, skipped, warning
 from qlop.model.units import GIB, MIB, rounded_size
 from qlop.ports import PortError

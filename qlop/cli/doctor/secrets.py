@@ -2,12 +2,12 @@
 
 from collections.abc import Iterator
 
-from qlop import age
 from qlop.model.check_result import CheckResult, failure, passed
 from qlop.model.desired.state import Desired
 from qlop.model.units import counted
 from qlop.secrets.store import SecretStore
 from qlop.settings.settings import SecretSettings
+from qlop.system import age
 
 
 def check_secrets(settings: SecretSettings, desired: Desired | None) -> Iterator[CheckResult]:

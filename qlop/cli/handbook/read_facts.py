@@ -6,10 +6,10 @@ from collections.abc import Sequence
 from dataclasses import replace
 from datetime import datetime
 
+from qlop.cli import daemon_client, read_cluster
+from qlop.cli.daemon_client import DaemonReply, Refusal
 from qlop.cli.handbook import who_may
-from qlop.cli.support import daemon_client, read_cluster
-from qlop.cli.support.daemon_client import DaemonReply, Refusal
-from qlop.cli.support.terminal import CommandError
+from qlop.cli.terminal import CommandError
 from qlop.controller.cycle import CycleResult
 from qlop.controller.prediction.preview import problem_of
 from qlop.guests.builder.plan_builder import PlanBuilder

@@ -8,7 +8,7 @@ from ipaddress import IPv4Address, IPv4Interface
 from itertools import chain
 
 from qlop.cli.new.read_offer import Offer
-from qlop.cli.support.terminal import CommandError
+from qlop.cli.terminal import CommandError
 from qlop.model.desired.contact_address import ip_config
 from qlop.model.desired.manifest_files import SourceTree
 from qlop.model.desired.state import Desired

@@ -3,8 +3,8 @@
 from collections.abc import Iterator
 from dataclasses import replace
 
-from qlop.cli.support import terminal
-from qlop.cli.support.terminal import CommandError
+from qlop.cli import terminal
+from qlop.cli.terminal import CommandError
 from qlop.manifest.export.write_manifests import entries_of
 from qlop.manifest.load import Loaded
 from qlop.model.desired.state import Desired, DesiredGuest

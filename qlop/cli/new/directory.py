@@ -5,7 +5,7 @@ from collections.abc import Mapping
 from pathlib import Path
 
 from qlop.cli.setup import files
-from qlop.cli.support.terminal import CommandError
+from qlop.cli.terminal import CommandError
 from qlop.settings.settings import Settings
 
 SERVICES = "services"

@@ -7,7 +7,7 @@ from qlop.cli.new import network, ssh_keys
 from qlop.cli.new.addresses import Addresses
 from qlop.cli.new.wishes import DEFAULT_IMAGE, Wishes
 from qlop.cli.setup.dialog import Dialog
-from qlop.cli.support.terminal import CommandError
+from qlop.cli.terminal import CommandError
 from qlop.manifest.inherit.resolve import Resolver
 from qlop.manifest.schema import suggestions
 from qlop.manifest.schema.guest.source import APPLIANCES, CLOUD_IMAGES

@@ -8,11 +8,11 @@ from ipaddress import IPv4Address, IPv4Interface
 
 import typer
 
+from qlop.cli import terminal
 from qlop.cli.new.addresses import Addresses, segment_of
 from qlop.cli.new.wishes import Wishes
 from qlop.cli.setup.dialog import Dialog
-from qlop.cli.support import terminal
-from qlop.cli.support.terminal import CommandError
+from qlop.cli.terminal import CommandError
 from qlop.manifest.yaml.positions import Yaml
 from qlop.model.observed.state import Observed
 from qlop.model.text import first_names

@@ -5,8 +5,8 @@ import shlex
 from collections.abc import Iterable
 from pathlib import Path
 
+from qlop.cli import daemon_client, options, terminal
 from qlop.cli.doctor import images
-from qlop.cli.support import daemon_client, options, terminal
 from qlop.model.desired.state import CloneSource, Desired, DesiredGuest, FileSource
 from qlop.model.guest.guest import GuestKind
 from qlop.model.observed.state import Observed

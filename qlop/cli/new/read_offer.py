@@ -4,9 +4,9 @@ import asyncio
 import contextlib
 from dataclasses import dataclass, replace
 
-from qlop.cli.support import read_site
-from qlop.cli.support.ownership import import_selection
-from qlop.cli.support.terminal import CommandError
+from qlop.cli import read_cluster
+from qlop.cli.ownership import import_selection
+from qlop.cli.terminal import CommandError
 from qlop.model.ids import NodeName
 from qlop.model.observed.state import Observed
 from qlop.model.reading import Known
@@ -35,7 +35,7 @@ async def read(settings: Settings) -> Offer:
     Raises:
         CommandError: if its list of guests is not complete.
     """
-    observed = await read_site.read_site(settings, None)
+    observed = await read_cluster.read_site(settings, None)
     if problem := import_selection.incomplete_reason(observed):
         raise CommandError(
             f"Nothing was written: {problem}.", "\n".join([*observed.gaps, "See: qlop doctor"])

@@ -6,9 +6,9 @@ from pathlib import Path
 
 import typer
 
+from qlop.cli import terminal
 from qlop.cli.setup.dialog import Dialog
-from qlop.cli.support import terminal
-from qlop.cli.support.terminal import CommandError
+from qlop.cli.terminal import CommandError
 from qlop.manifest.checks.ssh_keys import is_whole
 from qlop.manifest.schema.values.pve_limits import SSH_KEY_PATTERN
 

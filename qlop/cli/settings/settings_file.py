@@ -15,7 +15,6 @@ from typing import Final, cast
 from pydantic import BaseModel, ValidationError
 from pydantic_core import ErrorDetails
 
-from qlop import paths
 from qlop.cli.settings import secrets, settings_yaml
 from qlop.cli.settings.setting_text import ENVIRONMENT_PREFIX, variable_of
 from qlop.manifest.yaml import spaces
@@ -38,6 +37,7 @@ from qlop.settings.git import FleetSettings, GitSettings
 from qlop.settings.high_availability import EtcdSettings, StandbySettings
 from qlop.settings.reporting import LogSettings, NotifySettings, UptimeKumaSettings, WebSettings
 from qlop.settings.settings import SecretSettings, Settings
+from qlop.system import paths
 
 SIMILARITY_MIN = 0.85
 """A variable that is at least this similar to that of a setting is reported as a typo."""

@@ -8,13 +8,13 @@ from pathlib import Path
 
 from pydantic import SecretStr, TypeAdapter, ValidationError
 
+from qlop.cli import terminal
 from qlop.cli.doctor import connection
 from qlop.cli.settings.setting_text import variable_of
 from qlop.cli.setup import files, join_cluster, pasted
 from qlop.cli.setup.dialog import Dialog
 from qlop.cli.setup.join_cluster import Cluster, TokenRefusedError
-from qlop.cli.support import terminal
-from qlop.cli.support.terminal import CommandError
+from qlop.cli.terminal import CommandError
 from qlop.model.local_time import utc_text
 from qlop.model.privileges import Grant
 from qlop.ports import PortError

@@ -10,8 +10,8 @@ from dataclasses import dataclass
 
 import typer
 
-from qlop.cli.support import terminal
-from qlop.cli.support.terminal import CommandError
+from qlop.cli import terminal
+from qlop.cli.terminal import CommandError
 
 PASTE_PAUSE_S = 0.5
 """Pasted text arrives without such pauses."""

@@ -3,7 +3,7 @@
 from datetime import datetime
 from pathlib import Path
 
-from qlop import atomic_file
+from qlop.system import atomic_file
 
 SECRET_MODE = 0o600
 PUBLIC_MODE = 0o644

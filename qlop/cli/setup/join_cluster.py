@@ -10,7 +10,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from qlop.cli.doctor.connection import REFUSED, UNAUTHORIZED
-from qlop.cli.support.terminal import CommandError
+from qlop.cli.terminal import CommandError
 from qlop.model.ids import NodeName
 from qlop.model.reading import Known, Unknown
 from qlop.ports import PortError

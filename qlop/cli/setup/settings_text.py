@@ -4,10 +4,10 @@ from pathlib import Path
 
 import yaml
 
-from qlop import paths
 from qlop.cli.settings import settings_yaml
 from qlop.cli.setup.join_cluster import Cluster
 from qlop.model.desired.manifest_files import SourceFile
+from qlop.system import paths
 
 CA_NAME = "pve-root-ca.pem"
 _HEAD = "# All settings: docs/settings.md. The secret of the API token is in the file api-token.\n"

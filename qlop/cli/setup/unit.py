@@ -8,10 +8,10 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from pathlib import Path
 
-from qlop import paths
 from qlop.cli.setup import files
-from qlop.cli.support.shipped_files import shipped_file
-from qlop.cli.support.terminal import CommandError
+from qlop.cli.shipped_files import shipped_file
+from qlop.cli.terminal import CommandError
+from qlop.system import paths
 
 UNIT = "qlop.service"
 START_LIMIT_S = 240.0

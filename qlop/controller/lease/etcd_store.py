@@ -11,11 +11,11 @@ from collections import deque
 from contextlib import suppress
 from http import HTTPStatus
 
-from qlop import http_client
 from qlop.model.privileges import LEASE_FREE, LEASE_HELD
 from qlop.ports import ErrorKind, Json, LeaseEntry, PortError
 from qlop.settings.high_availability import EtcdSettings
-from qlop.tls import client_context
+from qlop.system import http_client
+from qlop.system.tls import client_context
 
 HTTP = http_client.Client(timeout_s=3, bytes_max=64 * 1024)
 """If a member hangs, the others must be asked before the lease expires."""

@@ -14,10 +14,10 @@ from cryptography.exceptions import InvalidTag
 from cryptography.hazmat.primitives.ciphers.aead import ChaCha20Poly1305
 from pydantic import BaseModel, Field
 
-from qlop import http_client
 from qlop.journal.replica import Batch
-from qlop.paths import STANDBY_ROUTE
 from qlop.settings.high_availability import StandbySettings
+from qlop.system import http_client
+from qlop.system.paths import STANDBY_ROUTE
 
 HTTP: Final = http_client.Client(timeout_s=3, bytes_max=8192)
 """If the standby fails, one change waits for this time limit. The later ones do not wait."""

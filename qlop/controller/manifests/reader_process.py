@@ -7,7 +7,6 @@ from collections.abc import Callable
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from qlop import workers
 from qlop.controller.manifests.active import ActiveManifests, LastGoodManifests
 from qlop.controller.manifests.delta import Message, ReadResult, ReceivedState, SomeServices
 from qlop.controller.manifests.reader_source import Source, crashed, name_of
@@ -16,6 +15,7 @@ from qlop.model.desired.manifest_files import SourceTree
 from qlop.model.desired.manifest_reads import SINGLE_READ
 from qlop.ports import Clock
 from qlop.sources.tree_process import hanging
+from qlop.system import workers
 
 DEADLINE_S = 120.0
 """The time limit of a read. Ten thousand services take about ten seconds."""

@@ -23,7 +23,6 @@ import time
 from dataclasses import replace
 from pathlib import Path
 
-from qlop import workers
 from qlop.controller.manifests import delta
 from qlop.controller.manifests.delta import Message, ReadResult
 from qlop.controller.manifests.reader_source import MEMORY_BYTES_MAX, Source, name_of, too_large
@@ -33,6 +32,7 @@ from qlop.model.desired.manifest_files import SourceTree
 from qlop.model.desired.state import Desired
 from qlop.sources import files, git, git_tree, watch
 from qlop.sources.git_tree import GitSource
+from qlop.system import workers
 
 GIT_WAIT_S, GIT_POLL_S = 10.0, 0.05
 """How long a read waits for a git command. A checkout takes less. After that time the manifests

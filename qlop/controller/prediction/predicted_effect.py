@@ -1,7 +1,7 @@
 """Predict the state of the cluster after an action.
 
 PVE chooses some values itself, such as names of volumes and MACs. Placeholders are used for them
-here. They are never shown, and ``qlop.cli.support.applying.plan_file`` ignores them. If data is missing for
+here. They are never shown, and ``qlop.cli.applying.plan_file`` ignores them. If data is missing for
 a prediction, the cluster is returned unchanged.
 """
 

@@ -9,9 +9,11 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 from functools import cached_property
 
-from qlop.guests.builder import backoff, backup_index, backup_job_index, backup_prune_right
+from qlop.features.backups.plan import prune_right
+from qlop.guests.builder import backoff, backup_index
 from qlop.guests.builder.capacity import Capacity
 from qlop.guests.builder.proposal import Proposal, in_sequence
+from qlop.guests.data import backup_jobs
 from qlop.guests.ownership import built_templates, ownership
 from qlop.guests.ownership.catalogue import Catalogue
 from qlop.guests.ownership.lookalike import Lookalikes
@@ -242,17 +244,17 @@ class PlanBuilder:
     @cached_property
     def own_jobs(self) -> Mapping[ObjectId, ObservedObject]:
         """Return the backup jobs that qlop manages."""
-        return backup_job_index.own_jobs(self.source.observed, self.cluster_names)
+        return backup_jobs.own_jobs(self.source.observed, self.cluster_names)
 
     @cached_property
     def jobs_by_guest(self) -> Mapping[VmId, tuple[ObservedObject, ...]]:
         """Return the managed jobs that list each guest, those of declared services first."""
-        return backup_job_index.by_guest(self.own_jobs.values(), self.source.desired)
+        return backup_jobs.by_guest(self.own_jobs.values(), self.source.desired)
 
     @cached_property
     def prune_previews(self) -> Mapping[StorageId, PruneRequest]:
         """Return the previews that show whether each backup server deletes backups."""
-        return backup_prune_right.previews(self.source.observed, self.replicas, self.cluster_names)
+        return prune_right.previews(self.source.observed, self.replicas, self.cluster_names)
 
     @cached_property
     def approved_retentions(self) -> list[PlannedObject]:

@@ -12,7 +12,7 @@ from qlop.guests.builder.proposal import removed_guest_name
 from qlop.guests.data.disk_data import DiskData
 from qlop.guests.existence import known_sources, last_duties, passed_checks
 from qlop.guests.ownership import ha, ownership
-from qlop.guests.ownership.line import Generations
+from qlop.guests.ownership.lineage import Generations
 from qlop.guests.ownership.marks import mark_of
 from qlop.model import guest_addresses
 from qlop.model.desired.state import DesiredGuest

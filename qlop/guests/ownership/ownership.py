@@ -11,7 +11,7 @@ from collections import defaultdict
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
 
-from qlop.guests.ownership.line import Generations, generations_of
+from qlop.guests.ownership.lineage import Generations, generations_of
 from qlop.guests.ownership.marks import mark_of
 from qlop.guests.ownership.renames import Renames
 from qlop.model.guest.lineage import Turn

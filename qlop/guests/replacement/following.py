@@ -9,7 +9,7 @@ from dataclasses import replace
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal
 from qlop.guests.ownership import built_templates
-from qlop.guests.ownership.line import was_used
+from qlop.guests.ownership.lineage import was_used
 from qlop.guests.ownership.marks import config_of, mark_of
 from qlop.guests.placement import choose_node, find_template
 from qlop.guests.preconditions.readiness import condition_of, is_down, readiness_of

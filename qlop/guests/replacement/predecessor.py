@@ -9,7 +9,7 @@ from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal, precondition_of, unchanged_guest
 from qlop.guests.changes import power
 from qlop.guests.config import existing_volumes
-from qlop.guests.ownership.line import was_used
+from qlop.guests.ownership.lineage import was_used
 from qlop.guests.ownership.marks import config_of, mark_of
 from qlop.guests.ownership.ownership import previous
 from qlop.guests.preconditions.readiness import readiness_of

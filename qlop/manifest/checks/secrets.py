@@ -2,7 +2,6 @@
 
 from collections.abc import Iterator, Mapping
 
-from qlop import age
 from qlop.manifest.convert import secrets, user_data
 from qlop.manifest.inherit.resolve import ValueOrigins
 from qlop.manifest.schema.secrets import Header, SecretUse
@@ -11,6 +10,7 @@ from qlop.manifest.yaml.positions import Path
 from qlop.model.finding import Finding
 from qlop.model.masking import is_secret_name
 from qlop.model.secret import file_of
+from qlop.system import age
 
 
 def check_secrets(

@@ -6,7 +6,6 @@ from datetime import datetime
 from functools import partial
 
 from qlop.features.backups.run.read_archives import ArchiveReader
-from qlop.features.backups.run.read_contents import BackupContentReader
 from qlop.features.balancer.run.read_balancers import BalancerReader
 from qlop.features.drain.run.read_node_limits import NodeLimitReader
 from qlop.features.firewall.run.read_firewalls import FirewallReader
@@ -22,6 +21,7 @@ from qlop.model.ids import NodeName, VmId
 from qlop.model.observed.state import Observed, ObservedTask
 from qlop.model.plan.questions import Questions
 from qlop.model.subject import SURVIVE_KINDS
+from qlop.observer.plan_questions.backup_contents import BackupContentReader
 from qlop.observer.plan_questions.backup_search import BackupSearcher
 from qlop.observer.plan_questions.earlier_qlop import PastReader
 from qlop.observer.plan_questions.guest_tasks import GuestTaskReader

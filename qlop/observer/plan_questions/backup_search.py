@@ -9,12 +9,12 @@ from collections.abc import Iterable, Iterator, Sequence
 from datetime import datetime
 from functools import partial
 
-from qlop.features.backups.run.read_contents import CONCURRENCY, RETRY, TIMEOUT_S
 from qlop.model.archives import cluster_in, guest_name_in, kind_of
 from qlop.model.ids import ClusterName
 from qlop.model.observed.state import BackupSearch, GuestConfig, Observed, ObservedGuest
 from qlop.model.observed.vmid_uses import StoredVolume, VmidUses
 from qlop.model.reading import Known, Unknown
+from qlop.observer.plan_questions.backup_contents import CONCURRENCY, RETRY, TIMEOUT_S
 from qlop.ports import PveApi
 from qlop.pve.calls import read_calls
 from qlop.pve.parsers import parse_archives

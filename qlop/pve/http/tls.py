@@ -14,7 +14,7 @@ from typing import Any
 
 from typing_extensions import override
 
-from qlop.tls import client_context
+from qlop.system.tls import client_context
 
 _EXPIRED = 10
 _NOT_YET_VALID = 9

@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from qlop.cli.commands.ownership import adopt
-from qlop.cli.support.ownership import run_adoption
+from qlop.cli.ownership import run_adoption
 from qlop.model.action.action import ConfigureGuest
 from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.impact import Impact

@@ -3,12 +3,12 @@
 from dataclasses import replace
 from pathlib import Path
 
+from qlop.cli import daemon_plan, read_cluster
+from qlop.cli.applying import plan_file
+from qlop.cli.applying.apply_state import ApplyState
+from qlop.cli.applying.plan_file import SavedPlan
 from qlop.cli.commands.manifests import apply
 from qlop.cli.commands.manifests.apply import Activity, ApplyResult
-from qlop.cli.support import daemon_plan, read_cluster
-from qlop.cli.support.applying import plan_file
-from qlop.cli.support.applying.apply_state import ApplyState
-from qlop.cli.support.applying.plan_file import SavedPlan
 from qlop.controller.cycle import CycleResult
 from qlop.controller.prediction import preview
 from qlop.controller.prediction.lookahead import Lookahead

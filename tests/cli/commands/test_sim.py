@@ -10,8 +10,7 @@ import pytest
 from pvesim import cluster_spec
 from pvesim.serve import background
 from pvesim.serve.connection import Connection
-from qlop.cli import main
-from qlop.cli.support import simulator
+from qlop.cli import main, simulator
 
 pytestmark = pytest.mark.real
 

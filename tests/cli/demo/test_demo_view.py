@@ -10,10 +10,10 @@ import pytest
 from rich.console import Console
 from rich.live import Live
 
+from qlop.cli.daemon_client import DaemonReply
 from qlop.cli.demo import demo_view
 from qlop.cli.demo.demo_setup import DemoSetup
 from qlop.cli.demo.demo_view import Dashboard, DemoStatus, EventLines
-from qlop.cli.support.daemon_client import DaemonReply
 from qlop.model.verdict import Act
 from qlop.render import event, status
 from qlop.settings.values import Address

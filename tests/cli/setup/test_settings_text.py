@@ -8,7 +8,7 @@ import yaml
 from qlop.cli.settings import settings_file
 from qlop.cli.setup import connect, settings_text
 from qlop.cli.setup.join_cluster import Cluster
-from qlop.cli.support.terminal import CommandError
+from qlop.cli.terminal import CommandError
 from qlop.settings.values import Address
 
 CLUSTER = Cluster(

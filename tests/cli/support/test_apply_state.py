@@ -5,8 +5,8 @@ from datetime import timedelta
 
 import pytest
 
-from qlop.cli.support.applying import apply_state
-from qlop.cli.support.applying.apply_state import ApplyState
+from qlop.cli.applying import apply_state
+from qlop.cli.applying.apply_state import ApplyState
 from qlop.controller.cycle import CycleResult
 from qlop.model.finding import Finding, Severity
 from qlop.model.history.records import Failure, History

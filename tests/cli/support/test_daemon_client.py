@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from qlop.cli.support import daemon_client
-from qlop.cli.support.daemon_client import DaemonReply, Refusal
+from qlop.cli import daemon_client
+from qlop.cli.daemon_client import DaemonReply, Refusal
 from qlop.render import plan
 from qlop.text import line
 from qlop.web import local_socket

@@ -6,10 +6,10 @@ from pathlib import Path
 import pytest
 
 from qlop.cli.commands.ownership import import_
-from qlop.cli.support.ownership import import_files
-from qlop.cli.support.ownership.import_files import Grouping, Import
-from qlop.cli.support.ownership.import_selection import Choice
-from qlop.cli.support.terminal import CommandError
+from qlop.cli.ownership import import_files
+from qlop.cli.ownership.import_files import Grouping, Import
+from qlop.cli.ownership.import_selection import Choice
+from qlop.cli.terminal import CommandError
 from qlop.model.desired.manifest_files import SourceTree
 from qlop.model.history.folds.fold import fold
 from qlop.model.ids import PoolId, VmId

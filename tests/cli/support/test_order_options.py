@@ -13,9 +13,8 @@ import pytest
 import typer
 from typing_extensions import override
 
-from qlop.cli import main
-from qlop.cli.support import order_options
-from qlop.cli.support.order_options import OrderOptions
+from qlop.cli import main, order_options
+from qlop.cli.order_options import OrderOptions
 from qlop.journal import orderbook
 from qlop.journal.orderbook import SqliteOrderBook
 from qlop.model.action.action_id import approval_key

@@ -3,7 +3,7 @@
 import pytest
 from rich.console import Console
 
-from qlop.cli.support.progress import Progress
+from qlop.cli.progress import Progress
 from qlop.model.verdict import Converged
 from tests.cli.scripts import result, subject
 from tests.render import worlds

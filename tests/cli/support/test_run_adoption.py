@@ -6,8 +6,8 @@ from datetime import timedelta
 
 import pytest
 
-from qlop.cli.support.ownership import run_adoption
-from qlop.cli.support.ownership.run_adoption import TIMEOUT_S, MarkOrder
+from qlop.cli.ownership import run_adoption
+from qlop.cli.ownership.run_adoption import TIMEOUT_S, MarkOrder
 from qlop.controller.cycle import CycleResult
 from qlop.model.action.action import Verb
 from qlop.model.history.records import EXPECTS_OWNER, OURS, UNMANAGED, JournalRecord, Outcome

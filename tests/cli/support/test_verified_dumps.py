@@ -8,7 +8,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from qlop.cli.support.recovery import verified_dumps
+from qlop.cli.recovery import verified_dumps
 from qlop.model.command_error import CommandError
 from qlop.model.features.dumps import LocalFolder
 from tests import builders as b

@@ -17,7 +17,7 @@ from qlop.controller.lease.cluster_lease import ClusterLease
 from qlop.controller.lease.etcd_store import EtcdStore
 from qlop.ports import PortError
 from qlop.settings.high_availability import EtcdSettings
-from qlop.tls import client_context
+from qlop.system.tls import client_context
 from tests.e2e.served import free_port, managed_vm, serve_site, service, spec, wait_until
 
 pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.timeout(300)]  # a real server

@@ -10,7 +10,7 @@ from datetime import timedelta
 from pvesim.accidents import commands
 from pvesim.cluster import Cluster
 from pvesim.storage import volumes
-from qlop.cli.support.read_cluster import _is_answered
+from qlop.cli.read_cluster import _is_answered
 from qlop.controller.cycle import CycleRunner
 from qlop.controller.order_watch import OrderWatch
 from qlop.controller.site_restore import refusals, site_orders

@@ -8,7 +8,7 @@ from dataclasses import dataclass, field, replace
 
 from typing_extensions import override
 
-from qlop.cli.support.terminal import CommandError
+from qlop.cli.terminal import CommandError
 from qlop.controller.cycle import CycleResult
 from qlop.model.orders import Drain
 from qlop.model.verdict import Hold, held_in

@@ -13,9 +13,9 @@ from types import SimpleNamespace
 
 import pytest
 
+from qlop.cli import daemon_client
 from qlop.cli.commands.features import dumps
-from qlop.cli.support import daemon_client
-from qlop.cli.support.recovery import verified_dumps
+from qlop.cli.recovery import verified_dumps
 from qlop.features.dumps.run import process, worker
 from qlop.features.dumps.run.archive import DumpFolder
 from qlop.features.dumps.run.directory import Directory

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from qlop.cli.support.applying import plan_file
+from qlop.cli.applying import plan_file
 from qlop.controller.prediction.lookahead import look_ahead
 from qlop.model.action.action import verb_of
 from qlop.render import status

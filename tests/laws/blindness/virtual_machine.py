@@ -21,8 +21,7 @@ import pytest
 import structlog
 
 from pvesim.cluster import Cluster
-from qlop.cli import main
-from qlop.cli.support import terminal
+from qlop.cli import main, terminal
 from qlop.controller.lease.cluster_lease import ClusterLease
 from qlop.controller.manifests.cached import CachedManifests
 from qlop.observer.health.network import NetworkProber

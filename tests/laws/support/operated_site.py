@@ -16,7 +16,7 @@ from pvesim import cluster_spec
 from pvesim.accidents import commands
 from pvesim.core.state import Guest
 from pvesim.messages import ScriptError
-from qlop.cli.support.read_cluster import _is_answered
+from qlop.cli.read_cluster import _is_answered
 from qlop.controller import restore_orders
 from qlop.controller.cycle import CycleResult
 from qlop.model.desired.state import Desired

@@ -12,7 +12,7 @@ from functools import cache
 from typing_extensions import override
 
 from qlop.cli.commands.ownership import rename
-from qlop.cli.support.terminal import CommandError
+from qlop.cli.terminal import CommandError
 from qlop.controller import restore_orders
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.manifest.load import load

@@ -7,11 +7,11 @@ from typing import Annotated
 
 import typer
 
-from qlop.cli.support import daemon_client, options, order_options, read_cluster, terminal
-from qlop.cli.support.daemon_client import DaemonReply
-from qlop.cli.support.order_options import OrderOptions
-from qlop.cli.support.recovery import chosen_backup, follow_order
-from qlop.cli.support.terminal import CommandError
+from qlop.cli import daemon_client, options, order_options, read_cluster, terminal
+from qlop.cli.daemon_client import DaemonReply
+from qlop.cli.order_options import OrderOptions
+from qlop.cli.recovery import chosen_backup, follow_order
+from qlop.cli.terminal import CommandError
 from qlop.controller import guest_in_use, restore_orders
 from qlop.controller.cycle import CycleResult
 from qlop.controller.prediction.preview import problem_of
@@ -146,8 +146,8 @@ def backups(
 
 def _list(name: str, config: Path | None, overrides: list[str] | None, *, as_json: bool) -> int:
     """Read and show all backups of a guest or service. The exit code is 1 if some may be missing."""
-    from qlop.cli.support import read_cluster
-    from qlop.cli.support.recovery import chosen_backup
+    from qlop.cli import read_cluster
+    from qlop.cli.recovery import chosen_backup
     from qlop.controller.cycle import CycleResult
     from qlop.controller.prediction.preview import problem_of
     from qlop.features.backups.run import backup_list
@@ -186,7 +186,7 @@ def _list(name: str, config: Path | None, overrides: list[str] | None, *, as_jso
 
 def _backups_now(config: Path | None, overrides: list[str] | None) -> tuple[DaemonReply, int]:
     """Read the cluster, and return the backups and the exit code."""
-    from qlop.cli.support import read_cluster
+    from qlop.cli import read_cluster
     from qlop.controller.prediction.preview import problem_of
     from qlop.features.backups.show.backups import backup_document, backup_lines
 

@@ -8,10 +8,10 @@ from zoneinfo import ZoneInfo
 
 import typer
 
-from qlop.cli.support import daemon_client, options, order_options, terminal
-from qlop.cli.support.order_options import OrderOptions
-from qlop.cli.support.recovery import dump_tasks
-from qlop.cli.support.terminal import CommandError
+from qlop.cli import daemon_client, options, order_options, terminal
+from qlop.cli.order_options import OrderOptions
+from qlop.cli.recovery import dump_tasks
+from qlop.cli.terminal import CommandError
 from qlop.model.features.dumps import RestoreRequest, TakeRequest
 from qlop.model.ids import GuestName
 from qlop.model.local_time import local_text, parse_typed

@@ -13,9 +13,9 @@ from typing import Annotated
 
 import typer
 
+from qlop.cli import daemon_client, options, terminal
 from qlop.cli.commands.installation import secret
-from qlop.cli.support import daemon_client, options, terminal
-from qlop.cli.support.terminal import CommandError
+from qlop.cli.terminal import CommandError
 from qlop.model.features.gateways import KEY_PATTERN, Vpn
 
 # ``qlop vpn``: create keys and peers, print their configuration, and show who was seen.

@@ -4,10 +4,10 @@ from typing import Annotated
 
 import typer
 
-from qlop.cli.support import daemon_client, options, order_options, terminal
-from qlop.cli.support.order_options import OrderOptions
-from qlop.cli.support.recovery import follow_order
-from qlop.cli.support.terminal import CommandError
+from qlop.cli import daemon_client, options, order_options, terminal
+from qlop.cli.order_options import OrderOptions
+from qlop.cli.recovery import follow_order
+from qlop.cli.terminal import CommandError
 from qlop.model.ids import GuestName, ServiceName, VmId
 from qlop.model.order_head import RESTART_WITHIN
 from qlop.model.orders import Restart
@@ -36,7 +36,7 @@ def report(
     reply = daemon_client.ask(options.socket_of(config, overrides), "healing")
     if reply is not None:
         return daemon_client.show(reply, as_json=as_json)
-    from qlop.cli.support import stored_history
+    from qlop.cli import stored_history
     from qlop.features.healing.show import healing
 
     found = healing.reports(stored_history.records(config, overrides))

@@ -8,10 +8,10 @@ from typing import Annotated
 import typer
 from pydantic import BaseModel
 
-from qlop.cli.support import daemon_client, options, order_options, terminal, typed_name
-from qlop.cli.support.daemon_client import DaemonReply, Refusal
-from qlop.cli.support.order_options import EndOptions, OrderOptions
-from qlop.cli.support.terminal import CommandError
+from qlop.cli import arguments, daemon_client, options, order_options, terminal
+from qlop.cli.daemon_client import DaemonReply, Refusal
+from qlop.cli.order_options import EndOptions, OrderOptions
+from qlop.cli.terminal import CommandError
 from qlop.model.features.load_tests import LoadTested
 from qlop.model.features.restore_tests import TestResult
 from qlop.model.ids import ServiceName
@@ -46,7 +46,7 @@ def load_test(
     The daemon runs the test, and continues after Ctrl-C. The exit code is 0 only if the test has passed.
     """
     socket = options.socket_of(given.config, given.overrides)
-    name = typed_name.by_daemon(socket, name) or name
+    name = arguments.by_daemon(socket, name) or name
     reply, report = _ask(socket, name)
     if not last:
         order = RunLoadTest(

@@ -8,12 +8,12 @@ from typing import Annotated
 
 import typer
 
+from qlop.cli import daemon_client, options, order_options, terminal
 from qlop.cli.commands.manifests import plan
-from qlop.cli.support import daemon_client, options, order_options, terminal
-from qlop.cli.support.daemon_client import DaemonReply
-from qlop.cli.support.order_options import EndOptions, OrderOptions
-from qlop.cli.support.recovery import chosen_backup, dump_tasks, follow_order
-from qlop.cli.support.terminal import CommandError
+from qlop.cli.daemon_client import DaemonReply
+from qlop.cli.order_options import EndOptions, OrderOptions
+from qlop.cli.recovery import chosen_backup, dump_tasks, follow_order
+from qlop.cli.terminal import CommandError
 from qlop.controller import restore_orders
 from qlop.features.restore_tests.plan import try_commit
 from qlop.features.restore_tests.show import restore_report
@@ -98,7 +98,7 @@ def _test_dump(name: str, given: OrderOptions, *, as_json: bool) -> int:
 def _report(given: OrderOptions, svg: Path | None, *, as_json: bool) -> int:
     reply = daemon_client.ask(options.socket_of(given.config, given.overrides), "restore-tests")
     if reply is None:
-        from qlop.cli.support import stored_history
+        from qlop.cli import stored_history
 
         found = restore_report.report(stored_history.records(given.config, given.overrides))
         reply = DaemonReply(

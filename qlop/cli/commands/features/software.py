@@ -5,9 +5,9 @@ from typing import Annotated
 
 import typer
 
-from qlop.cli.support import options, order_options, stored_history, terminal
-from qlop.cli.support.order_options import OrderOptions
-from qlop.cli.support.terminal import CommandError
+from qlop.cli import options, order_options, stored_history, terminal
+from qlop.cli.order_options import OrderOptions
+from qlop.cli.terminal import CommandError
 from qlop.journal import run_output
 from qlop.model.ids import GuestName
 from qlop.model.local_time import utc_seconds_text

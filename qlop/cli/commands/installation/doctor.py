@@ -2,12 +2,12 @@
 
 import asyncio
 
-from qlop import paths
+from qlop.cli import options, terminal
 from qlop.cli.doctor import check_all
 from qlop.cli.settings.settings_file import SettingsError
-from qlop.cli.support import options, terminal
 from qlop.model.check_result import CheckedArea, Outcome, failure
 from qlop.render.check_result import area_lines, results_document, summary_lines
+from qlop.system import paths
 
 
 def doctor(

@@ -5,8 +5,8 @@ import socket
 
 import typer
 
-from qlop.cli.support import options, terminal
-from qlop.cli.support.terminal import CommandError
+from qlop.cli import options, terminal
+from qlop.cli.terminal import CommandError
 from qlop.notify import destination
 from qlop.notify.message import Message
 from qlop.text.line import Span, Tone

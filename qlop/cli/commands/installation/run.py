@@ -8,7 +8,7 @@ from typing import Annotated, NoReturn
 
 import typer
 
-from qlop.cli.support import options
+from qlop.cli import options
 from qlop.daemon import Daemon
 
 DryRun = Annotated[

@@ -10,14 +10,14 @@ from typing import Annotated
 
 import typer
 
-from qlop import age, atomic_file, paths
+from qlop.cli import daemon_client, options, terminal
 from qlop.cli.settings import secrets
-from qlop.cli.support import daemon_client, options, terminal
-from qlop.cli.support.terminal import CommandError
+from qlop.cli.terminal import CommandError
 from qlop.model import secret
 from qlop.model.units import counted
 from qlop.secrets import local, secret_file, store
 from qlop.secrets.secret_file import FoundSecret, SecretFile
+from qlop.system import age, atomic_file, paths
 from qlop.text.json_value import Document
 from qlop.text.line import line
 

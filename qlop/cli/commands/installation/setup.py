@@ -10,7 +10,7 @@ from typing import Annotated
 import typer
 from pydantic import TypeAdapter, ValidationError
 
-from qlop import paths
+from qlop.cli import options, terminal
 from qlop.cli.commands.installation import doctor
 from qlop.cli.commands.ownership import import_
 from qlop.cli.doctor import images
@@ -19,8 +19,7 @@ from qlop.cli.setup.connect import Request
 from qlop.cli.setup.dialog import Dialog
 from qlop.cli.setup.join_cluster import Cluster
 from qlop.cli.setup.unit import Installation
-from qlop.cli.support import options, terminal
-from qlop.cli.support.terminal import CommandError
+from qlop.cli.terminal import CommandError
 from qlop.controller.manifests import reader_process
 from qlop.model import privileges
 from qlop.model.check_result import CheckedArea
@@ -29,6 +28,7 @@ from qlop.model.privileges import Feature, Grant
 from qlop.planner import required_privileges
 from qlop.render import pveum
 from qlop.settings.values import Fingerprint, TokenId
+from qlop.system import paths
 
 SECRET_NAME = "api-token"  # noqa: S105 - the name of a file
 

@@ -6,9 +6,9 @@ from typing import Annotated
 
 import typer
 
-from qlop import paths
-from qlop.cli.support import options, terminal
-from qlop.cli.support.terminal import CommandError
+from qlop.cli import options, terminal
+from qlop.cli.terminal import CommandError
+from qlop.system import paths
 from qlop.text.line import line
 from qlop.web import tokens
 from qlop.web.authorization import Right

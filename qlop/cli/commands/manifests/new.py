@@ -6,9 +6,9 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
+from qlop.cli import options, terminal
 from qlop.cli.new.wishes import Wishes
-from qlop.cli.support import options, terminal
-from qlop.cli.support.terminal import CommandError
+from qlop.cli.terminal import CommandError
 from qlop.text.line import line
 
 if TYPE_CHECKING:
@@ -108,7 +108,7 @@ def _manifests(root: Path, wishes: Wishes) -> "SourceTree":
 def _cluster_file(tree: "SourceTree", offer: "Offer") -> dict[str, str]:
     """Return a file with the Cluster document, if the manifests have none."""
     from qlop.cli.commands.ownership.import_ import DEFAULT_CLUSTER
-    from qlop.cli.support.ownership.import_files import CLUSTER_FILE
+    from qlop.cli.ownership.import_files import CLUSTER_FILE
     from qlop.manifest.export import write_manifests
     from qlop.manifest.load import load
     from qlop.model.ids import ClusterName

@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from qlop.cli.support import daemon_plan, options
-from qlop.cli.support.daemon_client import DaemonReply
+from qlop.cli import daemon_plan, options
+from qlop.cli.daemon_client import DaemonReply
 from qlop.sources import tree_process
 
 if TYPE_CHECKING:
@@ -97,8 +97,8 @@ def _new_plan(
     overrides: list[str] | None,
 ) -> DaemonReply:
     """Read the cluster, and return a plan. Also write it to the file ``out``."""
-    from qlop.cli.support import read_cluster
-    from qlop.cli.support.applying import plan_file
+    from qlop.cli import read_cluster
+    from qlop.cli.applying import plan_file
     from qlop.render.preview import preview_document, preview_lines
 
     settings = options.settings_of(config, overrides).with_directory(directory)

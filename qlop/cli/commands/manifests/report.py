@@ -9,10 +9,10 @@ from typing import Annotated
 
 import typer
 
-from qlop.cli.support import daemon_client, options, terminal
-from qlop.cli.support.daemon_client import DaemonReply, Refusal
-from qlop.cli.support.daemon_plan import FETCH_S
-from qlop.cli.support.terminal import CommandError
+from qlop.cli import daemon_client, options, terminal
+from qlop.cli.daemon_client import DaemonReply, Refusal
+from qlop.cli.daemon_plan import FETCH_S
+from qlop.cli.terminal import CommandError
 from qlop.model import units
 from qlop.text.json_value import Document
 

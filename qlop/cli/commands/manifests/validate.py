@@ -6,9 +6,8 @@ from typing import Annotated
 
 import typer
 
-from qlop import paths
+from qlop.cli import options, terminal
 from qlop.cli.settings import setting_text
-from qlop.cli.support import options, terminal
 from qlop.controller.manifests import reader_process
 from qlop.model.desired.state import Desired
 from qlop.model.finding import Finding, Severity
@@ -16,6 +15,7 @@ from qlop.model.units import counted
 from qlop.ports import ErrorKind, PortError
 from qlop.render.finding import finding_document, findings_lines
 from qlop.settings.settings import Settings
+from qlop.system import paths
 from qlop.text.line import Span, Tone
 
 Live = Annotated[
@@ -90,10 +90,10 @@ async def _live_findings(settings: Settings, desired: Desired) -> tuple[Finding,
     Raises:
         PortError: if the cluster can't be read completely.
     """
-    from qlop.cli.support import read_site
+    from qlop.cli import read_cluster
     from qlop.planner import live_check
 
-    observed = await read_site.read_site(settings, desired)
+    observed = await read_cluster.read_site(settings, desired)
     if not observed.complete:
         reason = "; ".join(observed.gaps) or "the cluster could not be read completely"
         raise PortError(ErrorKind.TRANSIENT, reason)

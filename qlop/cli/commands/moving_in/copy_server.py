@@ -11,12 +11,12 @@ from typing import Annotated
 import typer
 
 from qlop.audit_trail.writer import Trail
+from qlop.cli import options, terminal
 from qlop.cli.commands.features.drain import drain
 from qlop.cli.commands.features.dumps import Confirm
 from qlop.cli.commands.moving_in import permission, records, server_guest
-from qlop.cli.support import options, terminal
-from qlop.cli.support.order_options import OrderOptions
-from qlop.cli.support.terminal import CommandError
+from qlop.cli.order_options import OrderOptions
+from qlop.cli.terminal import CommandError
 from qlop.model import units
 from qlop.model.ids import ServiceName
 from qlop.moving_in.connections import Connections

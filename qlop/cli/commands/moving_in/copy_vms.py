@@ -13,12 +13,12 @@ from pydantic import ValidationError
 
 from qlop.audit_trail.recorded_api import RecordedApi
 from qlop.audit_trail.writer import Trail
+from qlop.cli import options, read_cluster
 from qlop.cli.commands.features.dumps import Confirm
 from qlop.cli.commands.moving_in import permission, records
 from qlop.cli.commands.moving_in.copy_server import say
-from qlop.cli.support import options, read_cluster
-from qlop.cli.support.order_options import OrderOptions
-from qlop.cli.support.terminal import CommandError
+from qlop.cli.order_options import OrderOptions
+from qlop.cli.terminal import CommandError
 from qlop.controller.cycle import CycleResult
 from qlop.controller.prediction.preview import problem_of
 from qlop.model.ids import StorageId, VmId

@@ -2,9 +2,9 @@
 
 import signal
 
+from qlop.cli import daemon_client, options, order_options, terminal
 from qlop.cli.commands.features.drain import progress
-from qlop.cli.support import daemon_client, options, order_options, terminal
-from qlop.cli.support.order_options import OrderOptions
+from qlop.cli.order_options import OrderOptions
 from qlop.moving_in.failure import CopyError
 
 

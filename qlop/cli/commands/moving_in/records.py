@@ -9,9 +9,9 @@ from typing import Generic, TypeVar
 from pydantic import TypeAdapter, ValidationError
 
 from qlop.audit_trail.writer import Trail
+from qlop.cli import order_options
 from qlop.cli.setup import files
-from qlop.cli.support import order_options
-from qlop.cli.support.terminal import CommandError
+from qlop.cli.terminal import CommandError
 from qlop.controller.lease.file_lease import FileLease
 from qlop.settings.settings import Settings
 from qlop.text.json_value import json_value

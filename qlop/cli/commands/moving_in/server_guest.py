@@ -3,9 +3,9 @@
 from datetime import timedelta
 from functools import partial
 
+from qlop.cli import order_options, read_cluster
 from qlop.cli.commands.moving_in import permission
-from qlop.cli.support import order_options, read_site
-from qlop.cli.support.order_options import OrderOptions
+from qlop.cli.order_options import OrderOptions
 from qlop.model.guest.guest import Power
 from qlop.model.order_head import REVOKED_FOR
 from qlop.model.orders import Order, Revoke, Scope, ScopeKind, Suspend
@@ -58,7 +58,7 @@ def suspensions(service: str, given: OrderOptions) -> list[Suspend]:
 
 async def is_off(settings: Settings, target: Target) -> bool:
     """Return whether it is known that no guest with the MAC addresses of ``target`` runs."""
-    observed = await read_site.read_site(settings, None)
+    observed = await read_cluster.read_site(settings, None)
     return observed.complete and all(
         {nic.mac for nic in guest.config.value.nics.values()}.isdisjoint(target.macs)
         if isinstance(guest.config, Known)

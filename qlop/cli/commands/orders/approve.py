@@ -7,10 +7,10 @@ from typing import Annotated
 
 import typer
 
+from qlop.cli import arguments, options, order_options
 from qlop.cli.commands.orders import suspend
-from qlop.cli.support import options, order_options, typed_time
-from qlop.cli.support.order_options import EndOptions, OrderOptions, State
-from qlop.cli.support.terminal import CommandError
+from qlop.cli.order_options import EndOptions, OrderOptions, State
+from qlop.cli.terminal import CommandError
 from qlop.model.guest.impact import Impact
 from qlop.model.ids import ActionId, ServiceName
 from qlop.model.order_head import APPROVED_FOR
@@ -32,11 +32,11 @@ From = Annotated[
     typer.Option(
         "--from",
         metavar="TIME",
-        help=f"Not before this time: 17:00, or {typed_time.HELP} The"
+        help=f"Not before this time: 17:00, or {arguments.HELP} The"
         " approval then lasts for an hour, unless you say otherwise.",
     ),
 ]
-OldFrom = Annotated[str | None, typer.Option("--at", help=typed_time.HELP, hidden=True)]
+OldFrom = Annotated[str | None, typer.Option("--at", help=arguments.HELP, hidden=True)]
 InWindow = Annotated[
     str | None,
     typer.Option(
@@ -242,7 +242,7 @@ def _start(option: str, at: str, now: datetime) -> datetime:
     Raises:
         typer.BadParameter: if it is invalid or in the past.
     """
-    found = typed_time.parse_time(option, at, next_after=now)
+    found = arguments.parse_time(option, at, next_after=now)
     if found <= now:
         raise typer.BadParameter(f"{option} {at}: this time is in the past")
     return found

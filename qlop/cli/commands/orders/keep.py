@@ -5,9 +5,9 @@ from typing import Annotated
 
 import typer
 
-from qlop.cli.support import options, order_options
-from qlop.cli.support.order_options import EndOptions, OrderOptions, State
-from qlop.cli.support.terminal import CommandError
+from qlop.cli import options, order_options
+from qlop.cli.order_options import EndOptions, OrderOptions, State
+from qlop.cli.terminal import CommandError
 from qlop.model.ids import GuestName, ServiceName
 from qlop.model.orders import Undelete
 

@@ -6,10 +6,10 @@ from typing import Annotated
 
 import typer
 
+from qlop.cli import arguments, options, order_options, terminal
 from qlop.cli.commands.features.drain import drain
-from qlop.cli.support import options, order_options, terminal, typed_name
-from qlop.cli.support.order_options import OrderOptions, State
-from qlop.cli.support.terminal import CommandError
+from qlop.cli.order_options import OrderOptions, State
+from qlop.cli.terminal import CommandError
 from qlop.model import orders as kind
 from qlop.model.order_head import REVOKED_FOR
 from qlop.model.orders import Order, OrderKind, Revoke, ScopeKind, kind_of
@@ -126,7 +126,7 @@ def resume(which: Suspension = None, *, given: OrderOptions, as_json: options.Js
     """End a suspension now. The name can be omitted if there is only one."""
     active = order_options.active_orders(given).suspensions
     if which and not any(which in {order.id, order.scope.name} for order in active):
-        which = typed_name.if_possible(which, given.config, given.overrides)
+        which = arguments.if_possible(which, given.config, given.overrides)
     chosen = [order for order in active if which in {None, order.id, order.scope.name}]
     if not chosen or (which is None and len(chosen) > 1):
         raise CommandError(f"which suspension? {which or ''}".rstrip(), _in_force(active))

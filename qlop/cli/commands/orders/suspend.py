@@ -4,8 +4,8 @@ from typing import Annotated
 
 import typer
 
-from qlop.cli.support import options, order_options
-from qlop.cli.support.order_options import EndOptions, OrderOptions, State
+from qlop.cli import options, order_options
+from qlop.cli.order_options import EndOptions, OrderOptions, State
 from qlop.model.orders import (
     Freeze,
     Scope,

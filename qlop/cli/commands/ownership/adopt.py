@@ -7,11 +7,11 @@ from typing import Annotated, TypeVar
 
 import typer
 
-from qlop.cli.support import options, order_options, read_cluster, terminal, typed_name
-from qlop.cli.support.order_options import EndOptions, OrderOptions
-from qlop.cli.support.ownership import run_adoption
-from qlop.cli.support.ownership.run_adoption import MarkOrder
-from qlop.cli.support.terminal import CommandError
+from qlop.cli import arguments, options, order_options, read_cluster, terminal
+from qlop.cli.order_options import EndOptions, OrderOptions
+from qlop.cli.ownership import run_adoption
+from qlop.cli.ownership.run_adoption import MarkOrder
+from qlop.cli.terminal import CommandError
 from qlop.controller.cycle import CycleResult
 from qlop.guests.ownership import ownership
 from qlop.guests.ownership.renames import Renames
@@ -187,7 +187,7 @@ def await_marks(
 def _resolved(seen: CycleResult, guests: Iterable[Guest], names: Sequence[str]) -> list[str]:
     """Return ``names`` in the form that ``choose`` knows. A removed guest is known by its VMID."""
     by_vmid: dict[VmId | None, str] = {guest.vmid: str(guest.vmid) for guest in guests}
-    found = (typed_name.found_in(seen, name) for name in names)
+    found = (arguments.found_in(seen, name) for name in names)
     return [
         typed if typed in by_vmid.values() else by_vmid.get(one.vmid, one.name)
         for typed, one in zip(names, found, strict=True)

@@ -7,10 +7,10 @@ from typing import Annotated
 
 import typer
 
+from qlop.cli import arguments, options, order_options, read_cluster
 from qlop.cli.commands.ownership import adopt
-from qlop.cli.support import options, order_options, read_cluster, typed_name
-from qlop.cli.support.order_options import OrderOptions
-from qlop.cli.support.terminal import CommandError
+from qlop.cli.order_options import OrderOptions
+from qlop.cli.terminal import CommandError
 from qlop.guests.adoption import claim as claims
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.ownership import ownership
@@ -50,7 +50,7 @@ def claim(name: Name, vmid: Vmid, *, given: OrderOptions) -> int:
     settings = options.settings_of(given.config, given.overrides)
     seen, cache = read_cluster.read(settings)
     source, _ = read_cluster.complete(seen, cache)
-    name = typed_name.guest_in(seen, name)
+    name = arguments.guest_in(seen, name)
     builder = PlanBuilder(source)
     want = source.desired.guests.get(GuestName(name))
     if want is None:

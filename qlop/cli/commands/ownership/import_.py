@@ -8,11 +8,11 @@ from typing import Annotated
 
 import typer
 
-from qlop.cli.support import options, terminal
-from qlop.cli.support.ownership import import_files, import_selection
-from qlop.cli.support.ownership.import_files import Grouping, Import
-from qlop.cli.support.ownership.import_selection import Choice
-from qlop.cli.support.terminal import CommandError
+from qlop.cli import options, terminal
+from qlop.cli.ownership import import_files, import_selection
+from qlop.cli.ownership.import_files import Grouping, Import
+from qlop.cli.ownership.import_selection import Choice
+from qlop.cli.terminal import CommandError
 from qlop.controller.cycle import ObserverPort
 from qlop.manifest.export import write_manifests
 from qlop.manifest.load import load

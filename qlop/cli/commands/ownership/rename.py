@@ -7,12 +7,12 @@ from typing import Annotated
 
 import typer
 
+from qlop.cli import options, order_options, read_cluster, terminal
 from qlop.cli.commands.ownership.claim import CLAIMED_FOR, genuine_mark
-from qlop.cli.support import options, order_options, read_cluster, terminal
-from qlop.cli.support.order_options import OrderOptions
-from qlop.cli.support.ownership import run_adoption
-from qlop.cli.support.ownership.run_adoption import MarkOrder
-from qlop.cli.support.terminal import CommandError
+from qlop.cli.order_options import OrderOptions
+from qlop.cli.ownership import run_adoption
+from qlop.cli.ownership.run_adoption import MarkOrder
+from qlop.cli.terminal import CommandError
 from qlop.controller.cycle import CycleResult
 from qlop.guests.adoption import mark_write
 from qlop.guests.builder.plan_builder import PlanBuilder

@@ -10,10 +10,10 @@ from typing import Annotated
 
 import typer
 
+from qlop.cli import options, order_options, read_cluster, terminal
 from qlop.cli.commands.recovery.recreate import missing_guests
-from qlop.cli.support import options, order_options, read_cluster, terminal
-from qlop.cli.support.order_options import OrderOptions
-from qlop.cli.support.terminal import CommandError
+from qlop.cli.order_options import OrderOptions
+from qlop.cli.terminal import CommandError
 from qlop.controller.cycle import CycleResult
 from qlop.controller.prediction.preview import problem_of
 from qlop.guests.builder.plan_builder import PlanBuilder

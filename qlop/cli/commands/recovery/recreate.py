@@ -5,10 +5,10 @@ from typing import Annotated
 
 import typer
 
-from qlop.cli.support import options, order_options, read_cluster, terminal, typed_name
-from qlop.cli.support.order_options import EndOptions, OrderOptions
-from qlop.cli.support.recovery import follow_order
-from qlop.cli.support.terminal import CommandError
+from qlop.cli import arguments, options, order_options, read_cluster, terminal
+from qlop.cli.order_options import EndOptions, OrderOptions
+from qlop.cli.recovery import follow_order
+from qlop.cli.terminal import CommandError
 from qlop.controller.cycle import CycleResult
 from qlop.controller.prediction.preview import problem_of
 from qlop.guests.builder.plan_builder import PlanBuilder
@@ -53,7 +53,7 @@ def recreate(
             "qlop must read the whole cluster, with a quorum, to be sure that the"
             " guest is missing",
         )
-    name, missing = typed_name.guest_in(result, name), missing_guests(result)
+    name, missing = arguments.guest_in(result, name), missing_guests(result)
     held = missing.get(GuestName(name))
     if held is None:
         listed = ", ".join(sorted(missing)) or "none"

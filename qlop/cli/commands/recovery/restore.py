@@ -6,11 +6,11 @@ from typing import Annotated
 
 import typer
 
+from qlop.cli import options, order_options, read_cluster, terminal
 from qlop.cli.commands.recovery.restore_site import SiteOptions, restore_site
-from qlop.cli.support import options, order_options, read_cluster, terminal
-from qlop.cli.support.order_options import OrderOptions
-from qlop.cli.support.recovery import chosen_backup, follow_order
-from qlop.cli.support.terminal import CommandError
+from qlop.cli.order_options import OrderOptions
+from qlop.cli.recovery import chosen_backup, follow_order
+from qlop.cli.terminal import CommandError
 from qlop.controller import guest_in_use, restore_orders
 from qlop.controller.cycle import CycleResult
 from qlop.controller.restore_orders import Ignored

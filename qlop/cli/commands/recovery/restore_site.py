@@ -7,11 +7,11 @@ from typing import Annotated, Final
 
 import typer
 
-from qlop.cli.support import options, read_cluster, terminal, typed_time
-from qlop.cli.support.order_options import OrderOptions
-from qlop.cli.support.recovery import chosen_backup, follow_site, verified_dumps
-from qlop.cli.support.recovery.follow_order import INTERRUPTED
-from qlop.cli.support.terminal import CommandError
+from qlop.cli import arguments, options, read_cluster, terminal
+from qlop.cli.order_options import OrderOptions
+from qlop.cli.recovery import chosen_backup, follow_site, verified_dumps
+from qlop.cli.recovery.follow_order import INTERRUPTED
+from qlop.cli.terminal import CommandError
 from qlop.controller.cycle import CycleResult
 from qlop.controller.prediction.preview import problem_of
 from qlop.controller.site_restore import duration, refusals, site_orders
@@ -96,7 +96,7 @@ def restore_site(
     settings = options.settings_of(given.config, given.overrides)
     wishes = Wishes(
         node=NodeName(site.node) if site.node else None,
-        at=None if at is None else typed_time.parse_time("--at", at),
+        at=None if at is None else arguments.parse_time("--at", at),
         storage=storage,
         with_dumps=site.dumps,
         ignores_unreadable=site.ignores_unreadable,

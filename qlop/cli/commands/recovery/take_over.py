@@ -1,6 +1,6 @@
 """``qlop take-over``: make a standby active although its copy is not complete."""
 
-from qlop.cli.support import daemon_client, options
+from qlop.cli import daemon_client, options
 
 
 def take_over(*, config: options.Config = None, overrides: options.Overrides = None) -> int:

@@ -8,13 +8,13 @@ from typing import Annotated
 
 import typer
 
-from qlop import workers
+from qlop.cli import daemon_client, options, terminal
+from qlop.cli.daemon_client import DaemonReply
 from qlop.cli.demo import demo_administrator, demo_setup
 from qlop.cli.demo.demo_setup import DemoSetup
 from qlop.cli.demo.demo_view import DemoStatus, View, event_key, is_detail, parse_status, view_for
-from qlop.cli.support import daemon_client, options, terminal
-from qlop.cli.support.daemon_client import DaemonReply
 from qlop.settings.values import DEFAULT_LISTEN_PORT
+from qlop.system import workers
 from qlop.text.line import Span, Tone, line
 
 POLL_S = 1.0

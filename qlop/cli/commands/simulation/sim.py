@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
+from qlop.cli import options, simulator, terminal
 from qlop.cli.demo import demo_cluster
-from qlop.cli.support import options, simulator, terminal
 from qlop.text.line import Line, Span, Tone, line
 
 if TYPE_CHECKING:

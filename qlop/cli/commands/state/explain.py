@@ -5,7 +5,7 @@ from typing import Annotated
 
 import typer
 
-from qlop.cli.support import daemon_client, options, terminal, typed_name
+from qlop.cli import arguments, daemon_client, options, terminal
 from qlop.text.line import line
 
 Name = Annotated[str, typer.Argument(help="A guest, a service, or a VMID.")]
@@ -31,15 +31,15 @@ def _explain_now(
     name: str, config: Path | None, overrides: list[str] | None, *, as_json: bool
 ) -> int:
     """Read the cluster, show the explanation, and return the exit code."""
-    from qlop.cli.support import read_cluster
-    from qlop.cli.support.terminal import CommandError
+    from qlop.cli import read_cluster
+    from qlop.cli.terminal import CommandError
     from qlop.render import explain as rendering
     from qlop.text import subject_names
 
     result, records = read_cluster.read_with_journal(options.settings_of(config, overrides))
     if result.plan is None or result.source is None:
         raise CommandError(result.status.stalled or "no plan could be made")
-    name = typed_name.found_in(result, name).name
+    name = arguments.found_in(result, name).name
     found = rendering.explain(
         name, given=result.source, plan=result.plan, records=records, status=result.status
     )

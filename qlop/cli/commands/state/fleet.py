@@ -4,7 +4,7 @@ from typing import Annotated
 
 import typer
 
-from qlop.cli.support import daemon_client, options
+from qlop.cli import daemon_client, options
 
 
 def application() -> typer.Typer:

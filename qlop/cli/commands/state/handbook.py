@@ -5,8 +5,8 @@ from typing import Annotated
 
 import typer
 
-from qlop.cli.support import options, terminal
-from qlop.cli.support.terminal import CommandError
+from qlop.cli import options, terminal
+from qlop.cli.terminal import CommandError
 from qlop.text.line import line
 
 Out = Annotated[Path, typer.Option("--out", metavar="DIR", help="Directory for the files.")]

@@ -5,7 +5,7 @@ from typing import Annotated
 
 import typer
 
-from qlop.cli.support import daemon_client, options, terminal, typed_name
+from qlop.cli import arguments, daemon_client, options, terminal
 
 Name = Annotated[
     str | None, typer.Argument(help="A guest or a service. [default: all]", show_default=False)
@@ -24,11 +24,11 @@ def history(
     reply = daemon_client.ask(socket, "history", *([name] if name else []))
     if reply is not None:
         return daemon_client.show(reply, as_json=as_json)
-    from qlop.cli.support import stored_history
+    from qlop.cli import stored_history
     from qlop.journal.orderbook import SqliteOrderBook
     from qlop.render import history as rendering
 
-    name = name and typed_name.if_possible(name, config, overrides)
+    name = name and arguments.if_possible(name, config, overrides)
     book = SqliteOrderBook(options.orders_of(config, overrides))
     actions = rendering.entries(stored_history.records(config, overrides), name)
     entries = rendering.with_orders(actions, book.records(), name)

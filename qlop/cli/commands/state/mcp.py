@@ -5,7 +5,7 @@ from typing import Annotated
 
 import typer
 
-from qlop.cli.support.terminal import CommandError
+from qlop.cli.terminal import CommandError
 
 TokenFile = Annotated[
     Path,

@@ -1,14 +1,17 @@
 """``qlop status``: the state of the cluster and of every guest."""
 
 import contextlib
+import time
+from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 from typing import Annotated
 
 import typer
+from rich.text import Text
 
-from qlop.cli.support import daemon_client, options, status_watch, terminal
-from qlop.cli.support.daemon_client import DaemonReply, Refusal
-from qlop.text.line import line
+from qlop.cli import daemon_client, options, terminal
+from qlop.cli.daemon_client import DaemonReply, Refusal
+from qlop.text.line import Line, Span, Tone, line
 
 Unmanaged = Annotated[
     bool, typer.Option("--unmanaged", help="Only list unmanaged guests, with the reason.")
@@ -39,7 +42,7 @@ def status(
             raise typer.BadParameter("--watch can't be used with --unmanaged, --fresh or --json")
         socket = options.socket_of(config, overrides)
         with contextlib.suppress(KeyboardInterrupt):
-            status_watch.watch_status(lambda: daemon_client.ask(socket, *path))
+            watch_status(lambda: daemon_client.ask(socket, *path))
         return 0
     reply, code = None, 0
     if not fresh:
@@ -56,7 +59,7 @@ def _status_now(
     config: Path | None, overrides: list[str] | None, *, is_whole: bool
 ) -> tuple[DaemonReply, int]:
     """Read the cluster, and return its status and the exit code."""
-    from qlop.cli.support import read_cluster
+    from qlop.cli import read_cluster
     from qlop.controller.loop import DEFAULT_INTERVAL
     from qlop.controller.prediction.preview import problem_of
     from qlop.model.guest.health import Condition
@@ -80,3 +83,39 @@ def _unmanaged_part(reply: DaemonReply | Refusal) -> DaemonReply | Refusal:
     found = reply.document.get("unmanaged", [])
     lines = unmanaged_lines(parse_unmanaged(found))
     return DaemonReply(document=found, lines=tuple(lines or [line("No unmanaged guests.")]))
+
+
+# Show the daemon's status continuously, for ``qlop status --watch``.
+
+PAUSE_S = 2.0
+NO_DAEMON = "No daemon answers. Run `systemctl status qlop`. Guests keep running without qlop."
+
+Ask = Callable[[], DaemonReply | Refusal | None]
+
+
+def watch_status(ask: Ask) -> None:
+    """Show each status until Ctrl-C. A terminal has only the newest one, a pipe gets all."""
+    console = terminal.console()
+    if not console.is_terminal:
+        for lines in _statuses(ask):
+            terminal.write(console, [*lines, line()])
+    with console.screen() as screen:
+        for lines in _statuses(ask):
+            height = max(1, console.height - 1)
+            text = Text("\n").join(map(terminal.colored, lines[: height + 1]))
+            rows = [*text.wrap(console, console.width)]
+            more = "`qlop status` shows more lines. " if len(rows) > height else ""
+            if more:  # The last line has the time, which shows that the status is current.
+                rows[height - 1] = terminal.colored(lines[-1]).wrap(console, console.width)[0]
+            screen.update(*rows[:height], Text(f"{more}Press Ctrl-C to end.", "dim"))
+
+
+def _statuses(ask: Ask) -> Iterator[Sequence[Line]]:
+    """Yield the status again and again. Without an answer, yield why, and no old data."""
+    while True:
+        reply = ask()
+        if isinstance(reply, DaemonReply):
+            yield reply.lines
+        else:
+            yield [line(Span(reply.message if reply is not None else NO_DAEMON, Tone.BAD))]
+        time.sleep(PAUSE_S)

@@ -9,9 +9,8 @@ from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
-from qlop.features.backups.plan import job_guests, job_retention
+from qlop.features.backups.plan import job_guests, job_retention, prune_right
 from qlop.features.backups.plan.retention.consent import Affected
-from qlop.guests.builder import backup_prune_right
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.data.disk_data import DiskData
 from qlop.model import backup_job
@@ -141,7 +140,7 @@ def prune_hold(builder: PlanBuilder, policy: BackupPolicy) -> Held | None:
     answer = builder.source.observed.pruned.get(asked, Unknown("not read yet"))
     if not isinstance(answer, Unknown):
         return None
-    refusal = backup_prune_right.hold(policy.storage, answer)
+    refusal = prune_right.hold(policy.storage, answer)
     return refusal or job_retention.unread_hold(policy.storage, answer.reason)
 
 

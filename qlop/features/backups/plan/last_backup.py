@@ -13,7 +13,7 @@ from qlop.guests.builder import schedule_times
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal, on_guest, precondition_of
 from qlop.guests.lost_answers import SKEW
-from qlop.guests.ownership.line import was_used
+from qlop.guests.ownership.lineage import was_used
 from qlop.guests.ownership.marks import config_of
 from qlop.model import archives as archive
 from qlop.model import backup_job

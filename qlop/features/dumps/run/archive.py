@@ -16,7 +16,6 @@ from typing import Final
 
 from pydantic import TypeAdapter, ValidationError
 
-from qlop.age import AgeError
 from qlop.features.dumps.run import by_hand, encrypted_stream, limit
 from qlop.features.dumps.run.encrypted_stream import Write
 from qlop.features.dumps.run.failure import DumpError
@@ -25,6 +24,7 @@ from qlop.model.features.dumps import RestoreTest, StoredDump, StoredFile
 from qlop.model.local_time import is_usable
 from qlop.model.retention import Retention
 from qlop.ports import ErrorKind, FileReader, FileStorage, PortError
+from qlop.system.age import AgeError
 
 DESCRIPTION: Final = "dump.json"
 CHECKSUMS: Final = "SHA256SUMS"

@@ -21,7 +21,6 @@ from functools import partial
 from pathlib import Path
 from typing import assert_never
 
-from qlop import age, workers
 from qlop.features.dumps.run.archive import DumpFolder
 from qlop.features.dumps.run.database_server import DatabaseServer
 from qlop.features.dumps.run.directory import Directory
@@ -56,6 +55,7 @@ from qlop.remote.guest_identity import check_guest
 from qlop.remote.guest_shell import SshGuestShell
 from qlop.remote.login import Login
 from qlop.remote.sftp import SftpFolder
+from qlop.system import age, workers
 
 
 def main() -> None:

@@ -6,9 +6,9 @@ from pathlib import Path
 
 import structlog
 
-from qlop import atomic_file
 from qlop.model.features.gateways import GatewayEvent
 from qlop.model.ids import GuestName
+from qlop.system import atomic_file
 from qlop.text.json_value import Document, json_value
 
 RUNS_KEPT = 2000

@@ -5,7 +5,15 @@ The subject ``survive/GUEST`` has the verdict. The objects have one only while t
 
 from collections.abc import Mapping
 
-from qlop.features.survive.plan import apart, jobs, obstacles, protect, removal, room, writes
+from qlop.features.survive.plan import (
+    failover_memory,
+    jobs,
+    obstacles,
+    protect,
+    removal,
+    separate_nodes,
+    writes,
+)
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.ownership import first_boot_mark
 from qlop.guests.ownership.marks import config_of
@@ -64,7 +72,7 @@ def plan_survive(builder: PlanBuilder) -> None:
     if not (
         builder.orders.freezes or builder.ownership.unread or in_flight or _has_steps(builder)
     ):
-        apart.plan_rules(builder, found)
+        separate_nodes.plan_rules(builder, found)
 
 
 _WAITS = frozenset({Hold.IN_FLIGHT, Hold.TASK_RUNNING})
@@ -76,7 +84,7 @@ def _plan_declared(
     found: Mapping[VmId, writes.Protection],
     in_flight: Mapping[VmId | None, Held],
 ) -> None:
-    without_room = room.without_room(builder)
+    without_room = failover_memory.without_room(builder)
     for name, want in sorted(declared.items()):
         guest = builder.ownership.owned.get(want.replica)
         if guest is None:

@@ -13,7 +13,7 @@
 from datetime import timedelta
 
 from qlop.features.drain.plan.ha_recovery import free_memory
-from qlop.features.survive.plan import apart, jobs, obstacles, removal, rules, writes
+from qlop.features.survive.plan import jobs, obstacles, removal, rules, separate_nodes, writes
 from qlop.guests.builder import approvals
 from qlop.guests.builder.capacity import promised_bytes
 from qlop.guests.builder.plan_builder import PlanBuilder
@@ -93,7 +93,9 @@ class GuestProtection:
         # qlop removes its own rule between replicas if their rules have too few nodes.
         is_removed = usable == others and not builder.ownership.unread
         names = observed.node_limits.apart
-        lasting = (one for one in names if not (is_removed and one.startswith(apart.PREFIX)))
+        lasting = (
+            one for one in names if not (is_removed and one.startswith(separate_nodes.PREFIX))
+        )
         return usable - power.taken_nodes(self._guest, observed, lasting)
 
     def _with_disks(self) -> set[NodeName]:

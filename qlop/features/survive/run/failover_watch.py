@@ -13,7 +13,6 @@ from pathlib import Path
 import structlog
 from pydantic import AwareDatetime, TypeAdapter, ValidationError
 
-from qlop import atomic_file
 from qlop.features.drain.plan.ha_recovery import local_disks
 from qlop.guests.changes import power, replication_targets
 from qlop.model.features.survive import Failover, SurviveStatus
@@ -23,6 +22,7 @@ from qlop.model.ids import NodeName, VmId
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.reading import Known
+from qlop.system import atomic_file
 
 log = structlog.get_logger()
 

@@ -9,11 +9,10 @@ from typing import Annotated
 
 import typer
 
-from qlop import paths
+from qlop.cli import options, order_options, terminal
 from qlop.cli.commands.features.drain.progress import follow
-from qlop.cli.support import options, order_options, terminal
-from qlop.cli.support.order_options import OrderOptions
-from qlop.cli.support.terminal import CommandError
+from qlop.cli.order_options import OrderOptions
+from qlop.cli.terminal import CommandError
 from qlop.features.drain.run.maintenance_file import MaintenanceFile
 from qlop.features.drain.run.read_ceph import CephState, read_ceph
 from qlop.features.drain.show.drain import drain_lines, guest_lines
@@ -26,6 +25,7 @@ from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.reading import Known
 from qlop.model.verdict import Hold
 from qlop.ports import PortError
+from qlop.system import paths
 from qlop.text.json_value import json_value
 from qlop.text.line import line
 
@@ -181,7 +181,7 @@ async def read_with(orders: Sequence[Order], given: OrderOptions) -> tuple[PlanI
     Raises:
         CommandError: if the cluster can't be read completely, or the manifests have errors.
     """
-    from qlop.cli.support import read_cluster
+    from qlop.cli import read_cluster
     from qlop.controller.prediction.preview import problem_of
     from qlop.wiring import for_commands
 

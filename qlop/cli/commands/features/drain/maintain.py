@@ -8,11 +8,11 @@ from typing import Annotated
 
 import typer
 
+from qlop.cli import options, order_options, terminal
 from qlop.cli.commands.features.drain import drain
 from qlop.cli.commands.features.drain import progress as drain_progress
-from qlop.cli.support import options, order_options, terminal
-from qlop.cli.support.order_options import OrderOptions
-from qlop.cli.support.terminal import CommandError
+from qlop.cli.order_options import OrderOptions
+from qlop.cli.terminal import CommandError
 from qlop.features.drain.plan.progress import has_ceph_storage
 from qlop.features.drain.run.maintain import DaemonView, DeviationError, Maintenance
 from qlop.features.drain.run.maintenance_file import MaintenanceFile

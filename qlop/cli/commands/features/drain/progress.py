@@ -4,10 +4,10 @@ import time
 
 from pydantic import BaseModel, ValidationError
 
-from qlop.cli.support import daemon_client, options, terminal
-from qlop.cli.support.daemon_client import DaemonReply
-from qlop.cli.support.order_options import OrderOptions
-from qlop.cli.support.terminal import CommandError
+from qlop.cli import daemon_client, options, terminal
+from qlop.cli.daemon_client import DaemonReply
+from qlop.cli.order_options import OrderOptions
+from qlop.cli.terminal import CommandError
 from qlop.features.drain.show.drain import guest_lines, summary_text
 from qlop.model.features.drain import DrainState, GuestMove, NodeDrain
 from qlop.model.ids import ActionId, NodeName, ServiceName

@@ -7,13 +7,13 @@ from typing import Annotated
 
 import typer
 
+from qlop.cli import daemon_client, options, order_options, terminal
+from qlop.cli.applying import apply_state
 from qlop.cli.commands.features.drain import progress
 from qlop.cli.commands.features.drain.drain import DryRun, read_with
-from qlop.cli.support import daemon_client, options, order_options, terminal
-from qlop.cli.support.applying import apply_state
-from qlop.cli.support.order_options import EndOptions, OrderOptions
-from qlop.cli.support.progress import step_bar
-from qlop.cli.support.recovery import follow_order
+from qlop.cli.order_options import EndOptions, OrderOptions
+from qlop.cli.progress import step_bar
+from qlop.cli.recovery import follow_order
 from qlop.features.drain.plan.rebalance import BUSY, NOTHING_TO_MOVE
 from qlop.model.orders import Rebalance
 from qlop.text.line import Span, Tone, line

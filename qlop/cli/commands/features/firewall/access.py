@@ -4,8 +4,8 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from qlop.cli.support import options, terminal, typed_name
-from qlop.cli.support.terminal import CommandError
+from qlop.cli import arguments, options, terminal
+from qlop.cli.terminal import CommandError
 
 if TYPE_CHECKING:
     from qlop.model.verdict import Held
@@ -23,8 +23,8 @@ def access(
     import asyncio
     import contextlib
 
+    from qlop.cli import read_cluster
     from qlop.cli.commands.features.firewall import clients
-    from qlop.cli.support import read_cluster
     from qlop.controller.prediction.preview import problem_of
     from qlop.features.firewall.show.firewall import access_document, access_lines
     from qlop.model.features.firewall import access_of
@@ -36,7 +36,7 @@ def access(
     result, _ = read_cluster.read(settings)
     if (problem := problem_of(result)) or result.source is None:
         raise CommandError(problem)
-    name = typed_name.found_in(result, name).name
+    name = arguments.found_in(result, name).name
     status = next((one for one in result.status.access if one.service == name), None)
     if status is None:
         for one in result.status.objects:

@@ -5,8 +5,8 @@ from dataclasses import dataclass
 from enum import Enum
 from pathlib import Path
 
-from qlop.cli.support.ownership import import_selection
-from qlop.cli.support.ownership.import_selection import Choice
+from qlop.cli.ownership import import_selection
+from qlop.cli.ownership.import_selection import Choice
 from qlop.manifest.export import write_manifests
 from qlop.manifest.export.write_manifests import Manifest, Skipped
 from qlop.manifest.load import load

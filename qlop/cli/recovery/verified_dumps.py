@@ -5,9 +5,9 @@ from collections.abc import Mapping, Sequence
 from datetime import datetime
 from pathlib import Path
 
-from qlop.cli.support import daemon_client, terminal
-from qlop.cli.support.daemon_client import DaemonReply
-from qlop.cli.support.recovery import dump_tasks
+from qlop.cli import daemon_client, terminal
+from qlop.cli.daemon_client import DaemonReply
+from qlop.cli.recovery import dump_tasks
 from qlop.features.dumps.plan.former_folders import former_folders
 from qlop.features.dumps.run import process
 from qlop.features.dumps.run.job import Job

@@ -9,10 +9,10 @@ from typing import Final
 
 from pydantic import TypeAdapter
 
-from qlop.cli.support import daemon_client, options, order_options, read_cluster, terminal
-from qlop.cli.support.daemon_client import DaemonReply
-from qlop.cli.support.order_options import OrderOptions
-from qlop.cli.support.terminal import CommandError
+from qlop.cli import daemon_client, options, order_options, read_cluster, terminal
+from qlop.cli.daemon_client import DaemonReply
+from qlop.cli.order_options import OrderOptions
+from qlop.cli.terminal import CommandError
 from qlop.controller.cycle import CycleResult
 from qlop.controller.site_restore import duration, site_orders
 from qlop.controller.site_restore.shown_work import ShownWork

@@ -6,9 +6,9 @@ from pathlib import Path
 from typing import Final
 from zoneinfo import ZoneInfo
 
-from qlop.cli.support import daemon_client, terminal
-from qlop.cli.support.daemon_client import DaemonReply, Refusal
-from qlop.cli.support.terminal import CommandError
+from qlop.cli import daemon_client, terminal
+from qlop.cli.daemon_client import DaemonReply, Refusal
+from qlop.cli.terminal import CommandError
 from qlop.features.dumps.run import requests
 from qlop.model.features.dumps import DumpRequest
 from qlop.text.json_value import Plain, documents_in, texts_in

@@ -5,9 +5,9 @@ import os
 from collections.abc import Callable
 from pathlib import Path
 
-from qlop.cli.support import daemon_client, options
-from qlop.cli.support.daemon_client import DaemonReply
-from qlop.cli.support.site_zone import SITE_ZONE
+from qlop.cli import daemon_client, options
+from qlop.cli.daemon_client import DaemonReply
+from qlop.cli.site_zone import SITE_ZONE
 
 
 def with_site_zone(command: Callable[..., int]) -> Callable[..., int]:

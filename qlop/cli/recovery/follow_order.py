@@ -10,12 +10,12 @@ from typing import Annotated, Final
 import typer
 from pydantic import TypeAdapter
 
-from qlop.cli.support import daemon_client, options, order_options, terminal
-from qlop.cli.support.applying import apply_state
-from qlop.cli.support.daemon_client import DaemonReply
-from qlop.cli.support.order_options import OrderOptions
-from qlop.cli.support.progress import step_bar
-from qlop.cli.support.terminal import CommandError
+from qlop.cli import daemon_client, options, order_options, terminal
+from qlop.cli.applying import apply_state
+from qlop.cli.daemon_client import DaemonReply
+from qlop.cli.order_options import OrderOptions
+from qlop.cli.progress import step_bar
+from qlop.cli.terminal import CommandError
 from qlop.controller.cycle import CycleResult
 from qlop.controller.site_restore.unprotected import unprotected
 from qlop.model import backup_job

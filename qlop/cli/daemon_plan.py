@@ -3,8 +3,8 @@
 from datetime import UTC, datetime
 from pathlib import Path
 
-from qlop.cli.support import daemon_client, terminal
-from qlop.cli.support.daemon_client import DaemonReply, Refusal
+from qlop.cli import daemon_client, terminal
+from qlop.cli.daemon_client import DaemonReply, Refusal
 from qlop.model.desired.manifest_files import SourceTree
 from qlop.sources import transfer
 from qlop.text.duration import age_text

@@ -6,8 +6,8 @@ from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from functools import partial
 
-from qlop.cli.support import terminal
-from qlop.cli.support.progress import count_bar
+from qlop.cli import terminal
+from qlop.cli.progress import count_bar
 from qlop.controller.cycle import CycleResult
 from qlop.model.history.records import (
     EXPECTS_OWNER,

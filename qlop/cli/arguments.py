@@ -1,12 +1,20 @@
-"""Find the guests that the arguments of commands name. ``model/guest_names.py`` has the rules."""
+"""Read the names of guests and the times that people type."""
 
 from collections.abc import Sequence
+from datetime import UTC, datetime
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
+from zoneinfo import ZoneInfo
 
-from qlop.cli.support import daemon_client, options, terminal
-from qlop.cli.support.daemon_client import DaemonReply
-from qlop.cli.support.terminal import CommandError
+import typer
+
+from qlop.cli import daemon_client, options, terminal
+from qlop.cli.daemon_client import DaemonReply
+from qlop.cli.site_zone import SITE_ZONE
+from qlop.cli.terminal import CommandError
+from qlop.model import local_time
+
+# Find the guests that the arguments of commands name. ``model/guest_names.py`` has the rules.
 
 if TYPE_CHECKING:
     from qlop.controller.cycle import CycleResult
@@ -77,8 +85,8 @@ def if_possible(text: str, config: Path | None, overrides: list[str] | None) -> 
     """
     if (name := by_daemon(options.socket_of(config, overrides), text)) is not None:
         return name
+    from qlop.cli import read_cluster
     from qlop.cli.settings.settings_file import SettingsError
-    from qlop.cli.support import read_cluster
     from qlop.ports import PortError
 
     try:
@@ -86,3 +94,34 @@ def if_possible(text: str, config: Path | None, overrides: list[str] | None) -> 
     except (SettingsError, PortError):
         return text
     return found_in(seen, text).name
+
+
+# Read the times in the options of commands.
+
+HELP: Final = "2026-11-25T08:00, in the time zone of the site, or with an offset such as +07:00."
+
+
+def parse_time(option: str, text: str, *, next_after: datetime | None = None) -> datetime:
+    """Return the time that a person gave with ``option``.
+
+    With ``next_after``, a time of day is valid too. It means the next one. Otherwise today and
+    yesterday are, which end at midnight.
+
+    Raises:
+        typer.BadParameter: if the time is invalid, or ambiguous.
+    """
+    today = datetime.now(UTC) if next_after is None else None
+    try:
+        return local_time.parse_typed(text, _zone, next_after=next_after, today=today)
+    except ValueError as error:
+        raise typer.BadParameter(f"{option} {text}: {error}") from None
+
+
+def _zone() -> ZoneInfo | None:
+    if name := SITE_ZONE.name():
+        return ZoneInfo(name)
+    terminal.show_note(
+        "The time zone of the site is unknown: no daemon answers, and the Cluster manifest can't"
+        f" be read. The time is read in the zone of this machine ({datetime.now(UTC).astimezone():%Z})."
+    )
+    return None

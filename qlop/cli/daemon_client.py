@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Final
 from urllib.parse import quote
 
-from qlop.cli.support import terminal
+from qlop.cli import terminal
 from qlop.text import line
 from qlop.text.json_value import Plain
 from qlop.text.line import Line

@@ -12,10 +12,9 @@ from typing import Annotated
 
 import typer
 
-from qlop import paths
 from qlop.audit_trail.writer import Trail
-from qlop.cli.support import daemon_client, options, terminal, typed_name, typed_time
-from qlop.cli.support.daemon_client import DaemonReply, Refusal
+from qlop.cli import arguments, daemon_client, options, terminal
+from qlop.cli.daemon_client import DaemonReply, Refusal
 from qlop.journal import order_json
 from qlop.journal.orderbook import SqliteOrderBook
 from qlop.model import units
@@ -25,6 +24,7 @@ from qlop.model.order_head import Head
 from qlop.model.orders import BreakGlass, Drain, Freeze, Order, Suspend, with_proven_user
 from qlop.ports import ErrorKind, PortError
 from qlop.render.order import order_document, order_text
+from qlop.system import paths
 from qlop.telemetry.clock import SystemIds
 from qlop.text.json_value import Plain, documents_in
 from qlop.text.line import Line, Span, Tone, line
@@ -47,7 +47,7 @@ class EndOptions:
         typer.Option(
             "--until",
             metavar="TIME",
-            help=f"Until when it stays in force: {typed_time.HELP}",
+            help=f"Until when it stays in force: {arguments.HELP}",
         ),
     ] = None
 
@@ -90,7 +90,7 @@ def end_of(end: EndOptions, start: datetime, *, default: timedelta | None = None
     if end.span is not None and end.until is not None:
         raise typer.BadParameter("use --for or --until, not both")
     if end.until is not None:
-        found = typed_time.parse_time("--until", end.until)
+        found = arguments.parse_time("--until", end.until)
         if found <= start:
             raise typer.BadParameter(f"--until {end.until}: this time is in the past")
         return found
@@ -229,7 +229,7 @@ class State:
     def one_guest(self, typed: str) -> str:
         """Return the guest that a person names, also by the name of its service."""
         name = self.name_of(typed)
-        return typed_name.only_guest(name, self.guests_of(name))
+        return arguments.only_guest(name, self.guests_of(name))
 
     def has_finished(self, order: Order) -> bool:
         """Return whether the daemon has seen an order, and has nothing left to do for it."""
@@ -260,13 +260,13 @@ def read_state(given: OrderOptions) -> State:
     answer = daemon_client.ask(daemon, "status")
     if isinstance(answer, DaemonReply):
         state = parse_state(answer.document)
-        return replace(state, name_of=lambda text: typed_name.by_daemon(daemon, text) or text)
-    from qlop.cli.support import read_cluster
+        return replace(state, name_of=lambda text: arguments.by_daemon(daemon, text) or text)
+    from qlop.cli import read_cluster
     from qlop.render.status import status_document
 
     result, _ = read_cluster.read(options.settings_of(given.config, given.overrides))
     state = parse_state(status_document(result.status))
-    return replace(state, name_of=lambda text: typed_name.found_in(result, text).name)
+    return replace(state, name_of=lambda text: arguments.found_in(result, text).name)
 
 
 def parse_state(document: Plain) -> State:

@@ -1,25 +1,32 @@
-"""Read the cluster and make a plan, without a daemon."""
+"""Read the cluster without a daemon."""
 
 import asyncio
 from collections.abc import Callable, Iterator, Sequence
 from datetime import timedelta
 from typing import TypeVar
 
-from qlop.cli.support.site_zone import SITE_ZONE
-from qlop.cli.support.terminal import CommandError
+from qlop.cli.site_zone import SITE_ZONE
+from qlop.cli.terminal import CommandError
 from qlop.controller.cycle import CycleResult
 from qlop.controller.prediction.preview import problem_of, with_future
 from qlop.model.action.action import ResumeGuest, ShutdownGuest, StartGuest
 from qlop.model.desired.manifest_files import SourceTree
+from qlop.model.desired.state import BackupSource, Desired
+from qlop.model.guest import node_device
 from qlop.model.history.records import JournalRecord
+from qlop.model.ids import ClusterName
+from qlop.model.observed.state import Observed
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.plan.preview import Preview
 from qlop.model.plan.questions import Questions
 from qlop.model.verdict import Hold, held_in
 from qlop.observer.observer import ObserverCache
+from qlop.pve.reads.limits import WantedReads
 from qlop.settings.settings import Settings
 from qlop.wiring import for_commands
 from qlop.wiring.components import Components
+
+# Read the cluster and make a plan, without a daemon.
 
 Extra = TypeVar("Extra")
 
@@ -165,3 +172,26 @@ def _needs_health(plan: Plan) -> bool:
     return bool(plan.balance) or any(
         held is not None and held.reason in _NEED_HEALTH for held in holds
     )
+
+
+# Read everything in the cluster that manifests name.
+
+
+async def read_site(settings: Settings, desired: Desired | None) -> Observed:
+    """Return the cluster with its bridges and pools, and with the files that ``desired`` names.
+
+    Raises:
+        PortError: if the journal exists and can't be read.
+    """
+    guests = desired.guests.values() if desired is not None else ()
+    sources = (guest.source for guest in guests if not isinstance(guest.source, BackupSource))
+    files = {getattr(source, "volume", None) for source in sources}
+    kinds = frozenset(one.kind for guest in guests for one in node_device.mappings(guest.options))
+    wanted = WantedReads(
+        cluster=desired.cluster.name if desired is not None else ClusterName(""),
+        snapshots_of=frozenset(),
+        questions=Questions(site=True, files=frozenset(filter(None, files)), mappings=kinds),
+    )
+    # The manifests are known, so their git server is not needed.
+    async with for_commands.read_only(settings.model_copy(update={"git": None})) as parts:
+        return await parts.observer.observe(wanted)

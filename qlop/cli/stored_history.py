@@ -4,7 +4,7 @@ import contextlib
 from collections.abc import Sequence
 from pathlib import Path
 
-from qlop.cli.support import options
+from qlop.cli import options
 from qlop.journal import sqlite
 from qlop.journal.orderbook import SqliteOrderBook
 from qlop.model.history.records import JournalRecord

@@ -7,8 +7,7 @@ from datetime import datetime
 from pathlib import Path
 from typing import Any
 
-from qlop import atomic_file
-from qlop.cli.support.terminal import CommandError
+from qlop.cli.terminal import CommandError
 from qlop.controller.prediction.agreed_actions import (
     AgreedAction,
     agreed_action,
@@ -23,6 +22,7 @@ from qlop.model.ids import ActionId, GuestName, NodeName
 from qlop.model.plan.plan import Plan, Planned, PlannedAction, PlannedObject
 from qlop.render.action import action_text
 from qlop.render.plan import action_document, plan_document, plan_fingerprint
+from qlop.system import atomic_file
 from qlop.text.json_value import iso_text
 
 FORMAT = "qlop-plan/2"

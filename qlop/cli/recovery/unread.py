@@ -3,7 +3,7 @@
 import functools
 from collections.abc import Callable
 
-from qlop.cli.support import terminal
+from qlop.cli import terminal
 from qlop.text.line import Span, Tone, line
 
 SHOWN_MAX = 5

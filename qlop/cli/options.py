@@ -15,9 +15,9 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from qlop import paths
+from qlop.cli import terminal
 from qlop.cli.settings import setting_text
-from qlop.cli.support import terminal
+from qlop.system import paths
 
 if TYPE_CHECKING:
     from qlop.settings.settings import Settings

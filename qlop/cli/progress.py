@@ -9,7 +9,7 @@ from rich.console import Console
 from rich.progress import BarColumn, TaskID, TextColumn, TimeElapsedColumn
 from rich.progress import Progress as RichProgress
 
-from qlop.cli.support import terminal
+from qlop.cli import terminal
 from qlop.controller.cycle import CycleResult
 from qlop.model.event import Event
 from qlop.model.local_time import utc_clock_text

@@ -1,0 +1,1 @@
+"""What qlop needs from its machine: files, processes, encryption and HTTP."""
