@@ -11,8 +11,7 @@ from typing import Any
 from pvesim.cluster import Cluster
 from pvesim.cluster_spec import DEFAULT_TOKEN, ClusterSpec, NodeSpec, hospital
 from qlop.controller.cycle import CycleResult, CycleRunner
-from qlop.controller.loop import Loop
-from qlop.controller.triggers import Triggers
+from qlop.controller.loop import Loop, Triggers
 from qlop.executor.executor import Executor
 from qlop.journal.ledger import Ledger
 from qlop.journal.memory import MemoryJournal

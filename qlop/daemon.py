@@ -26,7 +26,7 @@ from qlop.controller.loop import DEFAULT_INTERVAL
 from qlop.controller.manifests.active import KnownManifests
 from qlop.controller.manifests.reader_process import ManifestProcess
 from qlop.controller.prediction import preview
-from qlop.controller.prediction.unread import UnreadError
+from qlop.controller.prediction.preview import UnreadError
 from qlop.controller.uptime_file import UptimeFile
 from qlop.journal import orderbook
 from qlop.journal.orderbook import SqliteOrderBook
@@ -40,8 +40,7 @@ from qlop.model.ids import GuestName
 from qlop.model.masking import Masker
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.observed.usage import UsageSeries
-from qlop.model.order_head import Head
-from qlop.model.orders import Order
+from qlop.model.orders import Head, Order
 from qlop.model.plan.preview import Preview
 from qlop.model.plan.questions import NONE as NO_QUESTIONS
 from qlop.model.reading import Known, Unknown
@@ -69,7 +68,7 @@ from qlop.wiring import assembly, cluster_access, features, manifest_sources
 from qlop.wiring.components import Components
 
 if TYPE_CHECKING:
-    from qlop.controller.fleet.member import FleetMember
+    from qlop.controller.fleet_member import FleetMember
 
 STANDBY_POLL = timedelta(seconds=2)
 """How often a qlop without the lease tries to get it."""

@@ -8,8 +8,7 @@ from qlop.model.action.action import Verb
 from qlop.model.action.action_id import subject_and_verb
 from qlop.model.active_orders import fold as fold_orders
 from qlop.model.archives import Verification
-from qlop.model.desired.change_policy import ChangeMode, ChangePolicy
-from qlop.model.desired.rollout import Update
+from qlop.model.desired.change_policy import ChangeMode, ChangePolicy, Update
 from qlop.model.desired.site_policy import Policy
 from qlop.model.desired.state import (
     CloneSource,

@@ -7,12 +7,11 @@ from datetime import timedelta
 
 from qlop.controller.cycle import CycleResult, CycleRunner
 from qlop.controller.lease.cluster_lease import ClusterLease
-from qlop.controller.loop import Loop
+from qlop.controller.loop import Loop, Triggers
 from qlop.controller.manifests.active import ManifestSource
 from qlop.controller.order_watch import OrderWatch
-from qlop.controller.triggers import Triggers
 from qlop.executor.executor import Executor
-from qlop.features.firewall.run import probes
+from qlop.features.firewall.run import proof
 from qlop.features.images.run.transfers import Transfers
 from qlop.features.load_tests.run.runner import LoadTestRunner, Measure
 from qlop.journal.ledger import Ledger
@@ -140,7 +139,7 @@ class WholeDaemon:
                 group.create_task(self._monitor.run())
                 group.create_task(self._agents.run())
                 group.create_task(
-                    probes.run_probes(
+                    proof.run_probes(
                         self._access,
                         self.cycle_runner.history,
                         self._paths,

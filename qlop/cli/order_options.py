@@ -20,8 +20,7 @@ from qlop.journal.orderbook import SqliteOrderBook
 from qlop.model import units
 from qlop.model.active_orders import Orders, in_force, orders_of
 from qlop.model.ids import OrderId
-from qlop.model.order_head import Head
-from qlop.model.orders import BreakGlass, Drain, Freeze, Order, Suspend, with_proven_user
+from qlop.model.orders import BreakGlass, Drain, Freeze, Head, Order, Suspend, with_proven_user
 from qlop.ports import ErrorKind, PortError
 from qlop.render.order import order_document, order_text
 from qlop.system import paths

@@ -10,8 +10,7 @@ from qlop.controller.cycle_reads import unhealthy_guests, wanted_reads
 from qlop.controller.git import commit_progress
 from qlop.controller.lost_answers import settle_lost
 from qlop.controller.manifests.active import ActiveManifests, ManifestSource
-from qlop.controller.order_times import with_true_ends
-from qlop.controller.order_watch import OrderWatch
+from qlop.controller.order_watch import OrderWatch, with_true_ends
 from qlop.controller.status import cycle_warnings, status, status_events, working
 from qlop.features.backups.run import backup_status
 from qlop.features.drain.run.failure_check import FailureCheck

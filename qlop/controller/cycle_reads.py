@@ -1,6 +1,6 @@
 """Find what a cycle reads beyond a normal observation."""
 
-from qlop.model.desired.rollout import RollbackMode
+from qlop.model.desired.change_policy import RollbackMode
 from qlop.model.desired.state import Desired
 from qlop.model.guest.health import Condition
 from qlop.model.ids import VmId

@@ -25,8 +25,7 @@ from qlop.model.ids import GuestName
 from qlop.model.local_time import utc_text
 from qlop.model.observed.last_known import VanishedGuest
 from qlop.model.observed.state import ObservedBackup
-from qlop.model.order_head import Head
-from qlop.model.orders import MakeCopy, Restore, UndoRestore
+from qlop.model.orders import Head, MakeCopy, Restore, UndoRestore
 from qlop.model.plan.questions import Questions
 from qlop.model.reading import Known, Unknown
 from qlop.model.verdict import Hold

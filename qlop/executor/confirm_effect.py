@@ -9,7 +9,6 @@ from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from typing import assert_never
 
-from qlop.executor import ha_requests
 from qlop.executor.intent import EXPECTS_SIZE
 from qlop.model.action.action import Verb
 from qlop.model.guest.guest import GuestKind, Power
@@ -29,7 +28,7 @@ from qlop.pve.calls import read_calls
 from qlop.pve.parsers.parse_archives import parse_archives
 from qlop.pve.parsers.parse_config import parse_snapshots
 from qlop.pve.parsers.parse_resources import vmid_in
-from qlop.pve.parsers.payload import FormatError, rows_of
+from qlop.pve.parsers.payload import FormatError, rows_of, text
 from qlop.pve.parsers.upid import parse_upid
 from qlop.pve.reads import live_guest
 
@@ -113,7 +112,7 @@ async def _wait_for_ha(api: PveApi, clock: Clock, intended: Intended) -> Missing
     while True:
         error_kind, state = ErrorKind.TRANSIENT, None
         try:
-            state, node = await ha_requests.ha_state_of(api, intended.vmid)
+            state, node = await ha_state_of(api, intended.vmid)
             # The manager may start a guest on another node.
             found = replace(intended, node=NodeName(node) or intended.node)
             text = await _missing(api, found, clock.now())
@@ -123,13 +122,13 @@ async def _wait_for_ha(api: PveApi, clock: Clock, intended: Intended) -> Missing
                 error_kind = ErrorKind.AMBIGUOUS
         if not text:
             return None
-        if state in ha_requests.HA_FAILED:
+        if state in HA_FAILED:
             message = f"PVE HA has not carried out the request (state: {state})"
             return MissingEffect(message=message, error=ErrorKind.TRANSIENT)
         # A migration that has failed, or a command that was dropped, leaves the old state.
-        is_idle = is_command and state is not None and state not in ha_requests.HA_WORKING
-        limit = ha_requests.HA_BEGIN if is_idle else HA_TIMEOUT
-        if waited_s >= limit.total_seconds() and state not in ha_requests.HA_MOVING:
+        is_idle = is_command and state is not None and state not in HA_WORKING
+        limit = HA_BEGIN if is_idle else HA_TIMEOUT
+        if waited_s >= limit.total_seconds() and state not in HA_MOVING:
             hint = ". The tasks of the guest in PVE may show why" if is_idle else ""
             return MissingEffect(message=text + hint, error=error_kind)
         await clock.sleep(timedelta(seconds=pause_s))
@@ -290,3 +289,31 @@ async def _missing_destruction(api: PveApi, intended: Intended) -> str:
         return f"the list of guests is invalid: {error}"
     exists = any(vmid_in(row) == intended.vmid for row in rows)
     return f"guest {intended.vmid} is still listed" if exists else ""
+
+
+# Find out what the manager of PVE HA has done with a request.
+#
+# Its task only stores the request. The manager reports no result, so its state for the guest must
+# show whether it is still working (``PVE/HA/Manager.pm``).
+
+HA_BEGIN = timedelta(minutes=2)
+"""The manager and the local manager each run every ten seconds. A node may be busy for longer."""
+
+HA_MOVING = frozenset({"migrate", "relocate", "request_start_balance"})
+HA_WORKING = HA_MOVING | {"request_start", "request_stop"}
+HA_FAILED = frozenset({"error", "fence", "recovery"})
+
+
+async def ha_state_of(api: PveApi, vmid: VmId) -> tuple[str, str]:
+    """Return the state of a guest in PVE HA, and its node. Both are empty if it is not listed.
+
+    Raises:
+        PortError: as the port does; ``INVALID`` if the answer can't be read.
+    """
+    try:
+        for row in rows_of(await api.call(read_calls.resources())):
+            if vmid_in(row) == vmid:
+                return text(row, "hastate"), text(row, "node")
+    except FormatError as error:
+        raise PortError(ErrorKind.INVALID, f"the list of guests is invalid: {error}") from error
+    return "", ""

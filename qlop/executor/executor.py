@@ -15,7 +15,7 @@ import structlog
 
 from qlop.executor import intent, ready_actions
 from qlop.executor.action_records import ActionRecords
-from qlop.executor.quorum import QuorumCheck
+from qlop.executor.guard import QuorumCheck
 from qlop.executor.sender import GuestShells, RunningAction, Sender
 from qlop.executor.tasks import TaskWatch
 from qlop.features.firewall.run.trial import AccessTrials

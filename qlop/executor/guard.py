@@ -5,6 +5,9 @@ stopped, migrated or replaced the guest. PVE's ``digest`` protects configuration
 check protects all others.
 """
 
+import asyncio
+from datetime import datetime, timedelta
+
 from qlop.features.firewall.run import trial
 from qlop.model.action.action import (
     ConfigureGuest,
@@ -18,13 +21,14 @@ from qlop.model.action.action import (
 from qlop.model.archives import Verification
 from qlop.model.guest.guest import Power
 from qlop.model.history.records import EXPECTS_HEALING, EXPECTS_OWNER
-from qlop.model.ids import VmId
+from qlop.model.ids import NodeName, VmId
 from qlop.model.observed.state import GuestConfig, ObservedBackup
 from qlop.model.plan.plan import OtherGuest, Planned, PlannedAction, PlannedObject, Precondition
 from qlop.model.subject import SubjectKind
-from qlop.ports import ErrorKind, PortError, PveApi
+from qlop.ports import Clock, ErrorKind, PortError, PveApi
 from qlop.pve.calls import objects, read_calls
-from qlop.pve.parsers import parse, parse_objects
+from qlop.pve.parsers import parse, parse_objects, parse_resources
+from qlop.pve.parsers.parse_resources import ClusterStatus
 from qlop.pve.reads import live_guest
 
 PRESSURE_MAX = 50
@@ -169,3 +173,45 @@ async def _backup_change(api: PveApi, backup: ObservedBackup, vmid: VmId) -> str
     found = parse.parse_backups(answer, backup.node, backup.storage, verifies=verifies)
     is_same = backup in live_guest.value_of(found)
     return "" if is_same else f"backup {backup.volume} no longer exists, or has changed"
+
+
+# Check right before a change that the node belongs to a part of the cluster with quorum.
+#
+# Without quorum PVE refuses most changes, but not all: a DELETE removes local disks before it
+# fails, and shutdown and reset work. No API call returns whether a node has quorum. But all
+# members of a Corosync partition agree on its members. So a node has quorum if a node with quorum
+# shows it as online.
+
+VALID_FOR = timedelta(seconds=1)
+"""Actions that start together share one answer. Corosync notices a failure after seconds."""
+
+
+class QuorumCheck:
+    """The status of the cluster from one node, never older than ``VALID_FOR``."""
+
+    def __init__(self, api: PveApi, clock: Clock) -> None:
+        self._api = api
+        self._clock = clock
+        self._lock = asyncio.Lock()
+        self._read: tuple[datetime, ClusterStatus] | None = None
+
+    async def objection(self, node: NodeName | None) -> str:
+        """Return why nothing may be changed on ``node`` now, empty if changes are allowed.
+
+        Without a node, the change is one of the cluster's configuration, which needs a quorum.
+
+        Raises:
+            PortError: if the cluster's status could not be read.
+        """
+        async with self._lock:
+            now = self._clock.now()
+            if self._read is None or now - self._read[0] > VALID_FOR:
+                answer = await self._api.call(read_calls.cluster_status())
+                status = live_guest.value_of(parse_resources.parse_cluster_status(answer))
+                self._read = now, status
+            status = self._read[1]
+        if not status.quorate:
+            return "The cluster has no quorum, so nothing is changed."
+        if node is not None and not status.online.get(node, False):
+            return f"Node {node} has no connection to the cluster, so nothing is changed there."
+        return ""

@@ -15,16 +15,16 @@ import structlog
 
 from qlop.executor import confirm_effect, guard
 from qlop.executor.action_records import ActionRecords
-from qlop.executor.quorum import QuorumCheck
+from qlop.executor.guard import QuorumCheck
 from qlop.executor.tasks import TaskWatch
-from qlop.features.balancer.run.set_servers import set_servers
+from qlop.features.balancer.run.haproxy import set_servers
 from qlop.features.drain.run import ha_mode
 from qlop.features.files.run.write_file import write_file
 from qlop.features.firewall.run.trial import AccessTrials, ShutPathError
 from qlop.features.healing.run.restart_unit import restart_unit
 from qlop.features.images.run.transfers import Transfers
 from qlop.features.software.run.guest_runs import GuestRunner
-from qlop.features.templates.run.clean_identity import clean_identity
+from qlop.features.templates.run.in_guest import clean_identity
 from qlop.model.action.action import (
     Action,
     CleanIdentity,

@@ -10,7 +10,6 @@ from qlop.manifest.schema.features.restore_tests import RestoreProofPart
 from qlop.manifest.schema.policy import BackoffPart, FusePart, LostServices, PolicyPart, PrunePart
 from qlop.manifest.schema.validate import Entry, error
 from qlop.manifest.yaml.positions import Path
-from qlop.model.desired.inventory import NodeHardware
 from qlop.model.desired.site_policy import (
     BackupNeed,
     Budget,
@@ -25,7 +24,7 @@ from qlop.model.desired.site_policy import (
     Rebalancing,
     RestoreProof,
 )
-from qlop.model.desired.state import DesiredCluster
+from qlop.model.desired.state import DesiredCluster, NodeHardware
 from qlop.model.finding import Finding
 from qlop.model.guest.source_file import DEFAULT_STORAGE
 from qlop.model.ids import ClusterName, NodeName, ServiceName, StorageId

@@ -7,14 +7,13 @@ from hashlib import sha256
 from ipaddress import ip_address
 
 from qlop.manifest.check_service import check_service
-from qlop.manifest.checks.exporters import check_exporters
 from qlop.manifest.checks.secrets import check_secrets
 from qlop.manifest.checks.user_data import check_user_data
 from qlop.manifest.convert import devices, health_and_updates, options, secrets, user_data
 from qlop.manifest.convert.converted import Converted, UniqueValue
-from qlop.manifest.convert.exporters import with_exporters
+from qlop.manifest.convert.exporters import check_exporters, with_exporters
 from qlop.manifest.convert.source import Sources
-from qlop.manifest.convert.user_data_digest import meaning_of
+from qlop.manifest.convert.user_data import meaning_of
 from qlop.manifest.features import backups, software
 from qlop.manifest.features import files as guest_files
 from qlop.manifest.features.firewall import declared_access

@@ -20,10 +20,9 @@ from qlop.manifest.generated.service_files import Site
 from qlop.manifest.inherit.resolve import Resolver
 from qlop.manifest.schema.documents import Cluster, ClusterSpec, zone_of
 from qlop.manifest.schema.validate import Entry, check_document
-from qlop.manifest.yaml import spaces
+from qlop.manifest.yaml import document as spaces
 from qlop.manifest.yaml.document import parse_file
-from qlop.model.desired.file_digests import digest_of
-from qlop.model.desired.manifest_files import SourceFile, SourceTree
+from qlop.model.desired.manifest_files import SourceFile, SourceTree, digest_of
 from qlop.model.desired.state import Desired, DesiredCluster, FileSource
 from qlop.model.finding import Finding, Origin, Severity
 from qlop.model.ids import Revision

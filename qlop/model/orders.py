@@ -6,10 +6,11 @@ when a later order cancels it.
 
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field, replace
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from enum import Enum
+from typing import TypedDict
 
-from qlop.model.desired.tried_commit import TriedCommit
+from qlop.model.desired.state import TriedCommit
 from qlop.model.guest.purpose import Purpose, Recovery
 from qlop.model.ids import (
     ActionId,
@@ -472,3 +473,27 @@ def with_proven_user(order: Order, proven: str) -> Order:
 def approval_id(action: ActionId) -> str:
     """Return the short form of an action's id, which people see and type to approve it."""
     return action.rpartition("/")[2][:8]
+
+
+# The fields that every new order gets, whether a command or the page gives it.
+
+APPROVED_FOR = timedelta(hours=24)
+"""How long an approval lasts by default."""
+REFUSED_FOR = timedelta(days=30)
+"""If the manifests still have the change then, qlop asks again."""
+RESTORE_WITHIN = timedelta(days=1)
+"""If a restore fails for that long (no space, no node), it needs a new order."""
+RESTART_WITHIN = timedelta(minutes=10)
+"""A restart that was not possible until then would come as a surprise."""
+REVOKED_FOR = timedelta(minutes=1)
+"""A ``Revoke`` has its effect at once. Only its record needs an end."""
+
+
+class Head(TypedDict):
+    """The fields that every order has."""
+
+    id: OrderId
+    at: datetime
+    by: str
+    reason: str
+    until: datetime

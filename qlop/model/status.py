@@ -4,7 +4,7 @@ from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 
 from qlop.model.desired.commit import Commit
-from qlop.model.desired.exporter import Exporter
+from qlop.model.desired.state import Exporter
 from qlop.model.evidence import Facts
 from qlop.model.features.backups import BackupStatus
 from qlop.model.features.drain import NodeDrain, NodeFailure

@@ -15,8 +15,7 @@ from qlop.model.ids import GuestName, VmId
 from qlop.model.local_time import with_local_times
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.observed.usage import UsageSeries
-from qlop.model.order_head import Head
-from qlop.model.orders import Order, Restore
+from qlop.model.orders import Head, Order, Restore
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.plan.preview import Preview
 from qlop.model.reading import Known, Unknown

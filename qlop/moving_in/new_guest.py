@@ -1,8 +1,9 @@
 """Find the guest for a copied server, and run its health checks."""
 
 import contextlib
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from dataclasses import dataclass
+from datetime import timedelta
 from functools import partial
 
 from qlop.features.dumps.run import reachable_guest
@@ -11,17 +12,17 @@ from qlop.model.desired.contact_address import static_address
 from qlop.model.desired.same_source import respelled
 from qlop.model.desired.source_name import source_name, without_version
 from qlop.model.desired.state import BackupSource, DesiredGuest, ExistingSource, WhenMissing
-from qlop.model.guest.health import Answer, Check, HttpCheck, TcpCheck
+from qlop.model.guest.health import Answer, Check, HttpCheck, Reply, TcpCheck, check_text
 from qlop.model.ids import ServiceName
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import PlanInput
-from qlop.moving_in import health
 from qlop.moving_in.failure import CopyError
 from qlop.moving_in.server_copy import HealthCheck
 from qlop.moving_in.server_record import Target
 from qlop.observer.health.ask import CheckRunner
 from qlop.observer.health.checked_guest import CheckedGuest
 from qlop.observer.health.network import NetworkProber
+from qlop.ports import Clock
 from qlop.pve.http.client import ProxmoxerApi
 from qlop.secrets.store import SecretStore
 from qlop.settings.settings import Settings
@@ -70,7 +71,7 @@ class NewGuest:
                 return await runner.ask(checked, check)
 
             try:
-                yield partial(health.require_health, ask, checks, SystemClock())
+                yield partial(require_health, ask, checks, SystemClock())
             finally:
                 await prober.close()
 
@@ -107,3 +108,40 @@ def find(source: PlanInput, name: ServiceName) -> NewGuest:
     if problem := "\n".join(found) or reachable_guest.why_busy(source, want.name, guest):
         raise CopyError(problem)
     return NewGuest(source, want, guest)
+
+
+# Run the health checks of a service at one address of its guest.
+
+PAUSE = timedelta(seconds=1)
+"""Users wait for the first good answer, so the interval of a check is too long until then."""
+
+Ask = Callable[[str, Check], Awaitable[Answer]]
+
+
+async def require_health(
+    ask: Ask, checks: Sequence[Check], clock: Clock, address: str, watch: timedelta
+) -> None:
+    """Return after all checks have passed, and none has failed during ``watch``.
+
+    Raises:
+        CopyError: if a check does not pass within its start period, or fails later.
+    """
+    began = clock.now()
+    for check in checks:
+        end = began + check.start_period + check.interval * (check.failures - 1)
+        while (answer := await ask(address, check)).reply is not Reply.GOOD:
+            if clock.now() >= end:
+                raise _failed(address, check, answer)
+            await clock.sleep(PAUSE)
+    end, failures = clock.now() + watch, dict.fromkeys(checks, 0)
+    while clock.now() < end or any(failures.values()):
+        await clock.sleep(min(check.interval for check in checks))
+        for check in failures:
+            answer = await ask(address, check)
+            failures[check] = 0 if answer.reply is Reply.GOOD else failures[check] + 1
+            if failures[check] >= check.failures:
+                raise _failed(address, check, answer)
+
+
+def _failed(address: str, check: Check, answer: Answer) -> CopyError:
+    return CopyError(f"Health check {check_text(check)} fails at {address}: {answer.text}.")

@@ -18,7 +18,7 @@ from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.ids import GuestName, NodeName, StorageId, VmId
 from qlop.model.observed.state import GuestConfig, ObservedTask
 from qlop.moving_in.failure import CopyError
-from qlop.moving_in.vm_record import identity_of
+from qlop.moving_in.vm_plan import identity_of
 from qlop.ports import Clock, ErrorKind, PortError, PveApi, PveCall
 from qlop.pve.calls import action_calls, read_calls
 from qlop.pve.parsers import parse

@@ -12,7 +12,7 @@ from qlop.model.observed.state import Observed
 from qlop.model.reading import Known
 from qlop.moving_in.failure import CopyError
 from qlop.moving_in.vm_access import Vm
-from qlop.moving_in.vm_record import VmRecord, VmStep, identity_of
+from qlop.moving_in.vm_plan import VmRecord, VmStep, identity_of
 from qlop.observer.observer import Observer
 from qlop.ports import Clock, PortError, PveApi
 from qlop.pve.calls import read_calls

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
+from enum import Enum
 
 from qlop.features.drain.plan import targets
 from qlop.guests.builder.capacity import storage_on
@@ -13,14 +14,58 @@ from qlop.model import guest_addresses
 from qlop.model.guest.device import is_local_path
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.ids import NodeName, StorageId, VmId
-from qlop.model.observed.state import BackupContent, Observed, ObservedGuest
+from qlop.model.observed.state import BackupContent, GuestConfig, Observed, ObservedGuest
 from qlop.model.observed.vmid_uses import NOT_READ
 from qlop.model.orders import ScopeKind
 from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Known
 from qlop.model.units import rounded_size
 from qlop.moving_in.failure import CopyError
-from qlop.moving_in.vm_record import VmRecord, identity_of
+
+# Describe the copy of a VM from another cluster, as it is saved before each step.
+
+
+class VmStep(Enum):
+    """The steps in their order."""
+
+    SHUT_DOWN = "shut down"
+    BACK_UP = "back up"
+    RESTORE = "restore"
+    START = "start"
+    DONE = "done"
+    UNDO = "undo"
+    UNDONE = "undone"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class VmRecord:
+    """A copy and its next step. The notes of its backup contain ``id``."""
+
+    id: str
+    name: str
+    identity: tuple[str, ...]
+    old_vmid: VmId
+    old_node: NodeName
+    vmid: VmId
+    node: NodeName
+    backup_storage: StorageId
+    storage: StorageId
+    was_running: bool
+    boots: bool
+    """Whether the source started with its node."""
+    step: VmStep = VmStep.SHUT_DOWN
+    starts: tuple[str, ...] = ()
+    """The tasks that started the source before its backup. After another one, the backup is old."""
+
+
+def identity_of(config: GuestConfig) -> tuple[str, ...]:
+    """Return the UUID and the MAC addresses of a VM. Its copy has the same."""
+    return tuple(
+        filter(None, (config.hardware_id, *sorted(nic.mac for nic in config.nics.values())))
+    )
+
+
+# Check that VMs of another cluster can be copied, and choose their nodes. Pure.
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -27,7 +27,7 @@ from qlop.observer.cluster.guest_reader import GuestReader
 from qlop.observer.cluster.ha_modes import HaModeReader
 from qlop.observer.cluster.silence import SilenceWatch
 from qlop.observer.plan_questions.answer import AnswerReader
-from qlop.observer.usage.reader import UsageReader
+from qlop.observer.usage_reader import UsageReader
 from qlop.ports import Clock, GuestLogins, Json, PveApi, RemoteShell
 from qlop.pve import versions
 from qlop.pve.calls import read_calls

@@ -23,10 +23,10 @@ from qlop.model.guest.impact import Impact
 from qlop.model.guest.owner_mark import OWN_TAG, OwnerMark, parse_mark, signed_description
 from qlop.model.ids import ClusterName, GuestName
 from qlop.model.observed.state import GuestConfig, ObservedGuest
-from qlop.model.plan.adoption_preview import AdoptionPreview
 from qlop.model.plan.plan import PlanInput, PlannedAction, ProposedAction
+from qlop.model.plan.preview import AdoptionPreview
 from qlop.model.reading import Known
-from qlop.model.text import sentence
+from qlop.model.text import after_colon, sentence
 from qlop.model.verdict import Held, Hold
 from qlop.planner import existing_guest
 
@@ -319,3 +319,29 @@ def _differs(want: DesiredGuest, guest: ObservedGuest, differences: Sequence[str
         f"Run `qlop adopt {want.name} --dry-run` to see the differences. Then"
         " change the manifest, or the guest in PVE.",
     )
+
+
+# Suggest ``qlop adopt`` if the VMID in a manifest belongs to an unmanaged guest.
+
+
+def suggest_adoption(builder: PlanBuilder, missing: Iterable[DesiredGuest]) -> None:
+    """Add the command for an adoption to the holds of guests whose VMID is in use.
+
+    If the existing guest differs from the manifest, the command shows the differences. There
+    is no suggestion for a guest that can't be adopted.
+    """
+    scratch: PlanBuilder | None = None
+    for want in missing:
+        held = builder.verdicts[want.name].verdict
+        if not isinstance(held, Held) or held.reason is not Hold.NOT_OURS or want.vmid is None:
+            continue
+        scratch = scratch or PlanBuilder(builder.source)
+        preview = preview_adoption(scratch, want)
+        if preview is None or preview.kind is not want.kind:
+            continue
+        is_template = builder.source.observed.guests[preview.vmid].template
+        if is_template or not (preview.fits or preview.changes or preview.reasons):
+            continue
+        command = f"qlop adopt {want.name}" + ("" if preview.fits else " --dry-run")
+        remedy = f"If that is this guest: `{command}`. If not: {after_colon(held.remedy)}"
+        builder.reword_hold(want.name, replace(held, remedy=remedy))

@@ -16,7 +16,7 @@ from qlop.guests.config import (
     password,
     root_only,
 )
-from qlop.guests.creation import first_boot, vmid_owner
+from qlop.guests.creation import choose_vmid, first_boot
 from qlop.guests.data.disk_data import DiskData
 from qlop.guests.existence import interrupted_creation
 from qlop.guests.ownership.marks import config_of, mark_of
@@ -25,7 +25,8 @@ from qlop.guests.placement import choose_node, find_template
 from qlop.guests.preconditions import availability
 from qlop.guests.replacement import handover, predecessor, replace_guest
 from qlop.guests.restore import missing, swap, undo
-from qlop.guests.rollback import bad_revision, replication_base, rollback_snapshot, trial
+from qlop.guests.rollback import bad_revision, rollback_snapshot, trial
+from qlop.guests.rollback import rollback_snapshot as replication_base
 from qlop.model.action.action import RegenerateCloudInit, ShutdownGuest
 from qlop.model.action.action_id import action_id
 from qlop.model.desired.change_policy import POWER, UNUSED_GUEST_POLICY, ChangeMode
@@ -315,7 +316,7 @@ def _user_text(builder: PlanBuilder, vmid: VmId) -> str:
     return (
         ""
         if other is None
-        else f" VMID {vmid} is used by {vmid_owner.owner_text(builder, other)}."
+        else f" VMID {vmid} is used by {choose_vmid.owner_text(builder, other)}."
     )
 
 

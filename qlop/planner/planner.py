@@ -36,13 +36,15 @@ from qlop.features.healing.plan import heal_guests, ordered_restarts
 from qlop.features.images.plan.plan_images import plan_images
 from qlop.features.load_tests.plan import gate as load_tests
 from qlop.features.objects.plan import cluster_objects
-from qlop.features.restore_tests.plan import plan_copies, restore_proof, restore_warnings
+from qlop.features.restore_tests.plan import plan_copies, restore_proof
+from qlop.features.restore_tests.plan import restore_proof as restore_warnings
 from qlop.features.software.plan.plan_software import SoftwarePlan
 from qlop.features.survive.plan import failover_memory
 from qlop.features.survive.plan.plan_survive import plan_survive
 from qlop.features.templates.plan.plan_templates import plan_templates
 from qlop.guests import unmanaged_guests
-from qlop.guests.adoption import claim, cluster_rename, release, renaming
+from qlop.guests.adoption import claim, release, renaming
+from qlop.guests.adoption import renaming as cluster_rename
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.creation import create_guest
 from qlop.guests.existence import (
@@ -71,16 +73,18 @@ from qlop.guests.preconditions import (
     wrong_clock,
 )
 from qlop.guests.removal import rename_check
-from qlop.guests.replacement import failed_start, following, ha_and_replication, predecessor
+from qlop.guests.replacement import following, ha_and_replication, predecessor
 from qlop.guests.restore import missing as restore_missing
 from qlop.guests.restore import undo
+from qlop.guests.restore import undo as failed_start
 from qlop.guests.rollback import bad_revision
 from qlop.model.features.load_tests import LoadTests
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.plan.questions import FIRST
 from qlop.model.reading import Known
 from qlop.model.verdict import Held, Hold
-from qlop.planner import adopt_guest, adoption_hint, existing_guest, removed_guest
+from qlop.planner import adopt_guest, existing_guest, removed_guest
+from qlop.planner import adopt_guest as adoption_hint
 
 
 def plan(source: PlanInput) -> Plan:

@@ -9,7 +9,7 @@ from dataclasses import dataclass, replace
 from datetime import timedelta
 
 from qlop.guests.adoption import release, renaming
-from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.builder.plan_builder import REPLAN_AFTER, PlanBuilder
 from qlop.guests.builder.proposal import Proposal, on_guest, precondition_of
 from qlop.guests.changes import power, replication_targets
 from qlop.guests.config import existing_volumes
@@ -17,7 +17,7 @@ from qlop.guests.ownership import ownership
 from qlop.guests.ownership.marks import config_of
 from qlop.guests.ownership.ownership import needs_hardware_id
 from qlop.guests.preconditions import availability, in_flight
-from qlop.guests.removal import backup_check, removal_delay, waiting_for_deletion
+from qlop.guests.removal import backup_check, waiting_for_deletion
 from qlop.guests.replacement import predecessor
 from qlop.model.action.action import DestroyGuest, StartGuest
 from qlop.model.desired.site_policy import BackupNeed, Prune
@@ -26,7 +26,7 @@ from qlop.model.guest.guest import Power
 from qlop.model.guest.impact import Impact
 from qlop.model.history.records import Tombstone
 from qlop.model.ids import GuestName, ReplicaId
-from qlop.model.local_time import utc_text
+from qlop.model.local_time import local_text, utc_text
 from qlop.model.observed.state import GuestConfig, ObservedBackup, ObservedGuest
 from qlop.model.orders import Undelete
 from qlop.model.plan.plan import ProposedAction
@@ -156,7 +156,7 @@ def _next_step(builder: PlanBuilder, orphan: _Orphan) -> Proposal | _Deletion:
     if held is not None:
         return Proposal(held=held)
     if orphan.guest.power is not Power.STOPPED:
-        held = removal_delay.removal_delay_hold(builder, orphan.replica)
+        held = removal_delay_hold(builder, orphan.replica)
         return Proposal(held=held) if held else Proposal(steps=(_shutdown(orphan),))
     return _kept(orphan) if mode is Prune.STOP else _deletion(builder, orphan)
 
@@ -165,7 +165,7 @@ def _deletion(builder: PlanBuilder, orphan: _Orphan) -> Proposal | _Deletion:
     """Return the deletion of a stopped guest, or why it is still kept."""
     guest, pruning = orphan.guest, builder.source.desired.cluster.policy.prune
     tombstone = waiting_for_deletion.valid_tombstone(builder, orphan.replica, guest, orphan.have)
-    unconfirmed = removal_delay.removal_delay_hold(builder, orphan.replica)
+    unconfirmed = removal_delay_hold(builder, orphan.replica)
     if tombstone is None:
         if unconfirmed:
             return Proposal(held=unconfirmed)
@@ -294,3 +294,48 @@ def _kept(orphan: _Orphan) -> Proposal:
         message=f"The guest was {orphan.why}. The policy keeps it (policy.prune).",
         remedy=remedy,
     )
+
+
+# Wait before a removal from the manifests has any effect on a guest.
+
+
+def removal_delay_hold(builder: PlanBuilder, replica: ReplicaId) -> Held | None:
+    """Return why a removed guest is not changed yet, None if its removal counts.
+
+    A file can be missing for a moment, and so can the removal policy in the Cluster document.
+    """
+    reads, policy = builder.source.reads, builder.source.desired.cluster.policy
+    if reads.is_settled(replica, policy.prune.settle):
+        return None
+    builder.awaits_manifests = True
+    soon, due = builder.source.now + REPLAN_AFTER, reads.counts_at(replica, policy.prune.settle)
+    if reads.busy:
+        builder.replan_at(soon)
+        return Held(
+            reason=Hold.REMOVAL_UNCONFIRMED,
+            message=f"{_since(builder, replica)} {reads.busy}."
+            " The guest is left as it is until git has finished.",
+            remedy="Finish or abort the work of git. To keep the guest, restore its manifest.",
+        )
+    if due <= builder.source.now:  # The manifests have to be read again to confirm it.
+        due = soon
+    builder.replan_at(due)
+    return Held(
+        reason=Hold.REMOVAL_UNCONFIRMED,
+        message=f"{_since(builder, replica)}"
+        f" qlop waits until {local_text(due, policy.timezone)} before the removal counts.",
+        remedy="No action needed if the removal is intended. To keep the guest, restore its"
+        " manifest.",
+        until=due,
+    )
+
+
+def _since(builder: PlanBuilder, replica: ReplicaId) -> str:
+    """Return why the guest counts as removed, and since when this has been certain."""
+    reads, desired = builder.source.reads, builder.source.desired
+    what = "Replaced by another guest" if replica in builder.wanted else "Not in the manifests"
+    removed_at, zone = reads.removed_at.get(replica), desired.cluster.policy.timezone
+    if removed_at is not None and removed_at >= reads.steady_since:
+        return f"{what} since {local_text(removed_at, zone)}."
+    steady = local_text(reads.steady_since, zone)
+    return f"{what}. This and policy.prune are unchanged since {steady}."

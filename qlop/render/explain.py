@@ -35,11 +35,10 @@ from qlop.model.units import format_size
 from qlop.model.verdict import Act, Converged, Held, SubjectVerdict
 from qlop.render.action import action_text
 from qlop.render.evidence import evidence_document, evidence_lines
-from qlop.render.explain_manifest import manifest_fields
+from qlop.render.explain_manifest import built_from_text, manifest_fields
 from qlop.render.history import Entry, entries, entry_lines, history_document
 from qlop.render.plan import action_lines, verdict_document
 from qlop.render.status_tables import CONDITION_WORDS
-from qlop.render.template_version import built_from_text
 from qlop.text.duration import age_text
 from qlop.text.json_value import Document, json_value
 from qlop.text.line import Line, Span, Tone, line, table

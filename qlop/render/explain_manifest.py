@@ -1,6 +1,9 @@
 """Show what the manifests declare for a guest, with their own keys."""
 
+from qlop.model.desired.change_policy import REPLACE
+from qlop.model.desired.source_name import has_version, source_name, source_text, without_version
 from qlop.model.desired.state import (
+    CloneSource,
     DesiredDisk,
     DesiredGuest,
     DesiredService,
@@ -8,13 +11,17 @@ from qlop.model.desired.state import (
 )
 from qlop.model.features.healing import HealingRule
 from qlop.model.guest import manifest_keys
+from qlop.model.guest.build_mark import template_of
 from qlop.model.guest.guest import GuestKind, Properties
 from qlop.model.guest.health import check_text
 from qlop.model.guest.option import base_of, render_properties
+from qlop.model.guest.owner_mark import OwnerMark, is_ours
+from qlop.model.observed.state import ObservedGuest
+from qlop.model.plan.plan import PlanInput
+from qlop.model.reading import Known
 from qlop.model.units import format_size, format_span
 from qlop.render.change_policy import change_policy_text, mode_word, window_text
 from qlop.render.plan import short
-from qlop.render.template_version import follow_text
 from qlop.text.json_value import MASK, SECRET_KEYS
 
 VALUE_LENGTH_MAX = 200
@@ -136,3 +143,37 @@ def _placement_text(placement: Placement) -> str:
     if placement.spread:
         parts.append("replicas spread over nodes")
     return "; ".join(parts) or "on any node"
+
+
+# Show from which version of a template a guest was built, and whether it follows the template.
+
+
+def built_from_text(given: PlanInput, have: ObservedGuest | None) -> str:
+    """Return the version of a guest, and the current one if it differs. Empty without a version."""
+    mark = _mark(have) if have is not None else None
+    if mark is None or not has_version(mark.build):
+        return ""
+    tested = {}
+    for guest in given.observed.guests.values():
+        own = _mark(guest) if guest.template else None
+        found = template_of(own) if is_ours(own, given.desired.cluster.name, guest.vmid) else None
+        if found is not None and found[1].has_passed:
+            name, build = found
+            source = CloneSource(template=name, version=f"{build.version}-{build.digest}")
+            if without_version(source_name(source)) == without_version(mark.build):
+                tested[build.version] = source_name(source)
+    current = tested[max(tested)] if tested else mark.build
+    newer = "" if current == mark.build else f"; new guests get {source_text(current)}"
+    return f"{source_text(mark.build)}{newer}"
+
+
+def follow_text(want: DesiredGuest) -> str:
+    """Return the mode for new versions, empty if the guest does not follow its template."""
+    if not isinstance(want.source, CloneSource) or not want.source.follows:
+        return ""
+    mode = want.change_policy.for_new_version().fields[REPLACE]
+    return f"{source_text(source_name(want.source))} (changes: {mode_word(mode)})"
+
+
+def _mark(guest: ObservedGuest) -> OwnerMark | None:
+    return guest.config.value.mark if isinstance(guest.config, Known) else None

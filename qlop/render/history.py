@@ -33,17 +33,64 @@ from qlop.model.history.records import (
 )
 from qlop.model.history.trial import TrialJudged
 from qlop.model.history.uptime import Heartbeat
-from qlop.model.ids import ActionId, ServiceName, Upid
+from qlop.model.ids import ActionId, ServiceName, Upid, VmId
 from qlop.model.local_time import utc_seconds_text
 from qlop.model.orders import Order, Revoke
 from qlop.model.renames import with_new_names
 from qlop.model.retention import RetentionApproved
 from qlop.render.commit import commit_text
-from qlop.render.lost_guests import LostGuest, lost_guests
 from qlop.render.order import names_of, order_document, order_text
 from qlop.text.duration import age_text, duration_text
 from qlop.text.json_value import Document, json_value
 from qlop.text.line import Line, Span, Tone, line
+
+# Find in the journal when guests went missing, and who deleted them.
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class LostGuest:
+    """A guest went missing. Without ``by``, ``at`` is when qlop noticed it."""
+
+    at: datetime
+    subject: str
+    service: ServiceName
+    vmid: VmId
+    by: str = ""
+
+    @property
+    def summary(self) -> str:
+        """Return what happened."""
+        guest = f"{self.subject} ({self.vmid})"
+        return f"{self.by} deleted {guest}" if self.by else f"qlop noticed that {guest} is missing"
+
+
+def lost_guests(records: Iterable[JournalRecord], name: str | None) -> list[LostGuest]:
+    """Return each loss of a guest, oldest first. With ``name``, only of this guest or service."""
+    found: list[LostGuest] = []
+    newest: dict[VmId, int] = {}
+    for record in records:
+        if not isinstance(record, GuestsSeen):
+            continue
+        for guest in record.vanished:
+            if guest.replica is not None and name in {None, guest.name, guest.replica[0]}:
+                newest[guest.vmid] = len(found)
+                found.append(
+                    LostGuest(
+                        at=record.at, subject=guest.name, service=guest.replica[0], vmid=guest.vmid
+                    )
+                )
+            else:
+                newest.pop(guest.vmid, None)
+        for deletion in record.deletions:
+            if deletion.vmid in newest and deletion.by:
+                lost = found[newest[deletion.vmid]]
+                found[newest[deletion.vmid]] = replace(
+                    lost, by=deletion.by, at=min(deletion.at or lost.at, lost.at)
+                )
+    return found
+
+
+# Show past actions, orders and notes of the journal.
 
 _NOTICE_NAMES: Mapping[type[Notice], str] = {
     Tombstone: "tombstone",

@@ -1,16 +1,16 @@
 """Show a preview: the findings, the plan, and the actions that follow it."""
 
-from qlop.features.drain.show.node_failure import failure_warnings
+from collections.abc import Iterable
+
+from qlop.features.drain.show.drain import failure_warnings
 from qlop.model.finding import Severity
-from qlop.model.plan.preview import Preview
-from qlop.model.plan.refusal import refused
+from qlop.model.plan.preview import AdoptionPreview, Preview, refused
 from qlop.render.finding import finding_document, findings_lines
 from qlop.render.lookahead import lookahead_lines
-from qlop.render.plan import action_document, plan_document, plan_lines, summary_line
+from qlop.render.plan import action_document, change_lines, plan_document, plan_lines, summary_line
 from qlop.render.preview_markdown import preview_markdown
 from qlop.text.json_value import Document, json_value
-from qlop.text.line import Line, line
-from qlop.text.time_zone import in_zone
+from qlop.text.line import Line, Span, Tone, in_zone, line
 
 
 def preview_lines(preview: Preview) -> list[Line]:
@@ -53,3 +53,33 @@ def preview_document(preview: Preview) -> Document:
         "commit": json_value(preview.commit),
         "markdown": preview_markdown(preview),
     }
+
+
+# Show what adopting guests would change.
+
+
+def adoption_lines(previews: Iterable[AdoptionPreview]) -> list[Line]:
+    """Return a paragraph per guest: what is written, or why the guest is not adopted."""
+    lines: list[Line] = []
+    for preview in previews:
+        name = Span(preview.name, Tone.STRONG)
+        where = f": {preview.kind.noun} {preview.vmid} on {preview.node} "
+        if preview.fits:
+            lines.append(line(name, where, Span("matches its manifest", Tone.GOOD)))
+            lines += change_lines(preview.writes, indent="    ")
+            continue
+        lines.append(line(name, where, Span("is not adopted", Tone.WARN)))
+        lines += change_lines(preview.changes, indent="    ")
+        lines += [line(f"    {reason}") for reason in preview.reasons]
+        if not preview.changes and not preview.reasons and preview.held is not None:
+            lines.append(line(f"    {preview.held.message}"))
+        if preview.held is not None and preview.held.remedy:
+            lines.append(line(Span("    remedy: ", Tone.STRONG), preview.held.remedy))
+    return lines
+
+
+def adoption_document(preview: AdoptionPreview) -> Document:
+    """Return what adopting a guest would change, for JSON."""
+    document = json_value(preview)
+    assert isinstance(document, dict), "a dataclass becomes an object"
+    return {**document, "fits": preview.fits}

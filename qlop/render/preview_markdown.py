@@ -9,8 +9,7 @@ from qlop.model.ids import GuestName, SubjectId
 from qlop.model.local_time import with_local_times
 from qlop.model.orders import approval_id
 from qlop.model.plan.plan import Plan, Planned
-from qlop.model.plan.preview import Preview
-from qlop.model.plan.refusal import refuses
+from qlop.model.plan.preview import Preview, refuses
 from qlop.model.text import names_text, sentence
 from qlop.model.verdict import Hold, held_in
 from qlop.render.action import action_text

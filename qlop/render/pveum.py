@@ -5,7 +5,8 @@ They can be run again: existing roles keep their privileges.
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 
-from qlop.model import kept_privileges, privileges
+from qlop.model import privileges
+from qlop.model import privileges as kept_privileges
 from qlop.model.privileges import Feature, Grant
 
 CALLER = "qlop@pve!daemon"

@@ -5,8 +5,7 @@ from collections import Counter
 from datetime import datetime, timedelta
 
 from qlop.features.backups.show.backups import backup_document, dependent_rows
-from qlop.features.drain.show.drain import drain_lines
-from qlop.features.drain.show.node_failure import failure_lines
+from qlop.features.drain.show.drain import drain_lines, failure_lines
 from qlop.features.dumps.show.dumps import summary_document, summary_rows
 from qlop.features.gateways.show import gateways
 from qlop.features.survive.show.outlook import outlook_document, outlook_lines
@@ -31,8 +30,7 @@ from qlop.render.plan import approval_document, matching_text, verdict_document
 from qlop.render.status_tables import unmanaged_lines as unmanaged_lines  # noqa: PLC0414 - for `--unmanaged`
 from qlop.text.duration import age_text
 from qlop.text.json_value import Document, Plain, json_value
-from qlop.text.line import Line, Span, Tone, line
-from qlop.text.time_zone import in_zone
+from qlop.text.line import Line, Span, Tone, in_zone, line
 from qlop.text.wrap import narrow_table, wrapped
 
 ROWS_SHOWN = 5

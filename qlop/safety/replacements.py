@@ -15,8 +15,7 @@ from qlop.model.action.action import (
     MarkForReplacement,
     ReassignDisk,
 )
-from qlop.model.desired.change_policy import REPLACE, ChangeMode
-from qlop.model.desired.rollout import ReplacementOrder
+from qlop.model.desired.change_policy import REPLACE, ChangeMode, ReplacementOrder
 from qlop.model.desired.source_name import has_version
 from qlop.model.desired.state import CloneSource
 from qlop.model.finding import Finding

@@ -15,9 +15,8 @@ from qlop.model.action.action import (
     Verb,
 )
 from qlop.model.desired.site_policy import Prune
-from qlop.model.desired.source_name import has_version
+from qlop.model.desired.source_name import has_version, split_user_data, with_user_data
 from qlop.model.desired.state import CloneSource, DesiredGuest, WhenMissing
-from qlop.model.desired.user_data_name import split_user_data, with_user_data
 from qlop.model.finding import Finding
 from qlop.model.guest.build_mark import Build, Stage, template_of
 from qlop.model.guest.guest import Power

@@ -11,7 +11,7 @@ from typing import Final
 from pydantic import BaseModel, SecretStr
 
 from qlop.model.finding import Finding
-from qlop.secrets import local, secret_file
+from qlop.secrets import secret_file, store
 from qlop.secrets.secret_file import FoundSecret, RotatingSecret
 from qlop.settings.settings import Settings
 
@@ -28,7 +28,7 @@ class Rotation:
         self._settings = {one.file.name: one for one in secrets if isinstance(one, RotatingSecret)}
         self._values = {one.get_secret_value() for one in secrets}
         self._refused: dict[str, FoundSecret] = {}
-        self._local_files = local.read_local_secrets(self._directory)
+        self._local_files = store.read_local_secrets(self._directory)
         self.local = dict(self._local_files)
         """The secrets that manifests may use, by name. This is always the same object."""
 
@@ -87,7 +87,7 @@ class Rotation:
             for name, one in self._settings.items()
             if not one.file.is_credential
         }
-        return settings, local.read_local_secrets(self._directory)
+        return settings, store.read_local_secrets(self._directory)
 
     def _set_setting(self, name: str, text: str) -> bool:
         if text == self._settings[name].get_secret_value():

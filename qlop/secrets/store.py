@@ -1,11 +1,16 @@
 """Provide the values of the secrets that the manifests use. They exist only in memory."""
 
+import contextlib
+import os
+import re
 from collections.abc import Mapping
 from dataclasses import replace
 from pathlib import Path
+from typing import Final
 
 from qlop.model.desired.state import Desired
 from qlop.model.secret import (
+    NAME_PATTERN,
     PASSWORD_OPTION,
     ROOT_PASSWORD,
     SecretKind,
@@ -14,7 +19,7 @@ from qlop.model.secret import (
     in_option,
 )
 from qlop.ports import ErrorKind, PortError, PveCall
-from qlop.secrets import local, secret_file
+from qlop.secrets import secret_file
 from qlop.secrets.secret_file import FoundSecret, SecretFile
 from qlop.settings.settings import SecretSettings
 from qlop.system import age
@@ -28,7 +33,7 @@ class SecretStore:
         self.local: Mapping[str, FoundSecret] = {}
         """The secrets of this machine. The daemon keeps them up to date."""
         if settings is not None:
-            self.local = local.read_local_secrets(settings.directory)
+            self.local = read_local_secrets(settings.directory)
         self.is_locked = False
         """The manifests are only proposed. Their author must not get any value."""
         self._desired: Desired | None = None
@@ -109,3 +114,35 @@ def decrypt(name: str, content: bytes, key: str) -> FoundSecret:
 def _reason(secret: SecretRef, found: FoundSecret) -> str:
     remedy = f" To correct this: {found.remedy}." if found.remedy else ""
     return f"Secret {secret.name} can't be used: {found.refusal}.{remedy}"
+
+
+# Read the secrets on this machine that manifests may use.
+#
+# They have a directory and a prefix of their own, so that a manifest can't name the API token.
+
+CREDENTIAL_PREFIX: Final = "secret_"
+"""``LoadCredential=secret:DIRECTORY`` gives this prefix to the name of each file."""
+
+
+def read_local_secrets(directory: Path) -> dict[str, FoundSecret]:
+    """Return the files in ``directory`` and the systemd credentials by name. Credentials win."""
+    credentials = os.environ.get("CREDENTIALS_DIRECTORY")
+    passed = _read(Path(credentials), CREDENTIAL_PREFIX) if credentials else {}
+    return read_directory(directory) | passed
+
+
+def read_directory(directory: Path) -> dict[str, FoundSecret]:
+    """Return the secrets in ``directory`` by name. The result is empty if it can't be listed."""
+    return _read(directory, "")
+
+
+def _read(directory: Path, prefix: str) -> dict[str, FoundSecret]:
+    found = {}
+    with contextlib.suppress(OSError):
+        for path in directory.iterdir():
+            if (named := re.fullmatch(f"{prefix}({NAME_PATTERN})", path.name)) and path.is_file():
+                file = SecretFile(
+                    path=path, name="the secret", is_credential=bool(prefix), has_lines=True
+                )
+                found[named[1]] = secret_file.read(file)
+    return found

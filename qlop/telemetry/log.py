@@ -7,14 +7,14 @@ at lower levels. Repeated lines are written less often (see ``repeats``).
 import functools
 import logging
 import sys
-from collections.abc import Collection, MutableMapping
+from collections.abc import Collection, Mapping, MutableMapping, Sequence
 from typing import Any, TextIO
 
 import structlog
+from pydantic import SecretBytes, SecretStr
 
 from qlop.model.masking import MASK, Masker, is_secret_name
 from qlop.settings.reporting import LogFormat, LogLevel
-from qlop.telemetry import mask_log
 from qlop.telemetry.repeats import FoldingHandler
 
 _LEVELS = {
@@ -105,5 +105,34 @@ def _mask(masker: Masker, _logger: object, _method: str, event: _Event) -> _Even
     for key, value in event.items():
         # structlog itself uses the keys with an underscore, and removes them later.
         if not key.startswith("_"):
-            event[key] = MASK if is_secret_name(key) else mask_log.masked(value, masker)
+            event[key] = MASK if is_secret_name(key) else masked(value, masker)
     return event
+
+
+# Mask secrets in the values of log lines.
+
+DEPTH_MAX = 6
+"""Deeper values are written as text. So a value that contains itself is no problem."""
+
+
+def masked(value: object, masker: Masker, depth: int = DEPTH_MAX) -> object:
+    """Return ``value`` with a mask in the place of each secret, and of text that looks like one.
+
+    Text, numbers, mappings and sequences keep their types. Other objects become text.
+    """
+    match value:
+        case None | bool() | int() | float():
+            return value
+        case str():
+            return masker.masked(value)
+        case SecretStr() | SecretBytes():
+            return MASK
+        case Mapping() if depth:
+            return {
+                str(key): MASK if is_secret_name(str(key)) else masked(item, masker, depth - 1)
+                for key, item in value.items()
+            }
+        case Sequence() if depth and not isinstance(value, bytes | bytearray):
+            return [masked(item, masker, depth - 1) for item in value]
+        case _:
+            return masker.masked(str(value))

@@ -2,7 +2,10 @@
 
 from collections.abc import Iterable
 from dataclasses import dataclass
+from datetime import datetime
 from enum import Enum
+
+from qlop.model.local_time import with_local_times
 
 
 class Tone(Enum):
@@ -91,3 +94,16 @@ def parse(value: object) -> tuple[Line, ...]:
         for spans in value
         if isinstance(spans, list)
     )
+
+
+# Show the times in lines in the time zone of the site.
+
+
+def in_zone(lines: Iterable[Line], zone: str, now: datetime) -> list[Line]:
+    """Return the lines with their UTC times in ``zone``."""
+
+    def local(span: Span) -> Span:
+        text = with_local_times(span.text, zone, now)
+        return span if text == span.text else Span(text, span.tone)
+
+    return [tuple(map(local, spans)) for spans in lines]

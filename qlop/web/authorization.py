@@ -12,9 +12,9 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from enum import Enum
 from hashlib import sha256
+from typing import Final
 
 from qlop.system.paths import STANDBY_ROUTE
-from qlop.web import webhook
 
 OPEN_PATHS = frozenset({"/healthz", "/readyz", "/cluster-ok", "/metrics"})
 _FORWARDED = ("Forwarded", "X-Forwarded-For", "X-Forwarded-Host", "X-Real-IP")
@@ -86,7 +86,7 @@ def decide(
         return Refusal.FORBIDDEN
     if path in OPEN_PATHS:
         return Caller(right=Right.READ)
-    if path in {webhook.WEBHOOK_PATH, STANDBY_ROUTE}:  # Each checks a secret of its own.
+    if path in {WEBHOOK_PATH, STANDBY_ROUTE}:  # Each checks a secret of its own.
         return Caller(right=Right.OPERATE)
     if tokens is not None:
         return _caller(headers.get("Authorization", ""), tokens) or Refusal.TOKEN_NEEDED
@@ -129,3 +129,35 @@ def _host_of(host: str) -> str:
     if host.startswith("["):
         return host[1:].partition("]")[0]
     return host.partition(":")[0]
+
+
+# Check the requests that a git server sends after a push.
+#
+# Such a request can only start a fetch. Its content is not used.
+
+WEBHOOK_PATH: Final = "/webhook/git"
+BODY_BYTES_MAX: Final = 4 * 1024**2
+"""Servers describe all commits of a push, but at most a few dozen."""
+
+_SIGNATURES: Final = (
+    "X-Forgejo-Signature",
+    "X-Gitea-Signature",
+    "X-Gogs-Signature",
+    "X-Hub-Signature-256",
+)
+_GITLAB_TOKEN: Final = "X-Gitlab-Token"  # noqa: S105 - the name of a header
+
+
+def is_authentic(secret: str, headers: Mapping[str, str], body: bytes) -> bool:
+    """Return whether the sender knows ``secret``. ``headers`` ignores upper and lower case.
+
+    Forgejo, Gitea and GitHub sign the body. GitLab sends the secret itself.
+    """
+    token = headers.get(_GITLAB_TOKEN)
+    if token is not None:
+        return hmac.compare_digest(token.encode(errors="surrogatepass"), secret.encode())
+    expected = hmac.new(secret.encode(), body, sha256).hexdigest().encode()
+    given = [headers[name].removeprefix("sha256=") for name in _SIGNATURES if name in headers]
+    return bool(given) and all(
+        hmac.compare_digest(text.encode(errors="surrogatepass"), expected) for text in given
+    )

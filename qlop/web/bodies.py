@@ -12,9 +12,8 @@ from qlop.render import order
 from qlop.text import line
 from qlop.text.ansi import ansi
 from qlop.text.json_value import Plain
-from qlop.text.line import Line
+from qlop.text.line import Line, in_zone
 from qlop.text.route import Answer
-from qlop.text.time_zone import in_zone
 
 CONTROL: web.AppKey[Control] = web.AppKey("control")
 

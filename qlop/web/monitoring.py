@@ -5,8 +5,10 @@ from collections.abc import Callable
 
 from aiohttp import web
 
+from qlop.model.desired.state import Exporter
+from qlop.model.status import Status, SubjectStatus
 from qlop.model.view import View
-from qlop.render.scrape_targets import targets_document
+from qlop.text.json_value import Plain
 from qlop.text.line import printable
 from qlop.web import health
 
@@ -50,3 +52,27 @@ def routes(view: Callable[[], View]) -> list[web.RouteDef]:
 
 def _verdict(reason: str) -> web.Response:
     return web.Response(text=f"{printable(reason) or 'ok'}\n", status=503 if reason else 200)
+
+
+# List the exporters of the guests, for the HTTP service discovery of Prometheus.
+
+
+def targets_document(status: Status) -> list[Plain]:
+    """Return one target group for each exporter."""
+    return [_group(guest, exporter) for guest in status.subjects for exporter in guest.scraped]
+
+
+def _group(guest: SubjectStatus, exporter: Exporter) -> Plain:
+    host = f"[{exporter.host}]" if ":" in exporter.host else exporter.host
+    labels: dict[str, Plain] = {
+        "guest": guest.name,
+        "service": guest.service,
+        "__metrics_path__": exporter.path,
+        "__scheme__": exporter.scheme,
+        # Prometheus does not store these, so a migration does not begin new series.
+        "__meta_qlop_node": guest.node or "",
+        "__meta_qlop_vmid": str(guest.vmid),
+    }
+    if exporter.job:
+        labels["job"] = exporter.job
+    return {"targets": [f"{host}:{exporter.port}"], "labels": labels}

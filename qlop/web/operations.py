@@ -16,7 +16,7 @@ from qlop.ports import PortError
 from qlop.render import preview
 from qlop.sources import transfer
 from qlop.text.route import Handler, NoAnswerError, Routes
-from qlop.web import health, page, webhook
+from qlop.web import authorization, health, page
 from qlop.web.authorization import Caller
 from qlop.web.bodies import document_answer, orders_answer, sent_json, text_answer
 
@@ -39,7 +39,7 @@ class Operations:
         parts = ((key.split(), partial(self._answer, handler)) for key, handler in more.items())
         return [
             web.post("/trigger", self._trigger),
-            web.post(webhook.WEBHOOK_PATH, self._webhook),
+            web.post(authorization.WEBHOOK_PATH, self._webhook),
             web.post("/orders", self._orders),
             web.post("/plan", self._plan),
             *(web.route(method, path, answer) for (method, path), answer in parts),
@@ -53,14 +53,16 @@ class Operations:
         """Start a fetch, if the sender knows the secret of the webhook."""
         if self.webhook_secret is None:
             return text_answer("Set git.webhook_secret_file to use this webhook.\n", 404)
-        if (request.content_length or 0) > webhook.BODY_BYTES_MAX:
+        if (request.content_length or 0) > authorization.BODY_BYTES_MAX:
             return text_answer("This request is too large.\n", 413)
         try:
             async with asyncio.timeout(BODY_S):
                 body = await request.read()
         except TimeoutError:
             return text_answer(f"The request did not arrive within {BODY_S:.0f} s.\n", 408)
-        if not webhook.is_authentic(self.webhook_secret.get_secret_value(), request.headers, body):
+        if not authorization.is_authentic(
+            self.webhook_secret.get_secret_value(), request.headers, body
+        ):
             return text_answer(
                 "The secret of the webhook is not the one in git.webhook_secret.\n", 403
             )

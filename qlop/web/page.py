@@ -12,7 +12,7 @@ from aiohttp import web
 from qlop.model.guest_names import AmbiguousNameError
 from qlop.model.ids import OrderId, ServiceName
 from qlop.model.observed.usage import PERIODS
-from qlop.model.order_head import Head
+from qlop.model.orders import Head
 from qlop.model.reading import Known, Unknown
 from qlop.model.status import SubjectStatus
 from qlop.model.view import Control, View

@@ -9,18 +9,16 @@ from qlop.model.command_error import CommandError
 from qlop.model.guest.guest import Power
 from qlop.model.guest.impact import Impact
 from qlop.model.ids import ActionId, GuestName, NodeName, OrderId
-from qlop.model.order_head import (
+from qlop.model.orders import (
     APPROVED_FOR,
+    NO_END,
     REFUSED_FOR,
     RESTART_WITHIN,
     RESTORE_WITHIN,
     REVOKED_FOR,
-    Head,
-)
-from qlop.model.orders import (
-    NO_END,
     Approve,
     Drain,
+    Head,
     Order,
     Restart,
     Restore,

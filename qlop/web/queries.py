@@ -21,8 +21,8 @@ from qlop.render import (
 from qlop.render.page import fleet
 from qlop.text import line, subject_names
 from qlop.text.json_value import json_value
+from qlop.text.line import in_zone
 from qlop.text.route import Answer, NoAnswerError, Routes
-from qlop.text.time_zone import in_zone
 from qlop.web import health
 from qlop.web.bodies import orders_answer
 

@@ -8,8 +8,7 @@ from typing import TYPE_CHECKING
 
 from qlop.controller.background import Tasks
 from qlop.controller.cycle import CycleResult, CycleRunner
-from qlop.controller.loop import Loop
-from qlop.controller.triggers import Triggers
+from qlop.controller.loop import Loop, Triggers
 from qlop.journal.orderbook import SqliteOrderBook
 from qlop.model.desired.state import Desired
 from qlop.model.features.dumps import DumpWork

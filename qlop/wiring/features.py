@@ -15,10 +15,9 @@ from qlop.features.drain.show import in_daemon as drain
 from qlop.features.dumps.run import requests
 from qlop.features.dumps.run.runner import DumpAccess, DumpRunner
 from qlop.features.dumps.show import in_daemon as dumps
-from qlop.features.firewall.run import probes
+from qlop.features.firewall.run import proof
 from qlop.features.firewall.show import in_daemon as firewall
-from qlop.features.gateways.run.gateway_trail import GatewayTrail
-from qlop.features.gateways.run.gateway_watch import GatewayWatch
+from qlop.features.gateways.run.gateway_watch import GatewayTrail, GatewayWatch
 from qlop.features.gateways.show import in_daemon as gateways
 from qlop.features.healing.show import in_daemon as healing
 from qlop.features.load_tests.run.k6 import K6
@@ -111,7 +110,7 @@ def _firewall(parts: Components) -> Iterator[Task]:
         executor.note([record])
         parts.triggers.request_cycle()
 
-    yield Silent(partial(probes.run_probes, access, cycles.history, prober, parts.clock, note))
+    yield Silent(partial(proof.run_probes, access, cycles.history, prober, parts.clock, note))
 
 
 _DUMP_ROUTES = {**dumps.ROUTES, "POST /dumps": requests.start}

@@ -20,7 +20,7 @@ from qlop.sources.git_mirror import GitMirror
 from qlop.wiring.components import Components
 
 if TYPE_CHECKING:
-    from qlop.controller.fleet.member import FleetMember
+    from qlop.controller.fleet_member import FleetMember
     from qlop.controller.git.git_watch import GitWatch
     from qlop.controller.git.pull_requests import PullRequestComments
 
@@ -84,7 +84,7 @@ def add_git(
     watch.on_problem = parts.triggers.request_cycle
     if parts.settings.fleet is None:
         return None
-    from qlop.controller.fleet.member import FleetMember  # noqa: PLC0415 - few sites use it
+    from qlop.controller.fleet_member import FleetMember  # noqa: PLC0415 - few sites use it
 
     parts.tasks.append(member := FleetMember(parts.settings, watch))
     return member

@@ -12,9 +12,9 @@ from typing import TYPE_CHECKING
 from qlop.controller.background import Silent, Tasks, Work
 from qlop.controller.cluster_clock import ClusterClock
 from qlop.controller.cycle import CycleRunner
+from qlop.controller.loop import Triggers
 from qlop.controller.manifests.active import ManifestSource
 from qlop.controller.order_watch import OrderWatch
-from qlop.controller.triggers import Triggers
 from qlop.features.drain.run.maintenance_file import MaintenanceFile
 from qlop.features.survive.run.failover_watch import FailoverWatch
 from qlop.journal import sqlite

@@ -172,9 +172,9 @@ NOT_AWAITED_BY_PREVIEWS = """
 
 def test_every_question_says_whether_the_plan_of_a_pull_request_waits_for_it():
     assert_only(
-        unread(Questions, text("controller/prediction/unread.py"), "needed"),
+        unread(Questions, text("controller/prediction/preview.py"), "needed"),
         NOT_AWAITED_BY_PREVIEWS.split(),
-        "add it to controller/prediction/unread.py, or to NOT_AWAITED_BY_PREVIEWS in this test",
+        "add it to controller/prediction/preview.py, or to NOT_AWAITED_BY_PREVIEWS in this test",
     )
 
 

@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 
 from qlop.audit_trail.writer import Trail
-from qlop.cli.doctor import trail
+from qlop.cli.doctor import reporting
 from tests.audit_trail.system_log import journald, rsyslog
 from tests.e2e import served
 from tests.e2e.served import free_port, managed_vm, run_daemon, serve_site, service, wait_until
@@ -104,7 +104,8 @@ def test_trail_leads_from_commit_and_person_to_the_call(guide: Guide, home: Path
             with rsyslog(home, "siem", siem_rules(home, port, "siem-ca")):
                 wait_until(lambda: "daemon-stopped" in str(received(home)), why=errors.read_text)
         results = [
-            one.outcome.value for one in trail.check_trail(socket, shell.path("/etc/rsyslog.d"))
+            one.outcome.value
+            for one in reporting.check_trail(socket, shell.path("/etc/rsyslog.d"))
         ]
 
     records = [*{one["number"]: one for one in received(home)}.values()]

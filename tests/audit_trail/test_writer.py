@@ -7,7 +7,7 @@ import pytest
 from structlog.testing import capture_logs
 
 from qlop.audit_trail.writer import Trail
-from qlop.cli.doctor import trail
+from qlop.cli.doctor import reporting
 from qlop.model.check_result import Outcome
 
 pytestmark = pytest.mark.real
@@ -29,4 +29,4 @@ def test_records_go_to_the_log_while_the_journal_hangs(
 
 
 def test_doctor_warns_without_a_journal(tmp_path: Path) -> None:
-    assert [one.outcome for one in trail.check_trail(tmp_path / "log")] == [Outcome.WARN]
+    assert [one.outcome for one in reporting.check_trail(tmp_path / "log")] == [Outcome.WARN]

@@ -4,7 +4,7 @@ from hashlib import sha256
 
 import pytest
 
-from qlop.features.images.run.write_cd import cd_bytes
+from qlop.features.images.run.transfers import cd_bytes
 from qlop.features.templates.plan.clone_test import GROWTH
 from qlop.guests.creation import cloud_init_cd
 from qlop.model.desired.state import DesiredNic

@@ -4,8 +4,8 @@ import subprocess
 
 import pytest
 
-from qlop.features.images.run.write_cd import cd_bytes
-from qlop.guests.creation import user_data_cd
+from qlop.features.images.run.transfers import cd_bytes
+from qlop.guests.creation import cloud_init_cd
 from qlop.model.desired.state import DesiredNic
 from qlop.model.features.templates import TEST_KEY, TEST_USER
 from tests import builders
@@ -42,7 +42,7 @@ def _cd(more=""):
         },
         nics=(DesiredNic(slot="net0", mac=MAC, properties={}),),
     )
-    return cd_bytes(user_data_cd.user_data_cd(vm, USER_DATA % TEST_USER + more).cd_files)
+    return cd_bytes(cloud_init_cd.user_data_cd(vm, USER_DATA % TEST_USER + more).cd_files)
 
 
 def test_user_data_runs_once_and_survives_the_drive_of_pve(machine):

@@ -10,8 +10,7 @@ import pytest
 from typing_extensions import override
 
 from qlop.controller.cycle import CycleResult
-from qlop.controller.loop import MIN_GAP, Loop
-from qlop.controller.triggers import Triggers
+from qlop.controller.loop import MIN_GAP, Loop, Triggers
 from qlop.model.desired.state import Desired
 from qlop.model.guest.guest import Power
 from qlop.model.history.records import JournalRecord

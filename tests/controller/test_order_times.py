@@ -2,7 +2,7 @@
 
 from datetime import timedelta
 
-from qlop.controller.order_times import with_true_ends
+from qlop.controller.order_watch import with_true_ends
 from qlop.model.active_orders import Orders
 from qlop.model.history.uptime import Heartbeat, Run
 from qlop.model.ids import ActionId, OrderId

@@ -3,7 +3,7 @@
 import asyncio
 from datetime import timedelta
 
-from qlop.controller.triggers import Triggers
+from qlop.controller.loop import Triggers
 
 MINUTE = timedelta(minutes=1)
 

@@ -7,7 +7,7 @@ import pytest
 from qlop.manifest.load import Loaded, load
 from qlop.model.guest.guest import GuestKind
 from qlop.model.verdict import Converged
-from qlop.render.scrape_targets import targets_document
+from qlop.web.monitoring import targets_document
 from tests.e2e.served import PREAMBLE, service
 from tests.monitoring.small_site import tree
 from tests.telemetry.test_metrics import STATUS, subject

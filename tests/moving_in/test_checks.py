@@ -9,7 +9,7 @@ import pytest
 
 from qlop.cli.commands.moving_in.copy_server import CopyOptions, request_of
 from qlop.model.guest.health import GOOD, Answer, Reply, TcpCheck
-from qlop.moving_in import health, server_checks
+from qlop.moving_in import new_guest, server_checks
 from qlop.moving_in.failure import CopyError
 from qlop.moving_in.machine import Address, Facts
 from qlop.moving_in.server_record import Database, Engine, Request, ServerRecord, Target
@@ -116,7 +116,7 @@ async def watched(answers: str) -> None:
     async def ask(*_: object) -> Answer:
         return GOOD if next(left) == "+" else Answer(reply=Reply.SILENT, text="refused")
 
-    await health.require_health(
+    await new_guest.require_health(
         ask, [TcpCheck(port=80)], VirtualClock(), "a", timedelta(seconds=40)
     )
 

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from qlop.cli import order_options
-from qlop.cli.commands.moving_in import server_guest
+from qlop.cli.commands.moving_in import copy_server
 from qlop.cli.order_options import OrderOptions
 from qlop.journal import order_json
 from qlop.model.orders import NO_END, Scope, ScopeKind, Suspend
@@ -28,9 +28,9 @@ def test_suspension_of_a_person_stays_whatever_its_reason(tmp_path: Path) -> Non
     given = OrderOptions(config=config)
     stored = order_options.deliver([BY_PERSON], given)
 
-    server_guest.publish(RECORD, "web", given)
-    assert len(server_guest.suspensions("web", given)) == 1
-    server_guest.publish(replace(RECORD, step=Step.DONE), "web", given)
+    copy_server.publish(RECORD, "web", given)
+    assert len(copy_server.suspensions("web", given)) == 1
+    copy_server.publish(replace(RECORD, step=Step.DONE), "web", given)
 
     assert order_options.active_orders(given).suspensions == stored
 

@@ -17,8 +17,7 @@ from qlop.model.plan.questions import Questions
 from qlop.moving_in import vm_copy, vm_plan
 from qlop.moving_in.failure import CopyError
 from qlop.moving_in.vm_copy import VmCopies
-from qlop.moving_in.vm_plan import VmRequest
-from qlop.moving_in.vm_record import VmRecord, VmStep
+from qlop.moving_in.vm_plan import VmRecord, VmRequest, VmStep
 from qlop.observer.observer import Observer
 from qlop.pve.reads.limits import WantedReads
 from tests import builders

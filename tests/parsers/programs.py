@@ -8,7 +8,7 @@ from functools import partial
 import orjson
 
 from qlop.controller.lease import etcd_store, peer_link
-from qlop.features.dumps.run import archive, limit
+from qlop.features.dumps.run import archive, failure
 from qlop.features.dumps.run.database_server import Purpose
 from qlop.features.dumps.run.mariadb import mariadb_scripts
 from qlop.features.dumps.run.postgresql import postgresql_scripts
@@ -101,17 +101,17 @@ PROGRAMS: Mapping[str, Parser] = {
     "accounts of MariaDB": Parser(
         _mariadb_accounts,
         "CREATE USER IF NOT EXISTS `a``b`@`%`;\nGRANT SELECT ON `c`.* TO `a``b`@`%`;\nGRANT `d` TO PUBLIC;",
-        limit=limit.TEXT_BYTES_MAX,
+        limit=failure.TEXT_BYTES_MAX,
     ),
     "accounts of PostgreSQL": Parser(
         partial(postgresql_scripts.accounts, server=_SERVER, purpose=Purpose.USE),
         "-- a\n\\b\nCREATE ROLE \"a\";\nCOMMENT ON ROLE a IS ';';\nGRANT a TO b GRANTED BY c;\nCREATE TABLESPACE d;",
-        limit=limit.TEXT_BYTES_MAX,
+        limit=failure.TEXT_BYTES_MAX,
     ),
     "database of PostgreSQL": Parser(
         partial(postgresql_scripts.database, purpose=Purpose.USE),
         'SET SESSION a;\nALTER ROLE a IN DATABASE "b" SET c;\nGRANT ALL ON DATABASE b TO a;',
-        limit=limit.TEXT_BYTES_MAX,
+        limit=failure.TEXT_BYTES_MAX,
     ),
     "description of a dump": Parser(
         _dump,
@@ -129,7 +129,7 @@ PROGRAMS: Mapping[str, Parser] = {
                 "test": {"at": NOW, "guest": "b"},
             }
         ).decode(),
-        limit=limit.TEXT_BYTES_MAX,
+        limit=failure.TEXT_BYTES_MAX,
     ),
     "facts of a server": _of_machine(machine.parse_facts, _FACTS),
     "databases of a server": _of_machine(

@@ -11,10 +11,10 @@ from qlop.cli.commands.moving_in import records
 from qlop.cli.terminal import CommandError
 from qlop.features.dumps.run.failure import DumpError
 from qlop.features.dumps.run.postgresql import server as postgresql
-from qlop.features.gateways.run import gateway_trail
+from qlop.features.gateways.run import gateway_watch
 from qlop.guest_programs import report, waf
 from qlop.moving_in.server_record import ServerRecord
-from qlop.moving_in.vm_record import VmRecord
+from qlop.moving_in.vm_plan import VmRecord
 from qlop.notify.outbox import Outbox
 from qlop.ports import Json
 from tests.parsers.parser import Parser, as_bytes
@@ -77,9 +77,9 @@ STORED: Mapping[str, Parser] = {
         limit=report.BYTES_MAX,
     ),
     "copied events": Parser(
-        lambda text: gateway_trail.parse_copied(as_bytes(text)),
+        lambda text: gateway_watch.parse_copied(as_bytes(text)),
         '{"a": 1}',
-        limit=gateway_trail.BYTES_MAX,
+        limit=gateway_watch.BYTES_MAX,
     ),
     "outbox": Parser(
         lambda text: Outbox.model_validate_json(as_bytes(text)),

@@ -8,9 +8,9 @@ from pathlib import Path
 from zoneinfo import ZoneInfo
 
 from qlop.cli.settings import settings_yaml
-from qlop.cli.setup import pasted
+from qlop.cli.setup import connect
 from qlop.executor import tasks
-from qlop.features.balancer.run import haproxy_clients
+from qlop.features.balancer.run import haproxy
 from qlop.features.dumps.run import failure
 from qlop.features.dumps.run import requests as dump_requests
 from qlop.features.firewall.run import read_firewall
@@ -24,19 +24,19 @@ from qlop.model.cluster_object import ObservedObject
 from qlop.model.desired.manifest_files import MAX_FILE_BYTES, SourceFile, SourceTree
 from qlop.model.features import balancer, files
 from qlop.model.features.balancer import RouteRequest
-from qlop.model.guest import damaged_mark, owner_mark
+from qlop.model.guest import owner_mark
+from qlop.model.guest import owner_mark as damaged_mark
 from qlop.model.guest.guest import GuestKind
 from qlop.model.history.records import Failure
 from qlop.model.ids import NodeName, ServiceName, StorageId, VmId
 from qlop.model.privileges import LEASE_MAP
 from qlop.model.subject import Subject, SubjectKind, parse_subject
 from qlop.ports import CommandResult, Json, PortError
-from qlop.pve import migration
 from qlop.pve.calls import balancer as balancer_socket
 from qlop.pve.calls import lease_calls
 from qlop.pve.http import answer
 from qlop.pve.parsers import (
-    parse_accounts,
+    parse,
     parse_agent,
     parse_archives,
     parse_gateways,
@@ -48,12 +48,14 @@ from qlop.pve.parsers import (
     upid,
     vmlist,
 )
+from qlop.pve.reads import migration
 from qlop.secrets import secret_file
 from qlop.settings.settings import Settings
 from qlop.sources import git_tree, lookalikes, transfer
 from qlop.telemetry.repeats import Repeats
 from qlop.text import markdown
-from qlop.web import authorization, webhook
+from qlop.web import authorization
+from qlop.web import authorization as webhook
 from tests.manifest import trees
 from tests.parsers.parser import Parser, as_bytes, of_json
 from tests.parsers.programs import PROGRAMS
@@ -153,7 +155,7 @@ PEOPLE: Mapping[str, Parser] = {
         UUID,
     ),
     "pasted token": Parser(
-        lambda text: pasted.secret_in(text) and pasted.fingerprints_in(text),
+        lambda text: connect.secret_in(text) and connect.fingerprints_in(text),
         f"value | {UUID} | {'AB:' * 31}AB",
     ),
     "size": Parser(units.parse_size, "1.5 GiB", (ValueError,)),
@@ -268,7 +270,7 @@ GUESTS: Mapping[str, Parser] = {
         f'provision {"a" * 16} at=1 guest=a basis=a fallback=a 1 failed 1 0 TASK [a] * "msg": "b"',
     ),
     "clients": Parser(
-        haproxy_clients.parse_clients,
+        haproxy.parse_clients,
         "# table: a\n0x1: key=10.0.0.1 use=0 exp=1 shard=0 conn_cnt=1",
         (ValueError,),
     ),
@@ -326,7 +328,7 @@ CLUSTER: Mapping[str, Parser] = {
     "volumes": of_json(partial(parse_site.parse_stored, node=NODE), _BACKUP),
     "pruned": of_json(parse_archives.parse_pruned, [{"volid": "a", "mark": "remove"}]),
     "accounts": of_json(
-        parse_accounts.parse_accounts, [{"userid": "a", "expire": 1, "tokens": [{"tokenid": "b"}]}]
+        parse.parse_accounts, [{"userid": "a", "expire": 1, "tokens": [{"tokenid": "b"}]}]
     ),
     "jobs": of_json(
         partial(parse_objects.parse_objects, SubjectKind.BACKUP_JOB),

@@ -5,7 +5,7 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 
 from qlop.model.action.action import Verb
-from qlop.model.desired.rollout import Rollback, RollbackMode, Update
+from qlop.model.desired.change_policy import Rollback, RollbackMode, Update
 from qlop.model.desired.site_policy import Budget, Fuse, Policy
 from qlop.model.desired.state import Desired, DesiredGuest
 from qlop.model.guest.guest import Power

@@ -38,8 +38,8 @@ from qlop.model.observed.ha_objects import RUN_ON
 from qlop.model.observed.migration import MigrationQuestion
 from qlop.model.subject import Subject, SubjectKind
 from qlop.ports import PveCall, Scalar, Upload
-from qlop.pve import migration
 from qlop.pve.calls import action_calls, firewall, images, lease_calls, objects, read_calls
+from qlop.pve.reads import migration
 from qlop.pve.versions import remark_on
 from tests.pve.test_calls import ACTIONS
 

@@ -16,7 +16,7 @@ from qlop.model.features.load_tests import LoadTested
 from qlop.model.guest.health import Health
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.orders import Order
-from qlop.model.plan.adoption_preview import AdoptionPreview
+from qlop.model.plan.preview import AdoptionPreview
 from qlop.model.status import Status
 from qlop.text.json_value import fields_by_key, json_value
 from tests import builders as b

@@ -21,8 +21,7 @@ from qlop.model.history.records import (
     Outcome,
 )
 from qlop.model.ids import ActionId, GuestName, OrderId, ServiceName, VmId
-from qlop.model.order_head import Head
-from qlop.model.orders import BackUp, DeleteCopy, MakeCopy, Restart, Restore
+from qlop.model.orders import BackUp, DeleteCopy, Head, MakeCopy, Restart, Restore
 from qlop.model.status import BEFORE_FIRST_CYCLE, SubjectStatus
 from qlop.model.verdict import Act, Converged, Held, Hold
 from qlop.render.order_progress import Followed, OrderProgress, Stage, progress

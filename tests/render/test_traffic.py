@@ -7,7 +7,8 @@ from datetime import timedelta
 import pytest
 
 from qlop.features.firewall.show import firewall
-from qlop.features.gateways.show import gateways, vpn, waf
+from qlop.features.gateways.show import gateways, vpn
+from qlop.features.gateways.show import gateways as waf
 from qlop.model.features.firewall import AccessProbed
 from qlop.model.features.gateways import Cause, GatewayKind, GatewayReport, Peer, SeenPeer
 from qlop.text.line import Line, plain

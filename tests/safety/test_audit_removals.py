@@ -4,7 +4,7 @@ from datetime import timedelta
 
 from qlop.model.action.action import ConfigureGuest, DestroyGuest, ShutdownGuest, StartGuest
 from qlop.model.archives import Verification
-from qlop.model.desired.manifest_reads import ManifestReads
+from qlop.model.desired.manifest_files import ManifestReads
 from qlop.model.desired.site_policy import Prune, Pruning
 from qlop.model.desired.state import DesiredDisk
 from qlop.model.guest.guest import GuestKind

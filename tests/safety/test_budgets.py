@@ -3,7 +3,7 @@
 from dataclasses import replace
 
 from qlop.model.action.action import ConfigureGuest, RebootGuest, RollbackSnapshot
-from qlop.model.desired.rollout import Rollback
+from qlop.model.desired.change_policy import Rollback
 from qlop.model.desired.site_policy import Budget
 from qlop.model.features.software import OsUpdates
 from qlop.model.guest.guest_run import RunKind

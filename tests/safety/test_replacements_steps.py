@@ -14,7 +14,7 @@ from qlop.model.action.action import (
     ShutdownGuest,
     StartGuest,
 )
-from qlop.model.desired.rollout import ReplacementOrder, Update
+from qlop.model.desired.change_policy import ReplacementOrder, Update
 from qlop.model.desired.state import DesiredDisk
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.impact import Impact

@@ -14,7 +14,7 @@ from qlop.model.desired.change_policy import ChangeMode
 from qlop.model.desired.state import DesiredDisk
 from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.impact import Impact
-from qlop.model.history.interrupted_creation import InterruptedCreation
+from qlop.model.history.records import InterruptedCreation
 from qlop.model.observed.vmid_uses import VmidUses
 from qlop.model.orders import Restore, UndoRestore
 from tests import builders as b

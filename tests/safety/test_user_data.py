@@ -4,8 +4,8 @@ from dataclasses import replace
 
 import pytest
 
-from qlop.guests.creation import user_data_cd
-from qlop.guests.ownership.first_boot_mark import STAGE
+from qlop.guests.creation import cloud_init_cd
+from qlop.guests.ownership.marks import STAGE
 from qlop.model.action.action import AddObject, StartGuest
 from qlop.model.guest.source_file import subject_of
 from qlop.model.plan.plan import Plan
@@ -34,7 +34,7 @@ def codes(source, planned):
     ],
 )
 def test_cd_has_no_secret(name, text, is_refused):
-    cd = user_data_cd.user_data_cd(
+    cd = cloud_init_cd.user_data_cd(
         b.desired_guest(options={"cipassword": "secret:admin@3"}), "#!/bin/sh"
     )
     cd = replace(cd, cd_files=(*cd.cd_files, (name, text)))

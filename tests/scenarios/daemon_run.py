@@ -12,7 +12,7 @@ from pathlib import Path
 import structlog
 
 from qlop.controller.cycle import CycleResult
-from qlop.controller.triggers import Triggers
+from qlop.controller.loop import Triggers
 from qlop.daemon import STANDBY_POLL
 from qlop.executor.executor import BUG
 from qlop.features.load_tests.run.runner import Measure

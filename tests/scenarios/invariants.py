@@ -11,7 +11,7 @@ from pvesim.core.engine import World
 from pvesim.core.state import Guest
 from pvesim.guests import drives
 from qlop.controller.cycle import CycleResult
-from qlop.model.desired.rollout import ReplacementOrder
+from qlop.model.desired.change_policy import ReplacementOrder
 from qlop.model.desired.site_policy import Prune
 from qlop.model.desired.state import Desired
 from qlop.model.features.drain import DrainState

@@ -16,7 +16,6 @@ from qlop.guests.data.disk_data import DiskData
 from qlop.model.action.action_id import approval_key
 from qlop.model.guest.purpose import Purpose
 from qlop.model.ids import ClusterName, GuestName, NodeName, OrderId, ServiceName, VmId
-from qlop.model.order_head import Head
 from qlop.model.orders import (
     EVERYTHING,
     NO_END,
@@ -29,6 +28,7 @@ from qlop.model.orders import (
     DeleteCopy,
     Drain,
     Freeze,
+    Head,
     Order,
     Recreate,
     Release,

@@ -11,7 +11,7 @@ from qlop.cli.commands.recovery import confirm_missing
 from qlop.cli.doctor import connection
 from qlop.controller.cycle import CycleResult
 from qlop.controller.prediction import preview
-from qlop.controller.prediction.unread import UnreadError
+from qlop.controller.prediction.preview import UnreadError
 from qlop.features.drain.plan.node_failures import node_failures
 from qlop.manifest.load import load
 from qlop.model.features.drain import DrainState

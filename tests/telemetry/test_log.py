@@ -13,7 +13,8 @@ from typing_extensions import override
 
 from qlop.model.masking import Masker, is_secret_name
 from qlop.settings.reporting import LogFormat, LogLevel
-from qlop.telemetry import log, mask_log
+from qlop.telemetry import log
+from qlop.telemetry import log as mask_log
 
 UUID = "11111111-2222-3333-4444-555555555555"
 

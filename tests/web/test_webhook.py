@@ -11,7 +11,7 @@ import pytest
 from pydantic import SecretStr
 
 from qlop.settings.values import Address
-from qlop.web import server, webhook
+from qlop.web import authorization, server
 from qlop.web.listening import Port, listening
 from qlop.web.tokens import Tokens
 from qlop.wiring import features
@@ -39,7 +39,7 @@ def send(control: Obedient, headers: Mapping[str, str], secret: str | None = SEC
         async with (
             listening(Port(address=listen), app) as listener,
             aiohttp.ClientSession(base_url=f"http://127.0.0.1:{listener.port}") as session,
-            session.post(webhook.WEBHOOK_PATH, headers=headers, data=BODY) as response,
+            session.post(authorization.WEBHOOK_PATH, headers=headers, data=BODY) as response,
         ):
             return response.status
 

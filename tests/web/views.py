@@ -11,8 +11,7 @@ from qlop.model.features.dumps import DumpRequest, DumpTask
 from qlop.model.ids import GuestName
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.observed.usage import UsageSeries
-from qlop.model.order_head import Head
-from qlop.model.orders import Order
+from qlop.model.orders import Head, Order
 from qlop.model.plan.preview import Preview
 from qlop.model.reading import Known, Unknown
 from qlop.model.view import OfferedRestore, View

@@ -1,24 +1,28 @@
 """Start the parts of the demo: a simulated cluster, a copy of the manifests, and a real daemon."""
 
 import os
+import re
 import shutil
 import signal
 import socket
 import subprocess
 import sys
 import tempfile
-from collections.abc import Iterator, Mapping
+from base64 import b64encode
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager, nullcontext
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 import yaml
+from cryptography.hazmat.primitives.asymmetric.x25519 import X25519PrivateKey
 
 from qlop.cli import simulator, terminal
-from qlop.cli.demo import demo_administrator, demo_cluster, demo_monitoring, demo_network
+from qlop.cli.demo import demo_cluster, demo_monitoring, demo_network
 from qlop.cli.demo.demo_monitoring import Changes, Monitoring
 from qlop.cli.terminal import CommandError
+from qlop.model.privileges import LEASE_FREE, LEASE_MAP, LEASE_MAPPING
 from qlop.settings.values import DEFAULT_LISTEN_PORT, Address
 from qlop.system import paths, workers
 from qlop.text.line import line
@@ -102,7 +106,7 @@ def set_up(
     try:
         if not copied.exists():
             shutil.copytree(manifests, copied)
-            demo_administrator.adapt_manifests(copied, directory / SECRETS)
+            adapt_manifests(copied, directory / SECRETS)
         before = _contents(copied)
         spec = demo_cluster.spec_for(copied)
         with _cluster(spec, directory, speed, real=real) as (connection, ports_by_network):
@@ -155,7 +159,7 @@ def _cluster(
     from pvesim.serve import background, running
 
     server = background.server_for(spec, directory, speed=speed)
-    demo_administrator.prepare_cluster(server.cluster.world)
+    prepare_cluster(server.cluster.world)
     network = demo_network.real if real else demo_network.simulated
     default_directory = running.private(running.default_directory())
     with (
@@ -220,3 +224,42 @@ def _free_port(wanted: int) -> int:
                 continue
             return int(probe.getsockname()[1])
     raise CommandError(f"port {wanted} is in use (--port)")
+
+
+# Do the steps that qlop leaves to an administrator when a site is new.
+
+if TYPE_CHECKING:
+    from pvesim.core.engine import World
+
+_VPN_KEY = "vpn-key"
+_PUBLIC_KEY = re.compile(rb'(localSecret: vpn-key\}\s+publicKey: ")[^"]+')
+_HOST = re.compile(rb"(host: \w+)\.queenlatifa\.\w+")
+
+
+def prepare_cluster(world: "World") -> None:
+    """Create the mapping for the lease, and switch on the firewall of the cluster."""
+    world.mappings["dir"] = {LEASE_MAPPING: {"map": LEASE_MAP, "description": LEASE_FREE}}
+    world.firewall["cluster"] = {"enable": "1"}
+
+
+def adapt_manifests(manifests: Path, secrets: Path) -> None:
+    """Give a copy of the example its own VPN key, and names that a browser finds without DNS."""
+    key = X25519PrivateKey.generate()
+    secrets.mkdir(mode=0o700, exist_ok=True)
+    (secrets / _VPN_KEY).touch(mode=0o600)
+    (secrets / _VPN_KEY).write_bytes(b64encode(key.private_bytes_raw()))
+    public = b64encode(key.public_key().public_bytes_raw())
+    for file in manifests.rglob("*.yaml"):
+        before = file.read_bytes()
+        after = _PUBLIC_KEY.sub(rb"\g<1>" + public, _HOST.sub(rb"\1.localhost", before))
+        if after != before:
+            file.chmod(0o644)
+            file.write_bytes(after)
+
+
+def approve(ids: Sequence[str], settings: Path, environment: Mapping[str, str]) -> bool:
+    """Run ``qlop approve``, and return whether it has succeeded."""
+    options = ("--config", str(settings), "--reason", "the start of the demo")
+    command = [sys.executable, "-m", "qlop", "approve", *ids, *options]
+    done = subprocess.run(command, env=environment, capture_output=True, check=False)  # noqa: S603  # our own program
+    return done.returncode == 0

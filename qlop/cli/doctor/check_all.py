@@ -11,16 +11,14 @@ from qlop.cli.doctor import (
     drain,
     dumps,
     firewall,
-    fleet,
     guest_agents,
     images,
-    lease,
     machine,
-    notifications,
-    secrets,
+    other_daemons,
+    reporting,
     token,
-    trail,
 )
+from qlop.cli.doctor import machine as secrets
 from qlop.cli.doctor.connection import Connection
 from qlop.controller.lease import lease_setup
 from qlop.controller.manifests.active import ActiveManifests
@@ -37,12 +35,12 @@ from qlop.wiring import manifest_sources
 
 async def check_all(settings: Settings) -> tuple[CheckedArea, ...]:
     """Return the results of all areas. Nothing is changed."""
-    about_lease, is_standby = await lease.check_options(settings)
+    about_lease, is_standby = await other_daemons.check_options(settings)
     connected, manifests, ssh, notify = await asyncio.gather(
         connection.check((lease_setup.api_settings(settings) if is_standby else settings).api),
         _read_manifests(settings),
         machine.check_ssh(settings),
-        notifications.check_notifications(settings),
+        reporting.check_notifications(settings),
     )
     areas = [CheckedArea(name="the connection", results=connected.results)]
     observed = None
@@ -59,7 +57,7 @@ async def check_all(settings: Settings) -> tuple[CheckedArea, ...]:
     local = await asyncio.to_thread(_machine_results, settings)
     about_manifests = cluster.check_manifests(manifests.desired, manifests.findings, observed)
     about_manifests += secrets.check_secrets(settings.secrets, manifests.desired)
-    about_manifests += await fleet.check_fleet(settings)
+    about_manifests += await other_daemons.check_fleet(settings)
     if settings.git is not None:
         if manifests.commit is not None:
             text = f"{settings.git.url} can be fetched. The newest commit is {manifests.commit.id[:12]}."
@@ -88,7 +86,7 @@ def _machine_results(settings: Settings) -> list[CheckResult]:
     return [
         *machine.check_service(settings),
         *machine.check_space(settings),
-        *trail.check_trail(settings.log.audit_socket),
+        *reporting.check_trail(settings.log.audit_socket),
     ]
 
 
@@ -157,4 +155,4 @@ async def _privilege_results(
     if isinstance(rights, Unknown):
         return [skipped(f"The privileges of the token could not be read: {rights.reason}")]
     results = token.check(manifests.desired, rights)
-    return results + await lease.check_lease(api, settings, rights, connected.version)
+    return results + await other_daemons.check_lease(api, settings, rights, connected.version)

@@ -10,13 +10,16 @@ from pathlib import Path
 from qlop.cli import daemon_client
 from qlop.cli.daemon_client import DaemonReply, Refusal
 from qlop.model.check_result import CheckResult, failure, passed, skipped, warning
-from qlop.model.units import GIB, MIB, rounded_size
+from qlop.model.desired.state import Desired
+from qlop.model.units import GIB, MIB, counted, rounded_size
 from qlop.ports import PortError
 from qlop.pve.parsers import vmlist
 from qlop.remote.ssh import SshShell
+from qlop.secrets.store import SecretStore
 from qlop.settings.connections import SshSettings
-from qlop.settings.settings import Settings
+from qlop.settings.settings import SecretSettings, Settings
 from qlop.sources import git
+from qlop.system import age
 
 SPACE_MIN = 100 * MIB
 SPACE_LOW = GIB
@@ -136,3 +139,24 @@ def _repository_results(root: Path) -> Iterator[CheckResult]:
         )
     else:
         yield passed(f"{root} is in git, and all changes are committed.")
+
+
+# Check that qlop can use the secrets of the manifests.
+
+
+def check_secrets(settings: SecretSettings, desired: Desired | None) -> Iterator[CheckResult]:
+    """Yield the results for the key and for each secret that can't be used."""
+    if settings.key is not None:
+        try:
+            age.recipients_of(settings.key.get_secret_value())
+        except age.AgeError as error:
+            yield failure(
+                f"The key for secrets is invalid: {error}.", "Restore it from your copy."
+            )
+    if desired is None:
+        return
+    unusable = SecretStore(settings).use(desired)
+    yield from map(failure, unusable.values())
+    used = {secret for service in desired.services.values() for secret in service.secrets}
+    if used and not unusable:
+        yield passed(f"qlop can read the {counted(len(used), 'secret')} of the manifests.")

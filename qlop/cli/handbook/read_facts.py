@@ -2,23 +2,33 @@
 
 import asyncio
 import contextlib
-from collections.abc import Sequence
+import grp
+import pwd
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from datetime import datetime
 
 from qlop.cli import daemon_client, read_cluster
 from qlop.cli.daemon_client import DaemonReply, Refusal
-from qlop.cli.handbook import who_may
 from qlop.cli.terminal import CommandError
 from qlop.controller.cycle import CycleResult
 from qlop.controller.prediction.preview import problem_of
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.model.ids import VmId
+from qlop.model.observed.account import Account
 from qlop.model.plan.questions import Questions
 from qlop.model.reading import Known, Unknown
+from qlop.ports import PveApi
+from qlop.pve.calls import read_calls
 from qlop.pve.http.client import ProxmoxerApi
+from qlop.pve.parsers import parse
+from qlop.pve.parsers.parse import parse_accounts
+from qlop.pve.reads import api_reads
 from qlop.render.handbook.facts import Facts, Privileges
+from qlop.settings.reporting import WebSettings
 from qlop.settings.settings import Settings
+from qlop.web.authorization import Right
+from qlop.web.tokens import Tokens
 
 
 def read(settings: Settings) -> Facts:
@@ -48,7 +58,7 @@ def read(settings: Settings) -> Facts:
             for dump in source.desired.dumps
         },
         privileges=Unknown("no guest with patient data was found"),
-        operators=who_may.operators(settings.web, settings.socket_group),
+        operators=operators(settings.web, settings.socket_group),
     )
     if vmids := [have.vmid for have in facts.patient_guests]:
         return replace(facts, privileges=asyncio.run(_privileges(settings, vmids)))
@@ -75,4 +85,73 @@ def _check(result: CycleResult) -> None:
 
 async def _privileges(settings: Settings, vmids: Sequence[VmId]) -> Known[Privileges] | Unknown:
     with contextlib.closing(ProxmoxerApi(settings.api)) as api:
-        return await who_may.privileges(api, vmids)
+        return await privileges(api, vmids)
+
+
+# Read who has access to guests in PVE, and who can use qlop.
+
+ACCOUNTS_AT_ONCE = 2
+"""A node answers three requests at the same time. One stays free for other clients."""
+
+_NEEDS_AUDIT = ("/access", "/access/groups")
+"""Without ``Sys.Audit`` on the second path, PVE lists only some users, and reports no error."""
+
+
+async def privileges(api: PveApi, vmids: Sequence[VmId]) -> Known[Privileges] | Unknown:
+    """Return the privileges of all accounts on these guests. A partial list is never returned."""
+    own = await api_reads.ask(api, read_calls.permissions(), parse.parse_permissions)
+    if isinstance(own, Unknown):
+        return own
+    for path in _NEEDS_AUDIT:
+        if "Sys.Audit" not in own.value.get(path, ()):
+            return Unknown(f"the API token of qlop needs Sys.Audit on {path}")
+    accounts = await api_reads.ask(api, read_calls.accounts(), parse_accounts)
+    if isinstance(accounts, Unknown):
+        return accounts
+    found = {}
+    for first in range(0, len(accounts.value), ACCOUNTS_AT_ONCE):
+        some = accounts.value[first : first + ACCOUNTS_AT_ONCE]
+        answers = await asyncio.gather(*(_of_account(api, account, vmids) for account in some))
+        for account, answer in zip(some, answers, strict=True):
+            if isinstance(answer, Unknown):
+                return answer
+            found[account] = answer
+    return Known(found)
+
+
+async def _of_account(
+    api: PveApi, account: Account, vmids: Sequence[VmId]
+) -> Mapping[VmId, frozenset[str]] | Unknown:
+    """Ask for each guest, because PVE's list of all paths does not show the role ``NoAccess``."""
+    found = {}
+    for vmid in vmids:
+        call = read_calls.guest_permissions(account.name, vmid)
+        answer = await api_reads.ask(api, call, parse.parse_permissions)
+        if isinstance(answer, Unknown):
+            return answer
+        found[vmid] = answer.value.get(f"/vms/{vmid}", frozenset())
+    return found
+
+
+def operators(web: WebSettings, group: str) -> Known[Mapping[str, str]] | Unknown:
+    """Return the users of this machine and the named tokens that can use qlop, with their rights."""
+    tokens = Tokens(directory=web.tokens, common=None, now=float)
+    valid = tokens.valid()
+    if tokens.problems:
+        return Unknown(min(tokens.problems))
+    found = {f"user {name}": Right.OPERATE.value for name in sorted({"root", *_members(group)})}
+    found |= {f"token {token.name}": token.right.value for token in valid or ()}
+    if valid is None:
+        found["all users of qlop's machine, unless web.token is set"] = Right.READ.value
+    return Known(found)
+
+
+def _members(name: str) -> list[str]:
+    try:
+        group = grp.getgrnam(name)
+    except KeyError:
+        return []
+    return [
+        *group.gr_mem,
+        *(user.pw_name for user in pwd.getpwall() if user.pw_gid == group.gr_gid),
+    ]

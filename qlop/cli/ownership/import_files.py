@@ -15,8 +15,8 @@ from qlop.model.desired.manifest_files import SourceTree
 from qlop.model.history.records import History
 from qlop.model.ids import ClusterName, GuestName
 from qlop.model.observed.state import Observed
-from qlop.model.plan.adoption_preview import AdoptionPreview
 from qlop.model.plan.plan import PlanInput
+from qlop.model.plan.preview import AdoptionPreview
 from qlop.planner import adopt_guest
 
 CLUSTER_FILE = "cluster.yaml"

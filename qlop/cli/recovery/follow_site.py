@@ -20,8 +20,7 @@ from qlop.controller.site_restore.site_plan import SitePlan
 from qlop.controller.site_restore.unprotected import Unprotected, unprotected
 from qlop.model.history.records import History
 from qlop.model.ids import GuestName
-from qlop.model.order_head import Head
-from qlop.model.orders import NO_END
+from qlop.model.orders import NO_END, Head
 from qlop.model.plan.plan import Plan
 from qlop.model.plan.site_restore import Way
 from qlop.render import site_progress, site_restore

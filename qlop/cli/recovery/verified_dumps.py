@@ -8,7 +8,7 @@ from pathlib import Path
 from qlop.cli import daemon_client, terminal
 from qlop.cli.daemon_client import DaemonReply
 from qlop.cli.recovery import dump_tasks
-from qlop.features.dumps.plan.former_folders import former_folders
+from qlop.features.dumps.plan.choose import former_folders
 from qlop.features.dumps.run import process
 from qlop.features.dumps.run.job import Job
 from qlop.features.dumps.run.runner import DumpAccess

@@ -17,7 +17,7 @@ from pydantic_core import ErrorDetails
 
 from qlop.cli.settings import secrets, settings_yaml
 from qlop.cli.settings.setting_text import ENVIRONMENT_PREFIX, variable_of
-from qlop.manifest.yaml import spaces
+from qlop.manifest.yaml import document as spaces
 from qlop.manifest.yaml.document import Document
 from qlop.manifest.yaml.paths import put, value_at
 from qlop.manifest.yaml.positions import Yaml

@@ -2,6 +2,7 @@
 
 import asyncio
 import os
+import re
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -11,7 +12,7 @@ from pydantic import SecretStr, TypeAdapter, ValidationError
 from qlop.cli import terminal
 from qlop.cli.doctor import connection
 from qlop.cli.settings.setting_text import variable_of
-from qlop.cli.setup import files, join_cluster, pasted
+from qlop.cli.setup import files, join_cluster
 from qlop.cli.setup.dialog import Dialog
 from qlop.cli.setup.join_cluster import Cluster, TokenRefusedError
 from qlop.cli.terminal import CommandError
@@ -97,7 +98,7 @@ def _ask(
     for attempt in range(1, ATTEMPTS + 1):
         text = dialog.read_secret("Paste the output here. It is not shown: ")
         everything += text
-        if not (secret := pasted.secret_in(text)):
+        if not (secret := secret_in(text)):
             terminal.show_error("No secret found.", "A secret looks like 12345678-1234-…")
             continue
         if not is_verified:
@@ -197,7 +198,7 @@ def _compare(server: Address, found: ServerCertificate, text: str, dialog: Dialo
     Raises:
         CommandError: if the server is not a node of the cluster.
     """
-    known = pasted.fingerprints_in(text)
+    known = fingerprints_in(text)
     if not known:
         _confirm(server, dialog)
     elif found.fingerprint not in known:
@@ -233,7 +234,7 @@ def _known_secret(request: Request, environ: Mapping[str, str]) -> tuple[str, Pa
     found = read(SecretFile(path=path, name=_SECRET))
     if found.refusal:
         raise CommandError(found.refusal, found.remedy)
-    return pasted.secret_in(found.text) or found.text, path
+    return secret_in(found.text) or found.text, path
 
 
 def _join(request: Request, found: ServerCertificate, secret: str) -> Cluster:
@@ -272,3 +273,23 @@ def parse_server(text: str) -> Address:
         message = error.errors()[0]["msg"].removeprefix("Value error, ")
         raise CommandError(message, "Example: qlop setup pve1.example.org") from None
     return server
+
+
+# Find the secret of a token and fingerprints in pasted text.
+#
+# People paste the secret alone, its row in the table of ``pveum``, the whole table, or JSON.
+
+_PASTED_SECRET = re.compile(r"[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}", re.IGNORECASE)
+"""PVE creates a UUID (``generate_token`` in ``PVE/API2/User.pm``)."""
+_FINGERPRINT = re.compile(r"(?:[0-9A-F]{2}:){31}[0-9A-F]{2}", re.IGNORECASE)
+
+
+def secret_in(text: str) -> str:
+    """Return the secret, also if it contains spaces. Empty if there is none."""
+    found = _PASTED_SECRET.search(text) or _PASTED_SECRET.search(re.sub(r"\s", "", text))
+    return found[0] if found is not None else ""
+
+
+def fingerprints_in(text: str) -> frozenset[str]:
+    """Return all SHA-256 fingerprints, in capitals."""
+    return frozenset(found.upper() for found in _FINGERPRINT.findall(text))

@@ -14,8 +14,7 @@ import qlop
 from qlop.controller.manifests.active import ActiveManifests, LastGoodManifests
 from qlop.controller.manifests.reader_process import COMMAND_DEADLINE_S, ManifestProcess
 from qlop.controller.manifests.reader_source import Source
-from qlop.model.desired.file_digests import digest_of_tree
-from qlop.model.desired.manifest_files import SourceTree
+from qlop.model.desired.manifest_files import SourceTree, digest_of_tree
 from qlop.sources import tree_process, user_cache
 
 SLOTS = 16

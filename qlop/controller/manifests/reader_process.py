@@ -10,9 +10,7 @@ from pathlib import Path
 from qlop.controller.manifests.active import ActiveManifests, LastGoodManifests
 from qlop.controller.manifests.delta import Message, ReadResult, ReceivedState, SomeServices
 from qlop.controller.manifests.reader_source import Source, crashed, name_of
-from qlop.model.desired.file_digests import digest_of_tree
-from qlop.model.desired.manifest_files import SourceTree
-from qlop.model.desired.manifest_reads import SINGLE_READ
+from qlop.model.desired.manifest_files import SINGLE_READ, SourceTree, digest_of_tree
 from qlop.ports import Clock
 from qlop.sources.tree_process import hanging
 from qlop.system import workers

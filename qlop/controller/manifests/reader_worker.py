@@ -27,8 +27,7 @@ from qlop.controller.manifests import delta
 from qlop.controller.manifests.delta import Message, ReadResult
 from qlop.controller.manifests.reader_source import MEMORY_BYTES_MAX, Source, name_of, too_large
 from qlop.manifest.load import Loaded, load
-from qlop.model.desired.file_digests import digest_of_tree
-from qlop.model.desired.manifest_files import SourceTree
+from qlop.model.desired.manifest_files import SourceTree, digest_of_tree
 from qlop.model.desired.state import Desired
 from qlop.sources import files, git, git_tree, watch
 from qlop.sources.git_tree import GitSource

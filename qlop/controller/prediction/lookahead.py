@@ -9,16 +9,21 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 
-from qlop.controller.prediction import first_boots, new_guest_files, predicted_effect
+from qlop.controller.prediction import new_guest_files, predicted_effect
 from qlop.executor.intent import intended_for
+from qlop.guests.creation.first_boot import START_TASK
+from qlop.guests.ownership.marks import cd_slot
 from qlop.model.action.action import SetServers, StartGuest
 from qlop.model.desired.state import Desired
+from qlop.model.guest.build_mark import template_of
+from qlop.model.guest.guest import Power
 from qlop.model.history.folds.fold import HistoryFold
 from qlop.model.history.records import Finished, JournalRecord, Outcome
-from qlop.model.ids import ActionId, CycleId
-from qlop.model.observed.state import Observed
+from qlop.model.ids import ActionId, CycleId, Upid
+from qlop.model.observed.state import Observed, ObservedGuest, ObservedTask
 from qlop.model.plan.plan import Plan, PlanInput, Planned
-from qlop.model.verdict import Act, Held, Hold
+from qlop.model.reading import Known
+from qlop.model.verdict import Act, Held, Hold, held_in
 from qlop.planner import planner
 from qlop.safety.audit import audit
 
@@ -64,9 +69,7 @@ class _Prediction:
         )
         self.observed = predicted_effect.after(self.observed, planned, self.now)
         self.observed = new_guest_files.after(self.observed, self.desired, planned)
-        self.observed = first_boots.after_first_boots(
-            self.observed, planned, self.now + self.cluster_ahead
-        )
+        self.observed = after_first_boots(self.observed, planned, self.now + self.cluster_ahead)
         self.done.pop(planned.id, None)  # A repeated action is shown at its last place.
         self.done[planned.id] = planned
 
@@ -87,7 +90,7 @@ def look_ahead(source: PlanInput, plan: Plan, records: Iterable[JournalRecord]) 
         folding.add(record)
     future = _Prediction(
         desired=source.desired,
-        observed=first_boots.ended_first_boots(source.observed, plan),
+        observed=ended_first_boots(source.observed, plan),
         now=source.now,
         cluster_ahead=source.cluster_ahead,
         folding=folding,
@@ -145,3 +148,41 @@ def _has_short_hold(plan: Plan) -> bool:
     verdicts = [status.verdict for status in plan.verdicts.values()]
     holds = [verdict.held if isinstance(verdict, Act) else verdict for verdict in verdicts]
     return any(isinstance(hold, Held) and hold.reason in _ENDS_SOON for hold in holds)
+
+
+# Predict that a VM with qlop's CD runs its user data, and switches itself off.
+
+
+def ended_first_boots(observed: Observed, plan: Plan) -> Observed:
+    """Return the cluster after the first boots for which a plan waits."""
+    stopped = {
+        guest.vmid: replace(guest, power=Power.STOPPED)
+        for one in plan.verdicts.values()
+        if (held := held_in(one.verdict)) is not None and held.reason is Hold.VERIFYING
+        if one.vmid and (guest := observed.guests.get(one.vmid)) and _has_cd(guest)
+    }
+    return replace(observed, guests={**observed.guests, **stopped}) if stopped else observed
+
+
+def _has_cd(guest: ObservedGuest) -> bool:
+    config = guest.config.value if isinstance(guest.config, Known) else None
+    return config is not None and bool(cd_slot(config)) and not template_of(config.mark)
+
+
+def after_first_boots(observed: Observed, planned: Planned, at: datetime) -> Observed:
+    """Return the cluster after such a start. ``at`` is by the cluster's clock."""
+    action = planned.action
+    guest = observed.guests.get(action.vmid) if isinstance(action, StartGuest) else None
+    if guest is None or not _has_cd(guest):
+        return observed
+    task = ObservedTask(
+        upid=Upid(f"predicted:{guest.vmid}:{len(observed.tasks)}"),
+        node=guest.node,
+        verb=START_TASK,
+        vmid=guest.vmid,
+        user="",
+        started_at=at,
+        exit_status="OK",
+    )
+    guests = {**observed.guests, guest.vmid: replace(guest, power=Power.STOPPED)}
+    return replace(observed, guests=guests, tasks=(task, *observed.tasks))

@@ -8,10 +8,10 @@ from qlop.guests.data.disk_data import DiskData
 from qlop.guests.existence import journal_gap
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.history.records import History
-from qlop.model.order_head import Head
 from qlop.model.orders import (
     NO_END,
     ConfirmMissing,
+    Head,
     Order,
     Recreate,
     Restore,

@@ -6,7 +6,7 @@ from datetime import datetime
 from typing import Final
 
 from qlop.controller.cycle import CycleResult
-from qlop.features.dumps.plan import newer_dumps
+from qlop.features.dumps.plan import choose
 from qlop.guests.builder.capacity import storage_on
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.config import node_check
@@ -53,7 +53,7 @@ class Wishes:
     skip: frozenset[GuestName] = frozenset()
     with_dumps: bool = False
     ignores_unreadable: bool = False
-    dumps: Mapping[GuestName, newer_dumps.Restorable] = field(default_factory=dict)
+    dumps: Mapping[GuestName, choose.Restorable] = field(default_factory=dict)
 
 
 class SitePlan:
@@ -210,7 +210,7 @@ class SitePlan:
             storage=wishes.storage or (given.storage if given else ""),
             note=" ".join(notes),
         )
-        row = newer_dumps.added(
+        row = choose.added(
             row,
             wishes.dumps.get(want.name, {}),
             until=wishes.at,

@@ -6,7 +6,7 @@ from datetime import datetime, timedelta
 from typing import assert_never
 
 from qlop.guests.builder.approvals import is_used
-from qlop.guests.ownership import first_boot_mark
+from qlop.guests.ownership import marks as first_boot_mark
 from qlop.model import green_words
 from qlop.model import orders as kind
 from qlop.model.action.action import Verb

@@ -7,7 +7,6 @@ from qlop.guests.builder.proposal import on_guest
 from qlop.guests.config.config_diff import change_of
 from qlop.model.action.action import ConfigureGuest
 from qlop.model.desired.state import DesiredGuest
-from qlop.model.guest.damaged_mark import strip_damaged_mark
 from qlop.model.guest.guest import Power
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.owner_mark import (
@@ -15,6 +14,7 @@ from qlop.model.guest.owner_mark import (
     mark_text,
     parse_mark,
     signed_description,
+    strip_damaged_mark,
     strip_mark,
 )
 from qlop.model.history.records import EXPECTS_DIGEST, EXPECTS_OWNER, OURS, UNMANAGED

@@ -12,11 +12,10 @@ from qlop.model.guest import node_device
 from qlop.model.guest.guest import Power
 from qlop.model.guest.start_needs import StartNeeds
 from qlop.model.ids import NodeName, PoolId, ServiceName, StorageId, VmId
-from qlop.model.observed.mappings import ResourceMapping
+from qlop.model.observed.account import TokenRights
 from qlop.model.observed.node import ObservedNode, ObservedStorage
-from qlop.model.observed.node_offers import Cpu, Site
+from qlop.model.observed.node_offers import Cpu, ResourceMapping, Site
 from qlop.model.observed.state import Observed, ObservedGuest
-from qlop.model.observed.token_rights import TokenRights
 from qlop.model.plan.questions import Questions
 from qlop.model.reading import Absent, Known, Reading
 from qlop.model.subject import SubjectKind

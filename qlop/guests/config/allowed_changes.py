@@ -22,7 +22,7 @@ from qlop.guests.config import (
     vm_hotplug,
 )
 from qlop.guests.data.disk_data import DiskData
-from qlop.guests.ownership import first_boot_mark
+from qlop.guests.ownership import marks
 from qlop.guests.ownership.ownership import needs_hardware_id
 from qlop.model.action.action import Verb, nodes_of, verb_of
 from qlop.model.action.action_id import approval_key
@@ -101,9 +101,9 @@ def plan_writes(
 
 def _before_second_boot(want: DesiredGuest, have: GuestConfig) -> DesiredGuest:
     """Return a VM without what has to wait for its user data: the password, and PVE's drive."""
-    if not first_boot_mark.is_pending(have):
+    if not marks.is_pending(have):
         return want
-    has_cd = first_boot_mark.cd_slot(have)
+    has_cd = marks.cd_slot(have)
     return replace(
         want,
         options={key: value for key, value in want.options.items() if key != PASSWORD_OPTION},

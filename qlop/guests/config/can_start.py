@@ -15,7 +15,8 @@ from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.config import combinations, device_check
 from qlop.guests.ownership.marks import config_of
 from qlop.model.desired.state import DesiredGuest
-from qlop.model.guest import hotplug, node_device, node_ties, portability, start_needs
+from qlop.model.guest import hotplug, node_device, portability, start_needs
+from qlop.model.guest import node_device as node_ties
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.start_needs import StartNeeds
 from qlop.model.ids import GuestName, NodeName, ServiceName, StorageId

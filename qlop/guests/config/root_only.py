@@ -5,16 +5,18 @@ other changes of the guest, and its creation.
 """
 
 import re
-from collections.abc import Collection
+import shlex
+from collections.abc import Collection, Mapping
 
 from qlop.guests.builder.capacity import Capacity
-from qlop.guests.config import root_command, select_fields
+from qlop.guests.config import select_fields
 from qlop.guests.config.config_diff import ConfigDiff
 from qlop.model.desired.change_policy import ChangeMode
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest import node_device
 from qlop.model.guest.guest import GuestKind, OptionValue, Power
-from qlop.model.guest.option import is_met
+from qlop.model.guest.option import base_of, is_met
+from qlop.model.guest.option_table import DISK_BASES
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.verdict import Held, Hold
 
@@ -52,9 +54,9 @@ def hold_back(
         if change.field in keys
     ]
     these, them = ("this change", "it") if len(keys) == 1 else ("these changes", "them")
-    is_later = diff.is_running and any(root_command.needs_edit(*item) for item in values.items())
+    is_later = diff.is_running and any(needs_edit(*item) for item in values.items())
     later = " Then restart the guest." if is_later else ""
-    command = root_command.set_options(guest, have, values)
+    command = set_options(guest, have, values)
     diff.hold_back(
         keys,
         Held(
@@ -173,3 +175,63 @@ def _changes_more_than_nesting(value: OptionValue, old: OptionValue | None) -> b
     return any(
         name != "nesting" and text != current.get(name, "") for name, text in wanted.items()
     )
+
+
+# Return commands for root. Each is one line, is safe to paste, and can be repeated.
+
+_FILES = {
+    GuestKind.VM: ("/var/lock/qemu-server/lock-{}.conf", "/etc/pve/qemu-server/{}.conf"),
+    GuestKind.CONTAINER: ("/run/lock/lxc/pve-config-{}.lock", "/etc/pve/lxc/{}.conf"),
+}
+"""PVE's lock of a configuration (``config_file_lock``), and its file."""
+
+_DELETE_RAW_LINES = r"/^lxc\.environment\.runtime/!{/^lxc\./d}"
+"""For sed. The variables are the option ``env``."""
+
+
+def command_line(words: list[str], options: Mapping[str, str]) -> str:
+    """Return a command with its options."""
+    return shlex.join(
+        [*words, *(word for key in sorted(options) for word in (f"--{key}", options[key]))]
+    )
+
+
+def set_options(guest: ObservedGuest, have: GuestConfig, values: Mapping[str, str]) -> str:
+    """Return the commands that write options. An empty value removes its option."""
+    words = ["qm" if guest.kind is GuestKind.VM else "pct", "set", str(guest.vmid)]
+    in_file = {key: value for key, value in values.items() if needs_edit(key, value)}
+    options = {key: value for key, value in values.items() if value and key not in in_file}
+    if removed := sorted(values.keys() - options.keys() - in_file.keys()):
+        options["delete"] = ",".join(removed)
+    commands = [command_line(words, options)] if options else []
+    if have.options.get("protection") == "1" and "mp" in map(base_of, options):
+        # PVE refuses changes of the volumes of a protected container.
+        commands = [
+            command_line(words, {"protection": "0"}),
+            command_line(words, {**options, "protection": "1"}),
+        ]
+    return " && ".join([*commands, _edit(guest, in_file)] if in_file else commands)
+
+
+def needs_edit(key: str, value: str) -> bool:
+    """Return whether only the file takes an option: ``lxc.*`` lines, and an ISO file as a disk."""
+    is_iso = ":iso/" in value and "media=disk" in value.split(",")
+    return key == "lxc" or (is_iso and base_of(key) in DISK_BASES[GuestKind.VM])
+
+
+def _edit(guest: ObservedGuest, values: Mapping[str, str]) -> str:
+    """Return the command that replaces options in the file, while it holds PVE's lock.
+
+    Snapshots and pending changes follow the first ``[``, and stay as they are. PVE sorts the lines
+    when it writes the file again.
+    """
+    lines, deletions = [], []
+    for key, value in sorted(values.items()):
+        raw = [one.replace(" =", ":", 1) for one in value.splitlines()]
+        lines += raw if key == "lxc" else [f"{key}: {value}"]
+        deletions.append(_DELETE_RAW_LINES if key == "lxc" else f"/^{key}:/d")
+    scripts = ["1i " + one.replace("\\", "\\\\") for one in lines]
+    scripts += [rf"1,/^\[/{{{deletion}}}" for deletion in deletions]
+    lock, file = (path.format(guest.vmid) for path in _FILES[guest.kind])
+    arguments = (word for script in scripts for word in ("-e", script))
+    return shlex.join(["flock", lock, "sed", "-i", *arguments, file])

@@ -4,10 +4,12 @@ A guest with such a VMID would inherit the old backups, and the retention would 
 """
 
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.creation import vmid_owner
 from qlop.guests.existence import last_seen
+from qlop.guests.ownership import ownership
+from qlop.guests.removal import waiting_for_deletion
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.ids import StorageId, VmId
+from qlop.model.observed.state import ObservedGuest
 from qlop.model.observed.vmid_uses import NOT_READ, VmidUses
 from qlop.model.plan.questions import Questions
 from qlop.model.verdict import Held, Hold
@@ -91,7 +93,7 @@ def _declared(builder: PlanBuilder, want: DesiredGuest, vmid: VmId, uses: VmidUs
     """
     other = builder.source.observed.guests.get(vmid)
     if other is not None or not builder.is_free(vmid):
-        user = vmid_owner.owner_text(builder, other) if other else "a guest that is being created"
+        user = owner_text(builder, other) if other else "a guest that is being created"
         return Held(
             reason=Hold.NOT_OURS,
             message=f"VMID {vmid} is used by {user}.",
@@ -117,3 +119,20 @@ def _belonged_to(builder: PlanBuilder, want: DesiredGuest, vmid: VmId) -> bool:
     return (vanished is not None and vanished.guest.vmid == vmid) or (
         reserved is not None and reserved.vmid == vmid
     )
+
+
+# Describe the guest that has a VMID: its type, node and owner.
+
+
+def owner_text(builder: PlanBuilder, guest: ObservedGuest) -> str:
+    """Return a guest with its owner, such as ``VM shop on pve1, which qlop does not manage``."""
+    kind = guest.kind.noun
+    kind += " template" if guest.template else ""
+    described = f"{kind} {guest.name or '(unnamed)'} on {guest.node}"
+    replica = ownership.replicas(builder.ownership).get(guest.vmid)
+    if replica is None:
+        return f"{described}, which qlop does not manage"
+    if replica in builder.wanted:
+        return f"{described}, which qlop manages as {builder.wanted[replica].name}"
+    name = waiting_for_deletion.last_known_name(builder, guest, replica)
+    return f"{described}, which qlop manages as {name} (removed from the manifests)"

@@ -9,7 +9,7 @@ from qlop.guests.creation import (
     choose_vmid,
     creation_actions,
     first_boot,
-    restored_content,
+    restored_options,
     source_images,
 )
 from qlop.guests.existence import (
@@ -125,7 +125,7 @@ def _backup_hold(builder: PlanBuilder, want: DesiredGuest) -> Held | None:
     """Return why a guest can't be created from a backup, None if it can, or has another source."""
     if not isinstance(want.source, BackupSource):
         return None
-    content = restored_content.content_of(builder, want.source.volume)
+    content = restored_options.content_of(builder, want.source.volume)
     if isinstance(content, Held) or content.kind is want.kind:
         return content if isinstance(content, Held) else None
     return Held(

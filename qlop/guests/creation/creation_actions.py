@@ -8,17 +8,17 @@ from qlop.guests.builder.capacity import THIN_PLUGINS, Capacity, queue_of, stora
 from qlop.guests.builder.proposal import Proposal, on_vmid
 from qlop.guests.config import (
     clone_check,
+    combinations,
     config_actions,
     config_diff,
     disk_growth,
     drives,
-    new_guest,
     node_check,
     password,
     root_only,
 )
 from qlop.guests.creation import restored_disks, restored_options, root_restore
-from qlop.guests.ownership import first_boot_mark
+from qlop.guests.ownership import marks
 from qlop.guests.placement import choose_node, find_template
 from qlop.model.action.action import CloneGuest, CreateGuest, Creation, RestoreGuest, StartGuest
 from qlop.model.desired.source_name import source_name
@@ -37,10 +37,10 @@ from qlop.model.desired.state import (
     user_data_of,
 )
 from qlop.model.guest.device import CLOUD_INIT_VOLUME, new_disk_text, nic_text
-from qlop.model.guest.guest import GuestKind, Power
+from qlop.model.guest.guest import GuestKind, OptionValue, Power
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.lineage import Line
-from qlop.model.guest.option import render
+from qlop.model.guest.option import base_of, merged, render
 from qlop.model.guest.owner_mark import (
     OPEN_HARDWARE_ID,
     OwnerMark,
@@ -48,6 +48,7 @@ from qlop.model.guest.owner_mark import (
     derived_uuid,
     signed_description,
 )
+from qlop.model.guest.source_file import CLOUD_CPU, CLOUD_HARDWARE
 from qlop.model.ids import ClusterName, NodeName, StorageId, VmId
 from qlop.model.observed.state import GuestConfig, Observed, ObservedGuest
 from qlop.model.plan.plan import ProposedAction
@@ -96,7 +97,7 @@ def propose_creation(request: CreationRequest, node: NodeName) -> Proposal:
 
 def refusal(request: CreationRequest, node: NodeName) -> choose_node.Refusal:
     """Return why the guest can't be created on ``node``, None if it can."""
-    guest = new_guest.with_cloud_hardware(request.guest)
+    guest = with_cloud_hardware(request.guest)
     if isinstance(guest.source, CloneSource):
         found = find_template.find(guest, guest.source, node, request.observed, request.templates)
         if isinstance(found, str):
@@ -207,7 +208,7 @@ def _login(request: CreationRequest) -> str:
     """Return which password the guest has. To write that of a backup would run cloud-init again."""
     source = request.guest.source
     if user_data_of(source):
-        return first_boot_mark.STAGE
+        return marks.STAGE
     if not isinstance(source, BackupSource):
         return request.guest.create_options.get(ROOT_PASSWORD, "")
     mark = _restored(request, source).content.config.mark
@@ -338,7 +339,7 @@ def _with_following(
 
 
 def _create_params(request: CreationRequest) -> Mapping[str, str]:
-    guest = new_guest.completed_options(request.guest)
+    guest = completed_options(request.guest)
     params = {key: render(guest.kind, key, value) for key, value in guest.options.items()}
     params.update(guest.create_options)
     params["description"] = _description(request)
@@ -423,3 +424,45 @@ def _bytes_needed(request: CreationRequest, node: NodeName) -> Mapping[StorageId
         is_empty = is_thin or disk.volume == CLOUD_INIT_VOLUME
         needed[disk.storage] += 0 if is_empty else (disk.size_bytes or 0)
     return needed
+
+
+# Complete the options of a guest that PVE creates without a template.
+
+_BUSES = ("ide", "scsi", "virtio", "sata")
+"""PVE boots from the first disk in this order (``get_default_bootdevices``, PVE/QemuServer.pm)."""
+
+
+def with_cloud_hardware(want: DesiredGuest) -> DesiredGuest:
+    """Return a VM from an image by URL with the hardware of a template, where it declares none."""
+    if not isinstance(want.source, ImageSource) or want.source.image is None:
+        return want
+    is_windows = drives.is_windows(want.options.get("ostype"))  # It has no driver for VirtIO.
+    options: dict[str, OptionValue] = {**({} if is_windows else CLOUD_HARDWARE), **want.options}
+    cpu = options.get("cpu", {})
+    if not isinstance(cpu, str) and options.get("arch") != "aarch64":
+        options["cpu"] = {"cputype": CLOUD_CPU, **cpu}
+    return replace(want, options=options)
+
+
+def completed_options(want: DesiredGuest) -> DesiredGuest:
+    """Return the guest without empty options, and with its cloud-init slot and boot order."""
+    options: dict[str, OptionValue] = {
+        key: found
+        for key, value in with_cloud_hardware(want).options.items()
+        if (found := value if isinstance(value, str) else merged(want.kind, key, value, {}))
+    }
+    if want.kind is GuestKind.CONTAINER and any(disk.existing_volume for disk in want.disks):
+        # PVE would mount the volume and unpack the archive into it. So it is attached afterwards,
+        # which PVE refuses for a protected container.
+        options.pop("protection", None)
+        want = replace(want, disks=tuple(disk for disk in want.disks if not disk.existing_volume))
+    image = drives.image_disk(want)
+    if image is not None and not combinations.boot_order(options):
+        slots = [disk.slot for disk in want.disks if disk.volume is None]
+        first = min(
+            (slot for slot in slots if base_of(slot) in _BUSES),
+            key=lambda slot: (_BUSES.index(base_of(slot)), len(slot), slot),
+        )
+        if first != image.slot:
+            options["boot"] = {"order": image.slot}
+    return drives.with_cloud_init_slot(replace(want, options=options), None)

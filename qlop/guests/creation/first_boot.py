@@ -13,13 +13,12 @@ from itertools import takewhile
 from qlop.guests.builder.plan_builder import CONSOLES, PlanBuilder
 from qlop.guests.builder.proposal import Proposal, on_guest, precondition_of, relying_on
 from qlop.guests.config import config_diff, drives
-from qlop.guests.creation import source_images, user_data_cd
+from qlop.guests.creation import cloud_init_cd, source_images
 from qlop.guests.existence.interrupted_creation import never_started
-from qlop.guests.ownership.first_boot_mark import cd_slot, is_pending
-from qlop.guests.ownership.marks import config_of, mark_of
+from qlop.guests.ownership.marks import cd_slot, config_of, is_pending, mark_of
 from qlop.model.action.action import ConfigureGuest, StartGuest
+from qlop.model.desired.source_name import with_user_data
 from qlop.model.desired.state import DesiredGuest, DesiredNic, user_data_of
-from qlop.model.desired.user_data_name import with_user_data
 from qlop.model.guest.device import CLOUD_INIT_VOLUME, nic_text
 from qlop.model.guest.guest import Power
 from qlop.model.guest.guest_run import RunPlace
@@ -118,7 +117,7 @@ def _insert(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> P
         for slot, nic in sorted(have.nics.items())
     }
     nics = tuple(DesiredNic(slot=slot, mac=mac, properties={}) for slot, mac in macs.items())
-    cd = user_data_cd.user_data_cd(replace(want, options=have.options, nics=nics), text)
+    cd = cloud_init_cd.user_data_cd(replace(want, options=have.options, nics=nics), text)
     volume = source_images.volume_of(builder, cd)
     inserted = have.disks[cd_slot(have)].volume if cd_slot(have) else ""
     if inserted not in {"", volume} and not never_started(builder, want, guest):

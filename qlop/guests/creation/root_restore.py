@@ -8,7 +8,7 @@ those that a token can't write: ``args``, hook scripts, serial ports, ``devN`` a
 
 from collections.abc import Callable, Iterator, Mapping
 
-from qlop.guests.config.root_command import command_line
+from qlop.guests.config.root_only import command_line
 from qlop.guests.creation import restored_disks
 from qlop.guests.creation.restored_options import RestoredGuest
 from qlop.model.action.action import RestoreGuest, Verb
@@ -19,8 +19,8 @@ from qlop.model.guest.device import disk_text
 from qlop.model.guest.guest import Disk, GuestKind
 from qlop.model.guest.option import base_of
 from qlop.model.guest.owner_mark import OwnerMark, mark_text, parse_mark
+from qlop.model.observed.account import TokenRights
 from qlop.model.observed.state import BackupContent, Observed
-from qlop.model.observed.token_rights import TokenRights
 from qlop.model.verdict import Held, Hold
 
 ReadRights = Callable[[], TokenRights | None]

@@ -13,7 +13,7 @@ from qlop.guests.ownership import ownership
 from qlop.model.action.action import Verb
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import CREATION_LOCKS, GuestKind, Power
-from qlop.model.history.interrupted_creation import InterruptedCreation
+from qlop.model.history.records import InterruptedCreation
 from qlop.model.ids import ReplicaId
 from qlop.model.local_time import utc_seconds_text
 from qlop.model.observed.state import GuestConfig, ObservedGuest

@@ -9,8 +9,9 @@ from dataclasses import replace
 
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import removed_guest_name
+from qlop.guests.changes.power import ha_id
 from qlop.guests.data.disk_data import DiskData
-from qlop.guests.existence import known_sources, last_duties, passed_checks
+from qlop.guests.existence import known_sources, passed_checks
 from qlop.guests.ownership import ha, ownership
 from qlop.guests.ownership.lineage import Generations
 from qlop.guests.ownership.marks import mark_of
@@ -19,7 +20,7 @@ from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Power
 from qlop.model.guest.owner_mark import OPEN_HARDWARE_ID
 from qlop.model.history.records import GuestsSeen
-from qlop.model.ids import ReplicaId, VmId
+from qlop.model.ids import NodeName, ReplicaId, VmId
 from qlop.model.observed.ha_objects import resource_of
 from qlop.model.observed.last_known import Deletion, KnownDisks, KnownGuest, VanishedGuest
 from qlop.model.observed.state import ObservedGuest, ObservedTask
@@ -195,8 +196,8 @@ def _known(
         generation=generation,
         line=mark_of(guest).line if replica is not None else (),
         is_in_ha=replica is not None and _is_in_other_ha(builder, guest, replica),
-        ha_rules=last_duties.ha_rules(builder, guest, replica) if replica else (),
-        replications=last_duties.replications(builder, guest, replica) if replica else (),
+        ha_rules=ha_rules(builder, guest, replica) if replica else (),
+        replications=replications(builder, guest, replica) if replica else (),
         disks=disks,
     )
 
@@ -229,3 +230,45 @@ def _was_in_ha(builder: PlanBuilder, replica: ReplicaId) -> bool:
     known = builder.source.history.last_known.values()
     is_restored = replica in builder.orders.restores
     return is_restored and any(one.replica == replica and one.is_in_ha for one in known)
+
+
+# Remember the HA rules and the replication jobs of a guest. PVE purges them with the guest.
+
+
+def ha_rules(builder: PlanBuilder, guest: ObservedGuest, replica: ReplicaId) -> tuple[str, ...]:
+    """Return the names of the HA rules to remember for a guest."""
+    rules = builder.source.observed.node_limits.rules
+    found = {rule.name for rule in rules or () if ha_id(guest) in rule.resources}
+    before = _still_valid(builder, guest, replica, is_read=rules is not None)
+    return tuple(sorted(found.union(before.ha_rules if before else ())))
+
+
+def replications(
+    builder: PlanBuilder, guest: ObservedGuest, replica: ReplicaId
+) -> tuple[tuple[NodeName, str], ...]:
+    """Return the targets and schedules of the replication jobs to remember for a guest."""
+    listed = builder.source.observed.replication
+    jobs = listed.value.get(guest.vmid, ()) if isinstance(listed, Known) else ()
+    before = _still_valid(builder, guest, replica, is_read=isinstance(listed, Known))
+    found = dict(before.replications if before else ())
+    own = ha.own_jobs(builder)
+    found |= {job.target: job.schedule for job in jobs if job.is_enabled}
+    found = {
+        target: when
+        for target, when in found.items()
+        if all(job.target != target or job.id not in own for job in jobs)
+    }
+    return tuple(sorted(found.items()))
+
+
+def _still_valid(
+    builder: PlanBuilder, guest: ObservedGuest, replica: ReplicaId, *, is_read: bool
+) -> KnownGuest | None:
+    """Return the entry in the journal, unless the observation replaces it.
+
+    A guest that does not run may be purged right now. A restored one does not have its jobs yet.
+    """
+    is_current = is_read and guest.power is Power.RUNNING
+    if is_current and replica not in builder.orders.restores:
+        return None
+    return builder.source.history.last_known.get(guest.vmid)

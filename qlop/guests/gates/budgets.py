@@ -10,7 +10,7 @@ from qlop.guests.ownership.marks import mark_of
 from qlop.guests.preconditions.readiness import is_coming_up, is_down, is_uncertain
 from qlop.model.action.action import MarkForReplacement, Verb
 from qlop.model.action.traits import TRAITS, Downtime, takes_down
-from qlop.model.desired.rollout import ReplacementOrder
+from qlop.model.desired.change_policy import ReplacementOrder
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Power
 from qlop.model.ids import GuestName, NodeName, ServiceName

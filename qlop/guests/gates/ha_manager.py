@@ -14,7 +14,7 @@ from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.changes import power
 from qlop.guests.config.config_diff import change_of
 from qlop.guests.ownership import ha
-from qlop.guests.preconditions import ha_state
+from qlop.guests.preconditions import availability
 from qlop.model.action.action import (
     EditObject,
     MigrateGuest,
@@ -43,7 +43,7 @@ def hold_stuck(builder: PlanBuilder) -> None:
     for subject, chain in list(builder.actions.items()):
         for planned in chain:
             guest = guests.get(planned.action.vmid)
-            held = ha_state.stuck_hold(builder, guest) if guest is not None else None
+            held = availability.stuck_hold(builder, guest) if guest is not None else None
             if held and _needs_manager(planned):
                 builder.hold_from(subject, planned.id, held)
                 break

@@ -17,14 +17,15 @@ from qlop.guests.ownership.ownership import Ownership
 from qlop.model import guest_addresses
 from qlop.model.active_orders import Orders
 from qlop.model.desired.state import DesiredGuest
-from qlop.model.guest.damaged_mark import DamagedMark, parse_damaged_mark
 from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.owner_mark import (
     OPEN_HARDWARE_ID,
     OWN_TAG,
+    DamagedMark,
     derived_mac,
     derived_uuid,
     is_ours,
+    parse_damaged_mark,
 )
 from qlop.model.ids import ClusterName, ReplicaId, VmId
 from qlop.model.observed.last_known import AddressClaim, KnownGuest

@@ -4,7 +4,8 @@ from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.changes import power
 from qlop.guests.ownership.marks import config_of
 from qlop.guests.ownership.ownership import needs_hardware_id
-from qlop.guests.preconditions import ha_state, locked, node_tasks
+from qlop.guests.preconditions import locked, node_tasks
+from qlop.model.guest.guest import Power
 from qlop.model.ids import GuestName
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.outage import offline_remedy
@@ -18,7 +19,7 @@ def hold(builder: PlanBuilder, name: GuestName, guest: ObservedGuest) -> Held | 
         return (
             locked.hold(builder, name, guest)
             or node_tasks.hold(builder, guest)
-            or ha_state.ha_busy_hold(builder, guest)
+            or ha_busy_hold(builder, guest)
         )
     return Held(
         reason=Hold.NODE_OFFLINE,
@@ -39,3 +40,54 @@ def new_clone_hold(builder: PlanBuilder, guest: ObservedGuest, who: str) -> Held
     builder.replan_at(builder.source.now)
     message = f"{who} is new, and PVE does not report its state yet."
     return Held(reason=Hold.POWER_UNKNOWN, message=message, remedy="No action needed.")
+
+
+# Do not change a guest while PVE HA works on it, or has given it up.
+#
+# This applies to the HA resources that qlop manages. The states are those of ``PVE/HA/Manager.pm``.
+
+_RESTING = frozenset({"started", "stopped", "disabled", "error", "freeze"})
+
+_WORK = {
+    "started": "starting",
+    "request_start": "starting",
+    "request_start_balance": "starting",
+    "request_stop": "stopping",
+    "migrate": "moving",
+    "relocate": "moving",
+    "fence": "recovering",
+    "recovery": "recovering",
+}
+
+
+def ha_busy_hold(builder: PlanBuilder, guest: ObservedGuest) -> Held | None:
+    """Return the hold while PVE HA starts, stops, moves or recovers a guest."""
+    state = guest.ha_state
+    is_restarted = state == "started" and guest.power is Power.STOPPED
+    if (state in _RESTING and not is_restarted) or not power.is_in_own_ha(builder, guest):
+        return None
+    return Held(
+        reason=Hold.TASK_RUNNING,
+        message=f"PVE HA is {_WORK.get(state, 'changing')} the guest. `ha-manager status` shows"
+        " the progress.",
+    )
+
+
+def stuck_hold(builder: PlanBuilder, guest: ObservedGuest) -> Held | None:
+    """Return the hold of a start, restart, shutdown or move that PVE HA would not carry out."""
+    if guest.ha_state not in {"error", "freeze"} or not power.is_in_own_ha(builder, guest):
+        return None
+    if guest.ha_state == "freeze":
+        return Held(
+            reason=Hold.LOCKED,
+            message="PVE HA has frozen the guest. Its node restarts or is updated, or HA is"
+            " disarmed.",
+            remedy="qlop continues when `ha-manager status` no longer shows freeze.",
+        )
+    return Held(
+        reason=Hold.LOCKED,
+        message="PVE HA could not start or stop the guest, and has given up (state: error).",
+        remedy="Find the cause in the failed tasks of the guest, and correct it. Then run on a"
+        f" node: `ha-manager set {power.ha_id(guest)} --state disabled`. This stops the guest, and"
+        " qlop continues.",
+    )

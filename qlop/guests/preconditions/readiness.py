@@ -3,7 +3,7 @@
 from datetime import datetime
 
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.ownership import first_boot_mark
+from qlop.guests.ownership import marks
 from qlop.guests.ownership.marks import config_of
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Power
@@ -26,7 +26,7 @@ def condition_of(builder: PlanBuilder, want: DesiredGuest) -> tuple[Condition, s
         return Condition.UNKNOWN, "it is unknown whether the guest is running"
     if guest.power is not Power.RUNNING:
         return Condition.UNHEALTHY, f"the guest is {guest.power.value}"
-    if first_boot_mark.is_pending(config_of(guest)):
+    if marks.is_pending(config_of(guest)):
         return Condition.UNKNOWN, "the guest is new, and its user data has not succeeded yet"
     if not builder.source.desired.services[want.service].checks:
         return Condition.HEALTHY, ""

@@ -10,8 +10,7 @@ from qlop.model.desired.state import DesiredGuest
 from qlop.model.ids import GuestName, ServiceName
 from qlop.model.local_time import utc_text
 from qlop.model.observed.state import ObservedGuest
-from qlop.model.order_head import Head
-from qlop.model.orders import Freeze, Revoke, Suspend
+from qlop.model.orders import Freeze, Head, Revoke, Suspend
 from qlop.model.plan.plan import PlannedAction
 from qlop.model.verdict import Held, Hold
 

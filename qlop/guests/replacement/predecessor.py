@@ -15,7 +15,7 @@ from qlop.guests.ownership.ownership import previous
 from qlop.guests.preconditions.readiness import readiness_of
 from qlop.guests.replacement import approved_time, blockers, handover
 from qlop.model.action.action import ResumeGuest, StartGuest
-from qlop.model.desired.rollout import ReplacementOrder, RollbackMode
+from qlop.model.desired.change_policy import ReplacementOrder, RollbackMode
 from qlop.model.desired.source_name import (
     has_version,
     is_restored,

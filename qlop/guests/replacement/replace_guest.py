@@ -42,8 +42,12 @@ from qlop.guests.replacement.replacement_reason import ReplacementReason
 from qlop.guests.rollback import bad_revision
 from qlop.model.action.action import ReassignDisk, StartGuest
 from qlop.model.action.action_id import action_id
-from qlop.model.desired.change_policy import REPLACE, UNUSED_GUEST_POLICY, ChangeMode
-from qlop.model.desired.rollout import ReplacementOrder
+from qlop.model.desired.change_policy import (
+    REPLACE,
+    UNUSED_GUEST_POLICY,
+    ChangeMode,
+    ReplacementOrder,
+)
 from qlop.model.desired.source_name import has_version, source_name, source_text
 from qlop.model.desired.state import BackupSource, DesiredGuest
 from qlop.model.guest.guest import Power

@@ -9,7 +9,7 @@ from dataclasses import replace
 
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal
-from qlop.guests.creation import creation_actions, restored_content, vmid_owner
+from qlop.guests.creation import choose_vmid, creation_actions, restored_options
 from qlop.guests.existence import interrupted_creation, last_seen, own_backups, possible_duplicate
 from qlop.guests.ownership import ownership
 from qlop.guests.placement import choose_node
@@ -77,7 +77,7 @@ def after_failure(builder: PlanBuilder, want: DesiredGuest, order: Restore) -> s
 def _restore(
     builder: PlanBuilder, want: DesiredGuest, order: Restore, known: KnownGuest
 ) -> Proposal:
-    content = restored_content.content_of(builder, order.volume)
+    content = restored_options.content_of(builder, order.volume)
     if isinstance(content, Held):
         return Proposal(held=content)
     held = _vmid_hold(builder, want, known) or _existence_hold(builder, want)
@@ -91,7 +91,7 @@ def _restore(
         identity=Identity.SAME,
         build=""
         if isinstance(want.source, ExistingSource)
-        else restored_content.kept_build(want, content),
+        else restored_options.kept_build(want, content),
     )
     found = builder.ownership.generations.get(want.replica)
     line = found.line if found is not None else ()
@@ -148,7 +148,7 @@ def _vmid_hold(builder: PlanBuilder, want: DesiredGuest, known: KnownGuest) -> H
     return possible_duplicate.hold(builder, want) or Held(
         reason=Hold.NOT_OURS,
         message=f"{want.name} can't be restored: its VMID {known.vmid} is used by"
-        f" {vmid_owner.owner_text(builder, other)}.",
+        f" {choose_vmid.owner_text(builder, other)}.",
         remedy=f"Delete or renumber guest {known.vmid}. qlop then restores {want.name}.",
     )
 

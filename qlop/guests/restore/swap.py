@@ -7,7 +7,7 @@ is restored, the old one is stopped and kept, and the new one starts.
 from dataclasses import replace
 
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.creation import restored_content
+from qlop.guests.creation import restored_options
 from qlop.guests.ownership.marks import config_of, mark_of
 from qlop.model.desired.change_policy import REPLACE, ChangeMode
 from qlop.model.desired.state import BackupSource, DesiredGuest, Identity
@@ -29,12 +29,12 @@ def with_ordered_backup(
     found = config_of(guest).hardware_id, mark_of(guest).generation
     if found != (order.hardware_id, order.generation):
         return want
-    content = restored_content.content_of(builder, order.volume)
+    content = restored_options.content_of(builder, order.volume)
     source = BackupSource(
         volume=order.volume,
         storage=StorageId(order.storage) if order.storage else None,
         identity=Identity.SUCCESSOR,
-        build=restored_content.kept_build(want, content),
+        build=restored_options.kept_build(want, content),
         replaces=guest.vmid,
     )
     policy = want.change_policy

@@ -15,16 +15,17 @@ from qlop.guests.data.disk_data import DiskData
 from qlop.guests.existence import missing_guest
 from qlop.guests.gates import failing_start
 from qlop.guests.ownership.marks import config_of, mark_of
+from qlop.guests.ownership.ownership import previous
 from qlop.guests.preconditions import availability
 from qlop.guests.replacement import blockers, cancellation, handover
-from qlop.model.desired.source_name import guest_name
+from qlop.model.desired.source_name import guest_name, is_restored
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Power
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.lineage import Turn
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.orders import UndoRestore
-from qlop.model.verdict import Hold
+from qlop.model.verdict import Held, Hold
 
 
 def plan_returns(builder: PlanBuilder, missing: Iterable[DesiredGuest]) -> list[DesiredGuest]:
@@ -89,3 +90,24 @@ def plan_undo(
     end = handover.end_turn(builder, want, guest, turn, unchanged_guest(previous, None))
     end = replace(end, prepares=False)
     return Proposal(steps=(*(replace(step, reason=reason) for step in shutdown.steps), end))
+
+
+# Name the way back for a restored guest that has replaced another one, and does not start.
+
+
+def recommend_undo(builder: PlanBuilder) -> None:
+    """Add ``qlop restore --undo`` to the hold of each such guest."""
+    for replica in sorted(builder.ownership.predecessors):
+        want, guest = builder.wanted.get(replica), builder.ownership.owned.get(replica)
+        old = previous(builder.ownership, replica)
+        if want is None or guest is None or old is None:
+            continue
+        held = builder.verdicts[want.name].verdict
+        is_down = want.power is Power.RUNNING and guest.power is Power.STOPPED
+        is_swapped = is_restored(mark_of(old).next_build)
+        if is_down and is_swapped and isinstance(held, Held) and held.reason is Hold.BACKOFF:
+            remedy = (
+                f"{held.remedy} To return to guest {old.vmid}, with its data from before the swap:"
+                f" `qlop restore {want.name} --undo`."
+            )
+            builder.reword_hold(want.name, replace(held, remedy=remedy))

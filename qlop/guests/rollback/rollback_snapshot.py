@@ -1,18 +1,21 @@
 """Take the snapshot before a risky change, and delete it afterwards."""
 
 from dataclasses import replace
-from datetime import timedelta
+from datetime import datetime, timedelta
 
+from qlop.guests.builder.capacity import storage_on
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.changes import snapshot_support, snapshots
-from qlop.guests.rollback import replication_base, tpm_snapshot
-from qlop.model.desired.rollout import RollbackMode
+from qlop.model.action.action import Verb
+from qlop.model.action.action_id import subject_and_verb
+from qlop.model.desired.change_policy import RollbackMode
 from qlop.model.desired.state import DesiredGuest
-from qlop.model.guest.guest import GuestKind
+from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.impact import Impact
 from qlop.model.history.trial import Trial, TrialRole
 from qlop.model.observed.state import GuestConfig, ObservedGuest, ObservedSnapshot
 from qlop.model.plan.plan import ProposedAction
+from qlop.model.plan.questions import Questions
 from qlop.model.reading import Known
 from qlop.model.text import sentence
 from qlop.model.verdict import Held, Hold
@@ -49,9 +52,9 @@ def prepare(
         return _no_snapshot(f"a snapshot {name} exists that qlop did not create")
     if earlier is not None and _is_usable(builder, want, earlier):
         return ()
-    if kept := replication_base.needed_by_replication(builder, want, guest).get(name):
+    if kept := needed_by_replication(builder, want, guest).get(name):
         return _no_snapshot(f"its name is in use: {kept}", "Repair the replication of the guest.")
-    if kept := tpm_snapshot.undeletable_with_tpm(builder, want, guest, have).get(name):
+    if kept := undeletable_with_tpm(builder, want, guest, have).get(name):
         remedy = f"Take a newer snapshot on {guest.node}: `qm snapshot {guest.vmid} newer`."
         return _no_snapshot(f"its name is in use: {kept}", remedy)
     why = snapshot_support.refusal(
@@ -114,8 +117,8 @@ def cleanup(
         return ()
     if not isinstance(guest.snapshots, Known):
         return ()
-    names -= replication_base.needed_by_replication(builder, want, guest).keys()
-    names -= tpm_snapshot.undeletable_with_tpm(builder, want, guest, have).keys()
+    names -= needed_by_replication(builder, want, guest).keys()
+    names -= undeletable_with_tpm(builder, want, guest, have).keys()
     return tuple(
         _deletion(want, guest, have, snapshot, "the change is complete")
         for snapshot in guest.snapshots.value
@@ -129,9 +132,9 @@ def note(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, have: G
     A person can then act before the next change waits for a snapshot.
     """
     rollback = builder.source.desired.services[want.service].rollback
-    notes = [*replication_base.needed_by_replication(builder, want, guest).values()]
+    notes = [*needed_by_replication(builder, want, guest).values()]
     leftovers = builder.source.history.leftovers.get(want.replica, frozenset())
-    stuck = tpm_snapshot.undeletable_with_tpm(builder, want, guest, have)
+    stuck = undeletable_with_tpm(builder, want, guest, have)
     notes += [why for name, why in stuck.items() if name in leftovers]
     if rollback.mode is RollbackMode.NONE or not isinstance(guest.snapshots, Known):
         return "; ".join(notes)
@@ -161,4 +164,85 @@ def _no_snapshot(
             f"The change has to wait: it needs a snapshot first, which is not possible now: {why}"
         ),
         remedy=remedy,
+    )
+
+
+# Keep the snapshot that PVE can't delete while the VM runs.
+#
+# This is the newest snapshot of a VM whose TPM state is a chain of qcow2 volumes
+# (``assert_tpm_snapshot_delete_possible`` in PVE/API2/Qemu.pm). On LVM, qcow2 is always a chain. For
+# other storages it is an option that qlop does not read, so the first refusal shows it.
+
+
+def undeletable_with_tpm(
+    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, have: GuestConfig
+) -> dict[str, str]:
+    """Return this snapshot with the reason, if qlop has taken it."""
+    tpm = have.disks.get("tpmstate0")
+    if tpm is None or tpm.storage is None or not tpm.volume.endswith(".qcow2"):
+        return {}
+    listed = guest.snapshots.value if isinstance(guest.snapshots, Known) else ()
+    newest = max(listed, key=lambda one: one.taken_at or builder.source.now, default=None)
+    if guest.power is Power.STOPPED or newest is None or not newest.ours:
+        return {}
+    storage = storage_on(builder.source.observed, tpm.storage, guest.node)
+    was_refused = any(
+        subject_and_verb(action) == (want.name, Verb.DELETE_SNAPSHOT.value)
+        and f"top-most snapshot of TPM state '{tpm.volume}'" in failure.message
+        for action, failure in builder.source.history.failures.items()
+    )
+    if not was_refused and (storage is None or storage.plugin != "lvm"):
+        return {}
+    return {
+        newest.name: f"snapshot {newest.name} is kept until the VM is stopped or has a newer"
+        f" snapshot, because its TPM state is a volume chain on {tpm.storage}"
+    }
+
+
+# Keep the snapshot of a rollback until the replication of the guest works without it.
+#
+# A rollback deletes the newer snapshots of replication jobs. The next run of each job then begins at
+# the snapshot of the rollback. Without it, the job fails until a person deletes the replica
+# (``find_common_replication_snapshot`` in PVE/Replication.pm).
+
+
+def needed_by_replication(
+    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest
+) -> dict[str, str]:
+    """Return the snapshots of trials that replication may still need, each with the reason."""
+    names = builder.source.history.leftovers.get(want.replica)
+    at = _rolled_back_at(builder, want) if names else None
+    if not names or at is None or not isinstance(guest.snapshots, Known):
+        return {}
+    older = [
+        snapshot.name
+        for snapshot in guest.snapshots.value
+        if snapshot.name in names and (snapshot.taken_at is None or snapshot.taken_at <= at)
+    ]
+    why = _awaited(builder, guest, at) if older else ""
+    return {name: f"snapshot {name} is kept until {why}" for name in older if why}
+
+
+def _rolled_back_at(builder: PlanBuilder, want: DesiredGuest) -> datetime | None:
+    """Return when qlop last rolled back the disks of a guest, by the clock of the cluster."""
+    source = builder.source
+    ends = (
+        done.at + source.cluster_ahead
+        for action, done in source.history.repetitions.items()
+        if subject_and_verb(action) == (want.name, Verb.ROLLBACK.value)
+    )
+    return max(ends, default=None)
+
+
+def _awaited(builder: PlanBuilder, guest: ObservedGuest, since: datetime) -> str:
+    """Return what must happen before the snapshot may go; empty text if nothing."""
+    builder.ask(Questions(replication=True))
+    found = builder.source.observed.replication
+    if not isinstance(found, Known):
+        return "qlop can read the replication jobs" + (f" ({found.reason})" if found else "")
+    return " and ".join(
+        f"replication job {job.id} to {job.target} has succeeded again"
+        + ("" if job.is_enabled else f" (it is disabled: `pvesr enable {job.id}`)")
+        for job in found.value.get(guest.vmid, ())
+        if not job.is_being_removed and (job.synced_at is None or job.synced_at < since)
     )

@@ -13,13 +13,13 @@ from datetime import timedelta
 
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal
-from qlop.guests.config import config_diff, previous_values
+from qlop.guests.config import config_actions, config_diff
 from qlop.guests.gates.rollout import is_visible
 from qlop.guests.preconditions.readiness import condition_of
 from qlop.guests.rollback import bad_revision, rollback_snapshot, undo
 from qlop.model.action.action import ConfigureGuest
 from qlop.model.action.traits import takes_down
-from qlop.model.desired.rollout import RollbackMode
+from qlop.model.desired.change_policy import RollbackMode
 from qlop.model.desired.state import DesiredGuest, DesiredService
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition
@@ -220,7 +220,7 @@ def _with_previous_values(
     found: list[ProposedAction] = []
     for step in steps:
         if isinstance(step.action, ConfigureGuest):
-            before = dict(previous_values.values_before(step.action, have, before))
+            before = dict(config_actions.values_before(step.action, have, before))
             found.append(replace(step, before=before, role=TrialRole.WRITE))
         else:
             found.append(step)

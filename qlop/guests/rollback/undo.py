@@ -5,7 +5,7 @@ from dataclasses import replace
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal, on_guest, precondition_of
 from qlop.guests.changes import power
-from qlop.guests.config import previous_values
+from qlop.guests.config import config_actions
 from qlop.guests.ownership.marks import config_of
 from qlop.model.action.action import (
     ConfigureGuest,
@@ -89,7 +89,7 @@ def _configure(
     want: DesiredGuest, guest: ObservedGuest, have: GuestConfig, trial: Trial
 ) -> tuple[ProposedAction, ...]:
     """Return the write that restores the options which still differ."""
-    options = previous_values.differing(want.kind, trial.before, have)
+    options = config_actions.differing(want.kind, trial.before, have)
     if not options:
         return ()
     expects = {EXPECTS_DIGEST: have.digest}
@@ -105,7 +105,7 @@ def _configure(
     changes = tuple(
         Change(
             field=key,
-            old=previous_values.value_of(want.kind, key, have),
+            old=config_actions.value_of(want.kind, key, have),
             new=value,
             impact=Impact.REBOOT,
         )

@@ -1,12 +1,12 @@
 """Check the fields in ``changes``, and the maintenance windows of a service."""
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 
-from qlop.manifest.checks.maintenance_windows import check_windows, names_of
 from qlop.manifest.inherit.resolve import ValueOrigins
-from qlop.manifest.schema import suggestions
+from qlop.manifest.schema import maintenance_windows, suggestions
 from qlop.manifest.schema.documents import ClusterSpec
 from qlop.manifest.schema.service import ServiceSpec
+from qlop.manifest.yaml.positions import Path
 from qlop.model.desired.change_policy import NON_OPTION_FIELDS
 from qlop.model.finding import Finding
 from qlop.model.guest.guest import GuestKind
@@ -102,3 +102,42 @@ def _waiting_for_window(spec: ServiceSpec) -> str:
         **(spec.changes.fields or {}),
     }
     return next((name for name, mode in modes.items() if mode == "window"), "")
+
+
+# Check the windows that a service uses: its own, and those of the cluster that it names.
+
+
+def check_windows(
+    origins: ValueOrigins,
+    parts: Sequence[maintenance_windows.Window],
+    path: Path,
+    cluster: ClusterSpec | None,
+) -> Iterator[Finding]:
+    """Yield the errors in ``parts``, which are at ``path`` in the manifest."""
+    for position, window in enumerate(parts):
+        yield from check_window(origins, window, (*path, position), cluster)
+
+
+def check_window(
+    origins: ValueOrigins,
+    window: maintenance_windows.Window,
+    path: Path,
+    cluster: ClusterSpec | None,
+) -> Iterator[Finding]:
+    """Yield the errors in one window, which is at ``path`` in the manifest."""
+    if maintenance_windows.is_name(window):
+        known = names_of(cluster)
+        if window.name not in known and cluster is not None:
+            otherwise = "policy.windows of the Cluster has the names"
+            hint = suggestions.did_you_mean(str(window.name), known, otherwise)
+            message = f"the cluster has no maintenance window {window.name}"
+            yield origins.error(path, "unknown-window", message, hint)
+    elif (problem := maintenance_windows.problem(window)) is not None:
+        key, message, hint = problem
+        yield origins.error((*path, key), "window", message, hint)
+
+
+def names_of(cluster: ClusterSpec | None) -> set[str]:
+    """Return the names of the windows of the cluster."""
+    policy = cluster.policy if cluster is not None else None
+    return {str(window.name) for window in (policy.windows or () if policy is not None else ())}

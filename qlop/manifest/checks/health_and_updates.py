@@ -7,7 +7,7 @@ from qlop.manifest.inherit.resolve import ValueOrigins
 from qlop.manifest.schema.guest.health_and_updates import Check
 from qlop.manifest.schema.service import ServiceSpec
 from qlop.manifest.yaml.positions import Path
-from qlop.model.desired.rollout import RollbackMode
+from qlop.model.desired.change_policy import RollbackMode
 from qlop.model.finding import Finding
 from qlop.model.guest.health import RunningCheck
 from qlop.model.units import format_span

@@ -8,7 +8,7 @@ from qlop.manifest.convert import secrets
 from qlop.manifest.schema import maintenance_windows
 from qlop.manifest.schema.guest import health_and_updates
 from qlop.manifest.schema.service import ServiceSpec
-from qlop.model.desired.rollout import ReplacementOrder, Rollback, RollbackMode, Update
+from qlop.model.desired.change_policy import ReplacementOrder, Rollback, RollbackMode, Update
 from qlop.model.features.healing import HealingMode, HealingRule, HealingStep, StepKind
 from qlop.model.guest import health
 from qlop.model.guest.health import Check

@@ -1,6 +1,11 @@
 """Find the text of ``cloudInit.userData``."""
 
+import re
 from collections.abc import Mapping
+from contextlib import suppress
+from hashlib import sha256
+
+import yaml
 
 from qlop.manifest.schema.features.templates import TemplateSpec
 from qlop.manifest.schema.guest.user_data import is_path, is_snippet
@@ -33,3 +38,25 @@ def with_text(spec: TemplateSpec, files: Mapping[str, SourceFile]) -> TemplateSp
     if not spec.user_data or not is_path(spec.user_data):
         return spec
     return spec.model_copy(update={"user_data": cleaned(text_of(spec.user_data, files))})
+
+
+# Compute a digest of user data that ignores line ends, trailing spaces and comments.
+
+
+def meaning_of(text: str) -> str:
+    """Return the digest, empty without a text. Comments in files that the text writes do count."""
+    plain = "".join(f"{line.rstrip()}\n" for line in text.strip().split("\n"))
+    head, _, body = plain.partition("\n")
+    if head.startswith("#!"):
+        commands, here, documents = body.partition("<<")
+        body = re.sub(r"(?m)^[ \t]*(#.*)?\n", "", commands) + here + documents
+    elif head.startswith("#cloud-config"):
+        with suppress(yaml.YAMLError):
+            body = repr(
+                [(type(one).__name__, _value(one)) for one in yaml.scan(body, yaml.SafeLoader)]
+            )
+    return sha256(f"{head}\n{body}".encode()).hexdigest()[:16] if text else ""
+
+
+def _value(token: yaml.Token) -> tuple[object, object]:
+    return getattr(token, "value", None), getattr(token, "plain", None)

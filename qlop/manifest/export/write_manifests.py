@@ -5,18 +5,18 @@ unchanged. The new manifests are checked like all others. Values that the checks
 out too, until there are no errors.
 """
 
+import re
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 
-from qlop.manifest.export import inherit, names
-from qlop.manifest.export.remove_refused import label_of, parse_path, part_to_remove
-from qlop.manifest.export.shorten import shorten
+from qlop.manifest.export import inherit
 from qlop.manifest.export.spec import ExportedSpec, export_spec, ordered
 from qlop.manifest.export.text import document_text
 from qlop.manifest.inherit.merge import Base
 from qlop.manifest.inherit.resolve import Resolver
 from qlop.manifest.load import Loaded, load
 from qlop.manifest.schema.validate import Entry
+from qlop.manifest.schema.values.pve_limits import LABEL_LENGTH_MAX, LABEL_PATTERN
 from qlop.manifest.yaml.paths import value_at, without
 from qlop.manifest.yaml.positions import Path, Yaml, path_text
 from qlop.model.desired.manifest_files import SourceTree
@@ -170,7 +170,7 @@ def export(
             skipped.append(Skipped(guest=guest, why="its configuration could not be read"))
             continue
         exported = export_spec(guest, guest.config.value)
-        name, kind = names.name_for(guest, taken), str(exported.spec["type"])
+        name, kind = name_for(guest, taken), str(exported.spec["type"])
         taken |= {name}
         drafts[name] = _Draft(
             name=name,
@@ -272,3 +272,112 @@ def _remove_error(
     del drafts[name]
     at = f" ({path_text(path)})" if path else ""
     skipped.append(Skipped(guest=draft.guest, why=f"{error.message}{at}"))
+
+
+# Choose names for new services: valid in DNS, and unique.
+
+
+def name_for(guest: ObservedGuest, taken: frozenset[str]) -> str:
+    """Return the name of the service for ``guest``, based on the name of the guest.
+
+    If this name is already taken, the VMID is added.
+    """
+    kind = "vm" if guest.kind is GuestKind.VM else "ct"
+    wanted = _label(guest.name) or f"{kind}-{guest.vmid}"
+    if wanted not in taken:
+        return wanted
+    tail = f"-{guest.vmid}"
+    name = f"{wanted[: LABEL_LENGTH_MAX - len(tail)].rstrip('-')}{tail}"
+    while name in taken:
+        name = f"{name[: LABEL_LENGTH_MAX - 2].rstrip('-')}-x"
+    return name
+
+
+def _label(name: str) -> str:
+    found = re.sub(r"[^a-z0-9]+", "-", name.lower()).strip("-")[:LABEL_LENGTH_MAX].rstrip("-")
+    return found if re.fullmatch(LABEL_PATTERN, found) else ""
+
+
+# Shorten a manifest: remove slots and names that are the defaults.
+
+
+def shorten(spec: Mapping[str, Yaml], kind: GuestKind) -> dict[str, Yaml]:
+    """Return a shorter ``spec`` with the same meaning."""
+    found = dict(spec)
+    networks, mounts, agent = (found.get(key) for key in ("networks", "mountPoints", "agent"))
+    if isinstance(networks, list):
+        found["networks"] = [
+            _network(item, position, kind) for position, item in enumerate(networks)
+        ]
+    if isinstance(mounts, list):
+        found["mountPoints"] = [
+            _without(item, {"slot": f"mp{position}"}) for position, item in enumerate(mounts)
+        ]
+    if isinstance(agent, dict) and agent.keys() == {"enabled"}:
+        found["agent"] = agent["enabled"]
+    return found
+
+
+def _network(item: Yaml, position: int, kind: GuestKind) -> Yaml:
+    defaults: dict[str, Yaml] = {"slot": f"net{position}"}
+    if kind is GuestKind.VM:
+        return _without(item, defaults | {"model": "virtio"})
+    return _without(item, defaults | {"name": f"eth{position}"})
+
+
+def _without(item: Yaml, defaults: Mapping[str, Yaml]) -> Yaml:
+    if not isinstance(item, dict):
+        return item
+    return {key: value for key, value in item.items() if defaults.get(key) != value}
+
+
+# Find the smallest part of a manifest to remove if the checks refuse a value.
+
+_STEP = re.compile(r"([^.\[\]]+)|\[(\d+)\]")
+
+_NEEDED: Mapping[tuple[str, str], Path] = {
+    ("networks", "bridge"): ("networks",),
+    ("rng", "source"): ("rng",),
+    ("audio", "device"): ("audio",),
+}
+"""Required keys, with the part to remove instead. qlop removes NICs that are not in ``networks``,
+so the whole list must be removed."""
+
+_INDEPENDENT_ITEMS = frozenset({"disks", "mountPoints", "cdDrives"})
+"""Lists from which single items can be removed. Devices that are not in them stay unchanged."""
+
+
+def parse_path(text: str) -> Path:
+    """Return the path of a text like ``spec.disks[0].size``."""
+    return tuple(int(index) if index else key for key, index in _STEP.findall(text))
+
+
+def part_to_remove(path: Path) -> Path:
+    """Return the path of the smallest part with ``path`` that can be removed."""
+    head, last = str(path[0]), str(path[-1])
+    needed = _NEEDED.get((head, last))
+    if needed is not None:
+        return needed
+    if head in _INDEPENDENT_ITEMS and len(path) >= 2:
+        is_required = last in {"hostPath", "path", "slot", "volume"} or len(path) == 2
+        return path[:2] if is_required else _without_items(path, start=2)
+    if head == "networks" and len(path) > 2:
+        return _without_items(path, start=2)
+    return _without_items(path, start=0)
+
+
+def label_of(spec: Mapping[str, Yaml], path: Path) -> str:
+    """Return ``path`` for people. Items have their slot instead of their position."""
+    items, position = spec.get(str(path[0])), path[1] if len(path) > 1 else None
+    item = items[position] if isinstance(items, list) and isinstance(position, int) else None
+    if isinstance(item, dict) and "slot" in item:
+        return path_text((str(item["slot"]), *path[2:]))
+    return path_text(path)
+
+
+def _without_items(path: Path, *, start: int) -> Path:
+    """Return ``path`` up to its first list, because lists can only be removed as a whole."""
+    for depth, step in enumerate(path):
+        if isinstance(step, int) and depth >= start:
+            return path[:depth]
+    return path

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from qlop.manifest.checks.maintenance_windows import check_windows
+from qlop.manifest.checks.changes import check_windows
 from qlop.manifest.inherit.resolve import ValueOrigins
 from qlop.manifest.schema.documents import ClusterSpec
 from qlop.manifest.schema.guest.health_and_updates import Check, Heal

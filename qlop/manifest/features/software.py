@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping
 from datetime import timedelta
 from hashlib import sha256
 
-from qlop.manifest.checks.maintenance_windows import check_window
+from qlop.manifest.checks.changes import check_window
 from qlop.manifest.convert import secrets
 from qlop.manifest.inherit.resolve import ValueOrigins
 from qlop.manifest.schema import maintenance_windows, suggestions

@@ -10,7 +10,7 @@ from qlop.model.desired.state import DesiredGuest
 from qlop.model.features import survive
 from qlop.model.features.survive import Ha, Replication, Survival
 from qlop.model.finding import Finding
-from qlop.model.guest import node_ties
+from qlop.model.guest import node_device
 from qlop.model.ids import NodeName
 from qlop.model.units import format_span
 
@@ -72,7 +72,7 @@ def check_survive(
     yield from _interval(origins, spec, wanted)
     yield from _nodes(origins, key, wanted, cluster, guests[0])
     disks = {disk.slot: (disk.volume or "", disk.properties) for disk in guests[0].disks}
-    ties = node_ties.ties_of_options(guests[0].options) | node_ties.ties_of_disks(disks)
+    ties = node_device.ties_of_options(guests[0].options) | node_device.ties_of_disks(disks)
     for slot, hint in ties.items() if wanted.ha else ():
         message = f"{slot} exists only on one node, so the guest can't start on another node"
         yield origins.error((key,), _CODE, message, hint)

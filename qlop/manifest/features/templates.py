@@ -8,7 +8,7 @@ from qlop.manifest.checks.user_data import check_text
 from qlop.manifest.convert import user_data
 from qlop.manifest.convert.converted import Converted
 from qlop.manifest.convert.source import Sources, download_of
-from qlop.manifest.convert.user_data_digest import meaning_of
+from qlop.manifest.convert.user_data import meaning_of
 from qlop.manifest.features.images import check_download
 from qlop.manifest.generated.service_files import Site, origins_of
 from qlop.manifest.inherit import merge

@@ -1,10 +1,10 @@
 """The schema of a service, and of the keys that it can inherit."""
 
-from typing import Literal
+from typing import Annotated, Literal
 
 from pydantic import Field
 
-from qlop.manifest.schema.base import OptionsModel, keys
+from qlop.manifest.schema.base import ManifestModel, OptionsModel, keys
 from qlop.manifest.schema.features import backups
 from qlop.manifest.schema.features import files as guest_files
 from qlop.manifest.schema.features.balancer import Publish
@@ -13,10 +13,41 @@ from qlop.manifest.schema.features.load_tests import LoadTest
 from qlop.manifest.schema.features.software import OsUpdates, Provision
 from qlop.manifest.schema.features.survive import Ha, Replication, Survive
 from qlop.manifest.schema.guest import devices, hardware, health_and_updates, lifecycle
-from qlop.manifest.schema.guest.exporters import Exporter
+from qlop.manifest.schema.guest.health_and_updates import Port
 from qlop.manifest.schema.guest.source import Source
 from qlop.manifest.schema.maintenance_windows import WindowOrName
 from qlop.manifest.schema.values import field_types, pve_limits
+
+# Define the exporters of a service, which Prometheus scrapes.
+
+Host = Annotated[
+    str,
+    field_types.Matching(
+        r"([A-Za-z0-9.-]|\{(index|name|service)\}){1,253}", "host name or IPv4 address"
+    ),
+]
+
+
+class Exporter(ManifestModel):
+    """A program in the guest that serves metrics for Prometheus."""
+
+    port: Port = Field(description="The port.")
+    path: (
+        Annotated[str, field_types.Matching(r"/[A-Za-z0-9/._~-]*", "path, such as /metrics")]
+        | None
+    ) = Field(None, description="Path, beginning with `/`; `/metrics` by default.")
+    scheme: Literal["http", "https"] | None = Field(None, description="`http` by default.")
+    host: Host | None = Field(
+        None,
+        description="Host name or IPv4 address; by default the guest's first fixed address."
+        " `{index}`, `{name}` and `{service}` are replaced.",
+    )
+    job: Annotated[str, field_types.Matching(r"[A-Za-z0-9_.-]{1,63}", "job name")] | None = Field(
+        None, description="The label `job` in Prometheus; by default the `job_name` there."
+    )
+
+
+# The schema of a service, and of the keys that it can inherit.
 
 MAX_REPLICAS = 1000
 

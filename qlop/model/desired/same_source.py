@@ -3,9 +3,8 @@
 import re
 from urllib.parse import unquote
 
-from qlop.model.desired.source_name import source_name
+from qlop.model.desired.source_name import source_name, split_user_data, with_user_data
 from qlop.model.desired.state import CloneSource, FileSource, ImageSource, Source, user_data_of
-from qlop.model.desired.user_data_name import split_user_data, with_user_data
 from qlop.model.guest.source_file import DesiredImage, public
 from qlop.model.observed.last_known import KnownSource
 

@@ -1,6 +1,8 @@
 """Give each source of a guest a name, to detect when the manifest has another source."""
 
+import re
 from collections.abc import Iterable
+from hashlib import sha256
 
 from qlop.model.desired.state import (
     ArchiveSource,
@@ -13,7 +15,6 @@ from qlop.model.desired.state import (
     Source,
     user_data_of,
 )
-from qlop.model.desired.user_data_name import split_user_data, with_user_data
 from qlop.model.guest.owner_mark import OwnerMark
 from qlop.model.ids import VmId
 
@@ -107,3 +108,23 @@ def is_same_source(one: str, other: str, templates: Iterable[tuple[VmId, str]]) 
         return False
     names = {one.removeprefix(_TEMPLATE), other.removeprefix(_TEMPLATE)}
     return any(names == {str(vmid), name} for vmid, name in templates)
+
+
+# Put a digest of the user data into the name of a source: ``template:base+user-data:1a2b3c4d``.
+
+_DIGEST = re.compile(r"\+user-data:([0-9a-f]{8})")
+
+
+def split_user_data(build: str) -> tuple[str, str]:
+    """Return a name without its user data, and the digest of that. It is empty without any."""
+    found = _DIGEST.search(build)
+    return _DIGEST.sub("", build), found[1] if found else ""
+
+
+def with_user_data(build: str, text: str) -> str:
+    """Return a name with other user data. The version of a template stays at its end."""
+    rest = split_user_data(build)[0]
+    if not rest or not text:
+        return rest
+    name, at, version = rest.partition("@") if rest.startswith("template:") else (rest, "", "")
+    return f"{name}+user-data:{sha256(text.encode()).hexdigest()[:8]}{at}{version}"

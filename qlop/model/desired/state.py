@@ -8,10 +8,7 @@ from enum import Enum
 from qlop.model import archives, backup_job
 from qlop.model.backup_job import LOCK_WAIT_MINUTES
 from qlop.model.cluster_object import DesiredObject
-from qlop.model.desired.change_policy import ChangePolicy
-from qlop.model.desired.exporter import Exporter
-from qlop.model.desired.inventory import NodeHardware
-from qlop.model.desired.rollout import Rollback, Update
+from qlop.model.desired.change_policy import ChangePolicy, Rollback, Update
 from qlop.model.desired.site_policy import Policy
 from qlop.model.features.backups import BackupPolicy
 from qlop.model.features.balancer import Balancer, Route
@@ -44,6 +41,35 @@ from qlop.model.retention import Retention
 from qlop.model.schedule import Schedule, pve_calendar_event
 from qlop.model.secret import SecretRef
 from qlop.model.windows import Window
+
+# Describe where Prometheus finds the metrics of a service's guests.
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Exporter:
+    """A program in a guest that serves metrics. ``job`` is empty if the manifest has none."""
+
+    host: str
+    port: int
+    path: str
+    scheme: str
+    job: str
+
+
+# Describe the hardware of a node, as people have written it in the manifests.
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class NodeHardware:
+    """Facts that the API of PVE does not have. Empty values are not declared."""
+
+    model: str = ""
+    serial: str = ""
+    rack: str = ""
+    position: str = ""
+
+
+# Describe the desired state. Defaults are filled in, and units are converted.
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -453,3 +479,16 @@ def declared_job(
     return DesiredObject(
         subject=backup_job.job_of(service.name), options=options, origin=service.origin
     )
+
+
+# Describe what a test copy gets from a commit of the manifests.
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class TriedCommit:
+    """The settings of one guest in the commit with the short id ``id``, empty for a load test."""
+
+    id: str
+    options: Mapping[str, OptionValue]
+    disks: tuple[DesiredDisk, ...]
+    memory_bytes: int

@@ -5,7 +5,7 @@ from collections import Counter
 from collections.abc import Iterator, Mapping
 from typing import NamedTuple
 
-from qlop.model.guest.guest import OptionValue
+from qlop.model.guest.guest import OptionValue, Properties
 from qlop.model.guest.option import base_of
 
 Options = Mapping[str, OptionValue]
@@ -86,3 +86,28 @@ def owner_of(volume: str) -> int | None:
     """Return the VMID in the name of a volume. PVE deletes the volume with this guest."""
     found = _OWNER.fullmatch(volume.partition(":")[2])
     return int(found[1] or found[2]) if found else None
+
+
+# Find the devices that let a guest start only on its own node.
+
+
+def ties_of_options(options: Options) -> dict[str, str]:
+    """Return the options that are devices of the node, each with the change that frees the guest."""
+    found = {}
+    for key, value in sorted(options.items()):
+        if is_raw(key, value):
+            found[key] = "use a resource mapping that several nodes have, or remove the device"
+        elif is_special_file(key, value) or (
+            base_of(key) in {"serial", "parallel"} and value != "socket"
+        ):
+            found[key] = "remove the device"
+    return found
+
+
+def ties_of_disks(disks: Mapping[str, tuple[str, Properties]]) -> dict[str, str]:
+    """Return the same for disks. ``disks`` has the volume and the properties of each slot."""
+    return {
+        slot: "empty the drive" if volume == "cdrom" else "use a volume of a storage"
+        for slot, (volume, properties) in sorted(disks.items())
+        if volume == "cdrom" or (volume.startswith("/") and properties.get("shared") != "1")
+    }

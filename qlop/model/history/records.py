@@ -22,7 +22,6 @@ from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.owner_mark import OwnerMark
 from qlop.model.history.commits import CommitActive, CommitDone
-from qlop.model.history.interrupted_creation import InterruptedCreation
 from qlop.model.history.trial import Changed, Trial, TrialJudged, TrialRole
 from qlop.model.history.uptime import Heartbeat, Run
 from qlop.model.ids import (
@@ -40,6 +39,35 @@ from qlop.model.ids import (
 from qlop.model.lifetime import Lifetime
 from qlop.model.observed.last_known import Deletion, KnownGuest, KnownSource, VanishedGuest
 from qlop.model.retention import RetentionApproved
+
+# Remember clone and create tasks that did not finish.
+#
+# If a creation fails, PVE normally removes the new guest. If the worker process dies, a guest with
+# ``lock: clone`` or ``lock: create`` remains, without an owner mark (``clone_vm`` in
+# ``PVE/API2/Qemu.pm`` writes the configuration only after the first disk). qlop recognises this
+# guest by the VMID of the task.
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class InterruptedCreation:
+    """A creation of ``vmid`` that started and failed. ``at`` is the time of the last failure.
+
+    ``node`` is the node of the task. ``is_certain``: PVE confirmed the start. Otherwise the answer
+    was lost. In both cases a part of the guest may exist.
+    """
+
+    at: datetime
+    service: ServiceName
+    index: int
+    name: GuestName
+    vmid: VmId
+    kind: GuestKind
+    node: NodeName
+    verb: Verb
+    is_certain: bool
+
+
+# Describe the records of the journal, and the history that results from them.
 
 REPETITION_GAP_MAX = timedelta(hours=1)
 """If an action is needed again after a longer time, this does not count as a repetition."""

@@ -1,7 +1,11 @@
 """Describe a user or an API token of PVE."""
 
+from collections.abc import Mapping
 from dataclasses import dataclass
 from datetime import datetime
+from typing import Self
+
+from qlop.model.privileges import privileges_at
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -12,3 +16,38 @@ class Account:
     is_enabled: bool = True
     expires_at: datetime | None = None
     """None if the account never expires."""
+
+
+# Describe what the API token of qlop may do.
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class TokenRights:
+    """The privileges of the token by path, and the version of PVE that checks them."""
+
+    by_path: Mapping[str, frozenset[str]]
+    version: tuple[int, ...]
+    only_at: frozenset[tuple[str, str]] = frozenset()
+    """The paths and privileges that do not propagate."""
+
+    @classmethod
+    def of(cls, listed: Mapping[str, Mapping[str, bool]], version: tuple[int, ...]) -> Self:
+        """Return the rights from PVE's list, which says whether each privilege propagates."""
+        own = {(path, name) for path, row in listed.items() for name in row if not row[name]}
+        by_path = {path: frozenset(row) for path, row in listed.items()}
+        return cls(by_path=by_path, version=version, only_at=frozenset(own))
+
+    def lacks(self, privilege: str, path: str, since: tuple[int, ...] = ()) -> bool:
+        """Return whether the token lacks a privilege that PVE requires from version ``since``."""
+        skipped = {at for at, name in self.only_at if name == privilege and at != path}
+        listed = self.by_path
+        if skipped:
+            listed = {at: names for at, names in listed.items() if at not in skipped}
+        return self.version >= since and privilege not in privileges_at(path, listed)
+
+    def sees_disks(self, vmid: int, storage: str) -> bool:
+        """Return whether PVE lists a guest's disks (``check_volume_access``, PVE/Storage.pm)."""
+        return not (
+            self.lacks("VM.Config.Disk", f"/vms/{vmid}")
+            and self.lacks("Datastore.Allocate", f"/storage/{storage}")
+        )

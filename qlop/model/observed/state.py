@@ -17,13 +17,12 @@ from qlop.model.guest.guest_run import GuestRuns
 from qlop.model.guest.health import Health
 from qlop.model.guest.owner_mark import OwnerMark
 from qlop.model.ids import NodeName, PoolId, ServiceName, StorageId, Upid, VmId
+from qlop.model.observed.account import TokenRights
 from qlop.model.observed.ha_services import CephRisks, HaServices, Votes
-from qlop.model.observed.mappings import Mappings
 from qlop.model.observed.migration import MigrationCheck, NodeLimits
 from qlop.model.observed.node import ObservedNode, ObservedStorage
-from qlop.model.observed.node_offers import NodeOffers, Site
+from qlop.model.observed.node_offers import Mappings, NodeOffers, Site
 from qlop.model.observed.replication import ReplicationJobs
-from qlop.model.observed.token_rights import TokenRights
 from qlop.model.observed.usage import Usage
 from qlop.model.observed.vmid_uses import StoredVolume, VmidUses
 from qlop.model.reading import Known, Reading, Unknown

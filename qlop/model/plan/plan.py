@@ -8,7 +8,7 @@ from qlop.model.action.action import GuestAction, ObjectAction
 from qlop.model.action.traits import disruption_of
 from qlop.model.active_orders import Orders
 from qlop.model.cluster_object import ObservedObject
-from qlop.model.desired.manifest_reads import SINGLE_READ, ManifestReads
+from qlop.model.desired.manifest_files import SINGLE_READ, ManifestReads
 from qlop.model.desired.site_policy import Disruption
 from qlop.model.desired.state import Desired
 from qlop.model.features.drain import NodeDrain

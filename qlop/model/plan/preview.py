@@ -3,12 +3,15 @@
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
+from typing import assert_never
 
 from qlop.model.desired.commit import Commit
 from qlop.model.features.drain import NodeFailure
 from qlop.model.finding import Finding
-from qlop.model.ids import GuestName
-from qlop.model.plan.plan import Plan, Planned
+from qlop.model.guest.guest import GuestKind
+from qlop.model.ids import GuestName, NodeName, ServiceName, VmId
+from qlop.model.plan.plan import Change, Plan, Planned
+from qlop.model.verdict import Held, Hold, SubjectVerdict, held_in
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -34,3 +37,78 @@ class Preview:
     """What would happen if each node failed, after the planned actions."""
     zone: str = "UTC"
     """The time zone of the site."""
+
+
+# Describe what the adoption of a guest would change.
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class AdoptionPreview:
+    """What happens if the guest ``vmid`` is adopted as ``name``.
+
+    ``writes`` are the changes of the adoption itself. ``held`` is the reason why the guest is not
+    adopted, or None. ``changes`` and ``reasons`` are the changes that qlop would make afterwards.
+    """
+
+    name: GuestName
+    service: ServiceName
+    index: int
+    vmid: VmId
+    kind: GuestKind
+    node: NodeName
+    writes: tuple[Change, ...] = ()
+    held: Held | None = None
+    changes: tuple[Change, ...] = ()
+    reasons: tuple[str, ...] = ()
+
+    @property
+    def fits(self) -> bool:
+        """Return whether the guest matches its manifest."""
+        return self.held is None
+
+
+# Tell the holds that only make a change wait from those that refuse it.
+
+
+def refused(plan: Plan) -> list[SubjectVerdict]:
+    """Return the verdicts that fail ``qlop plan --strict``."""
+    return [
+        one
+        for one in plan.all_verdicts
+        if (held := held_in(one.verdict)) is not None and refuses(held.reason)
+    ]
+
+
+def refuses(hold: Hold) -> bool:
+    """Return whether a hold lasts until somebody corrects the manifests or the cluster."""
+    match hold:
+        case (  # These can end with time.
+            Hold.POWER_UNKNOWN | Hold.IN_FLIGHT | Hold.AMBIGUOUS | Hold.TASK_RUNNING | Hold.LOCKED
+            | Hold.BACKOFF | Hold.BUDGET | Hold.ROLLOUT | Hold.ROLLOUT_STALLED | Hold.LOAD_BALANCER
+            | Hold.DEPENDENCY | Hold.HEALING | Hold.VERIFYING | Hold.HEALTH_UNKNOWN | Hold.WINDOW
+            | Hold.REMOVAL_UNCONFIRMED | Hold.TOMBSTONED | Hold.SUSPENDED | Hold.FROZEN
+            | Hold.LOAD_TEST | Hold.GUEST_UNREACHABLE
+        ):  # fmt: skip
+            return False
+        case Hold.APPROVAL | Hold.ADOPTION | Hold.RESTORE_UNPROVEN | Hold.ORPHANED:
+            return False  # The normal results of a good commit. An order may follow the merge.
+        case Hold.UNHEALTHY | Hold.ACCESS_WRONG:
+            return False  # A check has failed before the commit, which may be the repair.
+        case (  # The plan can't tell whether the change is possible.
+            Hold.OBSERVATION_INCOMPLETE | Hold.NO_QUORUM | Hold.NODE_OFFLINE | Hold.CONFIG_UNREAD
+        ):
+            return True
+        case (
+            Hold.CLOCK_DIFFERS | Hold.DENIED | Hold.REPLACEMENT | Hold.NO_SNAPSHOT | Hold.NOT_OURS
+            | Hold.POSSIBLE_DUPLICATE | Hold.CLUSTER_RENAMED | Hold.HALF_MADE | Hold.IS_TEMPLATE
+            | Hold.IDENTITY_MISMATCH | Hold.DUPLICATE_MARK | Hold.JOURNAL_INCOMPLETE | Hold.MISSING
+            | Hold.BACKUP_NEEDED | Hold.PROTECTED | Hold.FUSE | Hold.ADDRESS_IN_USE | Hold.RUNS_QLOP
+            | Hold.DRAIN | Hold.HA_MANAGED | Hold.INTERRUPTION_NEEDED | Hold.LOAD_TEST_BLOCKED
+            | Hold.LOAD_TEST_FAILED | Hold.RUN_FAILED | Hold.SOFTWARE_DRIFT | Hold.REVISION_BAD
+            | Hold.DATA_LOSS | Hold.UNSUPPORTED_CHANGE | Hold.NO_FREE_VMID | Hold.NO_NODE
+            | Hold.NO_CAPACITY | Hold.SECRET_UNUSABLE | Hold.NO_STORAGE | Hold.NO_BRIDGE
+            | Hold.NO_DEVICE | Hold.FIREWALL_OFF | Hold.NO_POOL | Hold.NO_TEMPLATE | Hold.AUDIT
+        ):  # fmt: skip
+            return True
+        case _ as never:
+            assert_never(never)

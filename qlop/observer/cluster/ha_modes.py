@@ -7,9 +7,8 @@ from datetime import datetime, timedelta
 from qlop.model.ids import NodeName
 from qlop.model.reading import Known
 from qlop.ports import PveApi
-from qlop.pve import migration
 from qlop.pve.parsers.payload import Row
-from qlop.pve.reads import api_reads
+from qlop.pve.reads import api_reads, migration
 from qlop.pve.reads.assemble import Overview
 from qlop.pve.reads.limits import WantedReads
 

@@ -6,16 +6,15 @@ from datetime import datetime
 from functools import partial
 
 from qlop.features.backups.run.read_archives import ArchiveReader
-from qlop.features.balancer.run.read_balancers import BalancerReader
+from qlop.features.balancer.run.haproxy import BalancerReader
 from qlop.features.drain.run.read_node_limits import NodeLimitReader
-from qlop.features.firewall.run.read_firewalls import FirewallReader
+from qlop.features.firewall.run.read_firewall import FirewallReader
 from qlop.features.images.run.read_images import ImageReader
 from qlop.features.objects.run.read_objects import ObjectReader
 from qlop.features.software.run.run_records import RunReader
-from qlop.features.survive.run.read_ceph_risks import CephRiskReader
-from qlop.features.survive.run.read_ha_services import HaServiceReader
+from qlop.features.survive.run.read_ha_services import CephRiskReader, HaServiceReader
 from qlop.features.survive.run.read_protection import ProtectionReader
-from qlop.features.templates.run.read_boots import read_boot
+from qlop.features.templates.run.in_guest import read_boot
 from qlop.model.guest.guest_run import RunState
 from qlop.model.ids import NodeName, VmId
 from qlop.model.observed.state import Observed, ObservedTask
@@ -23,8 +22,7 @@ from qlop.model.plan.questions import Questions
 from qlop.model.subject import SURVIVE_KINDS
 from qlop.observer.plan_questions.backup_contents import BackupContentReader
 from qlop.observer.plan_questions.backup_search import BackupSearcher
-from qlop.observer.plan_questions.earlier_qlop import PastReader
-from qlop.observer.plan_questions.guest_tasks import GuestTaskReader
+from qlop.observer.plan_questions.guest_tasks import GuestTaskReader, PastReader
 from qlop.observer.plan_questions.in_guests import InGuestReader
 from qlop.observer.plan_questions.mappings import MappingReader
 from qlop.observer.plan_questions.migrations import MigrationReader

@@ -6,11 +6,11 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 
 from qlop.model.ids import NodeName
-from qlop.model.observed.mappings import Mappings, ResourceMapping
+from qlop.model.observed.node_offers import Mappings, ResourceMapping
 from qlop.model.reading import Known, Unknown
 from qlop.ports import PveApi
 from qlop.pve.calls import read_calls
-from qlop.pve.parsers.parse_mappings import parse_checks, parse_mappings
+from qlop.pve.parsers.parse_site import parse_checks, parse_mappings
 from qlop.pve.reads import api_reads
 
 TIMEOUT_S = 5.0

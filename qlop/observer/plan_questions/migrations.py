@@ -10,8 +10,7 @@ from qlop.model.ids import VmId
 from qlop.model.observed.migration import MigrationCheck, MigrationQuestion, NodeLimits
 from qlop.model.reading import Known, Unknown
 from qlop.ports import Json, PortError, PveApi, PveCall
-from qlop.pve import migration
-from qlop.pve.reads import api_reads, ha_rules
+from qlop.pve.reads import api_reads, migration
 
 TIMEOUT_S = 10.0
 """Answers that take longer are unknown. The next cycle asks for them again."""
@@ -53,7 +52,7 @@ class MigrationReader:
         due = sorted(asked - self._known.keys(), key=lambda guest: guest.vmid)
         rules: Known[NodeLimits] | Unknown = Known(NodeLimits())
         if any(guest.is_ha for guest in due):
-            rules = await ha_rules.read_ha_rules(self._api, TIMEOUT_S)
+            rules = await migration.read_ha_rules(self._api, TIMEOUT_S)
         deadline = asyncio.get_running_loop().time() + TIMEOUT_S
         slots = asyncio.Semaphore(READS_MAX)
         reads = [self._read(migration.preconditions(guest), deadline, slots) for guest in due]

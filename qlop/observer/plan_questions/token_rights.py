@@ -2,7 +2,7 @@
 
 from datetime import datetime, timedelta
 
-from qlop.model.observed.token_rights import TokenRights
+from qlop.model.observed.account import TokenRights
 from qlop.model.reading import Known
 from qlop.ports import PveApi
 from qlop.pve.calls import read_calls

@@ -7,11 +7,12 @@ is set in the environment (``REQUESTS_CA_BUNDLE``).
 """
 
 import logging
+import secrets
 import ssl
 import threading
 import time
 import warnings
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from http.client import HTTPException
 from typing import Any
 
@@ -19,12 +20,53 @@ from requests import ConnectTimeout, RequestException, Response, Session
 from typing_extensions import override
 from urllib3.exceptions import HTTPError
 
-from qlop.ports import PveCall
+from qlop.ports import PveCall, Upload
 from qlop.pve.http import no_answer, wire
 from qlop.pve.http.adapter import TrustingAdapter
 from qlop.pve.http.answer import HttpAnswer, NoAnswerError, date_of, utf8_reason
-from qlop.pve.http.upload_form import UploadForm
 from qlop.settings.connections import ApiSettings
+
+# Write the form of an upload as a stream (``PVE/APIServer/AnyEvent.pm``).
+#
+# PVE needs the length first, ``content`` before the file, and ``Content-Disposition`` as the first
+# header of each part. It discards an upload that does not end with the closing boundary.
+
+_FORWARDED_BYTES_PER_S = 2 << 20
+_FORWARDING_MAX_S = 3600
+
+
+class UploadForm:
+    """A body for requests. Before each part, ``on_part`` gets the extra seconds that it may take."""
+
+    def __init__(self, call: PveCall, file: Upload, on_part: Callable[[float], None]) -> None:
+        boundary = secrets.token_hex(16)
+        start = f"--{boundary}\r\nContent-Disposition: form-data; name="
+        self._head = (
+            f'{start}"content"\r\n\r\n{call.params["content"]}\r\n'
+            f'{start}"filename"; filename="{call.params["filename"]}"\r\n'
+            "Content-Type: application/octet-stream\r\n\r\n"
+        ).encode()
+        self._end = f"\r\n--{boundary}--\r\n".encode()
+        self._file, self._on_part = file, on_part
+        self.headers = {"Content-Type": f"multipart/form-data; boundary={boundary}"}
+        self.may_be_complete = False
+        self.forwarding_s = min(file.size // _FORWARDED_BYTES_PER_S, _FORWARDING_MAX_S)
+        """A proxy may store the whole file before it sends the file to the node."""
+
+    def __len__(self) -> int:
+        return len(self._head) + self._file.size + len(self._end)
+
+    def __iter__(self) -> Iterator[bytes]:
+        yield self._head
+        for part in self._file.parts():
+            self._on_part(0)
+            yield part
+        self._on_part(self.forwarding_s)
+        self.may_be_complete = True
+        yield self._end
+
+
+# Send changes and guest commands to PVE with proxmoxer, in threads.
 
 with warnings.catch_warnings():  # The import turns off warnings of urllib3.
     from proxmoxer.backends.https import ProxmoxHTTPApiTokenAuth, ProxmoxHttpSession

@@ -9,6 +9,7 @@ from collections.abc import Iterable, Mapping
 from contextlib import suppress
 
 from qlop.model.ids import NodeName, StorageId, Upid, VmId
+from qlop.model.observed.account import Account
 from qlop.model.observed.state import ObservedBackup, ObservedTask
 from qlop.ports import Json
 from qlop.pve.parsers.parse_archives import SUBTYPES, is_unfinished, verification_of
@@ -18,6 +19,7 @@ from qlop.pve.parsers.payload import (
     flag,
     instant,
     integer,
+    name_in,
     objects_of,
     parse_rows,
     reading_of,
@@ -188,3 +190,25 @@ def _backup(
         notes=text(row, "notes").partition("\n")[0].strip(),
         is_protected=flag(row, "protected"),
     )
+
+
+# Read the users and API tokens in an answer of PVE.
+
+
+@reading_of("users")
+def parse_accounts(payload: Json) -> tuple[Account, ...]:
+    """Return the accounts in ``GET /access/users?full=1``. A token ends with its user."""
+    found = []
+    for row in rows_of(payload):
+        user, ends = name_in(row, "userid"), instant(row, "expire")
+        is_enabled = text(row, "enable", "1") != "0"
+        found.append(Account(name=user, is_enabled=is_enabled, expires_at=ends))
+        found += [
+            Account(
+                name=f"{user}!{name_in(token, 'tokenid')}",
+                is_enabled=is_enabled,
+                expires_at=min(filter(None, (ends, instant(token, "expire"))), default=None),
+            )
+            for token in rows_of(row.get("tokens") or [])
+        ]
+    return tuple(sorted(found, key=lambda account: account.name))

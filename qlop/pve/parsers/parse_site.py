@@ -1,11 +1,16 @@
 """Read the bridges of nodes, the volumes on storages, the pools, and the guests of backup jobs."""
 
+import re
+from collections import Counter
+from collections.abc import Mapping
+
 from qlop.model.ids import NodeName, PoolId, VmId
-from qlop.model.observed.node_offers import Bridge, Cpu
+from qlop.model.observed.node_offers import Bridge, Cpu, ResourceMapping
 from qlop.model.observed.vmid_uses import StoredVolume
 from qlop.ports import Json
 from qlop.pve.parsers.parse_archives import is_unfinished
 from qlop.pve.parsers.payload import (
+    FormatError,
     Row,
     flag,
     instant,
@@ -15,6 +20,7 @@ from qlop.pve.parsers.payload import (
     reading_of,
     row_of,
     rows_of,
+    scalar_text,
     text,
 )
 
@@ -127,3 +133,38 @@ def parse_job_vmids(payload: Json) -> frozenset[VmId]:
     rows, _ = objects_of(payload)
     listed = ",".join(str(row.get("vmid") or "") for row in rows)
     return frozenset(VmId(int(vmid)) for vmid in listed.split(",") if vmid.strip().isdigit())
+
+
+# Read the resource mappings of the cluster.
+
+_NODE = re.compile(r"(?:^|,)node=([^,]+)")
+
+
+@reading_of("resource mappings")
+def parse_mappings(payload: Json) -> Mapping[str, ResourceMapping]:
+    """Return the mappings from ``GET /cluster/mapping/KIND``, by name."""
+    return {text(row, "id"): _mapping(row) for row in rows_of(payload)}
+
+
+@reading_of("resource mappings")
+def parse_checks(payload: Json) -> Mapping[str, str]:
+    """Return the first error of each mapping, or an empty text, from a read with ``check-node``."""
+    return {text(row, "id"): _error(row) for row in rows_of(payload)}
+
+
+def _error(row: Row) -> str:
+    for check in rows_of(row.get("checks", row.get("errors"))):  # USB has ``errors``.
+        if text(check, "severity") == "error":
+            return text(check, "message").strip() or "invalid"
+    return ""
+
+
+def _mapping(row: Row) -> ResourceMapping:
+    entries = row.get("map") or []
+    if not isinstance(entries, list):
+        raise FormatError("map is not a list")
+    nodes = (_NODE.search(scalar_text(entry, "map")) for entry in entries)
+    return ResourceMapping(
+        devices=Counter(NodeName(node[1]) for node in nodes if node),
+        moves_live=flag(row, "live-migration-capable"),
+    )

@@ -4,13 +4,15 @@ The same facts give the same bytes. The pages have no time of writing, no load a
 so git shows only real changes.
 """
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
+from html import escape
 
-from qlop.model.desired.inventory import NodeHardware
+from markdown_it import MarkdownIt
+
+from qlop.model.desired.state import NodeHardware
 from qlop.render.handbook import (
     cells,
     dependencies,
-    html_file,
     inventory,
     network,
     patient_data,
@@ -39,7 +41,7 @@ def files(facts: Facts) -> Mapping[str, str]:
     for name, service in sorted(facts.desired.services.items()):
         pages[cells.runbook_file(name)] = _page(f"Runbook: {name}", runbook.page(facts, service))
     diagram = dependencies.diagram(facts)
-    texts = {**pages, dependencies.FILE: diagram, HTML: html_file.html_document(pages, diagram)}
+    texts = {**pages, dependencies.FILE: diagram, HTML: html_document(pages, diagram)}
     return {file: MARK + text for file, text in texts.items() if text}
 
 
@@ -102,3 +104,77 @@ def _open_points(facts: Facts) -> str:
         ),
     }
     return "\n".join(f"- {point}: {names}" for point, names in points.items() if names)
+
+
+# Convert the handbook to one HTML file. It needs no network, so it works when all is down.
+
+_STYLE = """
+:root { color-scheme: light dark; --text: #1c2430; --dim: #5a6574; --page: #fff; --box: #f3f5f8;
+  --line: #d8dde4; --link: #1b5ba8; --bad: #b3261e }
+@media screen and (prefers-color-scheme: dark) {
+  :root { --text: #e3e7ed; --dim: #a0abba; --page: #14181e; --box: #1e242d; --line: #343d4a;
+    --link: #8ab8f5; --bad: #ff9c93 } }
+body { margin: 0; font: 16px/1.5 system-ui, sans-serif; color: var(--text); background: var(--page) }
+a { color: var(--link) }
+nav { position: fixed; inset: 0 auto 0 0; width: 14rem; padding: 1.5rem; overflow: auto;
+  background: var(--box); font-size: .9rem }
+nav a { display: block; padding: .2rem 0; text-decoration: none }
+nav a:first-child { margin-bottom: .75rem; font-weight: 700; color: inherit }
+main { margin-left: 17rem; padding: 0 2.5rem; max-width: 64rem; overflow-wrap: break-word }
+section { padding: .5rem 0 2.5rem; border-bottom: 2px solid var(--line) }
+h1 { line-height: 1.2 }
+h2 { margin: 1.75rem 0 .5rem; font-size: 1.25rem }
+h3 { margin-bottom: 0; font-size: 1rem }
+em { color: var(--dim) }
+strong { color: var(--bad); font-weight: 600 }
+.wide { margin: 1rem 0; overflow-x: auto }
+table { width: 100%; border-collapse: collapse; font-size: .875rem }
+th, td { padding: .4rem .6rem; border-bottom: 1px solid var(--line); text-align: left;
+  vertical-align: top }
+th, pre { background: var(--box) }
+pre { padding: .75rem; border-radius: 6px; white-space: pre-wrap }
+blockquote { margin: 0; padding-left: 1rem; border-left: 4px solid var(--link) }
+@media screen { td:first-child { white-space: nowrap } }
+@media print, (max-width: 55rem) { nav { display: none } main { margin: 0; padding: 0 1rem } }
+@media screen and (max-width: 55rem) { table { min-width: 40rem } }
+@media print { body { font-size: 10pt } table { font-size: 8pt } svg { max-width: 100%; height: auto }
+  section { border: 0; padding: 0 } section + section { break-before: page }
+  tr, pre { break-inside: avoid } h2, h3 { break-after: avoid } }
+"""
+_WIDE = '<div class="wide" tabindex="0">'
+
+
+def html_document(pages: Mapping[str, str], diagram: str) -> str:
+    """Return Markdown pages as HTML. Each page begins with its title, and the first is the cover."""
+    parser = MarkdownIt("commonmark", {"html": False}).enable("table").disable("image")
+    titles = {file: escape(text.partition("\n")[0][2:]) for file, text in pages.items()}
+    image = parser.render(dependencies.IMAGE)
+    sections = "".join(_section(parser, file, text, pages) for file, text in pages.items())
+    return "\n".join(
+        [
+            '<!doctype html>\n<html lang="en">\n<meta charset="utf-8">',
+            '<meta name="viewport" content="width=device-width, initial-scale=1">',
+            '<meta http-equiv="Content-Security-Policy"',
+            "  content=\"default-src 'none'; style-src 'unsafe-inline'\">",
+            f"<title>{next(iter(titles.values()))}</title>\n<style>{_STYLE}</style>\n<nav>",
+            *(f'<a href="#{_anchor(file)}">{title}</a>' for file, title in titles.items()),
+            "</nav>\n<main>",
+            sections.replace(image, f"{_WIDE}{diagram}</div>\n"),
+            "</main>\n</html>\n",
+        ]
+    )
+
+
+def _section(parser: MarkdownIt, file: str, text: str, files: Collection[str]) -> str:
+    tokens = parser.parse(text)
+    for token in tokens:
+        for child in token.children or ():
+            if (target := str(child.attrGet("href"))) in files:
+                child.attrSet("href", f"#{_anchor(target)}")
+    body = parser.renderer.render(tokens, parser.options, {})
+    body = body.replace("<table>", f"{_WIDE}<table>").replace("</table>", "</table></div>")
+    return f'<section id="{_anchor(file)}">\n{body}</section>\n'
+
+
+def _anchor(file: str) -> str:
+    return file.removesuffix(".md")

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from qlop.model.desired.inventory import NodeHardware
+from qlop.model.desired.state import NodeHardware
 from qlop.model.guest.guest import Disk, GuestKind
 from qlop.model.ids import NodeName
 from qlop.model.observed.node import ObservedNode, ObservedStorage

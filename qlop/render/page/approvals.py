@@ -9,9 +9,11 @@ from qlop.model.action.action import RebootGuest
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.option import render_properties
 from qlop.model.ids import ServiceName
+from qlop.model.orders import Order, kind_of
 from qlop.model.plan.plan import PlanInput, Planned, PlannedAction
 from qlop.model.reading import Known
 from qlop.model.units import MIB, format_size
+from qlop.render.order import what_text, with_end
 from qlop.render.page.situation import Fields, Situation, first_rows
 from qlop.render.plan import EMPTY, IMPACT_TONES, IMPACT_WORDS, approval_document
 
@@ -76,3 +78,22 @@ def _applied_values(planned: Planned, source: PlanInput | None) -> Iterator[tupl
     for field, _, new in (applied.partition("=") for applied in action.applies):
         old = running.get(field, "")
         yield field, old if isinstance(old, str) else render_properties(old), new
+
+
+# Describe the orders in force for the page.
+
+
+def order_rows(orders: Sequence[Order]) -> Fields:
+    """Return the orders that have an end, the newest first."""
+    return first_rows(sorted(with_end(orders), key=lambda order: order.at, reverse=True), _order)
+
+
+def _order(order: Order) -> Fields:
+    return {
+        "id": order.id,
+        "kind": kind_of(order),
+        "text": what_text(order),
+        "by": order.by,
+        "reason": order.reason,
+        "until": order.until,
+    }

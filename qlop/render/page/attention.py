@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 
 from qlop.features.backups.show.backups import problem_rows
-from qlop.features.drain.show.node_failure import failure_text
+from qlop.features.drain.show.drain import failure_text
 from qlop.features.dumps.show.dumps import summary_rows
 from qlop.features.survive.show.outlook import outlook_text, worst_first
 from qlop.model.features.survive import SurviveState

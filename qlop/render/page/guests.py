@@ -16,8 +16,7 @@ from qlop.model.verdict import Converged, Held, held_in
 from qlop.model.view import View
 from qlop.render import history
 from qlop.render.order import subject_of
-from qlop.render.page.approvals import approval_rows
-from qlop.render.page.decisions import order_rows
+from qlop.render.page.approvals import approval_rows, order_rows
 from qlop.render.page.situation import PROBLEMS, Fields, GuestState, Situation
 from qlop.render.plan import short
 from qlop.text import line

@@ -15,8 +15,7 @@ from qlop.model.outage import CLUSTER, Cause, Outage, with_guests
 from qlop.model.status import NodeStatus
 from qlop.render.commit import commit_text, short_revision
 from qlop.render.page import attention
-from qlop.render.page.approvals import approval_rows, tonight
-from qlop.render.page.decisions import order_rows
+from qlop.render.page.approvals import approval_rows, order_rows, tonight
 from qlop.render.page.guests import Filter, RatedGuest, by_urgency, guest_list
 from qlop.render.page.situation import PROBLEMS, Fields, GuestState, Situation, first_rows
 from qlop.text import line

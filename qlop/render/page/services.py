@@ -13,8 +13,7 @@ from qlop.model.subject import Subject, SubjectKind
 from qlop.model.units import format_span
 from qlop.model.verdict import Converged, held_in
 from qlop.model.view import View
-from qlop.render.page.approvals import approval_rows
-from qlop.render.page.decisions import order_rows
+from qlop.render.page.approvals import approval_rows, order_rows
 from qlop.render.page.guests import GUESTS_SHOWN, Filter, applies_to, guest_row
 from qlop.render.page.situation import PROBLEMS, Fields, GuestState, Situation, first_rows
 

@@ -12,10 +12,10 @@ from qlop.model.guest.impact import Impact
 from qlop.model.guest.owner_mark import OwnerMark, mark_text
 from qlop.model.history.folds.fold import fold
 from qlop.model.ids import ActionId, GuestName, ServiceName, VmId
-from qlop.model.plan.adoption_preview import AdoptionPreview
 from qlop.model.plan.plan import Change, Plan, PlannedAction, Precondition
+from qlop.model.plan.preview import AdoptionPreview
 from qlop.model.verdict import Held, Hold
-from qlop.render.adoption_preview import adoption_document, adoption_lines
+from qlop.render.preview import adoption_document, adoption_lines
 from qlop.text.line import plain
 from tests import builders as b
 from tests.cli.scripts import result, subject

@@ -2,7 +2,7 @@
 
 import pytest
 
-from qlop.cli.setup import pasted
+from qlop.cli.setup import connect
 
 SECRET = "8b2f1c3d-0a1b-4c2d-9e3f-000011112222"
 FINGERPRINT = ":".join(["AB"] * 32)
@@ -20,12 +20,12 @@ FINGERPRINT = ":".join(["AB"] * 32)
     ],
 )
 def test_secret_is_found(text: str) -> None:
-    assert pasted.secret_in(text) == SECRET
+    assert connect.secret_in(text) == SECRET
 
 
 @pytest.mark.parametrize("text", ["", "hello", "│ key │ value │", "qlop@pve!daemon", FINGERPRINT])
 def test_other_text_has_no_secret(text: str) -> None:
-    assert pasted.secret_in(text) == ""
+    assert connect.secret_in(text) == ""
 
 
 def test_fingerprints_of_all_nodes_are_found() -> None:
@@ -33,4 +33,4 @@ def test_fingerprints_of_all_nodes_are_found() -> None:
         f"sha256 Fingerprint={FINGERPRINT}\nSHA256 Fingerprint={FINGERPRINT.replace('A', 'c')}\n"
     )
 
-    assert pasted.fingerprints_in(text) == {FINGERPRINT, FINGERPRINT.replace("A", "C")}
+    assert connect.fingerprints_in(text) == {FINGERPRINT, FINGERPRINT.replace("A", "C")}

@@ -8,8 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from qlop.controller.fleet.member import FleetMember
-from qlop.controller.fleet.soak import Soak
+from qlop.controller.fleet_member import FleetMember, Soak
 from qlop.controller.git.git_watch import GitWatch
 from qlop.model.desired.commit import Commit
 from qlop.model.fleet_report import ClusterReport

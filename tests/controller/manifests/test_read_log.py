@@ -2,8 +2,8 @@
 
 from datetime import datetime, timedelta
 
-from qlop.controller.manifests.read_log import ReadLog
-from qlop.model.desired.manifest_reads import ManifestReads
+from qlop.controller.manifests.active import ReadLog
+from qlop.model.desired.manifest_files import ManifestReads
 from qlop.model.desired.site_policy import Policy, Prune, Pruning
 from qlop.model.desired.state import Desired
 from qlop.model.ids import ServiceName

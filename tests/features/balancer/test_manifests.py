@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from qlop.manifest.generated.balancer.dns_providers import DNS_PROVIDERS
+from qlop.manifest.generated.balancer.checks import DNS_PROVIDERS
 from qlop.model.ids import ServiceName
 from tests.features.balancer.manifests import ADDRESS, HOST, Edit, desired, loaded, second_service
 

@@ -8,7 +8,7 @@ import pytest
 
 from pvesim.core.software import Unit
 from pvesim.guests import units
-from qlop.controller.fleet.soak import Soak
+from qlop.controller.fleet_member import Soak
 from qlop.controller.prediction.lookahead import look_ahead
 from qlop.features.balancer.show.in_daemon import GAUGES
 from qlop.model.action.action import WriteFile

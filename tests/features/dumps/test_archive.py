@@ -12,13 +12,13 @@ from typing import Any
 
 import pytest
 
-from qlop.features.dumps.plan.former_folders import former_folders
-from qlop.features.dumps.run import limit, worker
+from qlop.features.dumps.plan.choose import former_folders
+from qlop.features.dumps.run import failure, worker
 from qlop.features.dumps.run.archive import DumpFolder, kept
-from qlop.features.dumps.run.comparison import difference
 from qlop.features.dumps.run.directory import Directory
 from qlop.features.dumps.run.failure import DumpError
 from qlop.features.dumps.run.job import Access, Job
+from qlop.features.dumps.run.restore import difference
 from qlop.features.dumps.run.take import missing_bytes
 from qlop.model.features.dumps import (
     DatabaseEngine,
@@ -146,7 +146,7 @@ def test_dump_that_could_not_be_read_again_is_not_stored(
     folder: DumpFolder, tmp_path: Path
 ) -> None:
     with pytest.raises(DumpError, match="tables in the dump is larger than 64 MiB"):
-        add(folder, replace(dump(0), guest="a" * limit.TEXT_BYTES_MAX))
+        add(folder, replace(dump(0), guest="a" * failure.TEXT_BYTES_MAX))
 
     assert [*(tmp_path / "hospital/lis").iterdir()] == []
 

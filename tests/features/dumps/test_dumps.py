@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from qlop.features.dumps.run import limit
+from qlop.features.dumps.run import failure
 from qlop.features.dumps.run.database_server import DatabaseServer, Purpose, exchange, feed_of
 from qlop.features.dumps.run.failure import DumpError
 from qlop.features.dumps.run.restore import TEST_COMMENT
@@ -317,7 +317,7 @@ def names(server: Server) -> list[str]:
 def test_script_without_an_end_is_stopped_at_the_limit(
     pair: Pair, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(limit, "TEXT_BYTES_MAX", 1024**2)
+    monkeypatch.setattr(failure, "TEXT_BYTES_MAX", 1024**2)
 
     with pytest.raises(DumpError, match="An SQL script or its output is larger than 1 MiB"):
         pair.test.using(lambda server: exchange(server.shell, "yes", feed=feed_of("")))

@@ -17,7 +17,7 @@ from pathlib import Path
 
 import pytest
 
-from qlop.features.dumps.run import by_hand, process, swap
+from qlop.features.dumps.run import archive, process, swap
 from qlop.features.dumps.run.failure import DumpError
 from qlop.features.dumps.run.job import Access, Job, JobResult, Restore
 from qlop.features.dumps.run.load_record import LoadRecord
@@ -705,7 +705,7 @@ def test_commands_in_the_folder_restore_a_dump_without_qlop(
     guide: Guide, dumped: Ward, tmp_path: Path
 ) -> None:
     (tmp_path / "offline.key").write_text(OFFLINE_KEY)
-    [file] = dumped.root.rglob(by_hand.RESTORE_SCRIPT)
+    [file] = dumped.root.rglob(archive.RESTORE_SCRIPT)
     script = re.sub(r"/mnt/\S+Z", str(file.parent), guide.take()).replace("/root", str(tmp_path))
 
     with getattr(servers, dumped.live.engine)(servers.ALL) as new:
@@ -746,7 +746,7 @@ def test_commands_in_the_folder_create_the_role_that_dumped(dumped: Ward, tmp_pa
     with servers.postgresql(servers.ALL) as new:
         new.sql(f'DROP ROLE "{USER}"')
         run = partial(
-            subprocess.run, ["bash", *tmp_path.rglob(by_hand.RESTORE_SCRIPT), key],
+            subprocess.run, ["bash", *tmp_path.rglob(archive.RESTORE_SCRIPT), key],
             env=os.environ | dict(new.environment) | {"PGUSER": servers.ADMIN},
             capture_output=True, text=True, check=False,
         )  # fmt: skip
@@ -845,7 +845,7 @@ class TestUnusualServers:
         }[live.engine]
         taken(ward, tmp_path, f"CREATE DATABASE bills; {script}", "bills")
         live.sql("DROP DATABASE bills; DROP DATABASE ward")
-        command = ["bash", *tmp_path.rglob(by_hand.RESTORE_SCRIPT), key]
+        command = ["bash", *tmp_path.rglob(archive.RESTORE_SCRIPT), key]
         subprocess.run(command, env=os.environ | dict(live.environment), check=True)
         assert numbers(live) == {2}
 

@@ -8,7 +8,7 @@ import pytest
 
 from pvesim.guests import files as guest_files
 from pvesim.real.network import closed_network
-from qlop.features.balancer.run import haproxy_clients
+from qlop.features.balancer.run import haproxy
 from qlop.model.ids import ServiceName
 from tests.e2e.served import wait_until
 from tests.features.balancer.machines import WEB, RealBalancer, application
@@ -60,8 +60,8 @@ def test_haproxy_refuses_other_clients_and_remembers_them() -> None:
         allow("0.0.0.0/1\n::/1\n")
         balancer.set(*app.servers)
         assert (status(), status(host="other")) == ("200", "403")
-        command = haproxy_clients.read_command(route)
-        clients = haproxy_clients.parse_clients(balancer.machine.run(command).out.decode())
+        command = haproxy.read_command(route)
+        clients = haproxy.parse_clients(balancer.machine.run(command).out.decode())
         allow("10.0.30.0/24\n")
         wait_until(lambda: status() == "403")
 

@@ -26,8 +26,7 @@ from qlop.model.features.firewall import (
     group_rule,
 )
 from qlop.model.guest.guest import Power
-from qlop.model.history.interrupted_creation import InterruptedCreation
-from qlop.model.history.records import Failure, History, Inflight
+from qlop.model.history.records import Failure, History, Inflight, InterruptedCreation
 from qlop.model.ids import GuestName, ServiceName, VmId
 from qlop.model.observed.last_known import KnownGuest
 from qlop.model.observed.state import ObservedGuest

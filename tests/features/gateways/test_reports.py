@@ -13,8 +13,7 @@ from pvesim.cluster_spec import GuestSpec
 from pvesim.guests import files
 from qlop.audit_trail.writer import Trail
 from qlop.controller.background import in_background
-from qlop.features.gateways.run.gateway_trail import GatewayTrail
-from qlop.features.gateways.run.gateway_watch import GatewayWatch
+from qlop.features.gateways.run.gateway_watch import GatewayTrail, GatewayWatch
 from qlop.features.gateways.show import vpn
 from qlop.model.features.gateways import GatewayEvent
 from qlop.model.guest.guest import Power

@@ -9,8 +9,7 @@ from qlop.guests.config import can_start
 from qlop.guests.config.can_start import Weight
 from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.start_needs import StartNeeds, of_hardware
-from qlop.model.observed.mappings import ResourceMapping
-from qlop.model.observed.node_offers import Bridge, Cpu, Site
+from qlop.model.observed.node_offers import Bridge, Cpu, ResourceMapping, Site
 from qlop.model.reading import Known
 from tests import builders as b
 from tests.features.drain.plan.clusters import cluster

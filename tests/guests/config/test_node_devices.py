@@ -9,7 +9,7 @@ from qlop.model.guest import node_device
 from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.impact import Impact
 from qlop.model.ids import NodeName
-from qlop.model.observed.mappings import ResourceMapping
+from qlop.model.observed.node_offers import ResourceMapping
 from qlop.model.privileges import Feature
 from qlop.model.reading import Known
 from qlop.model.verdict import Hold

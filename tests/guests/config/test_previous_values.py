@@ -2,7 +2,7 @@
 
 import pytest
 
-from qlop.guests.config import previous_values
+from qlop.guests.config import config_actions
 from qlop.model.action.action import ConfigureGuest
 from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import GuestName
@@ -40,7 +40,7 @@ def write(kind: GuestKind = VM, *delete: str, **values: str) -> ConfigureGuest:
     ],
 )
 def test_current_value_has_the_format_of_pve(key: str, value: str) -> None:
-    assert previous_values.value_of(VM, key, HAVE) == value
+    assert config_actions.value_of(VM, key, HAVE) == value
 
 
 @pytest.mark.parametrize(
@@ -55,34 +55,34 @@ def test_current_value_has_the_format_of_pve(key: str, value: str) -> None:
     ],
 )
 def test_previous_values_of_a_write(action: ConfigureGuest, before: dict[str, str]) -> None:
-    assert previous_values.values_before(action, HAVE, {}) == before
+    assert config_actions.values_before(action, HAVE, {}) == before
 
 
 def test_values_from_before_an_earlier_write_are_kept() -> None:
-    before = previous_values.values_before(write(cores="4"), HAVE, {"cores": "1", "memory": "512"})
+    before = config_actions.values_before(write(cores="4"), HAVE, {"cores": "1", "memory": "512"})
 
     assert before == {"cores": "1", "memory": "512"}
 
 
 def test_only_changed_options_are_restored() -> None:
-    assert previous_values.differing(VM, {"cores": "1", "cpulimit": ""}, HAVE) == {"cores": "1"}
+    assert config_actions.differing(VM, {"cores": "1", "cpulimit": ""}, HAVE) == {"cores": "1"}
 
 
 def test_restored_disk_keeps_its_current_size() -> None:
     """PVE does not check the size in the configuration."""
     before = {"scsi0": "nas:vm-1-disk-0,discard=ignore,size=2G"}
 
-    assert previous_values.differing(VM, before, HAVE) == {
+    assert config_actions.differing(VM, before, HAVE) == {
         "scsi0": "nas:vm-1-disk-0,discard=ignore,size=3G"
     }
     assert (
-        previous_values.differing(VM, {"scsi0": "nas:vm-1-disk-0,discard=on,size=2G"}, HAVE) == {}
+        config_actions.differing(VM, {"scsi0": "nas:vm-1-disk-0,discard=on,size=2G"}, HAVE) == {}
     )
 
 
 def test_undone_owner_mark_does_not_name_the_old_password() -> None:
     mark = "qlop/v1 cluster=c service=web index=1 vmid=100 login=secret:a@1 witness=uuid:1"
 
-    before = previous_values.values_before(write(cipassword="new"), HAVE, {"description": mark})
+    before = config_actions.values_before(write(cipassword="new"), HAVE, {"description": mark})
 
     assert before == {"description": mark.replace(" login=secret:a@1", "")}

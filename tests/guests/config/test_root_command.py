@@ -2,7 +2,7 @@
 
 import subprocess
 
-from qlop.guests.config import root_command
+from qlop.guests.config import root_only
 from qlop.model.guest.guest import GuestKind
 from tests import builders as b
 
@@ -14,7 +14,7 @@ HOSTILE = r"""a 'b' "c" $(touch x) `touch x` \n \\ && ; ! = } /é"""
 def run(tmp_path, kind, values, text="", **options):
     """Run the command twice. Return the file, and the arguments of the last qm or pct."""
     guest = b.guest(100, kind=kind)
-    command = root_command.set_options(guest, b.config(options=options), values)
+    command = root_only.set_options(guest, b.config(options=options), values)
     for folder in (
         "/etc/pve/lxc/",
         "/etc/pve/qemu-server/",

@@ -6,7 +6,7 @@ import subprocess
 import pytest
 import yaml
 
-from qlop.guests.creation import user_data_cd
+from qlop.guests.creation import cloud_init_cd
 from qlop.guests.creation.kept_settings import in_template, in_vm
 from tests import builders
 
@@ -85,6 +85,6 @@ def test_mounts_of_a_template_lose_the_mark_of_cloud_init(tmp_path):
 def test_entry_of_the_user_overrides_the_defaults_of_the_image(users, user):
     vm = builders.desired_guest(options={"ciuser": "ani"})
 
-    files = dict(user_data_cd.user_data_cd(vm, f"{CONFIG}users: {users}").cd_files)
+    files = dict(cloud_init_cd.user_data_cd(vm, f"{CONFIG}users: {users}").cd_files)
 
     assert yaml.safe_load(yaml.safe_load(files["vendor-data"])[1]["content"])["user"] == user

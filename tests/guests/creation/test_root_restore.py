@@ -6,8 +6,8 @@ import pytest
 
 from qlop.model.desired.state import Identity
 from qlop.model.ids import Upid, VmId
+from qlop.model.observed.account import TokenRights
 from qlop.model.observed.state import Observed, ObservedTask
-from qlop.model.observed.token_rights import TokenRights
 from tests import builders as b
 from tests.guests.creation.restoring import CT, VM, VOLUME, action, cluster, content, restore, text
 

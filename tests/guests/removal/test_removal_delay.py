@@ -5,7 +5,7 @@ from datetime import timedelta
 
 import pytest
 
-from qlop.model.desired.manifest_reads import QUIET, ManifestReads
+from qlop.model.desired.manifest_files import QUIET, ManifestReads
 from qlop.model.desired.site_policy import BackupNeed, Policy, Prune, Pruning
 from qlop.model.guest.guest import Power
 from qlop.model.ids import ServiceName

@@ -2,8 +2,7 @@
 
 from dataclasses import replace
 
-from qlop.model.desired.change_policy import ChangeMode, ChangePolicy
-from qlop.model.desired.rollout import Update
+from qlop.model.desired.change_policy import ChangeMode, ChangePolicy, Update
 from qlop.model.desired.state import CloneSource, WhenMissing
 from qlop.model.guest.guest import Power
 from qlop.model.units import GIB

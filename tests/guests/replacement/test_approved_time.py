@@ -6,7 +6,7 @@ from datetime import timedelta
 import pytest
 
 from qlop.model.action.action_id import approval_key
-from qlop.model.desired.rollout import ReplacementOrder, Update
+from qlop.model.desired.change_policy import ReplacementOrder, Update
 from qlop.model.guest.guest import Power
 from qlop.model.orders import Approve
 from tests import builders as b

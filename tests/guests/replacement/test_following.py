@@ -7,11 +7,11 @@ import pytest
 
 from qlop.features.load_tests.plan import changes as load_tests
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.creation.restored_content import kept_build
+from qlop.guests.creation.restored_options import kept_build
 from qlop.model.action.action import Verb
 from qlop.model.desired.change_policy import REPLACE, ChangeMode, ChangePolicy
 from qlop.model.desired.site_policy import Fuse, Policy, Prune, Pruning
-from qlop.model.desired.user_data_name import with_user_data
+from qlop.model.desired.source_name import with_user_data
 from qlop.model.features.load_tests import DesiredLoadTest
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.health import Condition

@@ -5,8 +5,7 @@ from dataclasses import replace
 import pytest
 
 from qlop.model.action.action import ConfigureGuest, Verb
-from qlop.model.desired.change_policy import REPLACE, ChangeMode, ChangePolicy
-from qlop.model.desired.rollout import ReplacementOrder
+from qlop.model.desired.change_policy import REPLACE, ChangeMode, ChangePolicy, ReplacementOrder
 from qlop.model.desired.state import (
     CloneSource,
     DesiredDisk,

@@ -5,8 +5,13 @@ from dataclasses import replace
 import pytest
 
 from qlop.model.action.action import Verb
-from qlop.model.desired.change_policy import ChangeMode, ChangePolicy
-from qlop.model.desired.rollout import ReplacementOrder, Rollback, Update
+from qlop.model.desired.change_policy import (
+    ChangeMode,
+    ChangePolicy,
+    ReplacementOrder,
+    Rollback,
+    Update,
+)
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition
 from qlop.model.guest.owner_mark import derived_uuid

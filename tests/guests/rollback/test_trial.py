@@ -13,7 +13,7 @@ from qlop.model.action.action import (
     ShutdownGuest,
     Verb,
 )
-from qlop.model.desired.rollout import Rollback, RollbackMode, Update
+from qlop.model.desired.change_policy import Rollback, RollbackMode, Update
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition
 from qlop.model.history.records import JournalRecord

@@ -12,8 +12,7 @@ from qlop.model import windows
 from qlop.model.action.action import MigrateGuest, RebootGuest, ShutdownGuest
 from qlop.model.action.action_id import approval_key
 from qlop.model.active_orders import in_force
-from qlop.model.desired.change_policy import ChangeMode, ChangePolicy
-from qlop.model.desired.rollout import Update
+from qlop.model.desired.change_policy import ChangeMode, ChangePolicy, Update
 from qlop.model.desired.site_policy import Budget
 from qlop.model.guest.impact import Impact
 from qlop.model.history.trial import TrialRole

@@ -9,7 +9,7 @@ import pytest
 from hypothesis import given
 
 from qlop.model.action.action import Verb
-from qlop.model.desired.rollout import Rollback, RollbackMode, Update
+from qlop.model.desired.change_policy import Rollback, RollbackMode, Update
 from qlop.model.history.folds.fold import fold
 from qlop.model.history.records import Finished, Intended, Outcome
 from qlop.model.history.trial import TrialJudged, TrialResult, TrialRole, is_visible

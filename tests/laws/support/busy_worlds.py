@@ -17,8 +17,13 @@ from qlop.model.action.action import (
     RollbackSnapshot,
     ShutdownGuest,
 )
-from qlop.model.desired.change_policy import ChangeMode, ChangePolicy
-from qlop.model.desired.rollout import Rollback, RollbackMode, Update
+from qlop.model.desired.change_policy import (
+    ChangeMode,
+    ChangePolicy,
+    Rollback,
+    RollbackMode,
+    Update,
+)
 from qlop.model.desired.site_policy import Budget, Fuse, Policy
 from qlop.model.desired.state import Desired, DesiredGuest, Placement
 from qlop.model.guest.guest import GuestKind, MigrationMode, OptionValue, Power

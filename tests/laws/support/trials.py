@@ -17,7 +17,7 @@ from hypothesis import strategies as st
 from pvesim.accidents import commands
 from pvesim.core.faults import Effect, Fault, Match
 from pvesim.guests.applications import serves
-from qlop.model.desired.rollout import Rollback, RollbackMode, Update
+from qlop.model.desired.change_policy import Rollback, RollbackMode, Update
 from qlop.model.desired.state import Desired, DesiredGuest
 from qlop.model.guest.guest import GuestKind, OptionValue
 from qlop.model.guest.health import AgentCheck, Check, HttpCheck

@@ -2,7 +2,7 @@
 
 import pytest
 
-from qlop.model.desired.rollout import ReplacementOrder
+from qlop.model.desired.change_policy import ReplacementOrder
 from qlop.model.ids import GuestName, ServiceName
 from tests.manifest.trees import CONTAINER, VM, codes, loaded, service
 

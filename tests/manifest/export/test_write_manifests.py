@@ -6,8 +6,13 @@ from dataclasses import replace
 import pytest
 import yaml
 
-from qlop.manifest.export.names import name_for
-from qlop.manifest.export.write_manifests import Exported, cluster_text, export, fixed_vmids
+from qlop.manifest.export.write_manifests import (
+    Exported,
+    cluster_text,
+    export,
+    fixed_vmids,
+    name_for,
+)
 from qlop.manifest.load import load
 from qlop.model.features.templates import TEST_KEY
 from qlop.model.guest.guest import Disk, GuestKind, Nic, OptionValue, Power

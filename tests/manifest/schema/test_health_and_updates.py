@@ -5,7 +5,7 @@ from datetime import timedelta
 import pytest
 
 from qlop.manifest.load import load
-from qlop.model.desired.rollout import Rollback, RollbackMode, Update
+from qlop.model.desired.change_policy import Rollback, RollbackMode, Update
 from qlop.model.desired.state import DesiredService
 from qlop.model.finding import Finding
 from qlop.model.guest.health import AgentCheck, Check, HttpCheck, RunningCheck, TcpCheck

@@ -2,7 +2,7 @@
 
 import pytest
 
-from qlop.manifest.convert.user_data_digest import meaning_of
+from qlop.manifest.convert.user_data import meaning_of
 from qlop.model.desired.same_source import is_same_file, respelled
 from qlop.model.desired.source_name import source_name
 from qlop.model.desired.state import CloneSource

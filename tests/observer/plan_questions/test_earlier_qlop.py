@@ -4,8 +4,7 @@ import asyncio
 from dataclasses import dataclass, field
 
 from qlop.model.ids import NodeName
-from qlop.observer.plan_questions.earlier_qlop import PastReader
-from qlop.observer.plan_questions.guest_tasks import RETRY_S
+from qlop.observer.plan_questions.guest_tasks import RETRY_S, PastReader
 from qlop.ports import ErrorKind, Json, PortError, PveCall
 
 NODES = [NodeName("pve1"), NodeName("pve2")]

@@ -9,8 +9,7 @@ from qlop.cli.order_options import OrderOptions
 from qlop.cli.recovery import follow_order
 from qlop.cli.terminal import CommandError
 from qlop.model.ids import GuestName, ServiceName, VmId
-from qlop.model.order_head import RESTART_WITHIN
-from qlop.model.orders import Restart
+from qlop.model.orders import RESTART_WITHIN, Restart
 
 # ``qlop healing``: show how reliable the healing rules are.
 

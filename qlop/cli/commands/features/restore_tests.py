@@ -19,8 +19,7 @@ from qlop.features.restore_tests.plan import try_commit
 from qlop.features.restore_tests.show import restore_report
 from qlop.manifest.load import load
 from qlop.model.desired.manifest_files import SourceTree
-from qlop.model.desired.state import Desired, DesiredGuest
-from qlop.model.desired.tried_commit import TriedCommit
+from qlop.model.desired.state import Desired, DesiredGuest, TriedCommit
 from qlop.model.features.dumps import VerifyRequest
 from qlop.model.guest.purpose import Purpose, Recovery
 from qlop.model.ids import GuestName

@@ -15,7 +15,8 @@ from qlop.cli.settings import secrets
 from qlop.cli.terminal import CommandError
 from qlop.model import secret
 from qlop.model.units import counted
-from qlop.secrets import local, secret_file, store
+from qlop.secrets import secret_file, store
+from qlop.secrets import store as local
 from qlop.secrets.secret_file import FoundSecret, SecretFile
 from qlop.system import age, atomic_file, paths
 from qlop.text.json_value import Document

@@ -8,13 +8,15 @@ from pathlib import Path
 from typing import Annotated
 
 import typer
+import yaml
 from pydantic import TypeAdapter, ValidationError
 
 from qlop.cli import options, terminal
 from qlop.cli.commands.installation import doctor
 from qlop.cli.commands.ownership import import_
 from qlop.cli.doctor import images
-from qlop.cli.setup import connect, files, high_availability, settings_text, unit
+from qlop.cli.settings import settings_yaml
+from qlop.cli.setup import connect, files, high_availability, unit
 from qlop.cli.setup.connect import Request
 from qlop.cli.setup.dialog import Dialog
 from qlop.cli.setup.join_cluster import Cluster
@@ -23,6 +25,7 @@ from qlop.cli.terminal import CommandError
 from qlop.controller.manifests import reader_process
 from qlop.model import privileges
 from qlop.model.check_result import CheckedArea
+from qlop.model.desired.manifest_files import SourceFile
 from qlop.model.desired.state import Desired
 from qlop.model.privileges import Feature, Grant
 from qlop.planner import required_privileges
@@ -187,14 +190,14 @@ def _request(
         fingerprint=fingerprint,
         secret_file=given.secret_file,
         kept_secret=config.with_name(SECRET_NAME),
-        kept_ca=config.with_name(settings_text.CA_NAME),
+        kept_ca=config.with_name(CA_NAME),
         grants=grants,
         with_images=with_images,
     )
 
 
 def _manifests(config: Path) -> Desired | None:
-    root = settings_text.desired_state(config)
+    root = desired_state(config)
     return asyncio.run(reader_process.read_once(root)).desired if root.is_dir() else None
 
 
@@ -213,15 +216,15 @@ def _grants(
 
 
 def _write_settings(config: Path, cluster: Cluster, token_id: str) -> None:
-    text = settings_text.settings_text(config, cluster, token_id)
+    text = settings_text(config, cluster, token_id)
     if cluster.ca:
-        files.write(config.with_name(settings_text.CA_NAME), cluster.ca, files.PUBLIC_MODE)
+        files.write(config.with_name(CA_NAME), cluster.ca, files.PUBLIC_MODE)
     if not config.exists() or config.read_text(encoding="utf-8") != text:
         if config.exists() and config.stat().st_size:
             copy = files.keep_copy(config, datetime.now().astimezone())
             terminal.say(f"The old settings are in {copy}.")
         files.write(config, text, files.PUBLIC_MODE)
-    settings_text.desired_state(config).mkdir(mode=0o755, parents=True, exist_ok=True)
+    desired_state(config).mkdir(mode=0o755, parents=True, exist_ok=True)
     terminal.say(f"The settings are in {config}.")
     for node in cluster.left_out:
         terminal.show_note(
@@ -232,8 +235,8 @@ def _write_settings(config: Path, cluster: Cluster, token_id: str) -> None:
 
 def _offer_import(config: Path, cluster: Cluster, dialog: Dialog) -> None:
     """Write manifests for all guests, if there are none and a person wants it."""
-    root = settings_text.desired_state(config)
-    if settings_text.git_url(config) or any(root.rglob("*.y*ml")):
+    root = desired_state(config)
+    if git_url(config) or any(root.rglob("*.y*ml")):
         return
     question = f"Write manifests for all guests to {root}? The guests stay unchanged."
     if not dialog.confirm(question):
@@ -251,7 +254,7 @@ def _offer_service(config: Path, dialog: Dialog, *, default: bool) -> None:
     if reason := unit.obstacle(installation):
         terminal.show_note(f"The service is not installed. {reason}")
         return
-    root = settings_text.git_url(config) or settings_text.desired_state(config)
+    root = git_url(config) or desired_state(config)
     terminal.say(f"The service applies the manifests in {root}. It changes no imported")
     terminal.say(
         "guest before you adopt it (`qlop adopt`). Without the service, run `qlop apply`."
@@ -261,3 +264,57 @@ def _offer_service(config: Path, dialog: Dialog, *, default: bool) -> None:
     copy = unit.install(installation, datetime.now().astimezone())
     if copy is not None:
         terminal.say(f"The old unit is in {copy}.")
+
+
+# Write the settings file of a new installation, and keep the other settings of an existing one.
+
+CA_NAME = "pve-root-ca.pem"
+_HEAD = "# All settings: docs/settings.md. The secret of the API token is in the file api-token.\n"
+
+
+def existing_settings(config: Path) -> dict[str, object]:
+    """Return the settings in ``config``, empty if there are none or the file is invalid."""
+    try:
+        content = config.read_bytes()
+    except FileNotFoundError:
+        return {}
+    source = SourceFile(path=str(config), content=content, size_bytes=len(content))
+    return {**settings_yaml.parse(source).values}
+
+
+def is_system_file(config: Path) -> bool:
+    """Return whether the settings are for the whole machine, and not for one user."""
+    return config.is_relative_to(paths.SETTINGS.parents[1])
+
+
+def desired_state(config: Path) -> Path:
+    """Return the directory of the manifests: the one in the settings, or one beside them."""
+    found = existing_settings(config).get("desired_state")
+    return Path(str(found)) if found else config.with_name(paths.DESIRED_STATE.name)
+
+
+def git_url(config: Path) -> str:
+    """Return the repository of the manifests, empty if they are in a directory."""
+    section = existing_settings(config).get("git")
+    return str(section.get("url") or "") if isinstance(section, dict) else ""
+
+
+def settings_text(config: Path, cluster: Cluster, token_id: str) -> str:
+    """Return the new content of ``config``. Only the connection to the cluster changes."""
+    before = existing_settings(config)
+    section = before.get("api")
+    replaced = {"endpoints", "token_id", "token_secret_file", "ca_file", "fingerprints"}
+    others = section if isinstance(section, dict) else {}
+    api: dict[str, object] = {
+        "endpoints": [server.url for server in cluster.endpoints],
+        "token_id": token_id,
+    }
+    if cluster.ca:
+        api["ca_file"] = str(config.with_name(CA_NAME))
+    elif cluster.fingerprints:
+        api["fingerprints"] = [*cluster.fingerprints]
+    api |= {name: value for name, value in others.items() if name not in replaced}
+    document = {**before, "api": api, "desired_state": str(desired_state(config))}
+    if not is_system_file(config):
+        document.setdefault("journal", str(config.with_name("state") / paths.JOURNAL.name))
+    return _HEAD + yaml.safe_dump(document, sort_keys=False, allow_unicode=True)

@@ -26,8 +26,7 @@ from qlop.model.plan.questions import Questions
 from qlop.moving_in import vm_copy, vm_plan
 from qlop.moving_in.failure import CopyError
 from qlop.moving_in.vm_copy import AT_ONCE, VmCopies
-from qlop.moving_in.vm_plan import VmRequest
-from qlop.moving_in.vm_record import VmRecord, VmStep
+from qlop.moving_in.vm_plan import VmRecord, VmRequest, VmStep
 from qlop.pve.http.client import ProxmoxerApi
 from qlop.pve.parsers.upid import vmid_of
 from qlop.secrets import secret_file

@@ -13,8 +13,7 @@ from qlop.cli.order_options import EndOptions, OrderOptions, State
 from qlop.cli.terminal import CommandError
 from qlop.model.guest.impact import Impact
 from qlop.model.ids import ActionId, ServiceName
-from qlop.model.order_head import APPROVED_FOR
-from qlop.model.orders import EVERYTHING, Acknowledge, Approve, BreakGlass, Order
+from qlop.model.orders import APPROVED_FOR, EVERYTHING, Acknowledge, Approve, BreakGlass, Order
 from qlop.text.json_value import Plain, json_value, texts_in
 
 FROM_FOR = timedelta(hours=1)

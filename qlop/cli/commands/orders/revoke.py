@@ -11,8 +11,7 @@ from qlop.cli.commands.features.drain import drain
 from qlop.cli.order_options import OrderOptions, State
 from qlop.cli.terminal import CommandError
 from qlop.model import orders as kind
-from qlop.model.order_head import REVOKED_FOR
-from qlop.model.orders import Order, OrderKind, Revoke, ScopeKind, kind_of
+from qlop.model.orders import REVOKED_FOR, Order, OrderKind, Revoke, ScopeKind, kind_of
 from qlop.model.subject import parse_subject
 from qlop.render.order import names_of, order_text, subject_of, what_text
 from qlop.text.line import line

@@ -19,12 +19,12 @@ from qlop.model.active_orders import in_force
 from qlop.model.history.records import OURS, UNMANAGED
 from qlop.model.ids import GuestName, ServiceName, VmId
 from qlop.model.orders import Adopt, Order, Release
-from qlop.model.plan.adoption_preview import AdoptionPreview
 from qlop.model.plan.plan import PlanInput
+from qlop.model.plan.preview import AdoptionPreview
 from qlop.model.verdict import held_in
 from qlop.observer.observer import ObserverCache
 from qlop.planner import adopt_guest
-from qlop.render.adoption_preview import adoption_document, adoption_lines
+from qlop.render.preview import adoption_document, adoption_lines
 from qlop.settings.settings import Settings
 from qlop.text.line import Line, Span, Tone, line
 

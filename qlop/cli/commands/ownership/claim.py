@@ -19,8 +19,7 @@ from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.owner_mark import OwnerMark
 from qlop.model.ids import GuestName, VmId
 from qlop.model.observed.state import ObservedGuest
-from qlop.model.order_head import Head
-from qlop.model.orders import NO_END, Claim, NotOurs, Order, Release
+from qlop.model.orders import NO_END, Claim, Head, NotOurs, Order, Release
 from qlop.model.reading import Known
 
 CLAIMED_FOR = timedelta(days=1)

@@ -27,8 +27,8 @@ from qlop.model.observed.state import Observed
 from qlop.model.reading import Known
 from qlop.model.units import counted
 from qlop.pve.reads.limits import WantedReads
-from qlop.render.adoption_preview import adoption_document, adoption_lines
 from qlop.render.finding import findings_lines
+from qlop.render.preview import adoption_document, adoption_lines
 from qlop.settings.settings import Settings
 from qlop.sources import tree_process
 from qlop.text.json_value import Document

@@ -24,8 +24,7 @@ from qlop.model.active_orders import fold
 from qlop.model.history.records import OURS
 from qlop.model.ids import ClusterName, ServiceName, VmId
 from qlop.model.observed.state import ObservedGuest
-from qlop.model.order_head import Head
-from qlop.model.orders import NO_END, Rename, RenameCluster
+from qlop.model.orders import NO_END, Head, Rename, RenameCluster
 from qlop.model.plan.plan import PlanInput
 from qlop.model.renames import is_named_after
 from qlop.model.units import counted

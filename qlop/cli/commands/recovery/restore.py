@@ -21,8 +21,7 @@ from qlop.model.guest.purpose import Purpose
 from qlop.model.ids import GuestName
 from qlop.model.local_time import utc_text
 from qlop.model.observed.state import ObservedBackup
-from qlop.model.order_head import Head
-from qlop.model.orders import MakeCopy
+from qlop.model.orders import Head, MakeCopy
 from qlop.render.order_progress import Followed
 from qlop.text.duration import age_text
 from qlop.text.line import Span, Tone, line

@@ -10,7 +10,8 @@ import typer
 
 from qlop.cli import daemon_client, options, terminal
 from qlop.cli.daemon_client import DaemonReply
-from qlop.cli.demo import demo_administrator, demo_setup
+from qlop.cli.demo import demo_setup
+from qlop.cli.demo import demo_setup as demo_administrator
 from qlop.cli.demo.demo_setup import DemoSetup
 from qlop.cli.demo.demo_view import DemoStatus, View, event_key, is_detail, parse_status, view_for
 from qlop.settings.values import DEFAULT_LISTEN_PORT

@@ -4,14 +4,14 @@ This is not part of a plan, because it takes longer and changes less often.
 """
 
 from collections import Counter
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 
-from qlop.features.drain.plan import ha_recovery, ha_replicas, runner, targets
+from qlop.features.drain.plan import ha_recovery, homes, targets
 from qlop.features.drain.plan.move import Move, moves_of
 from qlop.guests.builder.capacity import promised_bytes
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.changes import migration, power
+from qlop.guests.changes import migration, power, replication_targets
 from qlop.guests.config import can_start
 from qlop.guests.ownership.marks import config_of
 from qlop.guests.placement import search
@@ -50,7 +50,7 @@ def node_failures(source: PlanInput) -> tuple[NodeFailure, ...]:
     copies = {guest.vmid for guest in builder.ownership.copies.values()}
     running: dict[NodeName, list[Move]] = {name: [] for name in online}
     present: dict[NodeName, list[Move]] = {name: [] for name in online}
-    for move in moves_of(builder, (one for one in guests if not runner.is_runner(builder, one))):
+    for move in moves_of(builder, (one for one in guests if not homes.is_runner(builder, one))):
         present[move.guest.node].append(move)
         if promised_bytes(move.guest, move.want) and move.guest.vmid not in copies:
             move.is_recovery = True
@@ -120,7 +120,7 @@ def _failure(
             for move, demand in demands.items()
             if demand.space and all(demand.space_on.values())
         ),
-        without_ha_rule=tuple(ha_replicas.replicas_at_risk(moves, builder.source.observed)),
+        without_ha_rule=tuple(replicas_at_risk(moves, builder.source.observed)),
         is_proven=placed.is_proven,
     )
 
@@ -202,3 +202,49 @@ def _emptiest(builder: PlanBuilder, room: Room, moves: Sequence[Move]) -> list[N
             memory -= room.memory[node]
             space.subtract({name: max(0, room.space.get((name, node), 0)) for name in space})
     return nodes if memory <= 0 else []
+
+
+# Warn of replicated guests that PVE HA may send to a node without their disks.
+#
+# PVE HA ignores replication jobs (``select_service_node``, PVE/HA/Manager.pm).
+
+
+def replicas_at_risk(moves: Iterable[Move], observed: Observed) -> Iterator[UnplacedGuest]:
+    """Yield the guests that no rule keeps on the nodes of their replication jobs."""
+    for move in moves:
+        guest = move.guest
+        jobs = replication_targets.jobs_of(guest, observed)
+        targets = {node for node, job in jobs.items() if not job.is_being_removed}
+        if not targets or not power.is_ha_managed(guest):
+            continue
+        rule, good = observed.node_limits.strict.get(guest.vmid), targets | {guest.node}
+        bad = [node for node in observed.nodes.keys() - good if rule is None or rule.allows(node)]
+        if bad:
+            yield UnplacedGuest(
+                name=move.title,
+                vmid=guest.vmid,
+                message=f"PVE HA may choose a node without a replica of {move.title}"
+                f" ({', '.join(sorted(bad))}). The guest can't run there.",
+                remedy=_remedy(guest, ",".join(sorted(good)), observed),
+            )
+
+
+def _remedy(guest: ObservedGuest, nodes: str, observed: Observed) -> str:
+    """Return how to add a strict rule. PVE allows only one node rule for each guest."""
+    sid, name, rules = power.ha_id(guest), f"replica-{guest.vmid}", observed.node_limits.rules
+    if rules is None:
+        return (
+            f"Allow only {nodes}. On PVE 8, run: `ha-manager groupadd {name} --nodes {nodes}"
+            f" --restricted 1 && ha-manager set {sid} --group {name}`."
+        )
+    first = "".join(
+        f"Remove the HA rule {rule.name}. "
+        if rule.resources == {sid}
+        else f"Remove {sid} from the HA rule {rule.name}. "
+        for rule in rules
+        if rule.kind == "node-affinity" and sid in rule.resources
+    )
+    return (
+        f"{first}Run on a node: `ha-manager rules add node-affinity {name} --resources {sid}"
+        f" --nodes {nodes} --strict 1`."
+    )

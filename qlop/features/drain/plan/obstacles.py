@@ -5,11 +5,13 @@ from dataclasses import replace
 
 from qlop.features.drain.plan.move import Move, blocked, waiting
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.changes import migration, power, replication_targets, unmovable_disks
+from qlop.guests.changes import migration, power, replication_targets
+from qlop.guests.changes import migration as unmovable_disks
 from qlop.guests.config import device_check
-from qlop.guests.ownership import first_boot_mark, ownership
+from qlop.guests.ownership import marks, ownership
 from qlop.guests.ownership.marks import config_of
-from qlop.guests.preconditions import availability, ha_state
+from qlop.guests.preconditions import availability
+from qlop.guests.preconditions import availability as ha_state
 from qlop.model.action.action import StartGuest, Verb
 from qlop.model.action.action_id import subject_and_verb
 from qlop.model.guest.guest import MigrationMode, Power
@@ -122,7 +124,7 @@ def _plan_hold(builder: PlanBuilder, move: Move) -> Held | None:
     held = held_in(verdict.verdict) if verdict is not None else None
     if held is not None and held.reason in _UNCERTAIN:
         return held
-    if first_boot_mark.cd_slot(have):
+    if marks.cd_slot(have):
         return blocked(
             "The VM has not finished its user data, whose CD is on this node.",
             f"The guest moves afterwards. For details: `qlop explain {move.name}`.",

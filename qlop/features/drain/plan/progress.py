@@ -3,7 +3,8 @@
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
-from qlop.features.drain.plan import homes, move_order, runner
+from qlop.features.drain.plan import homes, move_order
+from qlop.features.drain.plan import homes as runner
 from qlop.features.drain.plan.move import Move, is_starting, waiting
 from qlop.guests.builder.plan_builder import REPLAN_AFTER, PlanBuilder
 from qlop.model.features.drain import BY_MANIFEST, DrainState, GuestMove, MoveState, NodeDrain

@@ -6,8 +6,7 @@ from qlop.model.action.action import EditObject
 from qlop.model.features.drain import ENABLE, HA_MODE
 from qlop.model.reading import Known, Unknown
 from qlop.ports import Clock, ErrorKind, PortError, PveApi, RemoteShell
-from qlop.pve import migration
-from qlop.pve.reads import api_reads
+from qlop.pve.reads import api_reads, migration
 
 SEND_TIMEOUT_S = 60.0
 POLL = timedelta(seconds=3)

@@ -6,7 +6,7 @@ from qlop.model.evidence import Fact, ReadTimes
 from qlop.model.observed.migration import NodeLimits
 from qlop.model.reading import Known
 from qlop.ports import PveApi
-from qlop.pve.reads import ha_rules
+from qlop.pve.reads import migration
 from qlop.pve.reads.node_offers import TIMEOUT_S
 
 PERIOD = timedelta(minutes=15)
@@ -35,6 +35,6 @@ class NodeLimitReader:
     async def read(self, now: datetime) -> None:
         """Read the rules now."""
         self._tried_at = now
-        rules = await ha_rules.read_ha_rules(self._api, TIMEOUT_S)
+        rules = await migration.read_ha_rules(self._api, TIMEOUT_S)
         if isinstance(rules, Known):
             self.found, self.read_at = rules.value, {Fact.HA_RULES: now}

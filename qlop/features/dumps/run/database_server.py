@@ -8,14 +8,56 @@ from dataclasses import dataclass, field, replace
 from enum import Enum
 from typing import Any, Final, Protocol, TypeVar
 
-from qlop.features.dumps.run import limit
-from qlop.features.dumps.run.dumped import DumpedDatabase, Survey
+from qlop.features.dumps.run import failure
 from qlop.features.dumps.run.encrypted_stream import Write
 from qlop.features.dumps.run.failure import DumpError, failed_command
 from qlop.features.dumps.run.sql_session import Contents
 from qlop.features.dumps.run.swap import Gate
 from qlop.model.features.dumps import StoredDatabase
 from qlop.ports import CommandResult, GuestProcess, GuestShell
+
+# What a server says about itself and about a database that it has dumped.
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Survey:
+    """The version of a server, and the databases of its users."""
+
+    version: str
+    databases: tuple[str, ...]
+    own_account: str = ""
+    """The account that dumps, if ``dump_accounts`` needs to know it."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class DumpedDatabase:
+    """Facts about a dumped database.
+
+    The number of rows in the dump of each table is between two counts, which are the same where
+    the server can count exactly what it dumps. ``properties`` are needed to create it again.
+    """
+
+    rows: Mapping[str, tuple[int, int]]
+    properties: str
+    checksums: Mapping[str, str]
+    comment: str = ""
+    flaws: tuple[str, ...] = ()
+    objects: frozenset[str] = frozenset()
+    unchecked: frozenset[str] = frozenset()
+    notes: tuple[str, ...] = ()
+
+
+def is_scratch(patterns: Sequence[str], owner: str, table: str) -> bool:
+    """Return whether a pattern names a table, with or without its database or schema ``owner``."""
+    return any(
+        re.fullmatch(
+            re.escape(one).replace(r"\*", ".*"), f"{owner}.{table}" if "." in one else table
+        )
+        for one in patterns
+    )
+
+
+# The operations on a database server that dumps need, for each kind of server.
 
 First = TypeVar("First")
 Second = TypeVar("Second")
@@ -204,7 +246,7 @@ async def exchange(shell: GuestShell, script: str, *arguments: str, feed: Feed) 
             process.end_input()
 
         async def receive() -> bytes:
-            return await limit.read_whole(
+            return await failure.read_whole(
                 output_of(process, LONGEST_S), "An SQL script or its output"
             )
 

@@ -8,14 +8,15 @@ import asyncio
 import contextlib
 import itertools
 import re
-from collections.abc import Callable, Collection, Iterator, Sequence
+from collections import Counter
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from dataclasses import replace as changed
 from datetime import datetime
 from functools import partial
 from typing import Final
 
-from qlop.features.dumps.run import comparison, swap
+from qlop.features.dumps.run import swap
 from qlop.features.dumps.run.archive import DumpFolder
 from qlop.features.dumps.run.database_server import (
     EXPAND,
@@ -238,7 +239,7 @@ class Restorer:
             if missing or (one.load.purpose is Purpose.TEST and not problems):
                 with _noting(problems, f"Database {one.name} has its tables, but is incomplete:"):
                     placed = changed(one.load, name=one.name)
-                    await comparison.compare_objects(self.server, one.stored, placed)
+                    await compare_objects(self.server, one.stored, placed)
         notes = [*replacement.notes]
         if clients := replacement.gate.clients.union(*filter(None, early)):
             notes.append(f"These clients were disconnected: {', '.join(sorted(clients))}.")
@@ -332,10 +333,10 @@ async def _proven(server: DatabaseServer, one: Swap, *, checksums: bool) -> list
     """Finish a loaded database, and return its faults. One with a fault replaces no other."""
     problems: list[str] = []
     with _noting(problems, f"Database {one.name} was restored, but differs from the dump:"):
-        await comparison.compare_rows(server, one.stored, one.load.name, checksums=checksums)
+        await compare_rows(server, one.stored, one.load.name, checksums=checksums)
     with _noting(problems, f"Database {one.name} has its tables, but is incomplete:"):
         await server.finish(one.load)
-        await comparison.compare_objects(server, one.stored, one.load)
+        await compare_objects(server, one.stored, one.load)
     if problems and one.kept:
         fault = problems[0].partition(": ")[2]
         raise DumpError(
@@ -355,3 +356,55 @@ def _noting(problems: list[str], meaning: str) -> Iterator[None]:
 
 async def _discard(_: bytes) -> None:
     await asyncio.sleep(0)
+
+
+# Compare a restored database with what the dumped server had.
+
+
+async def compare_objects(server: DatabaseServer, database: StoredDatabase, load: Load) -> None:
+    """Raise an error if the finished database lacks a trigger, routine, view or event."""
+    absent = {*database.objects} - await server.objects(load.name) if database.objects else set()
+    if absent and (missing := sorted(absent - await server.expiring(load))):
+        more = f", and {len(missing) - 1} more" if missing[1:] else ""
+        raise DumpError(f"{missing[0]} is missing{more}.")
+
+
+async def compare_rows(
+    server: DatabaseServer, database: StoredDatabase, name: str, *, checksums: bool
+) -> None:
+    """Raise the first difference. Another major version may write values as another text."""
+    found = await server.contents(name, like=database.checksums)
+    rows, expected = Counter[str](), dict[str, tuple[int, int]]()
+    whole = {table: one.part_of or table for table, one in found.items()}
+    for table in found.keys() - database.unchecked:
+        rows[whole[table]] += found[table].rows
+    for table, (low, high) in database.rows.items():
+        least, most = expected.get(whole.get(table, table), (0, 0))
+        expected[whole.get(table, table)] = least + low, most + high
+    if problem := difference(expected, rows):
+        raise DumpError(problem)
+    gaps = Counter[str]()
+    for table, checksum in database.checksums.items() if checksums else ():
+        one = found[table]
+        gaps[whole[table]] += (
+            _sum(one.checksum) - _sum(checksum) if one.part_of else one.checksum != checksum
+        )
+    for table in filter(gaps.get, gaps):
+        raise DumpError(f"table {table} has other values than the dumped server had.")
+
+
+def _sum(checksum: str) -> int:
+    """Return the sum of the hashes of the rows in a partition."""
+    return int(checksum.rpartition(":")[2] or 0)
+
+
+def difference(expected: Mapping[str, tuple[int, int]], found: Mapping[str, int]) -> str:
+    """Return the first difference in the rows of restored and dumped tables, empty if there is none."""
+    if missing := sorted(expected.keys() - found.keys()):
+        return f"table {missing[0]} is missing."
+    for table, count in sorted(found.items()):
+        low, high = expected.get(table, (0, 0))
+        if not low <= count <= high:
+            wanted = f"{low:,}" if low == high else f"{low:,} to {high:,}"
+            return f"table {table} has {count:,} rows instead of {wanted}."
+    return ""

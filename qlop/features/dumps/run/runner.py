@@ -16,8 +16,8 @@ from typing import Any, Final, NoReturn, assert_never
 import structlog
 
 from qlop.features.dumps.plan import due, ordered_dump
+from qlop.features.dumps.plan.choose import former_folders
 from qlop.features.dumps.plan.due import Due
-from qlop.features.dumps.plan.former_folders import former_folders
 from qlop.features.dumps.run import process, reachable_guest
 from qlop.features.dumps.run.dump_state import DumpState
 from qlop.features.dumps.run.job import (

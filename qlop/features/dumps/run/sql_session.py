@@ -6,7 +6,7 @@ from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from dataclasses import dataclass, field
 from typing import Final
 
-from qlop.features.dumps.run import limit
+from qlop.features.dumps.run import failure
 from qlop.features.dumps.run.failure import DumpError, failed_command
 from qlop.ports import GuestProcess, GuestShell
 
@@ -50,7 +50,7 @@ class SqlSession:
             if not part:
                 raise failed_command(self.program, await self.process.wait())
             self._received += part
-            limit.check_size(len(self._received), f"An answer of {self.program}")
+            failure.check_size(len(self._received), f"An answer of {self.program}")
         text = self._received[: -len(end)].decode()
         self._received.clear()
         return [line.split("\t") for line in text.split("\n")[:-1]]

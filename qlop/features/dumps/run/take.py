@@ -8,8 +8,7 @@ from urllib.parse import quote
 from qlop.features.dumps.plan.small import small
 from qlop.features.dumps.run import encrypted_stream
 from qlop.features.dumps.run.archive import Archive, DumpFolder
-from qlop.features.dumps.run.database_server import DatabaseServer, Store
-from qlop.features.dumps.run.dumped import Survey
+from qlop.features.dumps.run.database_server import DatabaseServer, Store, Survey
 from qlop.features.dumps.run.failure import DumpError
 from qlop.features.dumps.run.swap import is_side_name
 from qlop.model.features.dumps import (

@@ -7,19 +7,19 @@ be healed. A write is an action on the guest, so rollouts, approvals and suspens
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 
-from qlop.features.balancer.plan import balancer_certificates, balancer_routes
-from qlop.features.files.plan import write_groups
+from qlop.features.balancer.plan import new_configuration
 from qlop.features.firewall.plan import balancer_lists
 from qlop.features.gateways.plan import vpn_peers
+from qlop.guests.builder.approvals import approval_of
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal, on_vmid, precondition_of
 from qlop.guests.config import allowed_changes
-from qlop.guests.ownership.first_boot_mark import is_pending
-from qlop.guests.ownership.marks import config_of
+from qlop.guests.ownership.marks import config_of, is_pending
 from qlop.model.action.action import WriteFile
 from qlop.model.desired.change_policy import ChangeMode
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.features import gateways
+from qlop.model.features.balancer import CONFIG_FILE
 from qlop.model.features.files import DesiredFile, FileLocation, file_subject, is_ours, version_of
 from qlop.model.guest import agent_limits
 from qlop.model.guest.guest import Power
@@ -27,7 +27,7 @@ from qlop.model.guest.impact import Impact
 from qlop.model.history.records import EXPECTS_FILE, EXPECTS_PATHS
 from qlop.model.ids import GuestName, ObjectId
 from qlop.model.observed.state import ObservedGuest
-from qlop.model.plan.plan import Change, ProposedAction
+from qlop.model.plan.plan import Change, PlannedAction, ProposedAction
 from qlop.model.plan.questions import Questions
 from qlop.model.reading import Absent, Known, Unknown
 from qlop.model.text import sentence
@@ -42,7 +42,7 @@ def plan_files(builder: PlanBuilder) -> Mapping[ObjectId, GuestName]:
         writes = []
         earlier: Held | None = None
         service = builder.source.desired.services[want.service]
-        tied = balancer_certificates.tied_to_config(builder.source, service, guest)
+        tied = new_configuration.tied_to_config(builder.source, service, guest)
         for file in _in_order(service.files, tied):
             if file.index not in {None, want.index}:
                 continue
@@ -70,7 +70,7 @@ def plan_files(builder: PlanBuilder) -> Mapping[ObjectId, GuestName]:
 
 def conclude(builder: PlanBuilder, differing: Mapping[ObjectId, GuestName]) -> None:
     """Join the writes that are left. Give each file that differs the final verdict of its guest."""
-    write_groups.join_writes(builder, differing.values())
+    join_writes(builder, differing.values())
     for subject, name in differing.items():
         builder.set_object_verdict(subject, builder.verdicts[name].verdict)
 
@@ -215,7 +215,7 @@ def _allowed(
                 Change(field="sha256", old=write.digest[:12], new=digest[:12], impact=Impact.HOT),
             ),
         )
-        step = balancer_routes.with_routes(builder.source, write, step)
+        step = new_configuration.with_routes(builder.source, write, step)
         step, needs_approval = vpn_peers.with_peers(builder.source, write, step)
         if risk := _risk(builder, want, write):
             step, needs_approval = replace(step, reason=risk), True
@@ -226,3 +226,36 @@ def _allowed(
         if allowed.held is not None:
             return Proposal(steps=steps, held=allowed.held, warnings=warnings)
     return Proposal(steps=steps, warnings=warnings)
+
+
+# Choose the files of a guest that are written in one step, without a new plan between them.
+
+
+def join_writes(builder: PlanBuilder, names: Iterable[GuestName]) -> None:
+    """Join the writes in these guests that have passed all gates."""
+    for name in builder.actions.keys() & names:
+        builder.actions[name] = tuple(_joined(builder, builder.actions[name]))
+
+
+def _joined(builder: PlanBuilder, chain: Sequence[PlannedAction]) -> Iterator[PlannedAction]:
+    group: list[WriteFile] = []
+    for planned in chain:
+        write = planned.action
+        # An approval is valid for one attempt, which only an own entry in the journal shows.
+        if not isinstance(write, WriteFile) or approval_of(
+            builder.orders, builder.source.history, write
+        ):
+            group = []
+        else:
+            group = [*group, write] if group and _may_follow(write, group) else [write]
+        yield replace(planned, joins_previous=True) if len(group) > 1 else planned
+
+
+def _may_follow(write: WriteFile, group: Sequence[WriteFile]) -> bool:
+    """Return whether the plan for a file is still valid after the writes of ``group``.
+
+    A package brings its own version of a file, unless only qlop uses that path. HAProxy gets its
+    servers directly after its configuration, before keepalived sends clients to it.
+    """
+    may_have_changed = any(one.file.prepare for one in group) and "/qlop-" not in write.file.path
+    return not may_have_changed and group[-1].file.path != CONFIG_FILE

@@ -1,7 +1,7 @@
 """Probe the paths to a service, and decide what the answers prove."""
 
 import asyncio
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from datetime import datetime, timedelta
 
 from qlop.model.features.firewall import (
@@ -10,8 +10,10 @@ from qlop.model.features.firewall import (
     AccessProbed,
     AccessStatus,
     ProbePath,
+    access_of,
 )
 from qlop.model.guest.health import Answer, Reply
+from qlop.model.history.records import History
 from qlop.ports import Clock, PathProber
 
 PARALLEL = 4
@@ -78,3 +80,33 @@ def judge(status: AccessStatus, answers: Answers, now: datetime) -> AccessProbed
         is_exposed=is_exposed,
         blocked_at=None if is_exposed else blocked_at,
     )
+
+
+# Probe the access to services when it is due, and record the results.
+
+PAUSE = timedelta(seconds=10)
+
+
+async def run_probes(
+    access: Callable[[], Sequence[AccessStatus]],
+    history: Callable[[], History],
+    prober: PathProber,
+    clock: Clock,
+    on_proof: Callable[[AccessProbed], None],
+) -> None:
+    """Probe one service after another, until this is cancelled."""
+
+    def due() -> list[AccessStatus]:
+        return [
+            one
+            for one in access()
+            if one.is_due and access_of(one.service).object_id not in history().objects_in_flight
+        ]
+
+    while True:
+        await clock.sleep(PAUSE)
+        for status in due():
+            if status in due():
+                result = await prove(prober, clock, status)
+                if status in due():  # Otherwise the rules or the guests have changed meanwhile.
+                    on_proof(result)

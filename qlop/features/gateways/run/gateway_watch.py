@@ -1,15 +1,18 @@
 """Read the reports of VPN gateways and web application firewalls. Nothing is changed here."""
 
 import asyncio
-from collections.abc import Iterator
+import json
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import replace
 from datetime import timedelta
+from pathlib import Path
 from typing import NoReturn
 
-from qlop.features.gateways.run.gateway_trail import GatewayTrail
+import structlog
+
 from qlop.features.gateways.show.gateways import findings_of
 from qlop.model.desired.state import Desired
-from qlop.model.features.gateways import GatewayKind, GatewayReport, GatewayStatus
+from qlop.model.features.gateways import GatewayEvent, GatewayKind, GatewayReport, GatewayStatus
 from qlop.model.guest.guest import Power
 from qlop.model.ids import GuestName
 from qlop.model.reading import Absent, Known, Reading, Unknown
@@ -18,6 +21,8 @@ from qlop.ports import Clock, PveApi
 from qlop.pve.calls import read_calls
 from qlop.pve.parsers import parse_agent
 from qlop.pve.reads import api_reads
+from qlop.system import atomic_file
+from qlop.text.json_value import Document, json_value
 
 PERIOD = timedelta(seconds=15)
 """The pause between two reads, or the interval of the cycles if that is shorter."""
@@ -117,3 +122,53 @@ def _declared(desired: Desired) -> Iterator[GatewayStatus]:
                 yield GatewayStatus(
                     kind=GatewayKind.WAF, guest=name, modes=dict(service.waf_modes)
                 )
+
+
+# Copy the events of gateways to the audit trail: each one once, also after a restart.
+
+RUNS_KEPT = 2000
+"""Old runs are remembered, because a restored gateway reports their events again."""
+
+BYTES_MAX = 1024**2
+
+log = structlog.get_logger(__name__)
+
+
+def parse_copied(text: bytes) -> dict[str, int]:
+    """Return the last copied event of each run, nothing if the text is invalid."""
+    try:
+        return {run: int(last) for run, last in json.loads(text).items()}
+    except (ValueError, TypeError, AttributeError, OverflowError, RecursionError):
+        return {}
+
+
+class GatewayTrail:
+    """Remembers the last copied event of each run in ``file``. Without it, events are repeated."""
+
+    def __init__(self, write: Callable[[str, Document], None], file: Path) -> None:
+        self._write, self._file = write, file
+        try:
+            with file.open("rb") as stream:
+                self._copied = parse_copied(stream.read(BYTES_MAX))
+        except OSError:
+            self._copied = {}
+
+    def copy(self, guest: GuestName, events: Iterable[GatewayEvent]) -> None:
+        """Write the new events, and the number of those that the guest no longer reports."""
+        new = [one for one in events if one.number > self._copied.get(one.run, 0)]
+        for one in new:
+            if (missed := one.number - self._copied.pop(one.run, 0) - 1) > 0:
+                self._write("gateway-events-missed", {"subject": guest, "count": missed})
+            head: Document = {"subject": guest, "id": f"{one.run}-{one.number}"}
+            facts = {"happened_at": one.at, **one.facts}
+            self._write(one.event, head | {name: json_value(fact) for name, fact in facts.items()})
+            self._copied[one.run] = one.number
+        if new:
+            self._save()
+
+    def _save(self) -> None:
+        self._copied = dict([*self._copied.items()][-RUNS_KEPT:])
+        try:
+            atomic_file.write(self._file, json.dumps(self._copied).encode())
+        except OSError as error:
+            log.warning("copied events not saved", error=str(error))

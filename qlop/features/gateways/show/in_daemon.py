@@ -2,7 +2,7 @@
 
 from datetime import timedelta
 
-from qlop.features.gateways.show import vpn, waf
+from qlop.features.gateways.show import gateways, vpn
 from qlop.features.gateways.show.gateways import findings_of
 from qlop.model.features.gateways import GatewayKind, GatewayStatus
 from qlop.model.problem import Problem, Problems, Proof, Topic
@@ -32,7 +32,7 @@ def _report(view: View, kind: str) -> Answer:
         raise NoAnswerError(503)
     found = [one for one in view.status.gateways if one.kind.value == kind]
     if kind == "waf":
-        return waf.waf_document(found), [*waf.waf_lines(found, view.status.zone)]
+        return gateways.waf_document(found), [*gateways.waf_lines(found, view.status.zone)]
     return vpn.document(found, view.now), [*vpn.lines(found, view.now, view.status.zone)]
 
 

@@ -10,8 +10,7 @@ from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 
 from qlop.features.healing.plan import next_step
-from qlop.features.healing.plan.healing_actions import healing_action
-from qlop.features.healing.plan.next_step import NextStep
+from qlop.features.healing.plan.next_step import NextStep, healing_action
 from qlop.features.healing.plan.shared_failure import COOLDOWN, SharedFailures
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal
@@ -19,7 +18,7 @@ from qlop.guests.changes import power
 from qlop.guests.existence import passed_checks
 from qlop.guests.gates import failing_start
 from qlop.guests.ownership.marks import config_of
-from qlop.guests.preconditions import ha_state, suspend
+from qlop.guests.preconditions import availability, suspend
 from qlop.model import windows
 from qlop.model.action.traits import TRAITS, Downtime
 from qlop.model.desired.state import DesiredGuest
@@ -187,7 +186,7 @@ def _hold(
     being_healed: GuestName | None,
 ) -> Held | NextStep:
     """Return the next step for a guest if it may be taken now, else the reason against it."""
-    if held := ha_state.stuck_hold(builder, unhealthy.guest):
+    if held := availability.stuck_hold(builder, unhealthy.guest):
         return replace(held, message=f"{_failure(unhealthy)} {held.message}")
     reason = _untried(builder, unhealthy) or _reason_to_wait(builder, unhealthy, failures)
     if reason:

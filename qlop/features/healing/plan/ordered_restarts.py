@@ -1,6 +1,6 @@
 """Restart guests because a person has ordered it."""
 
-from qlop.features.healing.plan.healing_actions import restart_action
+from qlop.features.healing.plan.next_step import restart_action
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal
 from qlop.guests.preconditions import availability

@@ -1,16 +1,23 @@
 """Prepare the call that puts a file on a storage or deletes it, and check its effect."""
 
 import asyncio
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
+import io
+import json
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from datetime import timedelta
 from itertools import chain
 
 from qlop.features.images.run.checksum_file import read_checksum
-from qlop.features.images.run.file_format import read_head, stored_as
 from qlop.features.images.run.progress import PERIOD, Meter, reporting
-from qlop.features.images.run.unpack import BYTES_MAX, SECONDS_PER_MIB, TOO_SLOW, Unpacker
-from qlop.features.images.run.write_cd import cd_bytes, with_name_servers
+from qlop.features.images.run.unpack import (
+    BYTES_MAX,
+    SECONDS_PER_MIB,
+    TOO_SLOW,
+    Unpacker,
+    read_head,
+    stored_as,
+)
 from qlop.model.action.action import Verb
 from qlop.model.desired.state import Desired, FileSource
 from qlop.model.features import images
@@ -228,3 +235,33 @@ class Transfers:
 def _stop(node: NodeName, upid: Upid) -> PveCall:
     at = {"node": node, "upid": upid}
     return PveCall(method=Method.DELETE, route="/nodes/{node}/tasks/{upid}", at=at)
+
+
+# Write the CD from which cloud-init reads the settings of a VM.
+
+
+def with_name_servers(
+    files: Iterable[tuple[str, str]], servers: Sequence[str]
+) -> Iterable[tuple[str, str]]:
+    """Return the files with ``servers``, unless they have their own. PVE's drive does the same."""
+    found = dict(files)
+    network = json.loads(found["network-config"])
+    if servers and all(part["type"] != "nameserver" for part in network["config"]):
+        network["config"].append({"type": "nameserver", "address": [*servers]})
+    return {**found, "network-config": json.dumps(network)}.items()
+
+
+def cd_bytes(files: Iterable[tuple[str, str]]) -> bytes:
+    """Return an ISO file with the label ``cidata`` that has these names and texts."""
+    from pycdlib.pycdlib import PyCdlib  # noqa: PLC0415 - its import would delay every command
+
+    cd, written = PyCdlib(), io.BytesIO()
+    cd.new(vol_ident="cidata", joliet=3, rock_ridge="1.09")
+    for number, (name, text) in enumerate(files):
+        data = text.encode()
+        cd.add_fp(
+            io.BytesIO(data), len(data), f"/FILE{number}.;1", rr_name=name, joliet_path=f"/{name}"
+        )
+    cd.write_fp(written)
+    cd.close()
+    return written.getvalue()

@@ -5,22 +5,23 @@ Only the compressed file is stored, and without a name: the system frees it when
 
 import asyncio
 import hashlib
+import re
 import shutil
 import tempfile
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import asynccontextmanager, contextmanager
 from dataclasses import dataclass
+from datetime import timedelta
 from functools import partial
 from itertools import islice
 from pathlib import Path
 from typing import IO
 
-from qlop.features.images.run.decompress import decompressed
-from qlop.features.images.run.file_format import HEAD_BYTES
+from qlop.features.images.run.decompress import decompressed, xz_size
 from qlop.features.images.run.progress import Meter
-from qlop.features.images.run.xz_size import xz_size
-from qlop.ports import ErrorKind, Mirrors, PortError, Upload
+from qlop.model.guest.source_file import Content, DesiredImage
+from qlop.ports import Clock, ErrorKind, Mirrors, PortError, Upload
 
 PART_BYTES = 1024**2
 RESERVE_BYTES = 256 * 1024**2
@@ -165,3 +166,68 @@ def _parts(file: IO[bytes], compression: str) -> Iterator[bytes]:
                 raise ValueError("qlop is stopping")
             ahead = thread.submit(read)
             yield part
+
+
+# Find the format of a file in its first bytes. PVE takes any bytes for a raw disk or a CD.
+
+HEAD_BYTES = 512
+TIMEOUT_S = 15
+_PAUSES_S = (1, 5, 0)
+
+_DISKS = {"qcow2": rb"QFI\xfb", "vmdk": rb"KDMV", "raw": rb".{510}\x55\xaa"}
+_REFUSED = {
+    "empty": rb"\Z",
+    "a zip archive": rb"PK\x03\x04",
+    "a tar archive or an OVA": rb".{257}ustar",
+    "an archive of 7-Zip, RAR or vzdump": rb"7z\xbc\xaf|Rar!\x1a|VMA\x00",
+    "still compressed": rb"\x1f\x8b\x08|\xfd7zXZ|BZh[1-9]|\x28\xb5\x2f\xfd|\x04\x22M\x18|\x89LZO",
+    "a disk in the format VHD, VDI or QED": rb"conectix|vhdxfile|.{64}\x7f\x10\xda\xbe|QED\x00",
+    "a web page or a description": rb"\s*<(?i:!doctype|html|\?xml)|# Disk Desc|version https:",
+}
+
+
+def stored_as(image: DesiredImage, volume: str, head: bytes | None) -> str:
+    """Return the id under which PVE reads a file correctly: ``volume``, or with one more ending.
+
+    Raises:
+        PortError: if no VM can boot from a file that begins with ``head``.
+    """
+    if head is None:
+        return volume
+    found = next(
+        (name for name, start in (_REFUSED | _DISKS).items() if re.match(start, head, re.DOTALL)),
+        "",
+    )
+    if found in _REFUSED or (image.content is Content.ISO and found not in {"", "raw"}):
+        raise PortError(ErrorKind.INVALID, f"a VM can't boot from this file: it is {found}")
+    is_other = image.content is Content.DISK and not volume.endswith(found)
+    return f"{volume}.{found}" if is_other else volume
+
+
+async def read_head(
+    mirrors: Mirrors, image: DesiredImage, clock: Clock, report: Callable[[str], None]
+) -> bytes | None:
+    """Return the first bytes of a file that a node downloads.
+
+    None for the archive of a container, and if all attempts fail: the node may still get the file.
+    """
+    if image.content is Content.ARCHIVE:
+        return None
+    for pause_s in _PAUSES_S:
+        try:
+            async with (
+                asyncio.timeout(TIMEOUT_S),
+                mirrors.open(image.url, is_verified=True) as file,
+            ):
+                head = b""
+                while len(head) < HEAD_BYTES and (part := await file.read()):
+                    head += part
+                return head[:HEAD_BYTES]
+        except (PortError, TimeoutError) as error:
+            if not pause_s or re.search(r"ERROR 40[134]$", str(error)):
+                report(
+                    f"the format of the file is not checked: {str(error) or 'no answer in time'}"
+                )
+                break
+        await clock.sleep(timedelta(seconds=pause_s))
+    return None

@@ -16,8 +16,7 @@ from qlop.guests.builder.proposal import Proposal
 from qlop.guests.ownership.marks import config_of
 from qlop.model.desired.change_policy import UNUSED_GUEST_POLICY
 from qlop.model.desired.contact_address import gateway, static_address
-from qlop.model.desired.state import DesiredGuest
-from qlop.model.desired.tried_commit import TriedCommit
+from qlop.model.desired.state import DesiredGuest, TriedCommit
 from qlop.model.features.load_tests import Measurement, Stage
 from qlop.model.features.restore_tests import CopyChecked, TestResult
 from qlop.model.guest.agent_limits import BOOT

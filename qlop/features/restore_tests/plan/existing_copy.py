@@ -14,7 +14,7 @@ from qlop.guests.preconditions import availability
 from qlop.guests.removal import rename_check
 from qlop.model import guest_addresses
 from qlop.model.action.action import ConfigureGuest, DeleteCopy, StartGuest, StopCopy
-from qlop.model.desired.tried_commit import TriedCommit
+from qlop.model.desired.state import TriedCommit
 from qlop.model.features.restore_tests import CopyChecked, CopyRun, TestNetwork, TestResult
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition

@@ -6,7 +6,7 @@ from qlop.features.restore_tests.plan import closed
 from qlop.features.restore_tests.plan.wanted import WantedCopy
 from qlop.guests.builder.capacity import queue_of, storage_on
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.creation import choose_vmid, restored_content, restored_disks, root_restore
+from qlop.guests.creation import choose_vmid, restored_disks, restored_options, root_restore
 from qlop.guests.existence import interrupted_creation
 from qlop.model.action.action import RestoreGuest
 from qlop.model.features.restore_tests import (
@@ -53,7 +53,7 @@ def restore(
     runner = runner_of(builder, network)
     if isinstance(runner, Held):
         return runner
-    content = restored_content.content_of(builder, wanted.backup)
+    content = restored_options.content_of(builder, wanted.backup)
     if isinstance(content, Held):
         return content
     if content.kind is GuestKind.CONTAINER and not content.config.nics:

@@ -1,19 +1,29 @@
-"""Hold changes that could lose data until a restore of the guest was tested.
+"""Hold and warn where a restore of a guest is not proven."""
 
-Restores, the undoing of a bad change, and emergencies never wait for a test.
-"""
+from collections.abc import Iterator
 
+from qlop.features.restore_tests.plan import closed, restore_copy
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.model.action.action import MarkForReplacement, nodes_of
+from qlop.guests.builder.proposal import on_guest
+from qlop.guests.creation import restored_disks, root_restore
+from qlop.guests.ownership.marks import config_of, mark_of
+from qlop.model.action.action import MarkForReplacement, RestoreGuest, nodes_of
 from qlop.model.desired.site_policy import ProofMode
 from qlop.model.desired.source_name import is_restored
+from qlop.model.desired.state import DesiredGuest
 from qlop.model.features.restore_tests import TestResult
+from qlop.model.guest.device import is_local_path
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.purpose import purpose_of
 from qlop.model.local_time import utc_text
+from qlop.model.observed.state import BackupContent, ObservedGuest
 from qlop.model.plan.plan import PlannedAction
 from qlop.model.units import format_span
 from qlop.model.verdict import Held, Hold
+
+# Hold changes that could lose data until a restore of the guest was tested.
+#
+# Restores, the undoing of a bad change, and emergencies never wait for a test.
 
 
 def hold_unproven(builder: PlanBuilder) -> None:
@@ -69,3 +79,59 @@ def _missing_proof(builder: PlanBuilder, planned: PlannedAction) -> str:
         f"its last successful restore test was at {utc_text(passed[-1])}, more than"
         f" {format_span(within)} ago"
     )
+
+
+# Warn of the guests with backups that qlop could not restore or test, before it is needed.
+
+
+def warn_of_unrestorable(builder: PlanBuilder) -> None:
+    """Add the warnings of all guests whose service has backups or a restore test."""
+    desired = builder.source.desired
+    tested = {service for test in desired.restore_tests for service in test.services}
+    for replica, guest in builder.ownership.owned.items():
+        want = builder.wanted.get(replica)
+        if want is None or want.name not in builder.verdicts:
+            continue
+        is_tested = want.service in tested
+        if is_tested or desired.services[want.service].backup is not None:
+            of_tests = _test_warnings(builder, guest) if is_tested else ()
+            for text in (*_warnings(builder, want, guest), *of_tests):
+                builder.warn(want.name, text)
+
+
+def _test_warnings(builder: PlanBuilder, guest: ObservedGuest) -> Iterator[str]:
+    if keys := closed.for_root(config_of(guest)):
+        yield (
+            f"Restore tests of this guest end as not-verified: only root can remove"
+            f" {', '.join(keys)} from a copy. Test its backups by hand."
+        )
+    network = builder.source.desired.cluster.test_network
+    if network and (
+        held := restore_copy.content_hold(builder.source.observed, network, guest.kind)
+    ):
+        yield f"Restore tests of this guest can't begin. {held.message} {held.remedy}"
+
+
+def _warnings(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> Iterator[str]:
+    content = BackupContent(kind=guest.kind, config=config_of(guest))
+    paths = restored_disks.node_paths(content)
+    if why := root_restore.reasons(content, builder.capacity.token_rights):
+        planned = restored_disks.layout(content, None)
+        action = RestoreGuest(
+            **on_guest(want.name, guest),
+            volume="BACKUP",
+            params=planned.mounts,
+            storage=planned.storage,
+        )
+        command = root_restore.command(action, mark_of(guest), content, paths)
+        unsaved = f" The data of {', '.join(paths)} is in no backup." if paths else ""
+        yield (
+            f"Only root can restore this guest: {'; '.join(why)}.{unsaved} If it is lost, `qlop"
+            f" restore {want.name}` chooses the BACKUP for this command on {guest.node}: `{command}`"
+        )
+    for slot, disk in sorted(content.config.disks.items()):
+        if is_local_path(disk) and not disk.is_cdrom and slot not in paths:
+            yield (
+                f"A restore writes the data of {slot} to a new volume, not to {disk.volume}. That"
+                " needs space on a storage."
+            )

@@ -11,8 +11,7 @@ from qlop.guests.builder.proposal import Proposal
 from qlop.guests.config import config_actions, config_diff, root_only
 from qlop.guests.ownership.marks import config_of
 from qlop.model.desired.change_policy import ChangeMode
-from qlop.model.desired.state import DesiredGuest
-from qlop.model.desired.tried_commit import TriedCommit
+from qlop.model.desired.state import DesiredGuest, TriedCommit
 from qlop.model.features.restore_tests import TestNetwork
 from qlop.model.guest.guest import OptionValue
 from qlop.model.guest.purpose import name_of_copy

@@ -7,8 +7,7 @@ from datetime import datetime, timedelta
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.schedule_times import last_due, next_due
 from qlop.guests.existence import own_backups
-from qlop.model.desired.state import DesiredGuest
-from qlop.model.desired.tried_commit import TriedCommit
+from qlop.model.desired.state import DesiredGuest, TriedCommit
 from qlop.model.features.restore_tests import DesiredRestoreTest, TestResult
 from qlop.model.guest.purpose import Purpose, Recovery, service_of_copy
 from qlop.model.ids import ReplicaId

@@ -11,8 +11,7 @@ from qlop.features.software.plan import failed_runs, os_updates, provision
 from qlop.features.software.plan.run_steps import RunGuest, run_guest
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal
-from qlop.guests.ownership.first_boot_mark import is_pending
-from qlop.guests.ownership.marks import config_of
+from qlop.guests.ownership.marks import config_of, is_pending
 from qlop.model.action.action import CloneGuest, CreateGuest, Verb
 from qlop.model.desired.state import DesiredService
 from qlop.model.features.software import DesiredProvision

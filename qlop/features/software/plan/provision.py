@@ -11,8 +11,7 @@ from qlop.guests.config import allowed_changes
 from qlop.guests.ownership.marks import config_of
 from qlop.guests.preconditions.readiness import condition_of
 from qlop.guests.rollback import trial
-from qlop.model.desired.change_policy import PROVISION, ChangeMode
-from qlop.model.desired.rollout import RollbackMode
+from qlop.model.desired.change_policy import PROVISION, ChangeMode, RollbackMode
 from qlop.model.features.software import DesiredProvision, DriftMode
 from qlop.model.guest.guest_run import GuestRun, RunKind, RunState
 from qlop.model.guest.health import Condition

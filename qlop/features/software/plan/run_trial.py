@@ -14,7 +14,7 @@ from qlop.guests.preconditions.readiness import condition_of
 from qlop.guests.rollback import trial as trials
 from qlop.guests.rollback import undo
 from qlop.model.action.action import RebootGuest
-from qlop.model.desired.rollout import RollbackMode
+from qlop.model.desired.change_policy import RollbackMode
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Power
 from qlop.model.guest.guest_run import GuestRun, RunKind, RunState

@@ -14,7 +14,7 @@ from qlop.model import privileges
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.features import survive
 from qlop.model.features.survive import Survival
-from qlop.model.guest import node_ties
+from qlop.model.guest import node_device
 from qlop.model.guest.guest import Disk
 from qlop.model.guest.start_needs import StartNeeds
 from qlop.model.ids import NodeName, StorageId
@@ -115,7 +115,7 @@ def needs_of(
     ]
     options = have.options if have else want.options
     paths = {slot: (disk.volume, disk.properties) for slot, disk in disks.items()}
-    devices = node_ties.ties_of_options(options) | node_ties.ties_of_disks(paths)
+    devices = node_device.ties_of_options(options) | node_device.ties_of_disks(paths)
     for key, hint in devices.items() if wanted.ha else ():
         message = f"{key} exists only on one node, so the guest can't start on another node."
         ties.append(

@@ -15,7 +15,7 @@ from qlop.features.survive.plan import (
     writes,
 )
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.ownership import first_boot_mark
+from qlop.guests.ownership import marks
 from qlop.guests.ownership.marks import config_of
 from qlop.guests.preconditions import suspend
 from qlop.guests.removal import waiting_for_deletion
@@ -124,7 +124,7 @@ def _plan_guest(
         )
     chain = builder.actions.get(want.name, ())
     is_new = not have.objects and (
-        first_boot_mark.is_pending(config_of(guest))
+        marks.is_pending(config_of(guest))
         or (guest.power is Power.STOPPED and (bool(chain) or want.replica in builder.in_flight))
     )
     is_locked = guest.lock not in {"", "backup"}

@@ -1,11 +1,11 @@
 """Check load balancers and published services."""
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from difflib import get_close_matches
 from ipaddress import IPv4Interface, ip_address
 
 from qlop.manifest.checks.secrets import check_use
 from qlop.manifest.convert.converted import Converted
-from qlop.manifest.generated.balancer import dns_providers
 from qlop.manifest.generated.balancer.published import HTTP_PORT, KIND, Published
 from qlop.manifest.generated.balancer.waf_files import NGINX_PORT, RETURN_PORT
 from qlop.manifest.inherit.resolve import ValueOrigins
@@ -48,9 +48,9 @@ def check_balancer(
     if spec.acme is not None and spec.acme.dns is not None:
         path = ("acme", "dns", "credentials")
         yield from check_use(origins, path, spec.acme.dns.credentials, secrets)
-        if (provider := spec.acme.dns.provider) not in dns_providers.DNS_PROVIDERS:
+        if (provider := spec.acme.dns.provider) not in DNS_PROVIDERS:
             message = f"Debian's lego does not have the DNS provider {provider}"
-            hint = dns_providers.provider_hint(provider)
+            hint = provider_hint(provider)
             yield origins.error(("acme", "dns", "provider"), "unknown-provider", message, hint)
     addresses = [static_address(guest) for guest in converted.guests]
     if not all(addresses):
@@ -118,3 +118,26 @@ def _conflicts(one: Published, earlier: Iterable[Published]) -> Iterator[tuple[s
             yield f"{used} for {other.protocol}", "write another port as listen"
         elif other.route.host == one.route.host:
             yield f"{used} with the same host", "write another host"
+
+
+# Name the DNS providers that Debian's lego 4.9 contains. Its help also lists removed ones.
+
+DNS_PROVIDERS = frozenset({
+    "allinkl", "arvancloud", "autodns", "bluecat", "checkdomain", "clouddns", "cloudns",
+    "cloudxns", "conoha", "constellix", "desec", "digitalocean", "dnsmadeeasy", "dode",
+    "domeneshop", "dreamhost", "duckdns", "dyn", "dynu", "easydns", "epik", "exec", "gandi",
+    "gandiv5", "gcloud", "gcore", "glesys", "godaddy", "hetzner", "hostingde", "hosttech",
+    "httpreq", "hurricane", "hyperone", "infomaniak", "internetbs", "inwx", "ionos", "iwantmyname",
+    "joker", "lightsail", "loopia", "luadns", "mydnsjp", "mythicbeasts", "namecheap",
+    "nearlyfreespeech", "netcup", "netlify", "nicmanager", "nifcloud", "njalla", "otc", "ovh",
+    "pdns", "rackspace", "regru", "rfc2136", "rimuhosting", "route53", "safedns", "selectel",
+    "servercow", "simply", "sonic", "stackpath", "variomedia", "vercel", "versio", "vscale",
+    "vultr", "wedos", "yandex", "zoneee", "zonomi",
+})  # fmt: skip
+
+
+def provider_hint(name: str) -> str:
+    """Return what to write instead of a provider that is not in the list."""
+    close = get_close_matches(name, sorted(DNS_PROVIDERS), n=1, cutoff=0.85)
+    other_ways = "use rfc2136, httpreq or exec, or remove dns so that the CA connects to port 80"
+    return f"write {close[0]}, or {other_ways}" if close else other_ways

@@ -1,25 +1,20 @@
 """Convert a LoadBalancer to a service with HAProxy."""
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
+from ipaddress import IPv4Interface
 
 from qlop.manifest.convert.converted import Converted, UniqueValue
 from qlop.manifest.generated import packages as generated
 from qlop.manifest.generated import service_files
-from qlop.manifest.generated.balancer import (
-    certificates,
-    checks,
-    haproxy,
-    keepalived,
-    published,
-    waf_files,
-)
+from qlop.manifest.generated.balancer import certificates, checks, haproxy, published, waf_files
 from qlop.manifest.generated.service_files import Site
 from qlop.manifest.schema.features.balancer import BalancerSettings
 from qlop.manifest.schema.validate import Entry
 from qlop.manifest.yaml.positions import Yaml
 from qlop.model.desired.contact_address import static_address
 from qlop.model.features.balancer import STATUS_PORT, Balancer
+from qlop.model.features.files import NEW_FILE, DesiredFile
 from qlop.model.ids import GuestName
 
 
@@ -54,7 +49,7 @@ def add_generated_files(entry: Entry, converted: Converted, site: Site) -> Conve
     if spec.address is not None:
         packages += ["keepalived", "curl"]
         units.append("keepalived")
-        files += keepalived.keepalived_files(spec.address, spec.interface or "eth0", addresses)
+        files += keepalived_files(spec.address, spec.interface or "eth0", addresses)
         converted = _with_shared_address(converted, spec.address)
     if spec.acme is not None:
         packages.append("lego")
@@ -77,3 +72,60 @@ def _with_shared_address(converted: Converted, address: str) -> Converted:
     name, value = GuestName(converted.service.name), address.partition("/")[0]
     shared = UniqueValue(kind="address", value=value, guest=name, path=())
     return replace(converted, unique_values=(*converted.unique_values, shared))
+
+
+# Write the configuration of keepalived, which gives the shared address to a working guest.
+
+_CONFIG = """\
+global_defs {{
+  enable_script_security
+  script_user root
+  vrrp_version 3
+  vrrp_garp_master_refresh 60
+}}
+vrrp_script haproxy {{
+  script "/usr/bin/curl -fs -m 2 -o /dev/null http://127.0.0.1:{port}/healthz"
+  interval 1
+  fall 3
+  rise 1
+}}
+vrrp_instance qlop {{
+  interface {interface}
+  virtual_router_id {router}
+  state BACKUP
+  nopreempt
+  advert_int 1
+  unicast_src_ip {own}
+  check_unicast_src
+  unicast_peer {{
+    {peers}
+  }}
+  virtual_ipaddress {{
+    {address}
+  }}
+  track_script {{
+    haproxy
+  }}
+}}
+"""
+"""``nopreempt``: the address does not move back, because each move ends all connections.
+With another ``script_user``, the ``--config-test`` of keepalived 2.2 ends with a signal."""
+
+
+def keepalived_files(address: str, interface: str, guests: Sequence[str]) -> Iterator[DesiredFile]:
+    """Yield keepalived.conf for each guest. ``guests`` are their own addresses."""
+    for index, own in enumerate(guests, start=1):
+        yield DesiredFile(
+            path="/etc/keepalived/keepalived.conf",
+            content=_CONFIG.format(
+                port=STATUS_PORT,
+                interface=interface,
+                router=IPv4Interface(address).packed[-1] or 255,
+                own=own,
+                peers="\n    ".join(other for other in guests if other != own),
+                address=address,
+            ),
+            check=("keepalived", "--config-test", "--use-file", NEW_FILE),
+            reload="keepalived",
+            index=index,
+        )

@@ -28,7 +28,6 @@ from qlop.model.history.folds.outcomes import Outcomes
 from qlop.model.history.folds.restore_tests import CopyFold
 from qlop.model.history.folds.software import RunFold
 from qlop.model.history.folds.trial_fold import Trials
-from qlop.model.history.interrupted_creation import InterruptedCreation
 from qlop.model.history.records import (
     EXPECTS_CLOUD_INIT,
     EXPECTS_HARDWARE_ID,
@@ -44,6 +43,7 @@ from qlop.model.history.records import (
     History,
     Inflight,
     Intended,
+    InterruptedCreation,
     JournalRecord,
     ObjectIntended,
     Outcome,

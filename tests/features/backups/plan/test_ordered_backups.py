@@ -7,8 +7,8 @@ from qlop.model.action.action import BackUpGuest, OlderBackups, StartGuest
 from qlop.model.guest.guest import Power
 from qlop.model.history.records import History
 from qlop.model.ids import OrderId, VmId
+from qlop.model.observed.account import TokenRights
 from qlop.model.observed.state import ObservedGuest
-from qlop.model.observed.token_rights import TokenRights
 from qlop.model.orders import BackUp
 from qlop.planner import planner
 from qlop.safety import audit

@@ -21,7 +21,7 @@ from qlop.model.orders import Freeze, Order, Rebalance
 from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Known, Unknown
 from qlop.ports import Json
-from qlop.pve.migration import parse_limits
+from qlop.pve.reads.migration import parse_limits
 from tests import builders as b
 from tests.features.drain.plan.clusters import DRAIN, HEAD, audited, cluster, ours, targets, theirs
 

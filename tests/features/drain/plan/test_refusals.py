@@ -23,7 +23,7 @@ from qlop.model.reading import Known, Unknown
 from qlop.model.units import GIB
 from qlop.model.verdict import held_in
 from qlop.ports import Json
-from qlop.pve.migration import parse_limits
+from qlop.pve.reads.migration import parse_limits
 from tests import builders as b
 from tests.features.drain.plan.clusters import DRAIN, HEAD, audited, cluster, ours, targets, theirs
 from tests.features.drain.plan.test_drain import LOCAL, seen, with_node

@@ -6,7 +6,7 @@ import json
 import pytest
 from pycdlib.pycdlib import PyCdlib
 
-from qlop.features.images.run.write_cd import cd_bytes, with_name_servers
+from qlop.features.images.run.transfers import cd_bytes, with_name_servers
 
 
 @pytest.mark.parametrize("names", ["rr_path", "joliet_path"])

@@ -15,7 +15,7 @@ from qlop.model.cluster_object import (
     is_ours,
     with_mark,
 )
-from qlop.model.desired.manifest_reads import ManifestReads
+from qlop.model.desired.manifest_files import ManifestReads
 from qlop.model.desired.site_policy import Policy, Prune, Pruning
 from qlop.model.finding import Origin
 from qlop.model.history.records import Failure, History, Inflight, ObjectIntended

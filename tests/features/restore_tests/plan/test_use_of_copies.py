@@ -7,8 +7,7 @@ import pytest
 
 from qlop.model.action.action import ConfigureGuest
 from qlop.model.desired.contact_address import gateway
-from qlop.model.desired.state import DesiredNic
-from qlop.model.desired.tried_commit import TriedCommit
+from qlop.model.desired.state import DesiredNic, TriedCommit
 from qlop.model.features.restore_tests import CopyChecked, CopyRun, MeasuredStep, TestResult
 from qlop.model.guest.health import Condition, Health
 from qlop.model.guest.purpose import Purpose, Recovery

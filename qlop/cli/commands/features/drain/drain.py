@@ -19,8 +19,7 @@ from qlop.features.drain.show.drain import drain_lines, guest_lines
 from qlop.model.active_orders import orders_of
 from qlop.model.features.drain import BY_MANIFEST, DrainState, MoveState, NodeDrain
 from qlop.model.ids import NodeName, VmId
-from qlop.model.order_head import REVOKED_FOR
-from qlop.model.orders import NO_END, CancelReturn, Drain, Order, Revoke
+from qlop.model.orders import NO_END, REVOKED_FOR, CancelReturn, Drain, Order, Revoke
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.reading import Known
 from qlop.model.verdict import Hold

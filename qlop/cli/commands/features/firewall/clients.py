@@ -4,7 +4,7 @@ from collections import Counter
 from collections.abc import Mapping, Sequence
 from datetime import UTC, datetime, timedelta
 
-from qlop.features.balancer.run import haproxy_clients
+from qlop.features.balancer.run import haproxy
 from qlop.features.firewall.run import read_firewall
 from qlop.features.firewall.show.firewall import Client, Undeclared
 from qlop.model.desired.contact_address import static_address
@@ -87,8 +87,8 @@ async def _through_balancer(
     agent = GuestAgent(
         api, SystemClock(), GuestPlace(vmid=guest.vmid, kind=GuestKind.VM, node=guest.node)
     )
-    result = await agent.run(haproxy_clients.read_command(route), timeout_s=TIMEOUT_S)
-    return haproxy_clients.parse_clients(result.output)
+    result = await agent.run(haproxy.read_command(route), timeout_s=TIMEOUT_S)
+    return haproxy.parse_clients(result.output)
 
 
 def _networks_of(source: PlanInput, address: str) -> str:

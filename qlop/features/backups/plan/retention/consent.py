@@ -4,7 +4,8 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
 
-from qlop.features.backups.plan.retention import compare, forecast
+from qlop.features.backups.plan.retention import compare
+from qlop.features.backups.plan.retention import compare as forecast
 from qlop.guests.builder import approvals
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.model.action.action_id import approval_key, subject_and_verb

@@ -16,10 +16,12 @@ from qlop.features.dumps.run.database_server import (
     LONGEST_S,
     TEST_ROLE,
     DatabaseServer,
+    DumpedDatabase,
     Load,
     Purpose,
     Replacement,
     Store,
+    Survey,
     Swap,
     checked,
     exchange,
@@ -27,7 +29,6 @@ from qlop.features.dumps.run.database_server import (
     store_output,
     version_numbers,
 )
-from qlop.features.dumps.run.dumped import DumpedDatabase, Survey
 from qlop.features.dumps.run.encrypted_stream import Write
 from qlop.features.dumps.run.failure import DumpError
 from qlop.features.dumps.run.mariadb import (

@@ -9,8 +9,14 @@ import asyncio
 from collections.abc import AsyncIterator, Collection, Sequence
 from typing import Final
 
-from qlop.features.dumps.run.database_server import Store, store_output, together
-from qlop.features.dumps.run.dumped import DumpedDatabase, Survey, is_scratch
+from qlop.features.dumps.run.database_server import (
+    DumpedDatabase,
+    Store,
+    Survey,
+    is_scratch,
+    store_output,
+    together,
+)
 from qlop.features.dumps.run.failure import ChangedError, DumpError
 from qlop.features.dumps.run.postgresql import postgresql_tables
 from qlop.features.dumps.run.postgresql.postgresql_tables import NAME, OF_USERS

@@ -15,17 +15,18 @@ from qlop.features.dumps.run.database_server import (
     LONGEST_S,
     TEST_ROLE,
     DatabaseServer,
+    DumpedDatabase,
     Load,
     Purpose,
     Replacement,
     Store,
+    Survey,
     Swap,
     checked,
     exchange,
     feed_of,
     store_output,
 )
-from qlop.features.dumps.run.dumped import DumpedDatabase, Survey
 from qlop.features.dumps.run.encrypted_stream import Write
 from qlop.features.dumps.run.failure import DumpError, UnsureError, failed_command
 from qlop.features.dumps.run.postgresql import (

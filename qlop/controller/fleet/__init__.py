@@ -1,1 +1,0 @@
-"""Let many clusters follow one repository, one ring after another."""

@@ -1,1 +1,0 @@
-"""Read how much CPU, memory and space is in use."""
