@@ -11,6 +11,7 @@ from qlop.controller.loop import Loop, Triggers
 from qlop.controller.manifests.active import ManifestSource
 from qlop.controller.order_watch import OrderWatch
 from qlop.executor.executor import Executor
+from qlop.executor.sender import Channels
 from qlop.features.firewall.run import proof
 from qlop.features.images.run.transfers import Transfers
 from qlop.features.load_tests.run.runner import LoadTestRunner, Measure
@@ -90,11 +91,11 @@ class WholeDaemon:
             clock=self.clock,
             on_event=self.on_event,
             on_end=self._note_end,
-            path_prober=self._paths,
-            transfers=transfers,
             may_dispatch=self.is_leading,
-            node_shell=self.node_shell,
             confirm_lease=self.lease.confirm if self.lease is not None else None,
+            channels=Channels(
+                path_prober=self._paths, transfers=transfers, node_shell=self.node_shell
+            ),
         )
         self.cycle_runner = CycleRunner(
             manifests=self.manifests,
@@ -114,7 +115,7 @@ class WholeDaemon:
             has_node_ssh=self.node_shell is not None,
         )
         if self.measure is not None:
-            self.cycle_runner.load_tests = LoadTestRunner(
+            self.cycle_runner.features.load_tests = LoadTestRunner(
                 measure=self.measure,
                 note=lambda record: self.executor.note([record]),
                 history=ledger.history,
@@ -147,8 +148,8 @@ class WholeDaemon:
                         self._note,
                     )
                 )
-                if self.cycle_runner.load_tests is not None:
-                    group.create_task(self.cycle_runner.load_tests.run())
+                if self.cycle_runner.features.load_tests is not None:
+                    group.create_task(self.cycle_runner.features.load_tests.run())
                 if self.reads_usage:
                     group.create_task(self._observer.usage.run())
                 await self.loop.run()

@@ -19,7 +19,6 @@ from qlop.guests.ownership.ownership import previous, unread_hold
 from qlop.model.command_error import CommandError
 from qlop.model.desired.source_name import may_return_to
 from qlop.model.desired.state import DesiredGuest
-from qlop.model.features.restore_tests import TestResult
 from qlop.model.guest.purpose import Purpose, service_of_copy
 from qlop.model.ids import GuestName
 from qlop.model.local_time import utc_text
@@ -193,10 +192,10 @@ def _warnings(seen: CycleResult, want: DesiredGuest, found: Candidate) -> Iterat
         test
         for tests in seen.source.history.restore_tests.values()
         for test in tests
-        if test.backup == found.backup.volume and test.result is not TestResult.NOT_VERIFIED
+        if test.backup == found.backup.volume and test.backup_works is not None
     ]
     last = max(results, key=lambda test: test.at, default=None)
-    if last is not None and last.result is TestResult.FAILED:
+    if last is not None and not last.backup_works:
         yield (
             f"This backup failed its restore test at {utc_text(last.at)}: {last.message}."
             f" To choose another one: `qlop backups {want.name}`, and --at."

@@ -9,19 +9,14 @@ import asyncio
 from collections.abc import Awaitable, Callable, Iterable
 from datetime import timedelta
 from functools import partial
-from pathlib import Path
 
 import structlog
 
 from qlop.executor import intent, ready_actions
 from qlop.executor.action_records import ActionRecords
 from qlop.executor.guard import QuorumCheck
-from qlop.executor.sender import GuestShells, RunningAction, Sender
+from qlop.executor.sender import Channels, RunningAction, Sender
 from qlop.executor.tasks import TaskWatch
-from qlop.features.firewall.run.trial import AccessTrials
-from qlop.features.images.run.transfers import Transfers
-from qlop.features.software.run.guest_runs import GuestRunner
-from qlop.features.software.run.run_records import RunReader
 from qlop.journal.ledger import Ledger
 from qlop.model.desired.site_policy import Limits
 from qlop.model.desired.state import Desired
@@ -40,7 +35,7 @@ from qlop.model.ids import ActionId, CycleId, SubjectId, Upid
 from qlop.model.pauses import grown
 from qlop.model.plan import write_group
 from qlop.model.plan.plan import Plan, Planned
-from qlop.ports import Clock, ErrorKind, GuestLogins, PathProber, PortError, PveApi, RemoteShell
+from qlop.ports import Clock, ErrorKind, PortError, PveApi
 from qlop.render.action import outcome_text, started_text
 from qlop.secrets.store import SecretStore
 
@@ -73,18 +68,12 @@ class Executor:
         on_end: Callable[[AnyIntended, Finished], None],
         may_dispatch: Callable[[], bool] = lambda: True,
         confirm_lease: Callable[[], Awaitable[str]] | None = None,
-        guest_shells: GuestShells | None = None,
-        path_prober: PathProber | None = None,
         secrets: SecretStore | None = None,
-        node_shell: RemoteShell | None = None,
-        logins: GuestLogins | None = None,
-        run_outputs: Path | None = None,
-        transfers: Transfers | None = None,
+        channels: Channels | None = None,
     ) -> None:
         """Prepare. Before each request, ``may_dispatch`` returns whether qlop holds the lease.
 
         ``confirm_lease`` asks the cluster, and returns why nothing may be changed.
-        ``guest_shells`` opens an SSH connection to a guest, None if this is not configured.
         """
         self._ledger = ledger
         self._clock = clock
@@ -92,18 +81,6 @@ class Executor:
         self._on_end = on_end
         self._may_dispatch = may_dispatch
         self._records = ActionRecords(clock)
-        secrets = secrets or SecretStore()
-        trials = (
-            None
-            if path_prober is None
-            else AccessTrials(
-                api=api,
-                clock=clock,
-                prober=path_prober,
-                has_lease=may_dispatch,
-                is_stopping=lambda: self._is_stopped,
-            )
-        )
         self._sender = Sender(
             api=api,
             clock=clock,
@@ -116,14 +93,8 @@ class Executor:
             confirm_lease=confirm_lease,
             quorum=QuorumCheck(api, clock),
             watch=TaskWatch(api, clock),
-            secrets=secrets,
-            guest_shells=guest_shells,
-            node_shell=node_shell,
-            trials=trials,
-            transfers=transfers,
-            runner=GuestRunner(
-                reader=RunReader(api, logins), clock=clock, secrets=secrets, outputs=run_outputs
-            ),
+            secrets=secrets or SecretStore(),
+            channels=channels or Channels(),
         )
         self._group: asyncio.TaskGroup | None = None
         self._running: dict[SubjectId, RunningAction] = {}
@@ -142,7 +113,11 @@ class Executor:
     @property
     def progress(self) -> dict[SubjectId, str]:
         """Return how far the running transfers of files are, and which tasks can't be read."""
-        meters = self._sender.transfers.meters if self._sender.transfers is not None else {}
+        meters = (
+            self._sender.channels.transfers.meters
+            if self._sender.channels.transfers is not None
+            else {}
+        )
         texts = {subject: meter.text for subject, meter in meters.items() if meter.text}
         return texts | self._sender.watch.unread
 
@@ -199,8 +174,8 @@ class Executor:
 
     def end_unwanted_downloads(self, desired: Desired) -> None:
         """End the running downloads that the manifests no longer name."""
-        if self._sender.transfers is not None and self._may_dispatch():
-            self._sender.transfers.keep_only(
+        if self._sender.channels.transfers is not None and self._may_dispatch():
+            self._sender.channels.transfers.keep_only(
                 desired, [one.intended for one in self._running.values()]
             )
 

@@ -8,7 +8,6 @@ check protects all others.
 import asyncio
 from datetime import datetime, timedelta
 
-from qlop.features.firewall.run import trial
 from qlop.model.action.action import (
     ConfigureGuest,
     Creation,
@@ -81,8 +80,6 @@ def relies_on_digest(planned: Planned) -> bool:
 
 async def _object_change(api: PveApi, planned: PlannedObject) -> str:
     """Return how an object differs from the plan, empty if it does not."""
-    if planned.access is not None:
-        return await trial.reason_not_to_send(api, planned.access)
     kind, subject = planned.action.about.kind, planned.action.subject
     if kind is SubjectKind.NODE:
         return ""  # PVE HA ignores a request for the mode that a node has already.

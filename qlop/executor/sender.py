@@ -9,7 +9,8 @@ from contextlib import (
     nullcontext,
 )
 from dataclasses import dataclass, replace
-from functools import partial
+from functools import cached_property, partial
+from pathlib import Path
 
 import structlog
 
@@ -20,10 +21,12 @@ from qlop.executor.tasks import TaskWatch
 from qlop.features.balancer.run.haproxy import set_servers
 from qlop.features.drain.run import ha_mode
 from qlop.features.files.run.write_file import write_file
+from qlop.features.firewall.run import trial
 from qlop.features.firewall.run.trial import AccessTrials, ShutPathError
 from qlop.features.healing.run.restart_unit import restart_unit
 from qlop.features.images.run.transfers import Transfers
 from qlop.features.software.run.guest_runs import GuestRunner
+from qlop.features.software.run.run_records import RunReader
 from qlop.features.templates.run.in_guest import clean_identity
 from qlop.model.action.action import (
     Action,
@@ -36,10 +39,10 @@ from qlop.model.action.action import (
     WriteFile,
 )
 from qlop.model.action.traits import TRAITS, Channel, Effect, traits_of
+from qlop.model.cluster_object import HA_MODE
 from qlop.model.event import EventKind
-from qlop.model.features import images
-from qlop.model.features.drain import HA_MODE
 from qlop.model.features.firewall import AccessChange
+from qlop.model.guest import source_file
 from qlop.model.history.records import (
     AnyIntended,
     Finished,
@@ -56,7 +59,9 @@ from qlop.model.units import counted
 from qlop.ports import (
     Clock,
     ErrorKind,
+    GuestLogins,
     GuestShell,
+    PathProber,
     PortError,
     PveApi,
     PveCall,
@@ -100,6 +105,18 @@ class RunningAction:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class Channels:
+    """The ways to guests and nodes beside the API. Each is None if it is not configured."""
+
+    guest_shells: GuestShells | None = None
+    logins: GuestLogins | None = None
+    node_shell: RemoteShell | None = None
+    path_prober: PathProber | None = None
+    transfers: Transfers | None = None
+    run_outputs: Path | None = None
+
+
+@dataclass(frozen=True, kw_only=True)
 class Sender:
     """Sends actions through the API, the guest agent or SSH.
 
@@ -120,18 +137,34 @@ class Sender:
     quorum: QuorumCheck
     watch: TaskWatch
     secrets: SecretStore
-    guest_shells: GuestShells | None
-    node_shell: RemoteShell | None
-    trials: AccessTrials | None
-    runner: GuestRunner
-    transfers: Transfers | None
+    channels: Channels
+
+    @cached_property
+    def trials(self) -> AccessTrials:
+        """Return what changes firewall rules."""
+        assert self.channels.path_prober is not None, "firewall changes need a prober"
+        return AccessTrials(
+            api=self.api,
+            clock=self.clock,
+            prober=self.channels.path_prober,
+            has_lease=self.may_dispatch,
+            is_stopping=self.is_stopping,
+        )
+
+    @cached_property
+    def runner(self) -> GuestRunner:
+        """Return what starts and follows the runs in guests."""
+        reader, outputs = RunReader(self.api, self.channels.logins), self.channels.run_outputs
+        return GuestRunner(reader=reader, clock=self.clock, secrets=self.secrets, outputs=outputs)
 
     async def carry_out(self, running: RunningAction, planned: Planned) -> Finished:
         """Check the action again, send it, and return its result."""
         self.emit(running.intended, EventKind.ACTION_STARTED, started_text(running.intended))
         if isinstance(planned, PlannedObject) and planned.action.about.kind is SubjectKind.IMAGE:
-            assert self.transfers is not None, "actions on files need mirrors"
-            async with self.transfers.prepared(planned, self._progress(running.intended)) as call:
+            assert self.channels.transfers is not None, "actions on files need mirrors"
+            async with self.channels.transfers.prepared(
+                planned, self._progress(running.intended)
+            ) as call:
                 return await self._check_and_send(running, planned, call)
         return await self._check_and_send(running, planned)
 
@@ -140,7 +173,10 @@ class Sender:
         node = intended.node if isinstance(intended, Intended) else None
         try:
             objection = await self.confirm_lease() if self.confirm_lease is not None else ""
-            objection = objection or await guard.reason_not_to_send(self.api, planned)
+            if isinstance(planned, PlannedObject) and planned.access is not None:
+                objection = objection or await trial.reason_not_to_send(self.api, planned.access)
+            else:
+                objection = objection or await guard.reason_not_to_send(self.api, planned)
             objection = objection or await self.quorum.objection(node)
         except PortError as error:
             place = node or "the cluster"
@@ -182,8 +218,8 @@ class Sender:
 
     async def follow(self, intended: AnyIntended, upid: Upid) -> Finished:
         """Wait until the task has ended and its effect is visible, and return the result."""
-        is_file = isinstance(intended, ObjectIntended) and images.VOLUME in intended.options
-        files, report = self.transfers if is_file else None, self._progress(intended)
+        is_file = isinstance(intended, ObjectIntended) and source_file.VOLUME in intended.options
+        files, report = self.channels.transfers if is_file else None, self._progress(intended)
         async with files.following(intended.subject, upid, report) if files else nullcontext():
             end = await self.watch.end_of(upid, intended.subject)
         if end.error is not None:
@@ -238,7 +274,6 @@ class Sender:
     async def _change_access(
         self, running: RunningAction, action: ObjectAction, change: AccessChange
     ) -> Finished:
-        assert self.trials is not None, "firewall changes need a prober"
         with running.sending():
             try:
                 message = await self.trials.run(action, change)
@@ -250,7 +285,7 @@ class Sender:
 
     async def _switch_ha_mode(self, running: RunningAction, action: EditObject) -> Finished:
         with running.sending():
-            await ha_mode.request(self.node_shell, action)
+            await ha_mode.request(self.channels.node_shell, action)
             await self.write(self.records.dispatched(running.intended, None))
         await ha_mode.wait_for_effect(self.api, self.clock, action)
         return self.records.finished(running.intended, Outcome.SUCCEEDED)
@@ -329,10 +364,10 @@ class Sender:
         if not _uses_ssh(action):
             yield GuestAgent(self.api, self.clock, action)
             return
-        if self.guest_shells is None:
+        if self.channels.guest_shells is None:
             message = f"qlop can't log in to {action.subject}: the setting guest_ssh is missing"
             raise PortError(ErrorKind.DENIED, message)
-        async with self.guest_shells(action.subject) as shell:
+        async with self.channels.guest_shells(action.subject) as shell:
             yield shell
 
 

@@ -10,10 +10,8 @@ from datetime import datetime, timedelta
 
 from qlop.model.action.action import Verb
 from qlop.model.action.traits import TRAITS, Effect
-from qlop.model.features import images
-from qlop.model.features.balancer import digest_of
-from qlop.model.features.drain import ENABLE, HA_MODE
-from qlop.model.features.firewall import RULES, FirewallReading, service_of
+from qlop.model.cluster_object import ENABLE, HA_MODE
+from qlop.model.guest import source_file
 from qlop.model.guest.guest import Power
 from qlop.model.guest.guest_run import RunState
 from qlop.model.guest.source_file import planned_id
@@ -51,7 +49,7 @@ HA_SETTLE = timedelta(minutes=3)
 SKEW = timedelta(seconds=5)
 """How much the clock of a node may be behind the clock of qlop."""
 
-_SEEN = "the answer was lost, but the change has taken effect"
+SEEN = "the answer was lost, but the change has taken effect"
 _NOT_ARRIVED = "the request did not arrive"
 
 _REPEATED = "it is unknown whether it was done; repeating it does no harm"
@@ -108,7 +106,7 @@ def _settle_call(
         or _is_disk_moved(intended, observed)
         or _is_file_written(intended, observed)
     ):
-        return Settled(outcome=Outcome.SUCCEEDED, message=_SEEN)
+        return Settled(outcome=Outcome.SUCCEEDED, message=SEEN)
     if len(tasks) == 1:
         return FollowTask(upid=tasks[0].upid)
     lost_at = in_flight.doubtful_since or intended.at
@@ -132,13 +130,11 @@ def settle_object(
     """Return the result of an action on an object, None if it is not known yet."""
     intended = in_flight.intended
     lost_at = in_flight.doubtful_since or intended.at
-    if service := service_of(intended.subject):
-        return _settle_rules(intended, observed.firewalls.get(service), lost_at)
     subject = parse_subject(intended.subject)
     if subject is not None and subject.kind is SubjectKind.NODE:
         node = observed.nodes.get(NodeName(subject.name))
         if node is not None and node.maintenance == (intended.options[HA_MODE] == ENABLE):
-            return Settled(outcome=Outcome.SUCCEEDED, message=_SEEN)
+            return Settled(outcome=Outcome.SUCCEEDED, message=SEEN)
         is_over = observed.complete and min(now, observed.taken_at) - lost_at >= HA_SETTLE
         return Settled(outcome=Outcome.FAILED, message=_NOT_ARRIVED) if is_over else None
     if subject is not None and subject.kind is SubjectKind.IMAGE:
@@ -152,7 +148,7 @@ def settle_object(
     else:
         is_done = have is not None and intended.options.items() <= have.options.items()
     if is_done:
-        return Settled(outcome=Outcome.SUCCEEDED, message=_SEEN)
+        return Settled(outcome=Outcome.SUCCEEDED, message=SEEN)
     if min(now, objects.read_at) - lost_at < SETTLE:
         return None
     return Settled(outcome=Outcome.FAILED, message=_NOT_ARRIVED)
@@ -162,11 +158,14 @@ def _settle_image(
     intended: ObjectIntended, observed: Observed, lost_at: datetime
 ) -> Settled | None:
     """Return the result of an action on a file, when no task can be writing it."""
-    node, volume = NodeName(intended.options[images.NODE]), intended.options[images.VOLUME]
+    node, volume = (
+        NodeName(intended.options[source_file.NODE]),
+        intended.options[source_file.VOLUME],
+    )
     tasks = [
         one
         for one in observed.tasks
-        if images.may_write(one.upid, volume) and one.started_at >= intended.at - SKEW
+        if source_file.may_write(one.upid, volume) and one.started_at >= intended.at - SKEW
     ]
     if observed.images is None or any(not task.exit_status for task in tasks):
         return None
@@ -189,32 +188,14 @@ def _settle_image(
     if uploads:
         message = "; ".join(["the upload may be incomplete", *errors[-1:]])
         return Settled(outcome=Outcome.FAILED, message=message)
-    return Settled(outcome=Outcome.SUCCEEDED, message=_SEEN)
+    return Settled(outcome=Outcome.SUCCEEDED, message=SEEN)
 
 
 def _has_servers(intended: Intended, observed: Observed) -> bool:
     found = observed.load_balancers.get(intended.vmid)
     if intended.verb is not Verb.SET_SERVERS or not isinstance(found, Known):
         return False
-    return digest_of(found.value.servers) == intended.expects.get(EXPECTS_FILE)
-
-
-def _settle_rules(
-    intended: ObjectIntended, reading: FirewallReading | None, lost_at: datetime
-) -> Settled | None:
-    """Return the result of a firewall change. This does not wait, because a trial may need its undo."""
-    if reading is None or not isinstance(reading.found, Known) or reading.read_at < lost_at:
-        return None
-    found = reading.found.value
-    if TRAITS[intended.verb].effect is Effect.DELETED:
-        is_done = found.group is None
-    elif RULES in intended.options:
-        is_done = found.version is not None and found.version.digest == intended.options[RULES]
-    else:
-        is_done = not found.has_leftovers
-    if is_done:
-        return Settled(outcome=Outcome.SUCCEEDED, message=_SEEN)
-    return Settled(outcome=Outcome.FAILED, message="the change was interrupted before its end")
+    return found.value.servers_digest == intended.expects.get(EXPECTS_FILE)
 
 
 def _settle_run(in_flight: Inflight, observed: Observed, now: datetime) -> Settled | None:
@@ -224,7 +205,7 @@ def _settle_run(in_flight: Inflight, observed: Observed, now: datetime) -> Settl
     run = found.value.get(software.kind_of(intended)) if isinstance(found, Known) else None
     if run is not None and run.id == software.run_id(intended):
         if run.state is RunState.SUCCEEDED:
-            return Settled(outcome=Outcome.SUCCEEDED, message=_SEEN)
+            return Settled(outcome=Outcome.SUCCEEDED, message=SEEN)
         if run.state is RunState.FAILED:
             return Settled(outcome=Outcome.FAILED, message=run.error)
     if min(now, observed.taken_at) - (in_flight.doubtful_since or intended.at) < SETTLE:

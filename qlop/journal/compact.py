@@ -13,9 +13,8 @@ import structlog
 
 from qlop.model.action.action import Verb
 from qlop.model.action.traits import TRAITS
-from qlop.model.features.drain import HA_MODE
-from qlop.model.features.firewall import service_of
-from qlop.model.features.images import VOLUME
+from qlop.model.cluster_object import HA_MODE
+from qlop.model.guest.source_file import VOLUME
 from qlop.model.history.folds.fold import fold
 from qlop.model.history.folds.outcomes import FAILS_BY_TARGET
 from qlop.model.history.folds.software import CHANGING_RUNS, fingerprint_of
@@ -39,6 +38,7 @@ from qlop.model.history.records import (
 from qlop.model.history.trial import TrialRole, is_visible
 from qlop.model.ids import ActionId, ServiceName, VmId
 from qlop.model.lifetime import Lifetime
+from qlop.model.subject import service_of_access
 
 log = structlog.get_logger()
 
@@ -197,7 +197,7 @@ def _entries(attempt: _Attempt) -> Iterator[tuple[object, ...]]:
         if intended.verb in CHANGING_RUNS:
             run = (intended.replica, intended.vmid, fingerprint_of(intended), intended.role)
             yield ("run", *run, attempt.was_sent, attempt.outcome)
-    elif service_of(intended.subject):
+    elif service_of_access(intended.subject):
         yield ("security group", intended.subject)
     elif VOLUME in intended.options:
         yield ("images",)

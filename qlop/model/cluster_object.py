@@ -14,6 +14,12 @@ from qlop.model.ids import ClusterName, ObjectId
 from qlop.model.reading import Reading
 from qlop.model.subject import Subject
 
+HA_MODE = "maintenance"
+"""The option of a node for the maintenance mode of PVE HA: ``enable`` or ``disable``."""
+
+ENABLE, DISABLE = "enable", "disable"
+
+
 COMMENT = "comment"
 """The option that has the owner mark, for every kind of object."""
 

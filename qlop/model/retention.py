@@ -173,3 +173,16 @@ def approved_policy(
     known = retentions.get(key)
     is_here = known is not None and known.policy.place == wanted.place
     return known.policy if known is not None and is_here else replace(wanted, keep=Retention())
+
+
+_NAME = re.compile(r"qlop-auto-\d{8}-\d{4}")
+
+
+def snapshot_name(due: datetime, zone: str) -> str:
+    """Return the name of the snapshot for a scheduled time: ``qlop-auto-20261224-0230``."""
+    return f"qlop-auto-{due.astimezone(ZoneInfo(zone)):%Y%m%d-%H%M}"
+
+
+def is_scheduled(name: str) -> bool:
+    """Return whether a snapshot has the name of a scheduled one."""
+    return _NAME.fullmatch(name) is not None

@@ -5,6 +5,7 @@ from datetime import UTC, datetime, timedelta
 
 from qlop.model.desired.commit import Commit
 from qlop.model.desired.state import Exporter
+from qlop.model.event import Event, EventKind
 from qlop.model.evidence import Facts
 from qlop.model.features.backups import BackupStatus
 from qlop.model.features.drain import NodeDrain, NodeFailure
@@ -229,3 +230,8 @@ BEFORE_FIRST_CYCLE = Status(
     gaps=(),
 )
 """The status of a daemon that knows nothing yet."""
+
+
+def event_in(after: Status, kind: EventKind, subject: str, message: str) -> Event:
+    """Return an event of the cycle that has made the status ``after``."""
+    return Event(at=after.at, cycle=after.cycle, kind=kind, subject=subject, message=message)

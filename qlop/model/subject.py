@@ -9,7 +9,7 @@ from enum import Enum
 
 from typing_extensions import override
 
-from qlop.model.ids import ObjectId
+from qlop.model.ids import ObjectId, ServiceName
 
 
 class SubjectKind(Enum):
@@ -73,3 +73,14 @@ def parse_subject(text: str) -> Subject | None:
     word, _, name = text.partition("/")
     kind = next((kind for kind in SubjectKind if kind.value == word), None)
     return Subject(kind, name) if kind is not None and name else None
+
+
+def access_of(service: ServiceName) -> Subject:
+    """Return the subject for the firewall rules of a service."""
+    return Subject(SubjectKind.ACCESS, service)
+
+
+def service_of_access(subject: str) -> ServiceName | None:
+    """Return the service whose firewall rules a subject is, None for other subjects."""
+    kind, _, name = subject.partition("/")
+    return ServiceName(name) if kind == SubjectKind.ACCESS.value and name else None

@@ -13,13 +13,13 @@ from datetime import datetime, timedelta
 from typing import NoReturn
 
 from qlop.model.action.action import Verb
-from qlop.model.features.firewall import service_of
 from qlop.model.guest.impact import Impact
 from qlop.model.history.records import EXPECTS_PATHS, AnyIntended, ObjectIntended
 from qlop.model.ids import VmId
 from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.observed.usage import UsageSeries
 from qlop.model.reading import Known, Unknown
+from qlop.model.subject import service_of_access
 from qlop.model.units import counted
 from qlop.observer.cluster.change_log import ChangeLog
 from qlop.observer.cluster.guest_cache import GuestCache
@@ -107,7 +107,7 @@ class Observer:
         Writing a configuration without impact does not change the power, so it is not read.
         """
         if isinstance(intended, ObjectIntended):
-            if service := service_of(intended.subject):
+            if service := service_of_access(intended.subject):
                 self._answers.firewalls.forget(service)
             self._answers.forget_objects()
             self._ha_modes.forget()

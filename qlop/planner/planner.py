@@ -27,7 +27,7 @@
 
 from dataclasses import replace
 
-from qlop.features.backups.plan import last_backup
+from qlop.features.backups.plan import last_backup, own_retention
 from qlop.features.balancer.plan import balancers
 from qlop.features.drain.plan import move_order, plan_moves, progress, rebalance
 from qlop.features.files.plan import guest_files
@@ -99,10 +99,11 @@ def plan(source: PlanInput) -> Plan:
     if held is not None:
         return _all_held(builder, held)
     cluster_objects.plan_objects(builder)
-    plan_firewall.plan_access(builder)
-    templates = plan_templates(builder)
+    shorter_retentions = own_retention.plan_retentions(builder)
+    access = plan_firewall.plan_access(builder)
+    templates, builder.awaited_sources = plan_templates(builder)
     _plan_guests(builder)
-    plan_images(builder)
+    plan_images(builder, needed=builder.needed_files)
     ordered_restarts.plan_restarts(builder)
     software = SoftwarePlan(builder)
     software.plan_provision()
@@ -112,27 +113,26 @@ def plan(source: PlanInput) -> Plan:
     predecessor.hold_unhealthy(builder)
     software.plan_routine()
     _hold_forbidden(builder)
-    disruptions = fuse.planned_disruptions(builder)
+    disruptions = fuse.planned_disruptions(builder, shorter_retentions)
     address_conflicts.hold_conflicts(builder)
     dependency.hold_dependents(builder)
     restore_order.hold_later(builder)
     first_start.hold_unfiltered(builder)
     rollout.hold_rollout(builder)
     moves = plan_moves.plan_moves(builder)
-    disruptions |= fuse.planned_disruptions(builder)
+    disruptions |= fuse.planned_disruptions(builder, shorter_retentions)
     budgets.hold_over_budget(builder)
     software.hold_further_runs()
-    fuse.trip(builder, disruptions)
+    fuse.trip(builder, shorter_retentions, disruptions)
     move_order.hold_later_moves(builder, moves)
     drains = progress.drains(builder, moves)
     with failover_memory.kept_free(builder):
-        balance = rebalance.plan_move(builder)
+        balance, rebalanced = rebalance.plan_move(builder)
     balancers.plan_servers(builder)
     restore_warnings.warn_of_unrestorable(builder)
     spread.warn(builder)
     software.set_verdicts()
-    for template in templates:
-        template.set_verdict()
+    built_at = {name: at for one in templates for name, at in one.set_verdict().items()}
     guest_files.conclude(builder, differing_files)
     plan_survive(builder)
     ha_manager.release_guests(builder)
@@ -145,7 +145,9 @@ def plan(source: PlanInput) -> Plan:
         load_tests=tests,
         drains=drains,
         balance=balance,
-        rebalanced=builder.rebalanced,
+        rebalanced=rebalanced,
+        access=access,
+        built_at=built_at,
     )
 
 

@@ -7,14 +7,14 @@ from typing import assert_never
 
 from qlop.model.action import action as act
 from qlop.model.action.action import Action, verb_of
+from qlop.model.cluster_object import HA_MODE
 from qlop.model.desired.source_name import source_text
-from qlop.model.features import images
-from qlop.model.features.drain import HA_MODE
-from qlop.model.features.firewall import service_of
+from qlop.model.guest import source_file
 from qlop.model.guest.build_mark import template_in_name
 from qlop.model.guest.guest import GuestKind, MigrationMode
 from qlop.model.history.records import AnyIntended, Finished, Intended, Outcome
 from qlop.model.observed.ha_objects import RUN_ON
+from qlop.model.subject import service_of_access
 from qlop.model.units import format_size
 from qlop.text.duration import duration_text
 
@@ -30,14 +30,17 @@ def action_text(action: Action) -> str:  # noqa: C901, PLR0912 - one case for ea
     """Return the effect of an action: ``start simrs-1 (10001) on pve1``."""
     if isinstance(action, act.EditObject) and HA_MODE in action.options:
         return f"{action.options[HA_MODE]} the maintenance mode of PVE HA on {action.about.name}"
-    if isinstance(action, act.EditObject) and (service := service_of(action.subject)):
+    if isinstance(action, act.EditObject) and (service := service_of_access(action.subject)):
         mode = action.options.get("mode")
         return f"set the firewall rules of {service} ({mode or 'last valid version'})"
-    if isinstance(action, act.AddObject | act.RemoveObject) and images.VOLUME in action.options:
-        file = f"{action.options[images.VOLUME]} on {action.options[images.NODE]}"
+    if (
+        isinstance(action, act.AddObject | act.RemoveObject)
+        and source_file.VOLUME in action.options
+    ):
+        file = f"{action.options[source_file.VOLUME]} on {action.options[source_file.NODE]}"
         if isinstance(action, act.RemoveObject):
             return f"delete {file}"
-        origin = action.options[images.ORIGIN]
+        origin = action.options[source_file.ORIGIN]
         return f"download {origin} to {file}" if origin else f"upload {file}"
     if isinstance(action, act.EditObject) and RUN_ON in action.options:
         return f"run {action.subject} again"

@@ -17,7 +17,6 @@ from qlop.model.desired.state import (
 )
 from qlop.model.evidence import Evidence
 from qlop.model.features.backups import BackupStatus
-from qlop.model.features.firewall import access_of
 from qlop.model.features.survive import SurviveStatus
 from qlop.model.green_words import evidence_of
 from qlop.model.guest.build_mark import template_in_name
@@ -29,7 +28,14 @@ from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.plan.plan import Plan, PlanInput, Planned
 from qlop.model.reading import Absent, Known, Unknown
 from qlop.model.status import Status, SubjectStatus
-from qlop.model.subject import IN_GUEST_KINDS, OBJECT_KINDS, Subject, SubjectKind, parse_subject
+from qlop.model.subject import (
+    IN_GUEST_KINDS,
+    OBJECT_KINDS,
+    Subject,
+    SubjectKind,
+    access_of,
+    parse_subject,
+)
 from qlop.model.text import after_colon
 from qlop.model.units import format_size
 from qlop.model.verdict import Act, Converged, Held, SubjectVerdict

@@ -9,7 +9,7 @@ from typing import assert_never
 from qlop.features.load_tests.show.report import record_text
 from qlop.features.survive.show.outlook import failover_text
 from qlop.model.features.drain import Home
-from qlop.model.features.firewall import AccessProbed, access_of
+from qlop.model.features.firewall import AccessProbed
 from qlop.model.features.healing import Recovered, StepDue
 from qlop.model.features.load_tests import LoadTested
 from qlop.model.features.restore_tests import CopyChecked, RestoreTested
@@ -38,6 +38,7 @@ from qlop.model.local_time import utc_seconds_text
 from qlop.model.orders import Order, Revoke
 from qlop.model.renames import with_new_names
 from qlop.model.retention import RetentionApproved
+from qlop.model.subject import access_of
 from qlop.render.commit import commit_text
 from qlop.render.order import names_of, order_document, order_text
 from qlop.text.duration import age_text, duration_text

@@ -11,7 +11,7 @@ from qlop.model.archives import Archive, is_made_by_qlop
 from qlop.model.backup_job import policy_of_job
 from qlop.model.cluster_object import ObservedObject, is_ours
 from qlop.model.desired.change_policy import ChangeMode
-from qlop.model.features.backups import AGE_MAX, is_scheduled
+from qlop.model.features.backups import AGE_MAX
 from qlop.model.finding import Finding
 from qlop.model.guest.guest import Power
 from qlop.model.guest.impact import Impact
@@ -19,7 +19,7 @@ from qlop.model.ids import ActionId, ClusterName, StorageId, VmId
 from qlop.model.orders import RenameCluster
 from qlop.model.plan.plan import Plan, PlanInput, PlannedAction, PlannedObject
 from qlop.model.reading import Known
-from qlop.model.retention import Kept, RetentionApproved, RetentionPolicy, kept
+from qlop.model.retention import Kept, RetentionApproved, RetentionPolicy, is_scheduled, kept
 from qlop.model.subject import SubjectKind
 from qlop.model.windows import parse_cron
 from qlop.safety.finding import broken, refused

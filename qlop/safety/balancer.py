@@ -7,9 +7,8 @@ from qlop.model.action.traits import takes_down
 from qlop.model.active_orders import in_force
 from qlop.model.desired.contact_address import static_address
 from qlop.model.features.balancer import CONFIG_FILE, Key
-from qlop.model.features.files import FileLocation
 from qlop.model.finding import Finding
-from qlop.model.guest.guest import Power
+from qlop.model.guest.guest import FileLocation, Power
 from qlop.model.guest.health import Condition
 from qlop.model.ids import VmId
 from qlop.model.plan.plan import Plan, PlanInput, PlannedAction

@@ -8,7 +8,7 @@ from qlop.model.action.action import WriteFile
 from qlop.model.features import balancer as balancer_endpoints
 from qlop.model.features import gateways
 from qlop.model.features.balancer import CONFIG_FILE, OFF, ON, Key, Route, Setting, parse_file
-from qlop.model.features.files import FileLocation, ObservedFile
+from qlop.model.features.files import ObservedFile
 from qlop.model.features.firewall import (
     AccessChange,
     Allowed,
@@ -22,6 +22,7 @@ from qlop.model.features.firewall import (
     permits,
 )
 from qlop.model.features.gateways import DEFAULT_BODY_BYTES, SERVICE_FILE
+from qlop.model.guest.guest import FileLocation
 from qlop.model.guest.health import NetworkCheck
 from qlop.model.ids import ServiceName
 from qlop.model.plan.plan import PlanInput

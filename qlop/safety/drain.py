@@ -8,7 +8,7 @@ from collections.abc import Collection, Iterator
 
 from qlop.model.action.action import Creation, MigrateGuest, Verb, destination
 from qlop.model.active_orders import in_force
-from qlop.model.features.drain import ENABLE, HA_MODE
+from qlop.model.cluster_object import ENABLE, HA_MODE
 from qlop.model.finding import Finding
 from qlop.model.guest.guest import GuestKind, MigrationMode, Power
 from qlop.model.ids import NodeName

@@ -5,9 +5,10 @@ from dataclasses import replace
 
 from qlop.model.action.action import WriteFile
 from qlop.model.features.balancer import Route
-from qlop.model.features.files import FileLocation, is_ours
+from qlop.model.features.files import is_ours
 from qlop.model.features.firewall import contains
 from qlop.model.finding import Finding
+from qlop.model.guest.guest import FileLocation
 from qlop.model.guest.purpose import Purpose, original_service, purpose_of
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.reading import Absent, Known

@@ -3,8 +3,8 @@
 from collections.abc import Collection, Iterator
 
 from qlop.model.action.action import AddObject
-from qlop.model.features import images
 from qlop.model.finding import Finding
+from qlop.model.guest import source_file
 from qlop.model.guest.source_file import is_own, planned_id
 from qlop.model.history.records import EXPECTS_IMAGES
 from qlop.model.ids import ClusterName, NodeName
@@ -28,8 +28,8 @@ def _check(
     source: PlanInput, planned: PlannedObject, names: Collection[ClusterName]
 ) -> Iterator[Finding]:
     options, listed = planned.action.options, source.observed.images
-    volume = planned_id(options[images.VOLUME])
-    files = listed.on_node.get(NodeName(options[images.NODE])) if listed is not None else None
+    volume = planned_id(options[source_file.VOLUME])
+    files = listed.on_node.get(NodeName(options[source_file.NODE])) if listed is not None else None
     if not is_own(volume, names):
         yield broken("not-ours", f"{planned.id} changes {volume}, which qlop has not fetched")
     if not isinstance(files, Known):

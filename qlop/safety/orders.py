@@ -34,7 +34,7 @@ from qlop.model.desired.change_policy import (
 )
 from qlop.model.desired.site_policy import Disruption
 from qlop.model.desired.state import DesiredGuest
-from qlop.model.features.backups import BackupMode, is_scheduled
+from qlop.model.features.backups import BackupMode
 from qlop.model.finding import Finding
 from qlop.model.guest.guest_run import RunKind
 from qlop.model.guest.impact import Impact
@@ -42,7 +42,7 @@ from qlop.model.guest.owner_mark import OwnerMark
 from qlop.model.history.trial import TrialRole
 from qlop.model.ids import GuestName, ServiceName, VmId
 from qlop.model.plan.plan import Plan, PlanInput, Planned, PlannedAction
-from qlop.model.retention import RetentionApproved
+from qlop.model.retention import RetentionApproved, is_scheduled
 from qlop.model.schedule import pve_calendar_event
 from qlop.safety import cut_off, limit_cuts, restores
 from qlop.safety.finding import broken, refused

@@ -6,7 +6,6 @@ from dataclasses import replace
 from qlop.model.action.action import Creation, WriteFile
 from qlop.model.desired.contact_address import static_address
 from qlop.model.features.balancer import CONFIG_FILE, saving_command
-from qlop.model.features.files import FileLocation
 from qlop.model.features.firewall import (
     AccessChange,
     AccessMode,
@@ -18,6 +17,7 @@ from qlop.model.features.firewall import (
     includes,
 )
 from qlop.model.finding import Finding
+from qlop.model.guest.guest import FileLocation
 from qlop.model.ids import ServiceName
 from qlop.model.orders import Rename
 from qlop.model.plan.plan import Plan, PlanInput

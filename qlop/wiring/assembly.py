@@ -15,6 +15,7 @@ from qlop.controller.background import Silent
 from qlop.controller.lease.cluster_lease import ClusterLease, LeaseState
 from qlop.controller.manifests.active import ManifestSource
 from qlop.executor.executor import Executor
+from qlop.executor.sender import Channels
 from qlop.features.firewall.run.path_prober import SiteProber
 from qlop.features.images.run.http_mirrors import HttpMirrors
 from qlop.features.images.run.transfers import Transfers
@@ -113,15 +114,17 @@ def _add_executor(
         clock=parts.clock,
         on_event=parts.cycle_runner.on_event,
         on_end=on_end,
-        path_prober=parts.path_prober,
         secrets=parts.secrets,
-        guest_shells=shells.open if shells else None,
-        node_shell=node_shell(settings),
-        logins=logins_for_runs(api, settings.guest_ssh),
-        run_outputs=run_output.folder_of(settings.journal),
-        transfers=Transfers(api, parts.clock, unpacker),
         may_dispatch=lambda: not lease.obstacle(),
         confirm_lease=lease.confirm,
+        channels=Channels(
+            path_prober=parts.path_prober,
+            guest_shells=shells.open if shells else None,
+            node_shell=node_shell(settings),
+            logins=logins_for_runs(api, settings.guest_ssh),
+            run_outputs=run_output.folder_of(settings.journal),
+            transfers=Transfers(api, parts.clock, unpacker),
+        ),
     )
     parts.cycle_runner.is_leading = lambda: lease.state is not LeaseState.OTHERS
     parts.cycle_runner.lease_obstacle = lease.obstacle

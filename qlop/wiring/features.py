@@ -65,7 +65,7 @@ def _load_tests(parts: Components) -> Iterator[Task]:
         executor.note([record])
         recorded.trail.write("load-test", {"measurement": json_value(record)})
 
-    runner = parts.cycle_runner.load_tests = LoadTestRunner(
+    runner = parts.cycle_runner.features.load_tests = LoadTestRunner(
         measure=K6(api=parts.api, recorded=recorded, clock=parts.clock).measure,
         note=note,
         history=parts.cycle_runner.history,

@@ -84,7 +84,7 @@ async def read_write(
         ):
             with components(settings, metrics, shared, on_event, manifests=manifests) as parts:
                 features.add_tasks(parts)
-                parts.cycle_runner.load_tests = None  # They take too long for a command.
+                parts.cycle_runner.features.load_tests = None  # They take too long for a command.
                 yield parts
     finally:
         lease.release()

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 from qlop.controller.background import Silent, Tasks, Work
 from qlop.controller.cluster_clock import ClusterClock
 from qlop.controller.cycle import CycleRunner
+from qlop.controller.features import CycleFeatures
 from qlop.controller.loop import Triggers
 from qlop.controller.manifests.active import ManifestSource
 from qlop.controller.order_watch import OrderWatch
@@ -103,8 +104,10 @@ def assemble(
         cluster_clock=cluster_clock,
         use_secrets=secrets.use,
         also_read=Questions(node_limits=True),
-        maintenance=MaintenanceFile(settings.maintenance_file),
-        failovers=FailoverWatch(settings.journal.with_name("copies.json")),
+        features=CycleFeatures(
+            maintenance=MaintenanceFile(settings.maintenance_file),
+            failovers=FailoverWatch(settings.journal.with_name("copies.json")),
+        ),
         has_node_ssh=settings.node_ssh is not None,
         machine=own_machine(settings.own_guest),
         health_monitor=health_monitor,

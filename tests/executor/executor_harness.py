@@ -6,6 +6,7 @@ from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
 
 from qlop.executor.executor import Executor
+from qlop.executor.sender import Channels
 from qlop.journal.ledger import Ledger
 from qlop.journal.memory import MemoryJournal
 from qlop.model.desired.site_policy import Limits
@@ -42,7 +43,7 @@ class Harness:
             on_end=lambda _intended, finished: self.results.append(finished),
             may_dispatch=lambda: self.leading,
             confirm_lease=self.confirm_lease,
-            path_prober=self.prober,
+            channels=Channels(path_prober=self.prober),
         )
 
     def start(self, *actions: PlannedAction, limits: Limits | None = None) -> Sequence[ActionId]:

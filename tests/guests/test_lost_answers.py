@@ -5,7 +5,8 @@ from datetime import datetime, timedelta
 
 import pytest
 
-from qlop.guests.lost_answers import FollowTask, Settled, settle, settle_object
+from qlop.controller.features import settle_object
+from qlop.guests.lost_answers import FollowTask, Settled, settle
 from qlop.model.action.action import Verb
 from qlop.model.cluster_object import ObservedObject, ObservedObjects
 from qlop.model.guest.guest import Power

@@ -30,8 +30,8 @@ from qlop.model.action.action import (
     StopCopy,
 )
 from qlop.model.archives import PruneRequest
-from qlop.model.features.firewall import GuestPlace, group_rule
-from qlop.model.guest.guest import GuestKind, Power
+from qlop.model.features.firewall import group_rule
+from qlop.model.guest.guest import GuestKind, GuestPlace, Power
 from qlop.model.guest.option_table import RULES
 from qlop.model.ids import NodeName, StorageId, Upid, VmId
 from qlop.model.observed.ha_objects import RUN_ON

@@ -4,8 +4,8 @@ from dataclasses import replace
 
 from qlop.model.action.action import RegenerateCloudInit, RestartGuest, SetServers
 from qlop.model.features.balancer import CONFIG_FILE, Key, Setting, Slot
-from qlop.model.features.files import FileLocation, ObservedFile
-from qlop.model.guest.guest import Power
+from qlop.model.features.files import ObservedFile
+from qlop.model.guest.guest import FileLocation, Power
 from qlop.model.guest.impact import Impact
 from qlop.model.orders import EVERYTHING, BreakGlass
 from qlop.model.reading import Known

@@ -3,8 +3,9 @@
 from dataclasses import replace
 
 from qlop.model.action.action import CreateGuest, EditObject, MigrateGuest, StartGuest, Verb
+from qlop.model.cluster_object import DISABLE, ENABLE, HA_MODE
 from qlop.model.desired.site_policy import Policy
-from qlop.model.features.drain import DISABLE, ENABLE, HA_MODE, DrainHistory, Home
+from qlop.model.features.drain import DrainHistory, Home
 from qlop.model.guest.guest import GuestKind, MigrationMode, Power
 from qlop.model.history.records import Inflight
 from qlop.model.observed.own_machine import OwnMachine

@@ -18,14 +18,14 @@ from qlop.model.features.firewall import (
     FirewallQuestion,
     GuestEdit,
     GuestFirewall,
-    GuestPlace,
-    access_of,
     group_rule,
 )
+from qlop.model.guest.guest import GuestPlace
 from qlop.model.guest.impact import Impact
 from qlop.model.history.records import Inflight, Reservation
 from qlop.model.orders import Rename, RenameCluster, Scope, ScopeKind, Suspend
 from qlop.model.reading import Known, Unknown
+from qlop.model.subject import access_of
 from tests import builders as b
 from tests.features.firewall import test_rename
 from tests.features.firewall.test_plans import (

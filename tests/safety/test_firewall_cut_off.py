@@ -3,8 +3,9 @@
 from dataclasses import replace
 
 from qlop.model.action.action import WriteFile
-from qlop.model.features.files import DesiredFile, FileLocation
+from qlop.model.features.files import DesiredFile
 from qlop.model.features.firewall import GuestFirewall, group_rule
+from qlop.model.guest.guest import FileLocation
 from qlop.model.reading import Known
 from tests import builders as b
 from tests.features.firewall.test_plans import (

@@ -4,7 +4,8 @@ from dataclasses import replace
 
 from qlop.model.action.action import RegenerateCloudInit, WriteFile
 from qlop.model.features.balancer import CONFIG_FILE, Balancer, Route, Slot
-from qlop.model.features.files import DesiredFile, FileLocation
+from qlop.model.features.files import DesiredFile
+from qlop.model.guest.guest import FileLocation
 from qlop.model.reading import Absent, Unknown
 from tests import builders as b
 from tests.features.balancer.test_plans import ONE, haproxy

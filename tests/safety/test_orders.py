@@ -18,9 +18,9 @@ from qlop.model.action.action import (
 )
 from qlop.model.action.action_id import approval_key
 from qlop.model.desired.change_policy import ChangeMode
-from qlop.model.features.files import DesiredFile, FileLocation
+from qlop.model.features.files import DesiredFile
 from qlop.model.features.software import DesiredProvision, OsUpdates
-from qlop.model.guest.guest import MigrationMode
+from qlop.model.guest.guest import FileLocation, MigrationMode
 from qlop.model.guest.guest_run import RunKind
 from qlop.model.guest.impact import Impact
 from qlop.model.history.records import EXPECTS_HARDWARE_ID, Repetition

@@ -17,11 +17,9 @@ from qlop.model.features.firewall import (
     FirewallReading,
     GuestEdit,
     GuestFirewall,
-    GuestPlace,
     ServiceFirewall,
-    access_of,
 )
-from qlop.model.guest.guest import GuestKind
+from qlop.model.guest.guest import GuestKind, GuestPlace
 from qlop.model.guest.impact import Impact
 from qlop.model.orders import (
     Acknowledge,
@@ -30,6 +28,7 @@ from qlop.model.orders import (
 from qlop.model.plan.plan import PlannedObject
 from qlop.model.reading import Known
 from qlop.model.retention import Retention, RetentionApproved, RetentionPolicy
+from qlop.model.subject import access_of
 from tests import builders as b
 from tests.safety.cases import (
     A,

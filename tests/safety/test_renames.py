@@ -19,22 +19,21 @@ from qlop.model.features.balancer import (
     Slot,
     saving_command,
 )
-from qlop.model.features.files import DesiredFile, FileLocation, observed_file, with_mark
+from qlop.model.features.files import DesiredFile, observed_file, with_mark
 from qlop.model.features.firewall import (
     AccessChange,
     FirewallQuestion,
     FirewallReading,
     GuestEdit,
     GuestFirewall,
-    GuestPlace,
     ServiceFirewall,
-    access_of,
     group_rule,
 )
-from qlop.model.guest.guest import GuestKind
+from qlop.model.guest.guest import FileLocation, GuestKind, GuestPlace
 from qlop.model.orders import Recreate, Rename, RenameCluster
 from qlop.model.plan.plan import Plan, PlannedObject
 from qlop.model.reading import Known
+from qlop.model.subject import access_of
 from tests import builders as b
 from tests.features.firewall.test_plans import ENFORCED, NO_WARDS, REPORTED, site, web
 from tests.planner import planning

@@ -11,12 +11,13 @@ from qlop.cli.terminal import CommandError
 from qlop.controller.prediction.agreed_actions import (
     AgreedAction,
     agreed_action,
-    has_agreed_rules,
+    agreed_options,
     is_file_of_new_guest,
     is_step_of_agreed_build,
     is_step_of_agreed_job,
     placement_in,
 )
+from qlop.features.firewall.plan.predicted_rules import has_agreed_rules
 from qlop.model.action.action import CreateSnapshot, DeleteSnapshot, SetServers
 from qlop.model.ids import ActionId, GuestName, NodeName
 from qlop.model.plan.plan import Plan, Planned, PlannedAction, PlannedObject
@@ -56,7 +57,8 @@ class SavedPlan:
         if isinstance(planned, PlannedAction) and planned.undoes:
             return any(action.subject == planned.action.subject for action in self.agreed)
         if isinstance(planned, PlannedObject) and (
-            is_step_of_agreed_job(self.agreed, planned) or has_agreed_rules(self.agreed, planned)
+            is_step_of_agreed_job(self.agreed, planned)
+            or has_agreed_rules(agreed_options(self.agreed, planned), planned)
         ):
             return True
         return any(action.covers(planned) for action in self.agreed)

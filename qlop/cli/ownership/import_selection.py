@@ -3,7 +3,8 @@
 from collections.abc import Iterable
 from dataclasses import dataclass
 
-from qlop.guests.builder.plan_builder import CONSOLES, PlanBuilder
+from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.builder.plan_facts import CONSOLES
 from qlop.guests.ownership.ownership import Ownership
 from qlop.guests.preconditions.locked import backup_job
 from qlop.manifest.export import write_manifests

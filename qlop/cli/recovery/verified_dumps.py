@@ -1,25 +1,23 @@
 """Read which dumps of each database server can be restored, with or without a daemon."""
 
 import asyncio
-from collections.abc import Mapping, Sequence
-from datetime import datetime
+from collections.abc import Mapping
 from pathlib import Path
 
 from qlop.cli import daemon_client, terminal
 from qlop.cli.daemon_client import DaemonReply
 from qlop.cli.recovery import dump_tasks
-from qlop.features.dumps.plan.choose import former_folders
+from qlop.features.dumps.plan.choose import former_folders, offered_dumps
 from qlop.features.dumps.run import process
 from qlop.features.dumps.run.job import Job
 from qlop.features.dumps.run.runner import DumpAccess
 from qlop.features.dumps.show.dumps import dump_document
 from qlop.model.features.dumps import DesiredDump
 from qlop.model.ids import GuestName
-from qlop.model.local_time import local_text
 from qlop.model.plan.plan import PlanInput
 from qlop.model.plan.site_restore import OfferedDump
 from qlop.settings.settings import Settings
-from qlop.text.json_value import Plain, documents_in, texts_in
+from qlop.text.json_value import Plain, documents_in
 
 
 def read(
@@ -39,25 +37,10 @@ def read(
                 raise terminal.CommandError(message, "correct this, or go on without --dumps")
             terminal.show_note(message)
         else:
-            found.setdefault(dump.guest, {})[dump.name] = _offered(dump, dumps)
+            found.setdefault(dump.guest, {})[dump.name], warnings = offered_dumps(dump, dumps)
+            for warning in warnings:
+                dump_tasks.warn(warning)
     return found
-
-
-def _offered(dump: DesiredDump, listed: Sequence[Mapping[str, Plain]]) -> list[OfferedDump]:
-    """Return the dumps that may replace databases, and name the others."""
-    offered = []
-    for one in listed:
-        at = datetime.fromisoformat(str(one["began_at"]))
-        if one["restorable"] and not one.get("small"):
-            doubt = "".join(texts_in(one.get("flaws"))[:1])
-            offered.append(OfferedDump(name=dump.name, at=at, doubt=doubt))
-            continue
-        reason = one.get("damage") or one.get("small") or "It is not verified."
-        when = local_text(at, dump.schedule.zone)
-        text = f"--dumps leaves out the dump {dump.name} from {when}: {reason}"
-        command = f'qlop restore-dump {dump.name} --into {dump.guest} --at "{when}" --replace'
-        dump_tasks.warn(f"{text} To use it later: `{command}`" if one["restorable"] else text)
-    return offered
 
 
 def _listed(

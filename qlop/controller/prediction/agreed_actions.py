@@ -13,7 +13,6 @@ from typing import Any
 from qlop.model import backup_job
 from qlop.model.action.action import RemoveObject, Verb, WriteFile
 from qlop.model.action.traits import TRAITS
-from qlop.model.features.firewall import RULES
 from qlop.model.guest.build_mark import template_in_name
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.source_file import SECOND_ENDING
@@ -85,18 +84,10 @@ def is_step_of_agreed_build(agreed: Iterable[AgreedAction], planned: Planned) ->
     )
 
 
-def has_agreed_rules(agreed: Iterable[AgreedAction], planned: PlannedObject) -> bool:
-    """Return whether ``planned`` only gives agreed or existing firewall rules to guests.
-
-    Each new guest gets the rules of its service as soon as it exists.
-    """
-    if planned.access is None or planned.impact is not Impact.NONE:
-        return False
-    rules = f"{RULES}={planned.action.options.get(RULES)}"
-    return planned.access.content is None or any(
-        action.subject == planned.action.subject and rules in action.details.get("options", ())
-        for action in agreed
-    )
+def agreed_options(agreed: Iterable[AgreedAction], planned: PlannedObject) -> list[str]:
+    """Return each ``key=value`` that was agreed for the object of ``planned``."""
+    same = (action for action in agreed if action.subject == planned.action.subject)
+    return [option for action in same for option in action.details.get("options", ())]
 
 
 def is_step_of_agreed_job(agreed: Iterable[AgreedAction], planned: PlannedObject) -> bool:
@@ -104,12 +95,7 @@ def is_step_of_agreed_job(agreed: Iterable[AgreedAction], planned: PlannedObject
 
     A job gets each new guest as soon as the guest exists. Their order can't be predicted.
     """
-    options = [
-        option.partition("=")
-        for action in agreed
-        if action.subject == planned.action.subject
-        for option in action.details.get("options", ())
-    ]
+    options = [option.partition("=") for option in agreed_options(agreed, planned)]
     vmids = {
         vmid for key, _, value in options if key == backup_job.VMIDS for vmid in value.split(",")
     }

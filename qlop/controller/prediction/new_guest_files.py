@@ -4,7 +4,7 @@ from dataclasses import replace
 
 from qlop.model.action.action import CloneGuest, CreateGuest
 from qlop.model.desired.state import Desired
-from qlop.model.features.files import FileLocation
+from qlop.model.guest.guest import FileLocation
 from qlop.model.observed.state import Observed
 from qlop.model.plan.plan import Planned, PlannedAction
 from qlop.model.reading import Absent

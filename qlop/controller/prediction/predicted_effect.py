@@ -18,9 +18,9 @@ from qlop.model.action.action import GuestAction
 from qlop.model.archives import Archive
 from qlop.model.cluster_object import ObservedObject
 from qlop.model.features import files as guest_file
-from qlop.model.features import images
+from qlop.model.guest import source_file
 from qlop.model.guest.device import CLOUD_INIT_VOLUME, disk_text, nic_text
-from qlop.model.guest.guest import GuestKind, Power
+from qlop.model.guest.guest import FileLocation, GuestKind, Power
 from qlop.model.guest.guest_run import GuestRun, RunState
 from qlop.model.guest.health import Condition, Health
 from qlop.model.guest.impact import Impact
@@ -94,7 +94,7 @@ def _with_object(observed: Observed, planned: PlannedObject) -> Observed:
     if planned.access is not None:
         return with_rules(observed, planned.action, planned.access)
     action = planned.action
-    if images.VOLUME in action.options:
+    if source_file.VOLUME in action.options:
         return _with_image(observed, action)
     known = observed.objects.get(action.about.kind)
     if known is None or not isinstance(known.found, Known):
@@ -109,7 +109,7 @@ def _with_object(observed: Observed, planned: PlannedObject) -> Observed:
 
 
 def _with_image(observed: Observed, action: act.ObjectAction) -> Observed:
-    listed, volume = observed.images, planned_id(action.options[images.VOLUME])
+    listed, volume = observed.images, planned_id(action.options[source_file.VOLUME])
     if listed is None:
         return observed
     added = {volume} if isinstance(action, act.AddObject) else set()
@@ -135,7 +135,7 @@ def _after(
             rest = {vmid: guest for vmid, guest in observed.guests.items() if vmid != action.vmid}
             return replace(observed, guests=rest)
         case act.WriteFile(vmid=vmid, node=node, file=file):
-            location = guest_file.FileLocation(vmid=vmid, node=node, path=file.path)
+            location = FileLocation(vmid=vmid, node=node, path=file.path)
             written = Known(guest_file.observed_file(guest_file.with_mark(file)))
             return replace(observed, guest_files={**observed.guest_files, location: written})
         case act.SetServers(vmid=vmid) if isinstance(

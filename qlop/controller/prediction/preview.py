@@ -8,13 +8,12 @@ from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 
+from qlop.controller import features
 from qlop.controller.cycle import CycleResult, CycleRunner
 from qlop.controller.cycle_reads import wanted_reads
 from qlop.controller.manifests.active import ManifestSource
 from qlop.controller.order_watch import OrderWatch
 from qlop.controller.prediction.lookahead import Lookahead, has_future, look_ahead
-from qlop.features.drain.plan.node_failures import node_failures
-from qlop.features.drain.run.failure_check import FailureCheck
 from qlop.model.active_orders import Orders
 from qlop.model.finding import Severity
 from qlop.model.history.downtime import usual_downtimes
@@ -67,7 +66,7 @@ async def planned(
         has_node_ssh=source.has_node_ssh,
         dumps=lambda: source.dumps,
         placements=source.placements,
-        failure_check=FailureCheck(source, seen.status.node_failures),
+        features=features.CycleFeatures.continued(source, seen.status),
         last=replace(seen, source=source),
     )
     result = await cycle_runner.cycle(read_manifests=True, act=False)
@@ -92,7 +91,7 @@ def preview_of(result: CycleResult, later: Lookahead, records: Sequence[JournalR
     observed = result.source.observed if result.source is not None else None
     failures = result.status.node_failures
     if result.source is not None and later.observed is not None:
-        failures = node_failures(replace(result.source, observed=later.observed))
+        failures = features.predicted_failures(replace(result.source, observed=later.observed))
     return Preview(
         zone=result.status.zone,
         node_failures=failures,

@@ -5,8 +5,8 @@ from dataclasses import dataclass, field, replace
 from datetime import datetime
 from typing import Final
 
+from qlop.controller import features
 from qlop.controller.cycle import CycleResult
-from qlop.features.dumps.plan import choose
 from qlop.guests.builder.capacity import storage_on
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.config import node_check
@@ -33,6 +33,7 @@ from qlop.model.local_time import utc_text
 from qlop.model.observed.last_known import KnownGuest, VanishedGuest
 from qlop.model.observed.state import BackupContent, ObservedBackup
 from qlop.model.orders import NO_END, Recreate, Restore, Suspend
+from qlop.model.plan import site_restore
 from qlop.model.plan.questions import Questions
 from qlop.model.plan.site_restore import Comeback, Way
 from qlop.model.reading import Known, Unknown
@@ -53,7 +54,7 @@ class Wishes:
     skip: frozenset[GuestName] = frozenset()
     with_dumps: bool = False
     ignores_unreadable: bool = False
-    dumps: Mapping[GuestName, choose.Restorable] = field(default_factory=dict)
+    dumps: Mapping[GuestName, site_restore.Restorable] = field(default_factory=dict)
 
 
 class SitePlan:
@@ -210,7 +211,7 @@ class SitePlan:
             storage=wishes.storage or (given.storage if given else ""),
             note=" ".join(notes),
         )
-        row = choose.added(
+        row = features.with_newer_data(
             row,
             wishes.dumps.get(want.name, {}),
             until=wishes.at,

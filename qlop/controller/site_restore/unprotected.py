@@ -5,7 +5,6 @@ from typing import Final, NamedTuple
 
 from qlop.controller.cycle import CycleResult
 from qlop.controller.prediction.preview import problem_of
-from qlop.model.features.survive import SurviveState
 from qlop.model.subject import IN_GUEST_KINDS, SubjectKind, parse_subject
 from qlop.model.verdict import held_in
 
@@ -40,7 +39,7 @@ def unprotected(seen: CycleResult, *, has_daemon: bool) -> Iterator[Unprotected]
         yield Unprotected(one.name, message, (held and held.remedy) or follow)
     for guest in status.survive:
         name = f"{SubjectKind.SURVIVE.value}/{guest.guest}"
-        if guest.state is not SurviveState.READY and name not in named:
+        if not guest.is_ready and name not in named:
             message = f"Its state is {guest.state.value}. {guest.reason}".strip()
             yield Unprotected(name, message, guest.remedy or follow)
     for access in status.access:

@@ -3,8 +3,7 @@
 from collections.abc import Iterator
 
 from qlop.controller.manifests.active import ActiveManifests
-from qlop.model.features.restore_tests import RESTORE_TEST_FAILED, TestResult
-from qlop.model.finding import Finding, titled_warning
+from qlop.model.finding import Finding
 from qlop.model.history.records import History
 from qlop.model.observed.state import Observed
 from qlop.model.plan.plan import Plan, PlanInput
@@ -20,21 +19,6 @@ def of_pve_and_journal(remark: str, history: History) -> tuple[Finding, ...]:
             " replaced or destroyed. Run `qlop confirm-missing`"
         )
     return tuple(Finding.warning(code, message) for code, message in found.items() if message)
-
-
-def failed_restore_tests(source: PlanInput) -> Iterator[Finding]:
-    """Yield a warning for each guest whose last restore test has failed."""
-    if not source.history.restore_tests:
-        return
-    for name, want in sorted(source.desired.guests.items()):
-        results = source.history.restore_tests.get(want.replica, ())
-        if results and results[-1].result is TestResult.FAILED:
-            yield titled_warning(
-                RESTORE_TEST_FAILED,
-                title=f"The last restore test of {name} has failed",
-                detail=f"{results[-1].message}. Check"
-                f" its backups, then run `qlop restore-test {name}`",
-            )
 
 
 def unusable_secrets(source: PlanInput) -> Iterator[Finding]:

@@ -1,9 +1,10 @@
 """Build the status after a cycle."""
 
 from collections import Counter
+from collections.abc import Mapping
 from dataclasses import replace
 from datetime import datetime, timedelta
-from typing import assert_never
+from typing import TypeVar, assert_never
 
 from qlop.guests.builder.approvals import is_used
 from qlop.guests.ownership import marks as first_boot_mark
@@ -13,14 +14,13 @@ from qlop.model.action.action import Verb
 from qlop.model.active_orders import in_force
 from qlop.model.desired.state import Desired, DesiredGuest
 from qlop.model.evidence import Fact, Facts, patience
-from qlop.model.features.restore_tests import TestResult
 from qlop.model.finding import Finding
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Health
 from qlop.model.guest.owner_mark import OwnerMark
 from qlop.model.guest.purpose import Purpose, purpose_of, service_of_copy
 from qlop.model.history.records import OBSERVATION_TIME_MAX, History
-from qlop.model.ids import CycleId, GuestName, NodeName, ServiceName
+from qlop.model.ids import CycleId, GuestName, NodeName, ServiceName, SubjectId
 from qlop.model.observed.node import ObservedNode
 from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.orders import Order, Restore, UndoRestore
@@ -249,7 +249,7 @@ def _subject(
         kind=guest.kind if guest is not None else None,
         is_in_backup=guest is not None and guest.lock == "backup",
         has_backup_task=guest is not None and _has_backup_task(guest, observed),
-        has_failed_restore_test=bool(tests) and tests[-1].result is TestResult.FAILED,
+        has_failed_restore_test=bool(tests) and tests[-1].backup_works is False,
         exporters=want.exporters if want is not None else (),
         node=guest.node if guest is not None else None,
         power=guest.power if guest is not None else None,
@@ -338,3 +338,19 @@ def _replica_of(name: GuestName, guest: ObservedGuest | None) -> tuple[ServiceNa
         mark = guest.config.value.mark
         return mark.service, mark.index
     return ServiceName(name), None
+
+
+S = TypeVar("S", ObjectStatus, SubjectStatus)
+
+
+def with_progress(subjects: tuple[S, ...], progress: Mapping[SubjectId, str]) -> tuple[S, ...]:
+    """Return the status of objects or guests, with the progress of their running actions."""
+
+    def shown(one: S) -> S:
+        if one.inflight is None or one.name not in progress:
+            return one
+        summary = f"{progress[one.name]} ({one.inflight.intended.summary})"
+        intended = replace(one.inflight.intended, summary=summary)
+        return replace(one, inflight=replace(one.inflight, intended=intended))
+
+    return tuple(map(shown, subjects)) if progress else subjects

@@ -4,20 +4,17 @@ import re
 from collections.abc import Iterator
 from typing import assert_never
 
+from qlop.controller import features
 from qlop.controller.cluster_clock import CODE
-from qlop.features.backups.show.backups import HARMLESS
-from qlop.features.drain.show.drain import summary_text
 from qlop.model.action.action import Verb
 from qlop.model.action.action_id import approval_key, subject_and_verb
 from qlop.model.event import Event, EventKind
-from qlop.model.features.backups import BackupState
-from qlop.model.features.drain import DrainState
 from qlop.model.finding import Severity
 from qlop.model.guest.health import NO_GUEST_ANSWERS
 from qlop.model.guest.purpose import purpose_of
 from qlop.model.ids import GuestName
 from qlop.model.orders import BreakGlass, approval_id
-from qlop.model.status import ObjectStatus, Status, SubjectStatus
+from qlop.model.status import ObjectStatus, Status, SubjectStatus, event_in
 from qlop.model.subject import Subject, SubjectKind
 from qlop.model.verdict import Act, Converged, Held, Hold, Verdict
 from qlop.render.commit import commit_text
@@ -50,8 +47,7 @@ def events_between(before: Status | None, after: Status) -> tuple[Event, ...]:
         *_silence(before, after),
         *_health(before, after),
         *_subjects(before, after),
-        *_backups(before, after),
-        *_drains(before, after),
+        *features.events_between(before, after),
     )
 
 
@@ -59,16 +55,16 @@ def _cluster(before: Status | None, after: Status) -> Iterator[Event]:
     stalled = before.stalled if before is not None else ""
     # A message that only counts down is not a new event.
     if after.stalled and _NUMBERS.sub("#", after.stalled) != _NUMBERS.sub("#", stalled):
-        yield _event(after, EventKind.STALLED, "cluster", after.stalled)
+        yield event_in(after, EventKind.STALLED, "cluster", after.stalled)
     if stalled and not after.stalled:
-        yield _event(after, EventKind.RESUMED, "cluster", f"resolved: {stalled}")
+        yield event_in(after, EventKind.RESUMED, "cluster", f"resolved: {stalled}")
     yield from _clock(before, after)
     yield from _git(before, after)
     revision, commit = (before.revision, before.commit) if before is not None else (None, None)
     if after.revision is not None and (after.revision, after.commit) != (revision, commit):
         origin = f": {commit_text(after.commit)}" if after.commit is not None else ""
         text = f"revision {after.revision} is in force{origin}"
-        yield _event(after, EventKind.REVISION_LOADED, "manifests", text)
+        yield event_in(after, EventKind.REVISION_LOADED, "manifests", text)
     old = before.findings if before is not None else ()
     if after.findings != old:
         errors = [found for found in after.findings if found.severity is Severity.ERROR]
@@ -83,7 +79,7 @@ def _cluster(before: Status | None, after: Status) -> Iterator[Event]:
                 else "there is no valid revision yet"
             )
             text = f"{origin}{first.text}{more}; {effect}"
-            yield _event(after, EventKind.REVISION_REFUSED, "manifests", text)
+            yield event_in(after, EventKind.REVISION_REFUSED, "manifests", text)
 
 
 def _git(before: Status | None, after: Status) -> Iterator[Event]:
@@ -91,20 +87,20 @@ def _git(before: Status | None, after: Status) -> Iterator[Event]:
     failed = before is not None and any(found.code == GIT_FAILED for found in before.findings)
     fails = next((found for found in after.findings if found.code == GIT_FAILED), None)
     if fails is not None and not failed:
-        yield _event(after, EventKind.GIT_FAILED, "manifests", fails.message)
+        yield event_in(after, EventKind.GIT_FAILED, "manifests", fails.message)
     if failed and fails is None:
         text = "The git repository can be fetched again."
-        yield _event(after, EventKind.GIT_WORKS, "manifests", text)
+        yield event_in(after, EventKind.GIT_WORKS, "manifests", text)
 
 
 def _clock(before: Status | None, after: Status) -> Iterator[Event]:
     differed = before is not None and bool(before.cluster_ahead)
     if after.cluster_ahead and not differed:
         found = next(finding for finding in after.findings if finding.code == CODE)
-        yield _event(after, EventKind.CLOCK_DIFFERS, "cluster", found.message)
+        yield event_in(after, EventKind.CLOCK_DIFFERS, "cluster", found.message)
     if differed and not after.cluster_ahead:
         text = "The clocks of this machine and of the cluster agree again."
-        yield _event(after, EventKind.CLOCK_AGREES, "cluster", text)
+        yield event_in(after, EventKind.CLOCK_AGREES, "cluster", text)
 
 
 def _orders(before: Status | None, after: Status) -> Iterator[Event]:
@@ -117,16 +113,16 @@ def _orders(before: Status | None, after: Status) -> Iterator[Event]:
         if order.id not in old:
             is_emergency = isinstance(order, BreakGlass)
             kind = EventKind.BREAK_GLASS if is_emergency else EventKind.ORDER_GIVEN
-            yield _event(after, kind, subject_of(order), order_text(order))
+            yield event_in(after, kind, subject_of(order), order_text(order))
     for order in before.orders:
         if order.id not in now:
             text = f"no longer in force: {order_text(order)}"
-            yield _event(after, EventKind.ORDER_ENDED, subject_of(order), text)
+            yield event_in(after, EventKind.ORDER_ENDED, subject_of(order), text)
     asked = {planned.id for planned in before.awaiting_approval}
     for planned in after.awaiting_approval:
         if planned.id not in asked:
             text = f"{approval_id(approval_key(planned.action))}: {planned.reason}"
-            yield _event(after, EventKind.APPROVAL_WANTED, planned.action.subject, text)
+            yield event_in(after, EventKind.APPROVAL_WANTED, planned.action.subject, text)
 
 
 def _nodes(before: Status | None, after: Status) -> Iterator[Event]:
@@ -140,27 +136,9 @@ def _nodes(before: Status | None, after: Status) -> Iterator[Event]:
         was_online = old.get(node.name, True)
         subject = str(Subject(SubjectKind.NODE, node.name))
         if was_online and not node.online:
-            yield _event(after, EventKind.NODE_LOST, subject, "does not answer")
+            yield event_in(after, EventKind.NODE_LOST, subject, "does not answer")
         if not was_online and node.online:
-            yield _event(after, EventKind.NODE_BACK, subject, "is back")
-
-
-def _drains(before: Status | None, after: Status) -> Iterator[Event]:
-    """Yield an event when a node is empty, when its drain needs a person, and at the end."""
-    old = {drain.node: drain.state for drain in before.drains} if before is not None else {}
-    for drain in after.drains:
-        subject = str(Subject(SubjectKind.NODE, drain.node))
-        if old.pop(drain.node, None) is drain.state:
-            continue
-        if drain.state is DrainState.DRAINED:
-            yield _event(after, EventKind.NODE_DRAINED, subject, summary_text(drain))
-        if drain.state is DrainState.BLOCKED:
-            one = min(drain.guests, key=lambda guest: not guest.remedy)
-            first = f" {one.name}: {one.message} {one.remedy}".rstrip()
-            yield _event(after, EventKind.DRAIN_BLOCKED, subject, summary_text(drain) + first)
-    for node in old:
-        text = f"The maintenance of node {node} is over."
-        yield _event(after, EventKind.DRAIN_ENDED, str(Subject(SubjectKind.NODE, node)), text)
+            yield event_in(after, EventKind.NODE_BACK, subject, "is back")
 
 
 def _health(before: Status | None, after: Status) -> Iterator[Event]:
@@ -171,9 +149,9 @@ def _health(before: Status | None, after: Status) -> Iterator[Event]:
     for subject in after.subjects:
         name, health = subject.name, subject.health
         if name in after.unhealthy - old and health is not None:
-            yield _event(after, EventKind.GUEST_UNHEALTHY, name, health.message)
+            yield event_in(after, EventKind.GUEST_UNHEALTHY, name, health.message)
         if name in old - after.unhealthy and health is not None:
-            yield _event(after, EventKind.GUEST_HEALTHY, name, "is healthy again")
+            yield event_in(after, EventKind.GUEST_HEALTHY, name, "is healthy again")
 
 
 def _subjects(before: Status | None, after: Status) -> Iterator[Event]:
@@ -188,24 +166,7 @@ def _subjects(before: Status | None, after: Status) -> Iterator[Event]:
         warnings = _warnings(subject)
         if warnings and (then is None or _warnings(then) != warnings):
             text = "; ".join(warnings)
-            yield _event(after, EventKind.DRIFT_SEEN, subject.name, text)
-
-
-def _backups(before: Status | None, after: Status) -> Iterator[Event]:
-    """Yield an event if the backups of a guest need attention, and when they no longer do."""
-    if before is not None and before.backups is after.backups:
-        return
-    old = {found.guest: found.state for found in before.backups} if before is not None else {}
-    for found in after.backups:
-        was = old.get(found.guest, BackupState.GOOD)
-        if found.state is was:
-            continue
-        if found.state not in HARMLESS:
-            text = f"{found.state.value}: {found.message}"
-            yield _event(after, EventKind.BACKUP_PROBLEM, found.guest, text)
-        elif was not in HARMLESS:
-            text = "the newest backup is as expected"
-            yield _event(after, EventKind.BACKUP_GOOD, found.guest, text)
+            yield event_in(after, EventKind.DRIFT_SEEN, subject.name, text)
 
 
 def _warnings(subject: SubjectStatus | ObjectStatus) -> tuple[str, ...]:
@@ -227,14 +188,18 @@ def _subject(
             if (has_matched or held_by in _OF_CLUSTER) and not _is_planned_move(
                 after, now.name, now.verdict
             ):
-                yield _event(after, EventKind.DRIFT_SEEN, now.name, "differs from its manifest")
+                yield event_in(after, EventKind.DRIFT_SEEN, now.name, "differs from its manifest")
         case Converged() | Act():
             if then is not None and not has_matched and held_by not in _OF_CLUSTER:
-                yield _event(after, EventKind.SUBJECT_CONVERGED, now.name, "matches its manifest")
+                yield event_in(
+                    after, EventKind.SUBJECT_CONVERGED, now.name, "matches its manifest"
+                )
         case Held(reason=reason, message=message):
             silent = _DURING_ACTIONS | _OF_CLUSTER | {Hold.HEALING}
             if reason not in silent and reason is not held_by:
-                yield _event(after, EventKind.SUBJECT_HELD, now.name, f"{reason.value}: {message}")
+                yield event_in(
+                    after, EventKind.SUBJECT_HELD, now.name, f"{reason.value}: {message}"
+                )
 
 
 def _is_planned_move(status: Status, name: str, verdict: Act) -> bool:
@@ -268,10 +233,6 @@ def _silence(before: Status | None, after: Status) -> Iterator[Event]:
         return
     was_silent = before is not None and before.is_unreachable
     if after.is_unreachable and not was_silent:
-        yield _event(after, EventKind.GUESTS_UNREACHABLE, "cluster", NO_GUEST_ANSWERS)
+        yield event_in(after, EventKind.GUESTS_UNREACHABLE, "cluster", NO_GUEST_ANSWERS)
     if was_silent and not after.is_unreachable:
-        yield _event(after, EventKind.GUESTS_REACHABLE, "cluster", "guests answer again")
-
-
-def _event(after: Status, kind: EventKind, subject: str, message: str) -> Event:
-    return Event(at=after.at, cycle=after.cycle, kind=kind, subject=subject, message=message)
+        yield event_in(after, EventKind.GUESTS_REACHABLE, "cluster", "guests answer again")

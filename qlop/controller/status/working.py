@@ -3,7 +3,7 @@
 from dataclasses import replace
 from datetime import datetime, timedelta
 
-from qlop.features.healing.plan.heal_guests import RESTARTING_TASKS
+from qlop.model.action.traits import RESTARTING_TASKS
 from qlop.model.evidence import UNSEEN_MAX
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Check, Condition

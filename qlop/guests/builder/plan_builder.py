@@ -9,40 +9,23 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 from functools import cached_property
 
-from qlop.features.backups.plan import prune_right
-from qlop.guests.builder import backoff, backup_index
+from qlop.guests.builder import backoff
 from qlop.guests.builder.capacity import Capacity
+from qlop.guests.builder.plan_facts import PlanFacts
 from qlop.guests.builder.proposal import Proposal, in_sequence
-from qlop.guests.data import backup_jobs
-from qlop.guests.ownership import built_templates, ownership
-from qlop.guests.ownership.catalogue import Catalogue
-from qlop.guests.ownership.lookalike import Lookalikes
-from qlop.guests.ownership.renames import Renames
-from qlop.model.action.action import Verb
-from qlop.model.action.action_id import subject_and_verb
 from qlop.model.action.traits import TRAITS
-from qlop.model.active_orders import in_force
-from qlop.model.archives import PruneRequest
-from qlop.model.cluster_object import ObservedObject
-from qlop.model.desired.state import DesiredGuest
-from qlop.model.features.firewall import AccessStatus
-from qlop.model.guest.guest import Power
 from qlop.model.guest.source_file import DesiredImage
-from qlop.model.history.records import GuestsSeen, Intended, Notice
-from qlop.model.history.trial import Trial, TrialJudged
+from qlop.model.history.records import GuestsSeen, Notice
+from qlop.model.history.trial import TrialJudged
 from qlop.model.ids import (
     ActionId,
-    ClusterName,
     GuestName,
     NodeName,
     ObjectId,
     ReplicaId,
-    ServiceName,
-    StorageId,
     VmId,
 )
 from qlop.model.observed.last_known import VanishedGuest
-from qlop.model.observed.state import ObservedGuest
 from qlop.model.observed.unmanaged import Unmanaged
 from qlop.model.orders import NO_END, ScopeKind
 from qlop.model.plan.plan import (
@@ -55,29 +38,21 @@ from qlop.model.plan.plan import (
 )
 from qlop.model.plan.questions import NONE as NO_QUESTIONS
 from qlop.model.plan.questions import Questions
-from qlop.model.renames import cluster_names
 from qlop.model.verdict import Act, Converged, Held, SubjectVerdict, Verdict
 from qlop.model.windows import Window, is_open, next_change
 
-CONSOLES = frozenset({"vncproxy", "vncshell", "termproxy", "spiceproxy", "spiceshell"})
-"""Tasks that run while somebody has the console of a guest open. They change nothing."""
-
-_STARTS = frozenset(verb.value for verb, traits in TRAITS.items() if traits.brings_up)
+NeededFiles = dict[ObjectId, tuple[DesiredImage, NodeName, Held | None]]
+"""The files from which the plan makes guests, and why one can't be fetched."""
 
 REPLAN_AFTER = timedelta(seconds=10)
 """How soon to plan again if the plan waits for something other than a time."""
 
 
-class PlanBuilder:
+class PlanBuilder(PlanFacts):
     """The plan so far, with everything that the rules know about the cluster."""
 
     def __init__(self, source: PlanInput) -> None:
-        self.source = source
-        self.orders = in_force(source.orders, source.now)
-        """The orders that are in force."""
-        self.ownership = ownership.identify(
-            source.desired.cluster.name, source.observed, source.history, self.renames
-        )
+        super().__init__(source)
         self.capacity = Capacity(source.desired, source.observed, self.ownership)
         self._close_nodes()
         self.renamed: Mapping[GuestName, Held] = {}
@@ -87,7 +62,6 @@ class PlanBuilder:
         self.verdicts: dict[GuestName, SubjectVerdict] = {}
         self._object_verdicts: dict[ObjectId, SubjectVerdict] = {}
         self.awaiting_approval: dict[ActionId, Planned] = {}
-        self.access: list[AccessStatus] = []
         self.fuses: list[TrippedFuse] = []
         self.trial_results: list[TrialJudged] = []
         self.journal_notes: list[Notice] = []
@@ -106,32 +80,17 @@ class PlanBuilder:
         """Managed guests without a manifest, including replaced ones."""
         self.removed: set[GuestName] = set()
         """Guests that were removed from the manifests. ``policy.prune`` applies to them."""
-        self.rebalanced: GuestName | None = None
+        self.awaited_sources: Mapping[str, Held] = {}
+        """Why no guest can be cloned from each of these sources yet."""
+        self.needed_files: NeededFiles = {}
         self.possibly_disrupted: set[GuestName] = set()
         """Guests that must be stopped or rebooted if they are running, which is unknown."""
-        in_flight = source.history.inflight.values()
-        self.in_flight = {
-            (action.intended.service, action.intended.index): action
-            for action in in_flight
-            if not self._is_on_predecessor(action.intended)
-        }
-        """The actions in flight by replica, except those on predecessors."""
         self.vmids = {
             action.intended.vmid
-            for action in in_flight
+            for action in source.history.inflight.values()
             if TRAITS[action.intended.verb].is_creation
         }
         """VMIDs of new guests, in this plan or in creation."""
-        self.tasks = {
-            task.vmid: task
-            # Other tasks replace a backup, which may only be waiting.
-            for task in sorted(
-                source.observed.tasks, key=lambda task: (task.verb != "vzdump", task.upid)
-            )
-            if task.vmid is not None and not task.exit_status and task.verb not in CONSOLES
-        }
-        self.node_tasks = tuple(task for task in source.observed.tasks if task.vmid is None)
-        """Tasks without a VMID. They may change any guest of their node."""
         self.awaits_manifests = False
         """Whether a removal waits until the manifests are read again."""
         self.reread: set[VmId] = set()
@@ -163,142 +122,6 @@ class PlanBuilder:
                 *(order.node for order in self.orders.drains),
             )
         )
-
-    def _is_on_predecessor(self, intended: Intended) -> bool:
-        predecessors = self.ownership.predecessors.get((intended.service, intended.index), ())
-        is_predecessor = any(guest.vmid == intended.vmid for guest in predecessors)
-        return is_predecessor and intended.subject.endswith(f"@{intended.vmid}")
-
-    @cached_property
-    def templates(self) -> tuple[ObservedGuest, ...]:
-        """Return the templates for new guests. Of those that qlop builds, only the current ones."""
-        return built_templates.usable(self.source, self.built)
-
-    @cached_property
-    def built(self) -> Mapping[str, tuple[built_templates.TemplateVm, ...]]:
-        """Return the VMs of the templates that qlop builds, by the name of the template."""
-        return built_templates.by_template(self.ownership, self.source.history)
-
-    @cached_property
-    def built_at(self) -> dict[ObjectId, datetime]:
-        """Return when the current version of each template was built. Rules add to this."""
-        return {}
-
-    @cached_property
-    def awaited_templates(self) -> dict[str, Held]:
-        """Return why new guests wait for templates that qlop builds. Rules add to this."""
-        return {}
-
-    @cached_property
-    def needed_images(self) -> dict[ObjectId, tuple[DesiredImage, NodeName, Held | None]]:
-        """Return the files that the plan needs, and why one is not fetched. Rules add to this."""
-        return {}
-
-    @cached_property
-    def wanted(self) -> Mapping[ReplicaId, DesiredGuest]:
-        """Return the guests of the manifests by service and index."""
-        return {want.replica: want for want in self.source.desired.guests.values()}
-
-    @cached_property
-    def last_starts(self) -> Mapping[str, datetime]:
-        """Return when qlop last started or rebooted each guest, by name."""
-        starts = _last_times(self.source, _STARTS)
-        moves = self.source.history.drains.restarts
-        return starts | {name: max(at, starts.get(name, at)) for name, at in moves.items()}
-
-    @cached_property
-    def shut_down(self) -> Mapping[str, datetime]:
-        """Return when qlop last shut down each guest, by name."""
-        return _last_times(self.source, frozenset({Verb.SHUTDOWN.value}))
-
-    @cached_property
-    def renames(self) -> Renames:
-        """Return the renames of services and clusters."""
-        return Renames(self.orders.renames)
-
-    @cached_property
-    def catalogue(self) -> Catalogue:
-        """Return whose the backups are."""
-        return Catalogue(self.source, self.renames, self.cluster_names)
-
-    @cached_property
-    def cluster_names(self) -> frozenset[ClusterName]:
-        """Return the name of this cluster, and its names before it was renamed."""
-        return frozenset(cluster_names(self.orders.renames, self.source.desired.cluster.name))
-
-    @cached_property
-    def guests_by_service(self) -> Mapping[ServiceName, tuple[ObservedGuest, ...]]:
-        """Return the managed guests of each service, including removed and replaced ones."""
-        return backup_index.guests_by_service(self.ownership)
-
-    @cached_property
-    def other_backup_jobs(self) -> tuple[ObservedObject, ...]:
-        """Return the enabled backup jobs that don't belong to a service."""
-        return backup_index.other_jobs(self.source.observed)
-
-    @cached_property
-    def replicas(self) -> Mapping[VmId, ReplicaId]:
-        """Return the replica of each managed guest, whether it is in use or not."""
-        return ownership.replicas(self.ownership)
-
-    @cached_property
-    def own_jobs(self) -> Mapping[ObjectId, ObservedObject]:
-        """Return the backup jobs that qlop manages."""
-        return backup_jobs.own_jobs(self.source.observed, self.cluster_names)
-
-    @cached_property
-    def jobs_by_guest(self) -> Mapping[VmId, tuple[ObservedObject, ...]]:
-        """Return the managed jobs that list each guest, those of declared services first."""
-        return backup_jobs.by_guest(self.own_jobs.values(), self.source.desired)
-
-    @cached_property
-    def prune_previews(self) -> Mapping[StorageId, PruneRequest]:
-        """Return the previews that show whether each backup server deletes backups."""
-        return prune_right.previews(self.source.observed, self.replicas, self.cluster_names)
-
-    @cached_property
-    def approved_retentions(self) -> list[PlannedObject]:
-        """Return the shorter retentions in ``journal_notes``, for the fuse. Rules add to them."""
-        return []
-
-    @cached_property
-    def nodes_backing_up(self) -> frozenset[NodeName]:
-        """Return the nodes on which PVE is making a backup."""
-        tasks = self.source.observed.tasks
-        return frozenset(one.node for one in tasks if one.verb == "vzdump" and not one.exit_status)
-
-    @cached_property
-    def lookalikes(self) -> Lookalikes:
-        """Return the unmanaged guests that could be missing guests of the manifests."""
-        return Lookalikes(self.source, self.orders, self.ownership)
-
-    def trial(self, want: DesiredGuest, guest: ObservedGuest) -> Trial | None:
-        """Return the trial of this guest, None if there is none or if it is its predecessor's."""
-        trial = self.source.history.trials.get(want.replica)
-        return trial if trial is not None and trial.vmid in {None, guest.vmid} else None
-
-    def running_guest(self, want: DesiredGuest) -> ObservedGuest | None:
-        """Return the managed guest for ``want``, if it is running and has the declared kind."""
-        guest = self.ownership.owned.get(want.replica)
-        if guest is None or guest.power is not Power.RUNNING or guest.kind is not want.kind:
-            return None
-        return guest
-
-    def is_busy(self, guest: ObservedGuest) -> bool:
-        """Return whether a task is working on a guest.
-
-        A backup that has not locked its guest waits for other backups of the node, often for hours.
-        """
-        task = self.tasks.get(guest.vmid)
-        return task is not None and (task.verb != "vzdump" or guest.lock == "backup")
-
-    def was_stopped(self, subject: GuestName) -> bool:
-        """Return whether qlop shut down this guest, and has not started it since.
-
-        If it runs now, somebody started it by hand.
-        """
-        stopped, started = self.shut_down.get(subject), self.last_starts.get(subject)
-        return stopped is not None and (started is None or started < stopped)
 
     @cached_property
     def _reserved_vmids(self) -> frozenset[VmId]:
@@ -396,11 +219,6 @@ class PlanBuilder:
         if waiting is None:
             self.object_actions[planned.action.subject] = planned
 
-    @property
-    def has_journal(self) -> bool:
-        """Return whether qlop manages the cluster from this machine. A pipeline only plans."""
-        return self.source.history.has_seen_guests or self.source.checks_journal
-
     def reword_hold(self, subject: GuestName, held: Held) -> None:
         """Replace the message of a hold."""
         verdict = self.verdicts[subject].verdict
@@ -462,9 +280,7 @@ class PlanBuilder:
                 *(action for subject in sorted(self.actions) for action in self.actions[subject]),
             ),
             verdicts=self.verdicts,
-            access=tuple(self.access),
             object_verdicts=self._object_verdicts,
-            built_at=self.built_at,
             unmanaged=unmanaged,
             unknown=unknown,
             trial_results=tuple(self.trial_results),
@@ -500,13 +316,3 @@ def _without_preparations(chain: tuple[PlannedAction, ...]) -> tuple[PlannedActi
     while chain and chain[-1].prepares:
         chain = chain[:-1]
     return chain
-
-
-def _last_times(source: PlanInput, verbs: frozenset[str]) -> dict[str, datetime]:
-    """Return when an action with one of these verbs last succeeded, by subject."""
-    found: dict[str, datetime] = {}
-    for action, done in source.history.repetitions.items():
-        subject, verb = subject_and_verb(action)
-        if verb in verbs:
-            found[subject] = max(done.at, found.get(subject, done.at))
-    return found

@@ -8,7 +8,6 @@ and PVE/LXC/Config.pm), except drives with an ISO or cloud-init.
 from datetime import timedelta
 
 from qlop.guests.builder.capacity import Capacity, storage_on
-from qlop.model.features.backups import is_scheduled
 from qlop.model.guest.device import is_local_path
 from qlop.model.guest.guest import Disk, GuestKind
 from qlop.model.ids import StorageId
@@ -16,6 +15,7 @@ from qlop.model.local_time import utc_text
 from qlop.model.observed.node import ObservedStorage
 from qlop.model.observed.state import GuestConfig, Observed, ObservedGuest
 from qlop.model.reading import Known
+from qlop.model.retention import is_scheduled
 from qlop.model.units import MIB, format_size
 
 SNAPSHOTS_MAX = 20

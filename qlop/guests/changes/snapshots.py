@@ -9,13 +9,13 @@ from qlop.guests.changes import snapshot_support
 from qlop.guests.config import allowed_changes
 from qlop.model.action.action import CreateSnapshot, DeleteSnapshot
 from qlop.model.desired.state import DesiredGuest
-from qlop.model.features.backups import is_scheduled
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.owner_mark import mark_text
 from qlop.model.observed.state import GuestConfig, ObservedGuest, ObservedSnapshot
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.reading import Known
+from qlop.model.retention import is_scheduled
 from qlop.model.units import counted
 from qlop.model.verdict import Held, Hold
 

@@ -117,7 +117,7 @@ def creation(
 def _template_hold(builder: PlanBuilder, want: DesiredGuest) -> Held | None:
     source = want.source
     if isinstance(source, CloneSource) and source.is_built:
-        return builder.awaited_templates.get(str(source.template))
+        return builder.awaited_sources.get(str(source.template))
     return None
 
 

@@ -10,7 +10,8 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 from itertools import takewhile
 
-from qlop.guests.builder.plan_builder import CONSOLES, PlanBuilder
+from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.builder.plan_facts import CONSOLES
 from qlop.guests.builder.proposal import Proposal, on_guest, precondition_of, relying_on
 from qlop.guests.config import config_diff, drives
 from qlop.guests.creation import cloud_init_cd, source_images

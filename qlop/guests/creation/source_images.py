@@ -8,7 +8,7 @@ from qlop.guests.builder.capacity import storage_on
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.model.action.action import AddObject
 from qlop.model.action.action_id import action_id
-from qlop.model.features import images
+from qlop.model.guest import source_file
 from qlop.model.guest.source_file import OCI, Content, DesiredImage, public, subject_of
 from qlop.model.ids import NodeName
 from qlop.model.observed.node import ObservedStorage
@@ -35,7 +35,9 @@ def nodes_with(builder: PlanBuilder, volumes: Collection[str | None]) -> tuple[N
     listed, in_flight = builder.source.observed.images, builder.source.history.objects_in_flight
     options = (one.intended.options for one in in_flight.values())
     found = {
-        NodeName(one[images.NODE]) for one in options if one.get(images.VOLUME, "") in volumes
+        NodeName(one[source_file.NODE])
+        for one in options
+        if one.get(source_file.VOLUME, "") in volumes
     }
     for node, files in listed.on_node.items() if listed is not None else ():
         if isinstance(files, Known) and not files.value.isdisjoint(volumes):
@@ -49,10 +51,10 @@ def fetching(builder: PlanBuilder, image: DesiredImage, node: NodeName) -> AddOb
     return AddObject(
         about=subject_of(volume, None if storage is not None and storage.shared else node),
         options={
-            images.NODE: node,
-            images.VOLUME: volume,
-            images.ORIGIN: public(image.url) or image.appliance,
-            images.CHECKSUM: public(image.checksum),
+            source_file.NODE: node,
+            source_file.VOLUME: volume,
+            source_file.ORIGIN: public(image.url) or image.appliance,
+            source_file.CHECKSUM: public(image.checksum),
         },
     )
 
@@ -67,7 +69,8 @@ def is_written(builder: PlanBuilder, image: DesiredImage) -> bool:
     """Return whether a task of PVE may be writing a file. The task of an upload has no name."""
     volume = volume_of(builder, image)
     return any(
-        not task.exit_status and images.may_write(task.upid, volume, is_uploaded=image.is_uploaded)
+        not task.exit_status
+        and source_file.may_write(task.upid, volume, is_uploaded=image.is_uploaded)
         for task in builder.source.observed.tasks
     )
 
@@ -75,7 +78,7 @@ def is_written(builder: PlanBuilder, image: DesiredImage) -> bool:
 def wait(builder: PlanBuilder, image: DesiredImage, node: NodeName) -> Held | None:
     """Return why a file can't be used on a node yet, None if it can. The plan then fetches it."""
     source, action = builder.source, fetching(builder, image, node)
-    volume, listed = action.options[images.VOLUME], source.observed.images
+    volume, listed = action.options[source_file.VOLUME], source.observed.images
     builder.ask(Questions(images=source.desired.cluster.image_storage, awaits_images=True))
     files = (
         listed.on_node.get(node) if listed and volume.startswith(f"{listed.storage}:") else None
@@ -92,7 +95,7 @@ def wait(builder: PlanBuilder, image: DesiredImage, node: NodeName) -> Held | No
             message=f"The files on {volume.partition(':')[0]} of {node} could not be read{why}.",
             remedy="Check that the storage answers. qlop tries again.",
         )
-    builder.needed_images.setdefault(action.subject, (image, node, held))
+    builder.needed_files.setdefault(action.subject, (image, node, held))
     if is_listed and not is_busy and not may_be_incomplete(builder, image, action):
         return None
     builder.replan_at(source.now)
@@ -108,7 +111,7 @@ def _waiting(builder: PlanBuilder, image: DesiredImage, action: AddObject) -> He
         return replace(failed[0], remedy=f"{cure}qlop is trying again now.")
     return Held(
         reason=Hold.DEPENDENCY,
-        message=f"Waiting for the file {image.name} on {action.options[images.NODE]}.",
+        message=f"Waiting for the file {image.name} on {action.options[source_file.NODE]}.",
         remedy="No action needed. `qlop status` shows the progress.",
     )
 

@@ -1,30 +1,28 @@
 """Index the backup jobs that qlop manages."""
 
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Mapping
 
+from qlop.guests.builder.plan_facts import PlanFacts, once_per_plan
 from qlop.model import backup_job
 from qlop.model.cluster_object import ObservedObject, is_ours
-from qlop.model.desired.state import Desired
-from qlop.model.ids import ClusterName, ObjectId, VmId
-from qlop.model.observed.state import Observed
+from qlop.model.ids import ObjectId, VmId
 from qlop.model.reading import Known
 from qlop.model.subject import SubjectKind
 
 
-def own_jobs(
-    observed: Observed, names: Collection[ClusterName]
-) -> Mapping[ObjectId, ObservedObject]:
-    """Return the jobs with the mark of this cluster. ``names`` are all names that it had."""
-    listing = observed.objects.get(SubjectKind.BACKUP_JOB)
+@once_per_plan
+def own_jobs(facts: PlanFacts) -> Mapping[ObjectId, ObservedObject]:
+    """Return the jobs with the mark of this cluster."""
+    listing = facts.source.observed.objects.get(SubjectKind.BACKUP_JOB)
     jobs = listing.found.value if listing and isinstance(listing.found, Known) else {}
-    return {name: job for name, job in jobs.items() if is_ours(job, names)}
+    return {name: job for name, job in jobs.items() if is_ours(job, facts.cluster_names)}
 
 
-def by_guest(
-    jobs: Iterable[ObservedObject], desired: Desired
-) -> Mapping[VmId, tuple[ObservedObject, ...]]:
+@once_per_plan
+def jobs_by_guest(facts: PlanFacts) -> Mapping[VmId, tuple[ObservedObject, ...]]:
     """Return the jobs that list each guest, those of declared services first."""
     found: dict[VmId, tuple[ObservedObject, ...]] = {}
+    jobs, desired = own_jobs(facts).values(), facts.source.desired
     for job in sorted(
         jobs, key=lambda job: (job.subject.name not in desired.services, job.subject)
     ):

@@ -7,12 +7,12 @@ from functools import cached_property
 from itertools import product
 
 from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.data.backup_jobs import jobs_by_guest
 from qlop.guests.ownership.catalogue import Ours
 from qlop.guests.ownership.marks import config_of, mark_of
 from qlop.model.archives import Archive, cluster_in
 from qlop.model.backup_job import policy_of_job
 from qlop.model.desired.state import DesiredGuest
-from qlop.model.features.restore_tests import TestResult
 from qlop.model.ids import StorageId, VmId
 from qlop.model.observed.last_known import ALL_DISKS, BEFORE, OTHER_DISKS
 from qlop.model.observed.state import ObservedGuest
@@ -43,7 +43,7 @@ class DiskBackups:
     def places(self) -> set[str]:
         """Return the storages that get the backups of the guest, and apply a retention to them."""
         policy = self._builder.source.desired.services[self._want.service].backup
-        jobs = self._builder.jobs_by_guest.get(self._guest.vmid, ())
+        jobs = jobs_by_guest(self._builder).get(self._guest.vmid, ())
         return {policy_of_job(job).place for job in jobs} | ({policy.storage} if policy else set())
 
     def newest_with(self, disk: str) -> Archive | Unknown | None:
@@ -159,8 +159,8 @@ class DiskBackups:
 
     def _has_failed(self, backup: Archive) -> bool:
         tests = self._builder.source.history.restore_tests.get(self._want.replica, ())
-        results = {test.result for test in tests if test.backup == backup.volume}
-        return TestResult.FAILED in results and TestResult.PASSED not in results
+        results = {test.backup_works for test in tests if test.backup == backup.volume}
+        return False in results and True not in results
 
     @cached_property
     def _hardware_ids(self) -> set[str]:

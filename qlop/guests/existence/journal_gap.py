@@ -66,7 +66,7 @@ def hold(builder: PlanBuilder) -> None:
     holds = (held_in(found.verdict) for found in builder.verdicts.values())
     is_stuck = any(held is not None and held.reason in _NOT_CREATED for held in holds)
     # A guest that waits for its source is created next, and the prediction of that needs the data.
-    is_next = bool(builder.needed_images or builder.awaited_templates)
+    is_next = bool(builder.needed_files or builder.awaited_sources)
     evidence = _evidence(builder, is_needed=bool(waiting) or is_next or is_stuck)
     doubts = _doubts(builder, waiting, has_gap=bool(evidence))
     rest = {subject: first for subject, first in waiting.items() if subject not in doubts}

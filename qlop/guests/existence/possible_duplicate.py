@@ -7,6 +7,7 @@ it is. The hold names the guest, what both have in common, and the command for e
 from collections.abc import Sequence
 
 from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.data.backup_jobs import jobs_by_guest
 from qlop.guests.existence import interrupted_creation, missing_guest
 from qlop.guests.ownership.lookalike import Lookalike
 from qlop.model.desired.state import DesiredGuest
@@ -48,7 +49,7 @@ def hold(builder: PlanBuilder, want: DesiredGuest, *, generation: int = 0) -> He
     )
     service = builder.source.desired.services.get(want.service)
     if service and service.backup and builder.source.observed.objects.get(SubjectKind.BACKUP_JOB):
-        is_saved = any(match.guest.vmid in builder.jobs_by_guest for match in found)
+        is_saved = any(match.guest.vmid in jobs_by_guest(builder) for match in found)
         named += "" if is_saved else ". qlop does not back it up until you decide"
     return Held(
         reason=Hold.IDENTITY_MISMATCH if is_mismatch else Hold.POSSIBLE_DUPLICATE,

@@ -1,7 +1,7 @@
 """Hold the whole plan if it affects too many guests, until a person acknowledges it."""
 
 import hashlib
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.ownership.marks import config_of
@@ -39,8 +39,11 @@ _NOT_COUNTED = frozenset(
 """Holds of removed guests that do not count for the fuse. Only a person ends these holds, or the
 guest is already stopped and will be destroyed alone."""
 
+Losses = Sequence[PlannedObject]
+"""Approved changes that lose data without an action: shorter retentions in ``journal_notes``."""
 
-def planned_disruptions(builder: PlanBuilder) -> frozenset[ActionId]:
+
+def planned_disruptions(builder: PlanBuilder, losses: Losses) -> frozenset[ActionId]:
     """Return all disruptions in the plan, before budgets hold some of them.
 
     A person acknowledges them together, and is not asked again for each guest.
@@ -50,22 +53,22 @@ def planned_disruptions(builder: PlanBuilder) -> frozenset[ActionId]:
         for chain in builder.actions.values()
         for planned in chain
         if planned.disruption is not None
-    ) | {planned.id for planned in _on_objects(builder)}
+    ) | {planned.id for planned in _on_objects(builder, losses)}
 
 
-def trip(builder: PlanBuilder, disruptions: frozenset[ActionId]) -> None:
+def trip(builder: PlanBuilder, losses: Losses, disruptions: frozenset[ActionId]) -> None:
     """Hold the whole plan if it affects too many guests, or if too many services were removed.
 
     Guests that are locked, offline or unreadable count too. Otherwise a plan that is too large
     could be carried out in parts.
     """
     tombstones = [note for note in builder.journal_notes if isinstance(note, Tombstone)]
-    cuts = _on_objects(builder)
+    cuts = _on_objects(builder, losses)
     if not (builder.actions or tombstones or cuts):
         return
     tripped = [
         fuse
-        for fuse in (_disruption_fuse(builder, disruptions), _lost_services_fuse(builder))
+        for fuse in (_disruption_fuse(builder, losses, disruptions), _lost_services_fuse(builder))
         if fuse is not None
     ]
     if not tripped:
@@ -91,17 +94,19 @@ def trip(builder: PlanBuilder, disruptions: frozenset[ActionId]) -> None:
         builder.set_object_verdict(planned.action.subject, held)
 
 
-def _on_objects(builder: PlanBuilder) -> list[PlannedObject]:
+def _on_objects(builder: PlanBuilder, losses: Losses) -> list[PlannedObject]:
     """Return the firewall rules that disconnect guests, and the shorter retentions."""
     observed, planned = builder.source.observed, builder.object_actions.values()
     found = [one for one in planned if one.shortens or one.disconnected(observed)]
-    return [*found, *builder.approved_retentions]
+    return [*found, *losses]
 
 
-def _disruption_fuse(builder: PlanBuilder, disruptions: frozenset[ActionId]) -> TrippedFuse | None:
+def _disruption_fuse(
+    builder: PlanBuilder, losses: Losses, disruptions: frozenset[ActionId]
+) -> TrippedFuse | None:
     """Return the fuse that trips because the plan disrupts too many guests."""
     actions = [planned for chain in builder.actions.values() for planned in chain]
-    disrupted = _disrupted_guests(builder, actions)
+    disrupted = _disrupted_guests(builder, losses, actions)
     in_plan = {planned.action.subject for planned in actions if planned.disruption is not None}
     later = (_removed_later(builder) | builder.possibly_disrupted) - in_plan
     unseen = len(later) + len(builder.ownership.unread)
@@ -125,7 +130,7 @@ def _disruption_fuse(builder: PlanBuilder, disruptions: frozenset[ActionId]) -> 
 
 
 def _disrupted_guests(
-    builder: PlanBuilder, actions: Iterable[PlannedAction]
+    builder: PlanBuilder, losses: Losses, actions: Iterable[PlannedAction]
 ) -> Mapping[Disruption, set[VmId]]:
     """Return the guests that the actions disrupt, by kind of disruption.
 
@@ -142,7 +147,7 @@ def _disrupted_guests(
             order.scope.covers(subject, planned.service, nodes) for order in orders.emergencies
         ):
             disrupted.setdefault(planned.disruption, set()).add(planned.action.vmid)
-    for cut in (one for one in _on_objects(builder) if one.id not in acknowledged):
+    for cut in (one for one in _on_objects(builder, losses) if one.id not in acknowledged):
         for vmid in cut.shortens:  # An emergency never allows data loss.
             disrupted.setdefault(Disruption.SHORTEN, set()).add(vmid)
         for guest in cut.disconnected(builder.source.observed):

@@ -17,8 +17,7 @@ from qlop.guests.preconditions.readiness import is_down, readiness_of
 from qlop.model.action.action import MarkForReplacement, WriteFile, verb_of
 from qlop.model.desired.source_name import has_version
 from qlop.model.desired.state import DesiredGuest, DesiredService
-from qlop.model.features.files import FileLocation
-from qlop.model.guest.guest import Power
+from qlop.model.guest.guest import FileLocation, Power
 from qlop.model.guest.health import Condition
 from qlop.model.guest.impact import Impact
 from qlop.model.history import trial

@@ -18,7 +18,7 @@ from qlop.model.guest.lineage import Turn
 from qlop.model.guest.owner_mark import OwnerMark, is_ours
 from qlop.model.guest.purpose import Purpose, purpose_of
 from qlop.model.history.records import History
-from qlop.model.ids import ClusterName, ReplicaId, VmId
+from qlop.model.ids import ClusterName, ReplicaId, ServiceName, VmId
 from qlop.model.observed.last_known import KnownGuest
 from qlop.model.observed.state import GuestConfig, Observed, ObservedGuest
 from qlop.model.reading import CHANGED, Known
@@ -199,3 +199,13 @@ def _is_new_clone(mark: OwnerMark, history: History) -> bool:
         and reserved.vmid == mark.vmid
         and reserved.hardware_id == mark.hardware_id
     )
+
+
+def guests_by_service(ownership: Ownership) -> Mapping[ServiceName, tuple[ObservedGuest, ...]]:
+    """Return the managed guests of each service, including removed and replaced ones."""
+    found: dict[ServiceName, list[ObservedGuest]] = {}
+    for replica, guest in ownership.owned.items():
+        found.setdefault(replica[0], []).append(guest)
+    for replica, guests in ownership.predecessors.items():
+        found.setdefault(replica[0], []).extend(guests)
+    return {service: tuple(guests) for service, guests in found.items()}

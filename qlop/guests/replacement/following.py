@@ -101,7 +101,7 @@ def _hold(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> Hel
     if newer := {vm.build.version for vm in vms if vm.build.version > version} - failed:
         message = f"{title} is not used, because version {max(newer)} is being built."
         return Held(reason=Hold.DEPENDENCY, message=message, remedy=f"No action needed. {details}")
-    if held := builder.awaited_templates.get(name):
+    if held := builder.awaited_sources.get(name):
         return held
     found = find_template.find(want, source, guest.node, observed, builder.templates)
     if isinstance(found, str) and choose_node.is_allowed(want, guest.node):

@@ -11,7 +11,6 @@ from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.changes.power import ha_id
 from qlop.guests.ownership import ha
 from qlop.model.desired.state import DesiredGuest
-from qlop.model.features.survive import Survival
 from qlop.model.guest.guest import Power
 from qlop.model.observed.last_known import KnownGuest
 from qlop.model.observed.state import ObservedGuest
@@ -31,11 +30,13 @@ def hold_unprotected(builder: PlanBuilder) -> None:
         olds = builder.ownership.predecessors.get(replica, ())
         order = builder.orders.restores.get(replica)
         known = builder.source.history.last_known.get(guest.vmid) if order else None
-        declared = builder.source.desired.services[want.service].survive or Survival()
+        declared = builder.source.desired.services[want.service].survive
         in_other_ha = [one for one in olds if not ha.is_own(builder, one)]
         holds = [
-            *_ha(builder, want, guest, in_other_ha, None if declared.ha else known),
-            *_replication(builder, guest, olds, None if declared.replication else known),
+            *_ha(builder, want, guest, in_other_ha, None if declared and declared.ha else known),
+            *_replication(
+                builder, guest, olds, None if declared and declared.replication else known
+            ),
         ]
         if holds and isinstance(builder.verdicts[want.name].verdict, Converged):
             remedies = [held.remedy for held in holds]

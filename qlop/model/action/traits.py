@@ -344,3 +344,12 @@ def queues_of(action: GuestAction) -> tuple[str, ...]:
     if isinstance(action, CloneGuest) and action.kind is GuestKind.CONTAINER:
         return (*found, f"template:{action.source}")  # PVE locks a container while it clones it.
     return found
+
+
+RESTARTING_TASKS = frozenset(
+    task
+    for traits in TRAITS.values()
+    if traits.brings_up or traits.downtime is Downtime.ALWAYS
+    for task in traits.tasks
+)
+"""Tasks in PVE after which a guest has been restarted."""

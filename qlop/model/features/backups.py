@@ -1,10 +1,8 @@
 """The values of backups and scheduled snapshots: their policy and their status."""
 
-import re
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from enum import Enum
-from zoneinfo import ZoneInfo
 
 from qlop.model.features.restore_tests import RestoreTested
 from qlop.model.ids import GuestName, StorageId, VmId
@@ -48,7 +46,7 @@ class BackupPolicy:
         return RetentionPolicy(keep=self.keep, cron=self.schedule.cron.text, place=self.storage)
 
 
-# Define the names and the limits of scheduled snapshots.
+# Define the limits of scheduled snapshots.
 
 SNAPSHOTS_MAX = 24
 """How many scheduled snapshots a guest may have."""
@@ -57,18 +55,6 @@ DAYS_MAX = 7
 AGE_MAX = timedelta(days=DAYS_MAX)
 """How old scheduled snapshots become. They keep all data that was overwritten since then, and so
 they fill the storage."""
-
-_NAME = re.compile(r"qlop-auto-\d{8}-\d{4}")
-
-
-def snapshot_name(due: datetime, zone: str) -> str:
-    """Return the name of the snapshot for a scheduled time: ``qlop-auto-20261224-0230``."""
-    return f"qlop-auto-{due.astimezone(ZoneInfo(zone)):%Y%m%d-%H%M}"
-
-
-def is_scheduled(name: str) -> bool:
-    """Return whether a snapshot has the name of a scheduled one."""
-    return _NAME.fullmatch(name) is not None
 
 
 # Describe how well each guest is backed up.

@@ -364,6 +364,11 @@ class ObservedBalancer:
         used = {one.replica: Slot(server=one, is_up=not one.is_drained) for one in servers}
         return replace(self, slots=dict.fromkeys(self.slots, Slot()) | used, is_saved=True)
 
+    @property
+    def servers_digest(self) -> str:
+        """Return the digest by which the journal names these servers."""
+        return digest_of(self.servers)
+
 
 def state_file(servers: Iterable[Server]) -> str:
     """Return the enabled slots in the format of ``show servers state`` (HAProxy's management.txt).

@@ -18,10 +18,6 @@ NO_SERVICE = ServiceName("@unmanaged")
 EXPECTS_BYTES = "copy-bytes"
 """A key of ``Intended.expects``: how much data a migration copies."""
 
-HA_MODE = "maintenance"
-"""The option of a node for the maintenance mode of PVE HA: ``enable`` or ``disable``."""
-ENABLE, DISABLE = "enable", "disable"
-
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Home:

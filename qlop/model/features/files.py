@@ -16,7 +16,7 @@ from hashlib import sha256
 from qlop.model import secret
 from qlop.model.features import balancer, gateways
 from qlop.model.features.gateways import PeerList
-from qlop.model.ids import GuestName, NodeName, VmId
+from qlop.model.ids import GuestName
 from qlop.model.secret import SecretRef
 from qlop.model.subject import Subject, SubjectKind
 
@@ -54,15 +54,6 @@ class DesiredFile:
     """A command that runs instead of ``reload``."""
     index: int | None = field(default=None, repr=False)
     """The only replica that has the file. None: all have it."""
-
-
-@dataclass(frozen=True, slots=True, kw_only=True, order=True)
-class FileLocation:
-    """A path in a VM."""
-
-    vmid: VmId
-    node: NodeName
-    path: str
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -10,12 +10,11 @@ from hashlib import sha256
 from ipaddress import ip_network
 
 from qlop.model.cluster_object import COMMENT, ObservedObject
-from qlop.model.guest.guest import GuestKind
+from qlop.model.guest.guest import GuestPlace
 from qlop.model.guest.owner_mark import OwnerMark
-from qlop.model.ids import GuestName, NodeName, ServiceName, VmId
+from qlop.model.ids import GuestName, ServiceName, VmId
 from qlop.model.lifetime import Lifetime
 from qlop.model.reading import Known, Unknown
-from qlop.model.subject import Subject, SubjectKind
 
 # Describe the named networks of a site, and who may reach a service.
 
@@ -144,15 +143,6 @@ _VERSION = re.compile(r"(?:qlop |[a-z0-9-]+_)v([0-9]{1,9})[ _]")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class GuestPlace:
-    """The parts of the API path of a guest's firewall."""
-
-    vmid: VmId
-    kind: GuestKind
-    node: NodeName
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
 class FirewallQuestion:
     """A service whose firewall must be read, with its guests."""
 
@@ -237,17 +227,6 @@ class LoggedConnection:
     protocol: str
     port: int
     """0 for protocols without ports."""
-
-
-def access_of(service: ServiceName) -> Subject:
-    """Return the subject for the firewall rules of a service."""
-    return Subject(SubjectKind.ACCESS, service)
-
-
-def service_of(subject: str) -> ServiceName | None:
-    """Return the service whose firewall rules a subject is, None for other subjects."""
-    kind, _, name = subject.partition("/")
-    return ServiceName(name) if kind == SubjectKind.ACCESS.value and name else None
 
 
 def group_name(service: ServiceName) -> str:

@@ -1,4 +1,4 @@
-"""Describe the files on the storage for images, and the options of the actions on them."""
+"""The values of images: the files on their storage, and the tasks that write them."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
@@ -6,10 +6,6 @@ from datetime import datetime
 
 from qlop.model.ids import NodeName, StorageId
 from qlop.model.reading import Known, Unknown
-
-NODE, VOLUME, ORIGIN, CHECKSUM = "node", "volume", "origin", "checksum"
-"""The options of an action on a file. ``ORIGIN`` is empty for a CD. The last two have no secrets.
-They are part of the action's id, so that a corrected manifest does not wait for a backoff."""
 
 TASKS = frozenset({"download", "imgcopy", "ociregistrypull"})
 """The tasks of PVE that write such files. ``imgcopy`` writes under the final name."""
@@ -28,8 +24,3 @@ class ObservedImages:
     def stored_id(self, node: NodeName, volume: str) -> str:
         """Return the id of a file in PVE, which ends with the format of its bytes."""
         return self.stored.get((node, volume), volume)
-
-
-def may_write(upid: str, volume: str, *, is_uploaded: bool = True) -> bool:
-    """Return whether a task may write a file. Only the id of a download has the file's name."""
-    return f":{volume.rpartition('/')[2]}" in upid or (is_uploaded and ":imgcopy:" in upid)

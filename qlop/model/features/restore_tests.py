@@ -122,6 +122,11 @@ class RestoreTested:
         """Return the age of the backup: how much data a disaster at this time would have cost."""
         return self.begun_at - self.taken_at
 
+    @property
+    def backup_works(self) -> bool | None:
+        """Return what the test says about its backup, None if it says nothing."""
+        return None if self.result is TestResult.NOT_VERIFIED else self.result is TestResult.PASSED
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class MeasuredStep:

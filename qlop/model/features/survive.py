@@ -131,3 +131,8 @@ class SurviveStatus:
     is_certain: bool = field(default=True, repr=False)
     """False after a hold or a missing fact. ``targets`` are no promise then."""
     stays_stopped: bool = field(default=False, repr=False)
+
+    @property
+    def is_ready(self) -> bool:
+        """Return whether the guest has its declared protection."""
+        return self.state is SurviveState.READY

@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from enum import Enum
 
-from qlop.model.ids import StorageId
+from qlop.model.ids import NodeName, StorageId, VmId
 
 CREATION_LOCKS = frozenset({"clone", "create"})
 """The locks of a guest that PVE is still creating (``PVE/API2/Qemu.pm``, ``LXC.pm``)."""
@@ -91,3 +91,21 @@ class MigrationMode(Enum):
     """For stopped guests."""
     RESTART = "restart"
     """For running containers: PVE stops, moves and starts them."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True, order=True)
+class FileLocation:
+    """A path in a VM."""
+
+    vmid: VmId
+    node: NodeName
+    path: str
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class GuestPlace:
+    """The parts of the API path of a guest."""
+
+    vmid: VmId
+    kind: GuestKind
+    node: NodeName

@@ -108,3 +108,13 @@ def subject_of(volume: str, node: NodeName | None) -> Subject:
 
 def _digest(text: str) -> str:
     return sha256(text.encode()).hexdigest()
+
+
+NODE, VOLUME, ORIGIN, CHECKSUM = "node", "volume", "origin", "checksum"
+"""The options of an action on a file. ``ORIGIN`` is empty for a CD. The last two have no secrets.
+They are part of the action's id, so that a corrected manifest does not wait for a backoff."""
+
+
+def may_write(upid: str, volume: str, *, is_uploaded: bool = True) -> bool:
+    """Return whether a task may write a file. Only the id of a download has the file's name."""
+    return f":{volume.rpartition('/')[2]}" in upid or (is_uploaded and ":imgcopy:" in upid)

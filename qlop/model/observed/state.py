@@ -8,11 +8,11 @@ from qlop.model.archives import Archives, PruneRequest, Verification
 from qlop.model.cluster_object import ObservedObjects
 from qlop.model.evidence import ReadTimes
 from qlop.model.features.balancer import ObservedBalancer
-from qlop.model.features.files import FileLocation, ObservedFile
+from qlop.model.features.files import ObservedFile
 from qlop.model.features.firewall import FirewallReading, ServiceFirewall
 from qlop.model.features.images import ObservedImages
 from qlop.model.features.templates import BootReport
-from qlop.model.guest.guest import Disk, GuestKind, Nic, OptionValue, Power
+from qlop.model.guest.guest import Disk, FileLocation, GuestKind, Nic, OptionValue, Power
 from qlop.model.guest.guest_run import GuestRuns
 from qlop.model.guest.health import Health
 from qlop.model.guest.owner_mark import OwnerMark

@@ -5,8 +5,8 @@ from operator import attrgetter
 
 from qlop.model.archives import PruneRequest
 from qlop.model.features.balancer import BalancerQuestion
-from qlop.model.features.files import FileLocation
 from qlop.model.features.firewall import FirewallQuestion
+from qlop.model.guest.guest import FileLocation
 from qlop.model.guest.guest_run import RunPlace
 from qlop.model.ids import VmId
 from qlop.model.observed.migration import MigrationQuestion

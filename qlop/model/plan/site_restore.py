@@ -1,5 +1,6 @@
 """Describe how the guests of a lost site or node come back."""
 
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from enum import Enum
@@ -56,3 +57,7 @@ class Comeback:
     """The newest restorable dump of each DatabaseDump, if it is newer than the backup."""
     dumps_left_out: tuple[str, ...] = ()
     """The other DatabaseDumps of the guest, if dumps were asked for."""
+
+
+Restorable = Mapping[str, Sequence[OfferedDump]]
+"""The dumps that were restored in a test, for each DatabaseDump of a guest."""

@@ -4,7 +4,6 @@ from collections.abc import Mapping
 from dataclasses import replace
 from datetime import datetime
 
-from qlop.features.drain.run.read_node_limits import PERIOD, SHORT_PERIOD
 from qlop.model.evidence import Fact, ReadTimes
 from qlop.model.guest import start_needs
 from qlop.model.ids import NodeName, VmId
@@ -17,6 +16,7 @@ from qlop.observer.plan_questions.shared_disks import SharedDiskReader
 from qlop.observer.plan_questions.token_rights import TokenRightsReader
 from qlop.ports import PveApi
 from qlop.pve.reads.assemble import Overview
+from qlop.pve.reads.limits import NODE_PERIOD, SHORT_NODE_PERIOD
 from qlop.pve.reads.node_offers import SiteReader
 
 
@@ -47,7 +47,7 @@ class OfferReader:
             self.found = replace(self.found, shared_disks=self._disks.found)
         needed = replace(self._needed, cpus=True) if asked.ha_services else self._needed
         has_failed = asked.ha_services and self.read_at.get(Fact.NODE_OFFERS) != self._tried_at
-        period = SHORT_PERIOD if asked.fresh_offers or has_failed else PERIOD
+        period = SHORT_NODE_PERIOD if asked.fresh_offers or has_failed else NODE_PERIOD
         is_fresh = self._tried_at is not None and abs(now - self._tried_at) < period
         self._nodes &= overview.online
         if is_fresh and self._nodes == overview.online and needed.is_answered_by(self._answered):

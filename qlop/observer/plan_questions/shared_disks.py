@@ -7,7 +7,6 @@ import asyncio
 from collections.abc import Iterator
 from datetime import datetime
 
-from qlop.features.drain.run.read_node_limits import PERIOD, SHORT_PERIOD
 from qlop.model.guest import node_device, start_needs
 from qlop.model.ids import NodeName, StorageId, VmId
 from qlop.model.observed.state import Observed, ObservedGuest
@@ -17,6 +16,7 @@ from qlop.ports import PveApi
 from qlop.pve.calls import read_calls
 from qlop.pve.parsers import parse_site
 from qlop.pve.reads import api_reads
+from qlop.pve.reads.limits import NODE_PERIOD, SHORT_NODE_PERIOD
 
 _Place = tuple[str, NodeName]
 
@@ -53,7 +53,7 @@ class SharedDiskReader:
         await asyncio.gather(*(self._read(now, *key, volumes) for key, volumes in lists.items()))
 
     def _is_due(self, place: _Place, now: datetime) -> bool:
-        period = PERIOD if self.found[place] else SHORT_PERIOD
+        period = NODE_PERIOD if self.found[place] else SHORT_NODE_PERIOD
         return place not in self._read_at or abs(now - self._read_at[place]) >= period
 
     async def _read(

@@ -4,7 +4,7 @@ from collections.abc import Mapping
 from dataclasses import replace
 from datetime import datetime
 
-from qlop.model.features.firewall import GuestPlace
+from qlop.model.guest.guest import GuestPlace
 from qlop.model.ids import NodeName
 from qlop.ports import Method, PveCall
 

@@ -8,7 +8,7 @@ from math import ceil
 from typing import Protocol
 
 from qlop.model.action.action import GuestAction
-from qlop.model.features.firewall import GuestPlace
+from qlop.model.guest.guest import GuestPlace
 from qlop.model.ids import NodeName, VmId
 from qlop.model.reading import Unknown
 from qlop.ports import Clock, CommandResult, ErrorKind, PortError, PveApi, PveCall

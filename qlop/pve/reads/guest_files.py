@@ -10,7 +10,8 @@ from collections.abc import Collection, Mapping
 from datetime import datetime, timedelta
 from itertools import chain
 
-from qlop.model.features.files import FileLocation, ObservedFile
+from qlop.model.features.files import ObservedFile
+from qlop.model.guest.guest import FileLocation
 from qlop.model.ids import VmId
 from qlop.model.reading import Known, Reading, Unknown
 from qlop.ports import PortError, PveApi

@@ -7,6 +7,12 @@ from qlop.model.ids import ClusterName, ServiceName, VmId
 from qlop.model.plan import questions
 from qlop.model.plan.questions import Questions
 
+NODE_PERIOD = timedelta(minutes=15)
+"""How often the check of node failures reads. Its data changes rarely, and it only reports."""
+
+SHORT_NODE_PERIOD = timedelta(minutes=1)
+"""For a promise of ``survive``, and for a command that sets all resources of a rule."""
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class WantedReads:

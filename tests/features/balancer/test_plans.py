@@ -17,14 +17,8 @@ from qlop.model.features.balancer import (
     Server,
     Slot,
 )
-from qlop.model.features.files import (
-    DesiredFile,
-    FileLocation,
-    ObservedFile,
-    ports_line,
-    with_mark,
-)
-from qlop.model.guest.guest import Nic
+from qlop.model.features.files import DesiredFile, ObservedFile, ports_line, with_mark
+from qlop.model.guest.guest import FileLocation, Nic
 from qlop.model.guest.health import Condition, Health, TcpCheck
 from qlop.model.ids import GuestName, ObjectId, OrderId, ServiceName, VmId
 from qlop.model.orders import Freeze, Order

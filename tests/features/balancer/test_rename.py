@@ -9,7 +9,8 @@ import pytest
 from qlop.model.action.action import WriteFile
 from qlop.model.desired.state import DesiredService
 from qlop.model.features.balancer import ObservedBalancer, Slot, state_file
-from qlop.model.features.files import DesiredFile, FileLocation, with_mark
+from qlop.model.features.files import DesiredFile, with_mark
+from qlop.model.guest.guest import FileLocation
 from qlop.model.ids import ServiceName
 from qlop.model.orders import Rename
 from qlop.model.plan.plan import PlanInput

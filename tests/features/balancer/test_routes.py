@@ -13,8 +13,8 @@ from qlop.model.features.balancer import (
     RouteRequest,
     Slot,
 )
-from qlop.model.features.files import DesiredFile, FileLocation, with_mark
-from qlop.model.guest.guest import Power
+from qlop.model.features.files import DesiredFile, with_mark
+from qlop.model.guest.guest import FileLocation, Power
 from qlop.model.guest.health import TcpCheck
 from qlop.model.ids import ObjectId
 from qlop.model.plan.plan import PlanInput

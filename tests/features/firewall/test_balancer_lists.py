@@ -14,11 +14,11 @@ from qlop.model.features.firewall import (
     FirewallReading,
     GuestFirewall,
     ServiceFirewall,
-    access_of,
     group_rule,
 )
 from qlop.model.ids import ServiceName
 from qlop.model.reading import Known
+from qlop.model.subject import access_of
 from qlop.model.verdict import Held
 from tests import builders as b
 from tests.features.balancer.manifests import HOST, Edit, desired, second_service

@@ -12,7 +12,7 @@ from qlop.model.cluster_object import COMMENT, ObservedObject, mark_text
 from qlop.model.desired.change_policy import REPLACE, ChangeMode
 from qlop.model.desired.source_name import source_name
 from qlop.model.features.balancer import Balancer, Route
-from qlop.model.features.files import DesiredFile, FileLocation, ports_line, with_mark
+from qlop.model.features.files import DesiredFile, ports_line, with_mark
 from qlop.model.features.firewall import (
     Access,
     AccessMode,
@@ -22,10 +22,9 @@ from qlop.model.features.firewall import (
     GuestFirewall,
     Network,
     ServiceFirewall,
-    access_of,
     group_rule,
 )
-from qlop.model.guest.guest import Power
+from qlop.model.guest.guest import FileLocation, Power
 from qlop.model.history.records import Failure, History, Inflight, InterruptedCreation
 from qlop.model.ids import GuestName, ServiceName, VmId
 from qlop.model.observed.last_known import KnownGuest
@@ -33,6 +32,7 @@ from qlop.model.observed.state import ObservedGuest
 from qlop.model.orders import EVERYTHING, Acknowledge, BreakGlass, Rename, Suspend
 from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Absent, Known, Unknown
+from qlop.model.subject import access_of
 from qlop.model.verdict import Hold
 from qlop.safety.audit import checked
 from tests import builders as b

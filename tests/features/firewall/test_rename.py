@@ -14,7 +14,6 @@ from qlop.model.features.firewall import (
     FirewallReading,
     GuestFirewall,
     ServiceFirewall,
-    access_of,
     group_rule,
 )
 from qlop.model.guest.guest import Power
@@ -23,6 +22,7 @@ from qlop.model.observed.state import ObservedGuest
 from qlop.model.orders import Rename
 from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Known
+from qlop.model.subject import access_of
 from qlop.model.verdict import Hold
 from tests import builders as b
 from tests.features.firewall import test_plans as plans

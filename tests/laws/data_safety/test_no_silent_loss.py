@@ -12,10 +12,10 @@ from qlop.model.action.action import (
     ResizeDisk,
 )
 from qlop.model.desired.site_policy import Prune
-from qlop.model.features.backups import is_scheduled
 from qlop.model.guest.impact import Impact
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.reading import Known
+from qlop.model.retention import is_scheduled
 from qlop.planner import planner
 from tests.laws.support.world import config_of
 from tests.strategies.worlds import World, worlds

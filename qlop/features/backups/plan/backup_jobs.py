@@ -12,6 +12,8 @@ from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 from qlop.features.backups.plan import job_guests, job_retention, prune_right
 from qlop.features.backups.plan.retention.consent import Affected
 from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.builder.plan_facts import PlanFacts, once_per_plan
+from qlop.guests.data.backup_jobs import jobs_by_guest, own_jobs
 from qlop.guests.data.disk_data import DiskData
 from qlop.model import backup_job
 from qlop.model.archives import Archives
@@ -60,7 +62,7 @@ def wanted_jobs(builder: PlanBuilder) -> dict[ObjectId, DesiredObject]:
             continue  # Then qlop makes each backup itself.
         vmids = job_guests.in_use(builder, service, have)
         declared = declared_job(service, builder.source.desired.cluster.name, vmids)
-        if declared is not None and (vmids or job.object_id in builder.own_jobs):
+        if declared is not None and (vmids or job.object_id in own_jobs(builder)):
             found[job.object_id] = declared
     return found
 
@@ -133,7 +135,9 @@ def _encryption_hold(policy: BackupPolicy, archives: Archives | None) -> Held | 
 
 def prune_hold(builder: PlanBuilder, policy: BackupPolicy) -> Held | None:
     """Return why old backups can't be deleted: the storage refuses it, or that is not known yet."""
-    asked = None if policy.keep.keeps_everything else builder.prune_previews.get(policy.storage)
+    asked = (
+        None if policy.keep.keeps_everything else prune_right.previews(builder).get(policy.storage)
+    )
     if asked is None:
         return None
     builder.ask(Questions(archives=True, previews=frozenset({asked})))
@@ -169,7 +173,7 @@ def next_step(
     ):
         rest = _differing(_with_policy(options, keep_all), old)
         return NextStep(options=rest) if rest else refusal
-    if have is None and vmids.isdisjoint(builder.jobs_by_guest):
+    if have is None and vmids.isdisjoint(jobs_by_guest(builder)):
         return NextStep(options=_with_policy(options, keep_all))  # A new job deletes nothing.
     if not wanted.keep.keeps_everything and _has_backups_at_risk(builder, service, vmids):
         return NextStep(options=_differing(_with_policy(options, keep_all), old))
@@ -274,7 +278,20 @@ def _double_note(builder: PlanBuilder, service: DesiredService) -> str:
     own = {guest.vmid for guest in builder.guests_by_service.get(service.name, ())}
     others = sorted(
         backup_job.pve_id(other.subject)
-        for other in builder.other_backup_jobs
+        for other in _other_jobs(builder)
         if own & backup_job.vmids_in(other)
     )
     return f"also backed up by {', '.join(others)} in PVE" if others else ""
+
+
+@once_per_plan
+def _other_jobs(facts: PlanFacts) -> tuple[ObservedObject, ...]:
+    """Return the enabled backup jobs that don't belong to a service."""
+    listing = facts.source.observed.objects.get(SubjectKind.BACKUP_JOB)
+    jobs = listing.found if listing is not None else None
+    return tuple(
+        job
+        for job in (jobs.value.values() if isinstance(jobs, Known) else ())
+        if job.subject.name.startswith(backup_job.OTHER)
+        and job.options.get(backup_job.ENABLED) == "1"
+    )

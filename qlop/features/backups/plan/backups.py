@@ -11,6 +11,7 @@ from datetime import datetime
 from qlop.features.backups.plan import backup_jobs, backup_mode, job_retention
 from qlop.guests.builder import schedule_times
 from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.builder.plan_facts import PlanFacts, once_per_plan
 from qlop.guests.builder.proposal import Proposal, on_guest, precondition_of
 from qlop.guests.data.disk_data import DiskData
 from qlop.guests.lost_answers import SKEW
@@ -22,7 +23,7 @@ from qlop.model.archives import Archive
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.features.backups import BackupMode, BackupPolicy
 from qlop.model.guest.impact import Impact
-from qlop.model.ids import StorageId
+from qlop.model.ids import NodeName, StorageId
 from qlop.model.local_time import local_text
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.orders import Restore
@@ -79,7 +80,13 @@ def is_node_busy(builder: PlanBuilder, guest: ObservedGuest) -> bool:
 
     Another backup would wait in PVE, and qlop could not start or heal its guest meanwhile.
     """
-    return guest.node in builder.nodes_backing_up
+    return guest.node in _nodes_backing_up(builder)
+
+
+@once_per_plan
+def _nodes_backing_up(facts: PlanFacts) -> frozenset[NodeName]:
+    tasks = facts.source.observed.tasks
+    return frozenset(one.node for one in tasks if one.verb == "vzdump" and not one.exit_status)
 
 
 def keeping_older(builder: PlanBuilder) -> OlderBackups:

@@ -6,6 +6,7 @@ from dataclasses import replace
 from qlop.features.backups.plan.retention import compare
 from qlop.features.backups.plan.retention.consent import Affected
 from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.data.backup_jobs import jobs_by_guest
 from qlop.model import archives as archive
 from qlop.model.archives import Archive
 from qlop.model.backup_job import policy_of_job
@@ -73,7 +74,7 @@ def _earlier(
     builder: PlanBuilder, vmid: VmId, wanted: RetentionPolicy
 ) -> tuple[RetentionPolicy | None, RetentionPolicy | None]:
     """Return the policy of a guest on this storage: by its job, and by the journal."""
-    jobs = (policy_of_job(job, wanted) for job in builder.jobs_by_guest.get(vmid, ()))
+    jobs = (policy_of_job(job, wanted) for job in jobs_by_guest(builder).get(vmid, ()))
     in_job = next((policy for policy in jobs if policy.place == wanted.place), None)
     note = builder.source.history.retentions.get(Kept.BACKUP.of(vmid))
     return in_job, note.policy if note and note.policy.place == wanted.place else None

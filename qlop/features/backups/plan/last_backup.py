@@ -12,6 +12,7 @@ from qlop.features.backups.plan import backup_jobs, backups, job_guests, job_ret
 from qlop.guests.builder import schedule_times
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal, on_guest, precondition_of
+from qlop.guests.data.backup_jobs import own_jobs
 from qlop.guests.lost_answers import SKEW
 from qlop.guests.ownership.lineage import was_used
 from qlop.guests.ownership.marks import config_of
@@ -138,7 +139,7 @@ def _policy(
     service = builder.source.desired.services.get(replica[0])
     if service is not None and service.backup is not None:
         return None if backup_jobs.hold(builder, service) else service.backup.retention
-    job = builder.own_jobs.get(backup_job.job_of(replica[0]).object_id)
+    job = own_jobs(builder).get(backup_job.job_of(replica[0]).object_id)
     if job is not None:
         return policy_of_job(job)
     note = builder.source.history.retentions.get(Kept.BACKUP.of(guest.vmid))

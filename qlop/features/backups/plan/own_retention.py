@@ -4,7 +4,7 @@ Only a retention in the journal deletes anything. One that deletes nothing soone
 once, a shorter one after an approval.
 """
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
 from datetime import datetime
 from functools import partial
@@ -16,7 +16,6 @@ from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.model.action.action import EditObject
 from qlop.model.action.action_id import action_id
 from qlop.model.desired.state import DesiredService
-from qlop.model.features.backups import is_scheduled
 from qlop.model.features.dumps import DesiredDump
 from qlop.model.guest.impact import Impact
 from qlop.model.ids import ServiceName, VmId
@@ -24,7 +23,13 @@ from qlop.model.local_time import local_text
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import Change, PlannedObject
 from qlop.model.reading import Known
-from qlop.model.retention import Kept, RetentionApproved, RetentionPolicy, approved_policy
+from qlop.model.retention import (
+    Kept,
+    RetentionApproved,
+    RetentionPolicy,
+    approved_policy,
+    is_scheduled,
+)
 from qlop.model.subject import Subject, SubjectKind
 
 Names = Mapping[datetime, str]
@@ -39,11 +44,15 @@ class _Owner:
     names: Callable[[], Names | None]
 
 
-def plan_retentions(builder: PlanBuilder) -> None:
-    """Record each retention of the manifests, or ask for its approval."""
+def plan_retentions(builder: PlanBuilder) -> list[PlannedObject]:
+    """Record each retention, or ask for its approval. Return the shorter ones, for the fuse."""
+    return [*_plan_all(builder)]
+
+
+def _plan_all(builder: PlanBuilder) -> Iterator[PlannedObject]:
     desired = builder.source.desired
     for _, service in sorted(desired.services.items()):
-        _plan_service(builder, service)
+        yield from _plan_service(builder, service)
     for dump in desired.dumps:
         want = desired.guests.get(dump.guest)
         guest = builder.ownership.owned.get(want.replica) if want is not None else None
@@ -53,10 +62,12 @@ def plan_retentions(builder: PlanBuilder) -> None:
             names=partial(_dumps, builder, dump),
         )
         service_name = want.service if want is not None else ServiceName(dump.guest)
-        _plan(builder, Kept.DUMP, dump.name, service_name, dump.retention, owners=[owner])
+        yield from _plan(
+            builder, Kept.DUMP, dump.name, service_name, dump.retention, owners=[owner]
+        )
 
 
-def _plan_service(builder: PlanBuilder, service: DesiredService) -> None:
+def _plan_service(builder: PlanBuilder, service: DesiredService) -> Iterator[PlannedObject]:
     wanted = [builder.source.desired.guests[name] for name in service.guests]
     snapshots = wanted[0].snapshots if wanted else None
     if snapshots is None or (service.backup is None and snapshots.schedule is None):
@@ -73,14 +84,14 @@ def _plan_service(builder: PlanBuilder, service: DesiredService) -> None:
             if backup_jobs.is_made_by_qlop_itself(builder, service, guest.vmid)
         ]
         policy = service.backup.retention
-        _plan(builder, Kept.BACKUP, service.name, service.name, policy, owners=owners)
+        yield from _plan(builder, Kept.BACKUP, service.name, service.name, policy, owners=owners)
     if snapshots.schedule is not None:
         owners = [
             _Owner(key=Kept.SNAPSHOT.of(one.vmid), vmid=one.vmid, names=partial(_snapshots, one))
             for one in guests
         ]
         policy = RetentionPolicy(keep=snapshots.retain, cron=snapshots.schedule.cron.text)
-        _plan(builder, Kept.SNAPSHOT, service.name, service.name, policy, owners=owners)
+        yield from _plan(builder, Kept.SNAPSHOT, service.name, service.name, policy, owners=owners)
 
 
 def _backups(builder: PlanBuilder, service: DesiredService, guest: ObservedGuest) -> Names | None:
@@ -112,7 +123,7 @@ def _plan(
     wanted: RetentionPolicy,
     *,
     owners: list[_Owner],
-) -> None:
+) -> Iterator[PlannedObject]:
     """Record ``wanted`` for those that lose nothing by it, and ask for the others."""
     source, about = builder.source, Subject(SubjectKind.RETENTION, f"{name}/{kind.value}s")
     zone, retentions = source.desired.cluster.policy.timezone, source.history.retentions
@@ -143,7 +154,7 @@ def _plan(
     if held := consent.hold(builder, planned, kind, before.effect(kind.value)):
         builder.set_object_verdict(about.object_id, held)
     else:
-        builder.approved_retentions.append(planned)
+        yield planned
         builder.journal_notes.append(note(keys=tuple(affected), approval=planned.id))
 
 

@@ -4,21 +4,21 @@ Its manual recommends to deny that. Only a preview of the pruning shows it, and 
 with a backup (``prune_backups`` in PVE/Storage/PBSPlugin.pm).
 """
 
-from collections.abc import Collection, Mapping
+from collections.abc import Mapping
 
+from qlop.guests.builder.plan_facts import PlanFacts, once_per_plan
 from qlop.model.archives import PruneRequest, is_made_by_qlop
-from qlop.model.ids import ClusterName, StorageId, VmId
-from qlop.model.observed.state import Observed
+from qlop.model.ids import StorageId
 from qlop.model.reading import Known, Reading, Unknown
 from qlop.model.verdict import Held, Hold
 
 _REFUSED = "error pruning backups"
 
 
-def previews(
-    observed: Observed, managed: Collection[VmId], names: Collection[ClusterName]
-) -> Mapping[StorageId, PruneRequest]:
+@once_per_plan
+def previews(facts: PlanFacts) -> Mapping[StorageId, PruneRequest]:
     """Return one preview for each backup server with a backup of a managed guest."""
+    observed, managed, names = facts.source.observed, facts.replicas, facts.cluster_names
     servers = {store.storage for store in observed.storages.values() if store.plugin == "pbs"}
     lists = observed.archives.on_storage if observed.archives is not None else {}
     found = {}

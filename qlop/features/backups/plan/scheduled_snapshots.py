@@ -12,13 +12,21 @@ from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal
 from qlop.guests.changes import snapshot_support, snapshots
 from qlop.model.desired.state import DesiredGuest
-from qlop.model.features.backups import AGE_MAX, is_scheduled, snapshot_name
+from qlop.model.features.backups import AGE_MAX
 from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.impact import Impact
 from qlop.model.observed.state import GuestConfig, ObservedGuest, ObservedSnapshot
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.reading import Known
-from qlop.model.retention import Kept, Retention, RetentionPolicy, approved_policy, kept
+from qlop.model.retention import (
+    Kept,
+    Retention,
+    RetentionPolicy,
+    approved_policy,
+    is_scheduled,
+    kept,
+    snapshot_name,
+)
 from qlop.model.schedule import Schedule
 
 

@@ -5,6 +5,7 @@ The job continues for guests that are still in use, unless the job of their new 
 
 from qlop.features.backups.plan import job_guests, job_retention
 from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.data.backup_jobs import own_jobs
 from qlop.model import backup_job
 from qlop.model.action.action import EditObject, RemoveObject
 from qlop.model.backup_job import policy_of_job
@@ -43,7 +44,9 @@ def _has_other_job(builder: PlanBuilder, job: ObservedObject, vmid: VmId) -> boo
     replica = builder.replicas.get(vmid)
     if replica is None or replica[0] == job.subject.name:
         return False
-    return backup_job.backs_up(builder.own_jobs.get(backup_job.job_of(replica[0]).object_id), vmid)
+    return backup_job.backs_up(
+        own_jobs(builder).get(backup_job.job_of(replica[0]).object_id), vmid
+    )
 
 
 def _returned(builder: PlanBuilder, job: ObservedObject) -> set[VmId]:

@@ -1,12 +1,13 @@
 """Show how well each guest is backed up."""
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from datetime import datetime
 
+from qlop.model.event import Event, EventKind
 from qlop.model.features.backups import BackupState, BackupStatus, GuestBackups, ListedBackup
 from qlop.model.features.restore_tests import TestResult
 from qlop.model.local_time import utc_seconds_text
-from qlop.model.status import Status
+from qlop.model.status import Status, event_in
 from qlop.model.text import names_text
 from qlop.model.units import counted, rounded_size
 from qlop.text.duration import age_text
@@ -117,3 +118,20 @@ def backup_row(found: BackupStatus, now: datetime) -> tuple[Span, ...]:
         Span(size),
         Span(remarks, Tone.DIM if found.state in HARMLESS else Tone.WARN),
     )
+
+
+def backup_events(before: Status | None, after: Status) -> Iterator[Event]:
+    """Yield an event if the backups of a guest need attention, and when they no longer do."""
+    if before is not None and before.backups is after.backups:
+        return
+    old = {found.guest: found.state for found in before.backups} if before is not None else {}
+    for found in after.backups:
+        was = old.get(found.guest, BackupState.GOOD)
+        if found.state is was:
+            continue
+        if found.state not in HARMLESS:
+            text = f"{found.state.value}: {found.message}"
+            yield event_in(after, EventKind.BACKUP_PROBLEM, found.guest, text)
+        elif was not in HARMLESS:
+            text = "the newest backup is as expected"
+            yield event_in(after, EventKind.BACKUP_GOOD, found.guest, text)

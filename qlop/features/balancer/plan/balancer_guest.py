@@ -19,7 +19,7 @@ from qlop.model.features.balancer import (
     Slot,
     port_of,
 )
-from qlop.model.features.files import FileLocation
+from qlop.model.guest.guest import FileLocation
 from qlop.model.guest.health import Condition, NetworkCheck
 from qlop.model.ids import GuestName, ReplicaId, ServiceName
 from qlop.model.observed.state import ObservedGuest

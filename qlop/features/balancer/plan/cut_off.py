@@ -12,8 +12,9 @@ from qlop.model.action.action import WriteFile
 from qlop.model.features import balancer as balancer_endpoints
 from qlop.model.features import balancer as balancer_settings
 from qlop.model.features.balancer import CONFIG_FILE, OFF, ON, Key, Setting
-from qlop.model.features.files import DesiredFile, FileLocation
+from qlop.model.features.files import DesiredFile
 from qlop.model.features.gateways import DEFAULT_BODY_BYTES, SERVICE_FILE
+from qlop.model.guest.guest import FileLocation
 from qlop.model.ids import ServiceName
 from qlop.model.plan.questions import Questions
 from qlop.model.reading import Known, Unknown

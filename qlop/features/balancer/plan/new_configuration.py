@@ -7,7 +7,8 @@ from qlop.model.action.action import WriteFile
 from qlop.model.desired.state import DesiredService
 from qlop.model.features import balancer
 from qlop.model.features.balancer import CONFIG_FILE, Endpoint, Setting
-from qlop.model.features.files import DesiredFile, FileLocation
+from qlop.model.features.files import DesiredFile
+from qlop.model.guest.guest import FileLocation
 from qlop.model.guest.impact import Impact
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import Change, PlanInput, ProposedAction

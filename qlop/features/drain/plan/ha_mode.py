@@ -15,8 +15,8 @@ from qlop.guests.changes.power import ha_id
 from qlop.guests.gates import budgets, dependency
 from qlop.model.action.action import EditObject
 from qlop.model.action.action_id import action_id
+from qlop.model.cluster_object import DISABLE, ENABLE, HA_MODE
 from qlop.model.desired.change_policy import PLACEMENT, ChangeMode
-from qlop.model.features.drain import DISABLE, ENABLE, HA_MODE
 from qlop.model.guest.guest import MigrationMode
 from qlop.model.guest.impact import Impact
 from qlop.model.ids import NodeName

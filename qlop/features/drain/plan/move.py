@@ -8,8 +8,9 @@ from qlop.guests.changes import migration, power, replication_targets
 from qlop.guests.ownership import ownership
 from qlop.guests.preconditions.readiness import readiness_of
 from qlop.model.active_orders import in_force
+from qlop.model.cluster_object import DISABLE
 from qlop.model.desired.state import DesiredGuest
-from qlop.model.features.drain import BY_MANIFEST, DISABLE, NO_SERVICE
+from qlop.model.features.drain import BY_MANIFEST, NO_SERVICE
 from qlop.model.guest.guest import MigrationMode, Power
 from qlop.model.guest.health import Condition
 from qlop.model.history.records import Intended

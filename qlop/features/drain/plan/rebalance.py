@@ -21,7 +21,7 @@ from qlop.model.desired.change_policy import PLACEMENT, ChangeMode
 from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.health import Condition
 from qlop.model.guest.impact import Impact
-from qlop.model.ids import NodeName
+from qlop.model.ids import GuestName, NodeName
 from qlop.model.plan.questions import Questions
 from qlop.model.reading import Known
 from qlop.model.units import GIB
@@ -34,17 +34,17 @@ NOTHING_TO_MOVE = "Nothing to move: no allowed live migration gains enough (poli
 BUSY = "Waiting for running tasks and changes."
 
 
-def plan_move(builder: PlanBuilder) -> str:
-    """Add the best move to the plan. Return what happens, empty if nobody asks for rebalancing."""
+def plan_move(builder: PlanBuilder) -> tuple[str, GuestName | None]:
+    """Add the best move to the plan. Return what happens, if somebody asks, and to which guest."""
     source, policy = builder.source, builder.source.desired.cluster.policy
     windows = tuple(
         one for one in policy.windows if one.name and one.name == policy.rebalance.window
     )
     if not (builder.orders.rebalances or (windows and builder.window(windows)[0])):
-        return ""
+        return "", None
     builder.ask(Questions(balancer=True))
     if why := _reason_to_wait(builder):
-        return why
+        return why, None
     moves = _best_first(builder, moves_of(builder, builder.ownership.owned.values()))
     moves = moves[:CANDIDATES_MAX]
     obstacles.examine(builder, moves)
@@ -59,9 +59,8 @@ def plan_move(builder: PlanBuilder) -> str:
         reason = f"{node} has {_load(builder, node):.0%} of its memory assigned, {target} has {_load(builder, target):.0%}"
         step = plan_moves.migration_to(builder, move, target, reason)
         builder.add_actions(move.name, move.guest.vmid, move.replica, Proposal(steps=(step,)))
-        builder.rebalanced = move.name
-        return f"Next move: {move.name} to {target}, because {reason}."
-    return NOTHING_TO_MOVE
+        return f"Next move: {move.name} to {target}, because {reason}.", move.name
+    return NOTHING_TO_MOVE, None
 
 
 def _reason_to_wait(builder: PlanBuilder) -> str:

@@ -1,19 +1,14 @@
 """Read the rules of PVE HA, for the check of node failures."""
 
-from datetime import datetime, timedelta
+from datetime import datetime
 
 from qlop.model.evidence import Fact, ReadTimes
 from qlop.model.observed.migration import NodeLimits
 from qlop.model.reading import Known
 from qlop.ports import PveApi
 from qlop.pve.reads import migration
+from qlop.pve.reads.limits import NODE_PERIOD, SHORT_NODE_PERIOD
 from qlop.pve.reads.node_offers import TIMEOUT_S
-
-PERIOD = timedelta(minutes=15)
-"""Rules change rarely, and the check is only a report."""
-
-SHORT_PERIOD = timedelta(minutes=1)
-"""For a promise of ``survive``, and for a command that sets all resources of a rule."""
 
 
 class NodeLimitReader:
@@ -27,7 +22,7 @@ class NodeLimitReader:
 
     async def read_due(self, now: datetime, *, often: bool) -> bool:
         """Read the rules if they are old, and return whether they have changed."""
-        before, period = self.found, SHORT_PERIOD if often else PERIOD
+        before, period = self.found, SHORT_NODE_PERIOD if often else NODE_PERIOD
         if self._tried_at is None or abs(now - self._tried_at) >= period:
             await self.read(now)
         return before is not self.found and before.rules is not None and before != self.found

@@ -1,8 +1,9 @@
 """Show the progress of drains, and why guests can't move."""
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from datetime import timedelta
 
+from qlop.model.event import Event, EventKind
 from qlop.model.features.drain import (
     DrainState,
     GuestMove,
@@ -12,6 +13,8 @@ from qlop.model.features.drain import (
     NodeFailure,
 )
 from qlop.model.guest.guest import MigrationMode
+from qlop.model.status import Status, event_in
+from qlop.model.subject import Subject, SubjectKind
 from qlop.model.text import names_text
 from qlop.model.units import counted, rounded_size
 from qlop.text.duration import age_text
@@ -131,3 +134,21 @@ def _room_text(failure: NodeFailure) -> str:
         return "the other nodes have room for its guests."
     names = names_text([guest.name for guest in failure.unplaced])
     return f"no place {'' if failure.is_proven else 'was found '}for {names}."
+
+
+def drain_events(before: Status | None, after: Status) -> Iterator[Event]:
+    """Yield an event when a node is empty, when its drain needs a person, and at the end."""
+    old = {drain.node: drain.state for drain in before.drains} if before is not None else {}
+    for drain in after.drains:
+        subject = str(Subject(SubjectKind.NODE, drain.node))
+        if old.pop(drain.node, None) is drain.state:
+            continue
+        if drain.state is DrainState.DRAINED:
+            yield event_in(after, EventKind.NODE_DRAINED, subject, summary_text(drain))
+        if drain.state is DrainState.BLOCKED:
+            one = min(drain.guests, key=lambda guest: not guest.remedy)
+            first = f" {one.name}: {one.message} {one.remedy}".rstrip()
+            yield event_in(after, EventKind.DRAIN_BLOCKED, subject, summary_text(drain) + first)
+    for node in old:
+        text = f"The maintenance of node {node} is over."
+        yield event_in(after, EventKind.DRAIN_ENDED, str(Subject(SubjectKind.NODE, node)), text)

@@ -5,16 +5,15 @@ from dataclasses import replace
 from datetime import datetime
 
 from qlop.model.features.dumps import DesiredDump
+from qlop.model.local_time import local_text
 from qlop.model.orders import Restore
 from qlop.model.plan.plan import PlanInput
-from qlop.model.plan.site_restore import Comeback, OfferedDump
+from qlop.model.plan.site_restore import Comeback, OfferedDump, Restorable
 from qlop.model.renames import cluster_names, former_names
 from qlop.model.retention import Kept
+from qlop.text.json_value import Plain, texts_in
 
 # Choose the dumps that follow the backup of a guest: one of each of its DatabaseDumps.
-
-Restorable = Mapping[str, Sequence[OfferedDump]]
-"""The dumps that were restored in a test, for each DatabaseDump of a guest."""
 
 
 def added(
@@ -65,3 +64,22 @@ def former_folders(source: PlanInput, dump: DesiredDump) -> tuple[str, ...]:
                 names.append(name)
     clusters = cluster_names(renames, desired.cluster.name)
     return tuple(f"{cluster}/{name}" for cluster in clusters for name in names)[1:]
+
+
+def offered_dumps(
+    dump: DesiredDump, listed: Sequence[Mapping[str, Plain]]
+) -> tuple[list[OfferedDump], list[str]]:
+    """Return the dumps that may replace databases, and a warning for each other one."""
+    offered, warnings = [], []
+    for one in listed:
+        at = datetime.fromisoformat(str(one["began_at"]))
+        if one["restorable"] and not one.get("small"):
+            doubt = "".join(texts_in(one.get("flaws"))[:1])
+            offered.append(OfferedDump(name=dump.name, at=at, doubt=doubt))
+            continue
+        reason = one.get("damage") or one.get("small") or "It is not verified."
+        when = local_text(at, dump.schedule.zone)
+        text = f"--dumps leaves out the dump {dump.name} from {when}: {reason}"
+        command = f'qlop restore-dump {dump.name} --into {dump.guest} --at "{when}" --replace'
+        warnings.append(f"{text} To use it later: `{command}`" if one["restorable"] else text)
+    return offered, warnings

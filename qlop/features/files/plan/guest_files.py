@@ -20,9 +20,9 @@ from qlop.model.desired.change_policy import ChangeMode
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.features import gateways
 from qlop.model.features.balancer import CONFIG_FILE
-from qlop.model.features.files import DesiredFile, FileLocation, file_subject, is_ours, version_of
+from qlop.model.features.files import DesiredFile, file_subject, is_ours, version_of
 from qlop.model.guest import agent_limits
-from qlop.model.guest.guest import Power
+from qlop.model.guest.guest import FileLocation, Power
 from qlop.model.guest.impact import Impact
 from qlop.model.history.records import EXPECTS_FILE, EXPECTS_PATHS
 from qlop.model.ids import GuestName, ObjectId

@@ -10,13 +10,7 @@ from qlop.features.firewall.plan import security_group
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.model.desired.state import DesiredService
 from qlop.model.features.balancer import CONFIG_FILE, Route
-from qlop.model.features.files import (
-    DesiredFile,
-    FileLocation,
-    ObservedFile,
-    ports_line,
-    version_of,
-)
+from qlop.model.features.files import DesiredFile, ObservedFile, ports_line, version_of
 from qlop.model.features.firewall import (
     EVERY_ADDRESS,
     Access,
@@ -25,7 +19,7 @@ from qlop.model.features.firewall import (
     contains,
     group_rule,
 )
-from qlop.model.guest.guest import Power
+from qlop.model.guest.guest import FileLocation, Power
 from qlop.model.ids import ServiceName
 from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Known

@@ -7,10 +7,11 @@ guest from a backup waits, if its rule names a group that was removed after a re
 from qlop.features.firewall.plan import former_groups, security_group
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.model.action.action import ReassignDisk, ShutdownGuest, StartGuest, Verb
-from qlop.model.features.firewall import AccessMode, GuestFirewall, access_of, group_name, includes
+from qlop.model.features.firewall import AccessMode, GuestFirewall, group_name, includes
 from qlop.model.guest.guest import Power
 from qlop.model.plan.plan import PlanInput, PlannedAction
 from qlop.model.reading import Known
+from qlop.model.subject import access_of
 from qlop.model.verdict import Held, Hold
 
 

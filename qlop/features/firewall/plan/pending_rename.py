@@ -7,7 +7,7 @@ unfiltered, or cut off its users.
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.removal import rename_check
 from qlop.model.action.action import WriteFile
-from qlop.model.features.firewall import access_of
+from qlop.model.subject import access_of
 
 
 def hold_rules_and_routes(builder: PlanBuilder) -> None:

@@ -27,12 +27,12 @@ from qlop.model.features.firewall import (
     Access,
     AccessChange,
     AccessMode,
+    AccessStatus,
     Allowed,
     FirewallQuestion,
     GuestEdit,
     ServiceFirewall,
     Version,
-    access_of,
     group_name,
     includes,
 )
@@ -44,6 +44,7 @@ from qlop.model.orders import approval_id
 from qlop.model.plan.plan import Change, PlannedObject
 from qlop.model.plan.questions import Questions
 from qlop.model.reading import Unknown
+from qlop.model.subject import access_of
 from qlop.model.verdict import Held, Hold, Verdict
 
 
@@ -66,11 +67,11 @@ class _Known:
         return any(includes(rule, group) for rule in rules for group in self.groups)
 
 
-def plan_access(builder: PlanBuilder) -> None:
-    """Plan the rules of all services that declare some, or that had some."""
+def plan_access(builder: PlanBuilder) -> tuple[AccessStatus, ...]:
+    """Plan the rules of all services that declare some, or had some. Return what is known of them."""
     source = builder.source
     declared = {name for name, one in source.desired.services.items() if one.access is not None}
-    questions = []
+    questions, statuses = [], list[AccessStatus]()
     for name in sorted(declared | former_groups.existing(builder)):
         owner = former_groups.owner_of(builder, name)
         guests = [
@@ -83,7 +84,7 @@ def plan_access(builder: PlanBuilder) -> None:
             FirewallQuestion(service=name, guests=tuple(map(probe_paths.place_of, guests)))
         )
         known = _known(builder, name, guests)
-        result = known if isinstance(known, Held) else _decide(builder, known)
+        result = known if isinstance(known, Held) else _decide(builder, known, statuses)
         if isinstance(result, PlannedObject):
             result = suspend.service_hold(builder, owner, guests) or result
         if isinstance(result, PlannedObject):
@@ -92,6 +93,7 @@ def plan_access(builder: PlanBuilder) -> None:
             builder.set_object_verdict(access_of(name).object_id, result)
     if questions:
         builder.ask(Questions(firewalls=frozenset(questions)))
+    return tuple(statuses)
 
 
 def _guests_of(builder: PlanBuilder, name: ServiceName) -> Iterator[ObservedGuest]:
@@ -145,7 +147,9 @@ def _unread(name: ServiceName, why: str) -> Held:
     )
 
 
-def _decide(builder: PlanBuilder, known: _Known) -> PlannedObject | Verdict | None:
+def _decide(
+    builder: PlanBuilder, known: _Known, statuses: list[AccessStatus]
+) -> PlannedObject | Verdict | None:
     if known.found.has_leftovers:
         action = EditObject(
             about=access_of(known.name), options={"version": str(known.version.number)}
@@ -156,7 +160,7 @@ def _decide(builder: PlanBuilder, known: _Known) -> PlannedObject | Verdict | No
     if service is None or service.access is None:
         return _removal(builder, known) if known.found.group is not None else None
     carried = _carried_over(builder, known, service, service.access)
-    return carried or _declared(builder, known, service, service.access)
+    return carried or _declared(builder, known, service, service.access, statuses)
 
 
 def _carried_over(
@@ -179,14 +183,18 @@ def _carried_over(
 
 
 def _declared(
-    builder: PlanBuilder, known: _Known, service: DesiredService, wanted: Access
+    builder: PlanBuilder,
+    known: _Known,
+    service: DesiredService,
+    wanted: Access,
+    statuses: list[AccessStatus],
 ) -> PlannedObject | Verdict:
     if not known.version.is_enforced and any(evidence.switched_off(known.found, known.guests)):
         # Otherwise the rules would become effective later, without a trial.
         wanted = replace(wanted, mode=AccessMode.REPORT)
     harmless, risk = _without_cuts(known, wanted)
     status = evidence.status_of(builder, service, harmless, known.found, known.guests)
-    builder.access.append(status)
+    statuses.append(status)
     safe, adoption = _without_adopted(known, harmless)
     risk = ". ".join(filter(None, (risk, adoption)))
     own = [

@@ -1,10 +1,12 @@
 """Predict the firewall of a service after a change, for plans that look ahead."""
 
+from collections.abc import Collection
 from dataclasses import replace
 
 from qlop.model.action.action import ObjectAction, RemoveObject
 from qlop.model.cluster_object import COMMENT, ObservedObject
 from qlop.model.features.firewall import (
+    RULES,
     AccessChange,
     GuestFirewall,
     Version,
@@ -12,8 +14,10 @@ from qlop.model.features.firewall import (
     group_rule,
     version_in,
 )
+from qlop.model.guest.impact import Impact
 from qlop.model.ids import ServiceName, VmId
 from qlop.model.observed.state import Observed
+from qlop.model.plan.plan import PlannedObject
 from qlop.model.reading import Known
 
 
@@ -50,3 +54,15 @@ def with_new_guest(observed: Observed, service: ServiceName, vmid: VmId) -> Obse
     found = replace(found, guests={**found.guests, vmid: GuestFirewall()})
     reading = replace(reading, found=Known(found))
     return replace(observed, firewalls={**observed.firewalls, service: reading})
+
+
+def has_agreed_rules(agreed: Collection[str], planned: PlannedObject) -> bool:
+    """Return whether ``planned`` only gives existing rules, or those of ``agreed`` options, to guests.
+
+    Each new guest gets the rules of its service as soon as it exists.
+    """
+    if planned.access is None or planned.impact is not Impact.NONE:
+        return False
+    return (
+        planned.access.content is None or f"{RULES}={planned.action.options.get(RULES)}" in agreed
+    )

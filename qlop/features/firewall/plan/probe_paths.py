@@ -10,13 +10,12 @@ from qlop.model.features.firewall import (
     OWN_NETWORK,
     Access,
     AccessMode,
-    GuestPlace,
     Place,
     ProbePath,
     contains,
     permits,
 )
-from qlop.model.guest.guest import GuestKind, Power
+from qlop.model.guest.guest import GuestKind, GuestPlace, Power
 from qlop.model.ids import GuestName, ServiceName
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.reading import Known

@@ -10,10 +10,10 @@ from qlop.model.features.firewall import (
     AccessProbed,
     AccessStatus,
     ProbePath,
-    access_of,
 )
 from qlop.model.guest.health import Answer, Reply
 from qlop.model.history.records import History
+from qlop.model.subject import access_of
 from qlop.ports import Clock, PathProber
 
 PARALLEL = 4

@@ -17,11 +17,11 @@ from qlop.model.features.firewall import (
     LoggedConnection,
     Rule,
     ServiceFirewall,
-    access_of,
     group_name,
 )
 from qlop.model.ids import NodeName, ServiceName
 from qlop.model.reading import Known, Unknown
+from qlop.model.subject import access_of
 from qlop.ports import ErrorKind, PortError, PveApi, PveCall
 from qlop.pve.calls import firewall as calls
 from qlop.pve.parsers.payload import FormatError, row_of, rows_of, text

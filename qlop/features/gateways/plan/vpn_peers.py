@@ -7,8 +7,8 @@ from dataclasses import replace
 
 from qlop.model.action.action import WriteFile
 from qlop.model.features import gateways
-from qlop.model.features.files import FileLocation
 from qlop.model.features.gateways import Peer
+from qlop.model.guest.guest import FileLocation
 from qlop.model.guest.impact import Impact
 from qlop.model.local_time import utc_text
 from qlop.model.plan.plan import Change, PlanInput, ProposedAction

@@ -20,7 +20,7 @@ from qlop.guests.gates import failing_start
 from qlop.guests.ownership.marks import config_of
 from qlop.guests.preconditions import availability, suspend
 from qlop.model import windows
-from qlop.model.action.traits import TRAITS, Downtime
+from qlop.model.action.traits import RESTARTING_TASKS
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.features.healing import (
     HealingCase,
@@ -42,14 +42,6 @@ from qlop.model.verdict import Act, Converged, Held, Hold
 
 SILENCE = timedelta(minutes=2)
 """How long a VM must have written and sent nothing before it is reset."""
-
-RESTARTING_TASKS = frozenset(
-    task
-    for traits in TRAITS.values()
-    if traits.brings_up or traits.downtime is Downtime.ALWAYS
-    for task in traits.tasks
-)
-"""Tasks in PVE after which a guest has been restarted."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

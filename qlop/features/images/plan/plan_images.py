@@ -3,13 +3,14 @@
 import re
 from collections.abc import Iterator
 
-from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.builder.plan_builder import NeededFiles, PlanBuilder
 from qlop.guests.creation import source_images
 from qlop.model.action.action import AddObject, ConfigureGuest, RemoveObject
 from qlop.model.action.action_id import action_id
 from qlop.model.action.traits import TRAITS
 from qlop.model.desired.state import FileSource
 from qlop.model.features import images
+from qlop.model.guest import source_file
 from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.source_file import (
     CD_NAME,
@@ -33,13 +34,13 @@ from qlop.model.verdict import Converged, Held, Hold
 _DRIVE = re.compile(r"(?:ide|sata|scsi)\d+")
 
 
-def plan_images(builder: PlanBuilder) -> None:
-    """Plan the actions on files. This comes after all rules that need one."""
+def plan_images(builder: PlanBuilder, needed: NeededFiles) -> None:
+    """Fetch the files that are ``needed``, and delete unused ones."""
     source = builder.source
     in_flight = {
         subject: one
         for subject, one in source.history.objects_in_flight.items()
-        if images.VOLUME in one.intended.options
+        if source_file.VOLUME in one.intended.options
     }
     if source.desired.images or source.history.has_images:
         storage = source.desired.cluster.image_storage
@@ -53,13 +54,10 @@ def plan_images(builder: PlanBuilder) -> None:
     listed = {
         subject.object_id: (subject, volume, node) for subject, volume, node in _own_files(builder)
     }
-    for subject, (image, node, held) in builder.needed_images.items():
+    for subject, (image, node, held) in needed.items():
         if subject not in in_flight:
             _plan_needed(builder, image, node, held, is_listed=subject in listed)
-    unused = [
-        listed[one]
-        for one in sorted(listed.keys() - in_flight.keys() - builder.needed_images.keys())
-    ]
+    unused = [listed[one] for one in sorted(listed.keys() - in_flight.keys() - needed.keys())]
     unused = [one for one in unused if one[1] not in source.desired.images]
     if named := {one[1] for one in unused}.intersection(_named_by_actions(builder)):
         builder.replan_at(source.now)
@@ -85,7 +83,7 @@ def _plan_needed(
 ) -> None:
     action = source_images.fetching(builder, image, node)
     is_doubtful = source_images.may_be_incomplete(builder, image, action)
-    volume = action.options[images.VOLUME]
+    volume = action.options[source_file.VOLUME]
     if held is not None:
         builder.set_object_verdict(action.subject, held)
     elif (not is_listed or is_doubtful) and source_images.is_written(builder, image):
@@ -152,7 +150,7 @@ def _removal(
     if rights is None or rights.lacks("Datastore.Allocate", path):
         return None
     volume = _stored_id(builder, volume, node)
-    return RemoveObject(about=file, options={images.NODE: node, images.VOLUME: volume})
+    return RemoveObject(about=file, options={source_file.NODE: node, source_file.VOLUME: volume})
 
 
 def _stored_id(builder: PlanBuilder, volume: str, node: NodeName) -> str:

@@ -2,20 +2,16 @@
 
 import asyncio
 import re
-from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
+from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from datetime import timedelta
-from typing import TypeVar
 
-from qlop.model.ids import NodeName, SubjectId, Upid
-from qlop.model.status import ObjectStatus, SubjectStatus
+from qlop.model.ids import NodeName, Upid
 from qlop.ports import Clock, PveApi
 from qlop.pve.calls import read_calls
 from qlop.pve.parsers.parse import parse_task_log
 from qlop.pve.reads.live_guest import value_of
-
-S = TypeVar("S", ObjectStatus, SubjectStatus)
 
 PERIOD = timedelta(seconds=5)
 
@@ -58,19 +54,6 @@ class Meter:
             self.begin("downloading", 100 if percent else None)
             self.done = int(percent) if percent else int(kib) << 10
         return len(lines)
-
-
-def with_progress(subjects: tuple[S, ...], progress: Mapping[SubjectId, str]) -> tuple[S, ...]:
-    """Return the status of objects or guests, with the progress of their running actions."""
-
-    def shown(one: S) -> S:
-        if one.inflight is None or one.name not in progress:
-            return one
-        summary = f"{progress[one.name]} ({one.inflight.intended.summary})"
-        intended = replace(one.inflight.intended, summary=summary)
-        return replace(one, inflight=replace(one.inflight, intended=intended))
-
-    return tuple(map(shown, subjects)) if progress else subjects
 
 
 @asynccontextmanager

@@ -20,7 +20,7 @@ from qlop.features.images.run.unpack import (
 )
 from qlop.model.action.action import Verb
 from qlop.model.desired.state import Desired, FileSource
-from qlop.model.features import images
+from qlop.model.guest import source_file
 from qlop.model.guest.source_file import OCI, DesiredImage, planned_id, public
 from qlop.model.history.records import AnyIntended, ObjectIntended
 from qlop.model.ids import NodeName, StorageId, SubjectId, Upid
@@ -61,7 +61,7 @@ class Transfers:
     ) -> AsyncIterator[PveCall]:
         """Yield the call of an action. Nothing has changed in the cluster until then."""
         options, image = planned.action.options, planned.image
-        node, volume = NodeName(options[images.NODE]), options[images.VOLUME]
+        node, volume = NodeName(options[source_file.NODE]), options[source_file.VOLUME]
         if image is None:
             yield image_calls.delete(node, volume)
         elif image.cd_files:
@@ -86,9 +86,9 @@ class Transfers:
     def keep_only(self, desired: Desired, running: Iterable[AnyIntended]) -> None:
         """End the downloads whose address no manifest has. The query of a URL does not count."""
         origins = {
-            one.subject: one.options[images.ORIGIN].partition("#")[0]
+            one.subject: one.options[source_file.ORIGIN].partition("#")[0]
             for one in running
-            if isinstance(one, ObjectIntended) and one.options.get(images.ORIGIN)
+            if isinstance(one, ObjectIntended) and one.options.get(source_file.ORIGIN)
         }
         guests = chain(desired.guests.values(), (one.guest for one in desired.templates.values()))
         wanted = {
@@ -159,7 +159,10 @@ class Transfers:
         Raises:
             PortError: if it does not, ``AMBIGUOUS`` if it can't be read.
         """
-        node, volume = NodeName(intended.options[images.NODE]), intended.options[images.VOLUME]
+        node, volume = (
+            NodeName(intended.options[source_file.NODE]),
+            intended.options[source_file.VOLUME],
+        )
         storage, _, path = volume.partition(":")
         call = read_calls.storage_volumes(node, StorageId(storage), path.partition("/")[0])
         is_added = intended.verb is Verb.ADD

@@ -8,7 +8,7 @@ object is empty, because its permissions or the backups of its guests would end 
 from collections.abc import Mapping
 from datetime import timedelta
 
-from qlop.features.backups.plan import backup_jobs, backup_mode, own_retention, undeclared_job
+from qlop.features.backups.plan import backup_jobs, backup_mode, undeclared_job
 from qlop.features.backups.plan.retention import consent
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.model.action.action import AddObject, EditObject, ObjectAction, RemoveObject
@@ -17,7 +17,6 @@ from qlop.model.backup_job import job_of, pve_id
 from qlop.model.cluster_object import DesiredObject, ObservedObject, is_ours, with_mark
 from qlop.model.desired.site_policy import Prune
 from qlop.model.desired.state import Desired
-from qlop.model.features.firewall import access_of
 from qlop.model.guest.impact import Impact
 from qlop.model.history.records import Inflight, ObjectIntended
 from qlop.model.ids import ObjectId, ServiceName
@@ -25,7 +24,7 @@ from qlop.model.plan.plan import Change, PlannedObject
 from qlop.model.plan.questions import Questions
 from qlop.model.reading import Known
 from qlop.model.retention import Kept
-from qlop.model.subject import SURVIVE_KINDS, Subject, SubjectKind
+from qlop.model.subject import SURVIVE_KINDS, Subject, SubjectKind, access_of
 from qlop.model.verdict import Converged, Held, Hold
 
 Objects = Mapping[ObjectId, ObservedObject]
@@ -47,7 +46,6 @@ def plan_objects(builder: PlanBuilder) -> None:
     for kind in sorted(kinds, key=lambda kind: kind.value):
         of_kind = {name: want for name, want in wanted.items() if want.subject.kind is kind}
         _plan_kind(builder, kind, of_kind)
-    own_retention.plan_retentions(builder)
 
 
 def declared(desired: Desired) -> tuple[ObjectId, ...]:

@@ -11,13 +11,14 @@ from qlop.model.action.action import MarkForReplacement, RestoreGuest, nodes_of
 from qlop.model.desired.site_policy import ProofMode
 from qlop.model.desired.source_name import is_restored
 from qlop.model.desired.state import DesiredGuest
-from qlop.model.features.restore_tests import TestResult
+from qlop.model.features.restore_tests import RESTORE_TEST_FAILED, TestResult
+from qlop.model.finding import Finding, titled_warning
 from qlop.model.guest.device import is_local_path
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.purpose import purpose_of
 from qlop.model.local_time import utc_text
 from qlop.model.observed.state import BackupContent, ObservedGuest
-from qlop.model.plan.plan import PlannedAction
+from qlop.model.plan.plan import PlanInput, PlannedAction
 from qlop.model.units import format_span
 from qlop.model.verdict import Held, Hold
 
@@ -134,4 +135,19 @@ def _warnings(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) ->
             yield (
                 f"A restore writes the data of {slot} to a new volume, not to {disk.volume}. That"
                 " needs space on a storage."
+            )
+
+
+def failed_restore_tests(source: PlanInput) -> Iterator[Finding]:
+    """Yield a warning for each guest whose last restore test has failed."""
+    if not source.history.restore_tests:
+        return
+    for name, want in sorted(source.desired.guests.items()):
+        results = source.history.restore_tests.get(want.replica, ())
+        if results and results[-1].result is TestResult.FAILED:
+            yield titled_warning(
+                RESTORE_TEST_FAILED,
+                title=f"The last restore test of {name} has failed",
+                detail=f"{results[-1].message}. Check"
+                f" its backups, then run `qlop restore-test {name}`",
             )

@@ -5,6 +5,7 @@ A version is built in one VM, tested with two clones, and then copied to the nod
 
 from collections.abc import Iterator
 from dataclasses import dataclass, field, replace
+from datetime import datetime
 
 from qlop.features.templates.plan import (
     clone_test,
@@ -26,7 +27,7 @@ from qlop.guests.preconditions import availability, in_flight, suspend
 from qlop.model.desired.state import CloneSource, DesiredGuest, DesiredTemplate
 from qlop.model.guest.build_mark import Build, Stage, name_for, parse_build
 from qlop.model.guest.purpose import Purpose, service_of_copy
-from qlop.model.ids import GuestName, NodeName, ServiceName
+from qlop.model.ids import GuestName, NodeName, ObjectId, ServiceName
 from qlop.model.local_time import utc_text
 from qlop.model.subject import Subject, SubjectKind
 from qlop.model.verdict import Act, Converged, Held, Hold, held_in
@@ -71,10 +72,10 @@ class TemplatePlan:
         if self.template is not None and not self._plan_test_or_build(self.template):
             self._plan_copy(self.template)
 
-    def hold_new_guests(self) -> None:
-        """Note why new guests wait. With a good version, they wait only for work that goes on."""
+    def why_guests_wait(self) -> Held | None:
+        """Return why new guests wait. With a good version, they wait only for work that goes on."""
         if self.template is None:
-            return
+            return None
         builder, current = self.builder, self._current
         holds = {
             name: suspend.hold_of(builder, builder.actions.get(name, ()))
@@ -88,7 +89,7 @@ class TemplatePlan:
                 known_sources.is_built_from(builder, self.template, current[0]) or stuck
             )
             if not (goes_on and (is_built or self._last_steps(self.template) - stuck.keys())):
-                return
+                return None
         held = Held(
             reason=Hold.DEPENDENCY,
             message=f"Waiting for template {self.name}, which qlop is preparing.",
@@ -102,10 +103,13 @@ class TemplatePlan:
                 message=f"Template {self.name} is not ready. {cause.message}",
                 remedy=cause.remedy,
             )
-        builder.awaited_templates[self.name] = held
+        return held
 
-    def set_verdict(self) -> None:
-        """Set the verdict on the template. Its VMs keep theirs only while they have an action."""
+    def set_verdict(self) -> dict[ObjectId, datetime]:
+        """Set the verdict on the template, and return when its current version was built.
+
+        Its VMs keep their verdicts only while they have an action.
+        """
         builder, holds = self.builder, []
         for subject in dict.fromkeys(self._work):
             verdict = builder.verdicts[subject].verdict
@@ -118,8 +122,7 @@ class TemplatePlan:
         worst = min(holds, key=lambda held: held.reason in _GOES_ON, default=None)
         subject_id = Subject(SubjectKind.TEMPLATE, self.name).object_id
         builder.set_object_verdict(subject_id, worst or Converged(note=self._note()))
-        if self._current:
-            builder.built_at[subject_id] = vm_steps.built_at(builder, self._current[0])
+        return {subject_id: vm_steps.built_at(builder, self._current[0])} if self._current else {}
 
     def _hold_in_flight(self) -> bool:
         """Return whether a VM has an action in flight. The steps of the others depend on it."""
@@ -274,8 +277,8 @@ class TemplatePlan:
         return "; ".join(notes)
 
 
-def plan_templates(builder: PlanBuilder) -> list[TemplatePlan]:
-    """Plan all templates. This comes before the guests, which may have to wait for one."""
+def plan_templates(builder: PlanBuilder) -> tuple[list[TemplatePlan], dict[str, Held]]:
+    """Plan all templates. Return their plans, and why new guests wait for some of them."""
     declared = builder.source.desired.templates
     plans = [
         TemplatePlan(
@@ -290,6 +293,4 @@ def plan_templates(builder: PlanBuilder) -> list[TemplatePlan]:
         one.plan()
     if builder.actions:  # New guests must not wait for a VM that may not start.
         address_conflicts.hold_conflicts(builder)
-    for one in plans:
-        one.hold_new_guests()
-    return plans
+    return plans, {one.name: held for one in plans if (held := one.why_guests_wait())}

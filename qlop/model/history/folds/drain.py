@@ -4,7 +4,8 @@ from collections import deque
 from datetime import datetime
 
 from qlop.model.action.action import Verb
-from qlop.model.features.drain import DISABLE, ENABLE, EXPECTS_BYTES, HA_MODE, DrainHistory, Home
+from qlop.model.cluster_object import DISABLE, ENABLE, HA_MODE
+from qlop.model.features.drain import EXPECTS_BYTES, DrainHistory, Home
 from qlop.model.guest.impact import Impact
 from qlop.model.history.records import Finished, Inflight, Intended, ObjectIntended, Outcome
 from qlop.model.ids import ObjectId, VmId

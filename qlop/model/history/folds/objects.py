@@ -3,8 +3,8 @@
 from dataclasses import replace
 
 from qlop.model.action.action import Verb
-from qlop.model.features.firewall import AccessProbed, service_of
-from qlop.model.features.images import VOLUME
+from qlop.model.features.firewall import AccessProbed
+from qlop.model.guest.source_file import VOLUME
 from qlop.model.history.records import (
     OBSERVATION_TIME_MAX,
     Dispatched,
@@ -15,6 +15,7 @@ from qlop.model.history.records import (
 )
 from qlop.model.ids import ObjectId, ServiceName
 from qlop.model.retention import RetentionApproved
+from qlop.model.subject import service_of_access
 
 
 class ObjectFold:
@@ -32,7 +33,7 @@ class ObjectFold:
         """Add an action that is about to be sent."""
         self.in_flight[record.subject] = Inflight(intended=record)
         self.has_images |= VOLUME in record.options
-        if service := service_of(record.subject):
+        if service := service_of_access(record.subject):
             self.security_groups.add(service)
 
     def dispatch(self, record: Dispatched) -> None:
@@ -58,7 +59,7 @@ class ObjectFold:
             if other.ended_at and abs(record.at - other.ended_at) <= OBSERVATION_TIME_MAX
         } | {subject: replace(found, ambiguous=False, ended_at=record.at)}
         is_removed = found.intended.verb is Verb.REMOVE and record.outcome is Outcome.SUCCEEDED
-        if is_removed and (service := service_of(subject)):
+        if is_removed and (service := service_of_access(subject)):
             self.security_groups.discard(service)
         return found
 

@@ -5,12 +5,12 @@ from datetime import timedelta
 
 import pytest
 
-from qlop.guests.lost_answers import settle_object
+from qlop.controller.features import settle_object
 from qlop.journal.compact import forgettable
 from qlop.manifest.load import load
 from qlop.model.action.action import Verb
+from qlop.model.cluster_object import ENABLE, HA_MODE
 from qlop.model.desired.manifest_files import SourceFile, SourceTree
-from qlop.model.features.drain import ENABLE, HA_MODE
 from qlop.model.history.records import Dispatched, Inflight, JournalRecord, ObjectIntended, Outcome
 from qlop.model.ids import ActionId, CycleId, ObjectId
 from tests import builders as b

@@ -7,12 +7,12 @@ import pytest
 from qlop.model.desired.change_policy import ChangeMode, ChangePolicy
 from qlop.model.features.files import (
     DesiredFile,
-    FileLocation,
     ObservedFile,
     observed_file,
     with_mark,
     with_secrets,
 )
+from qlop.model.guest.guest import FileLocation
 from qlop.model.ids import GuestName, ObjectId
 from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Absent, Known, Reading, Unknown

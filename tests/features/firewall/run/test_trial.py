@@ -15,13 +15,12 @@ from qlop.model.features.firewall import (
     FirewallQuestion,
     GroupContent,
     GuestEdit,
-    GuestPlace,
     Place,
     ProbePath,
-    access_of,
 )
-from qlop.model.guest.guest import GuestKind
+from qlop.model.guest.guest import GuestKind, GuestPlace
 from qlop.model.guest.health import Answer, Reply
+from qlop.model.subject import access_of
 from qlop.ports import Method, PveCall
 from tests.executor.executor_harness import Harness
 from tests.executor.fake_cluster import EPOCH, VirtualClock

@@ -27,8 +27,8 @@ def access(
     from qlop.cli.commands.features.firewall import clients
     from qlop.controller.prediction.preview import problem_of
     from qlop.features.firewall.show.firewall import access_document, access_lines
-    from qlop.model.features.firewall import access_of
     from qlop.model.ids import ServiceName
+    from qlop.model.subject import access_of
     from qlop.model.verdict import held_in
     from qlop.pve.http.client import ProxmoxerApi
 

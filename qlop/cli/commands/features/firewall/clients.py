@@ -10,15 +10,8 @@ from qlop.features.firewall.show.firewall import Client, Undeclared
 from qlop.model.desired.contact_address import static_address
 from qlop.model.desired.state import route_to
 from qlop.model.features.balancer import Route
-from qlop.model.features.firewall import (
-    INTERNET,
-    AccessStatus,
-    GuestPlace,
-    contains,
-    group_name,
-    permits,
-)
-from qlop.model.guest.guest import GuestKind
+from qlop.model.features.firewall import INTERNET, AccessStatus, contains, group_name, permits
+from qlop.model.guest.guest import GuestKind, GuestPlace
 from qlop.model.plan.plan import PlanInput
 from qlop.model.status import SubjectStatus
 from qlop.ports import ErrorKind, PortError, PveApi

@@ -1,0 +1,75 @@
+"""Write what a cycle has learned to the journal: lost answers, notes, and the uptime of qlop."""
+
+from collections.abc import Callable
+from datetime import datetime, timedelta
+from typing import TYPE_CHECKING
+
+from qlop.controller.features import settle_object
+from qlop.guests.lost_answers import FollowTask, Settled, settle
+from qlop.model.history.records import History, Outcome
+from qlop.model.history.uptime import HEARTBEAT_INTERVAL, first_beat, next_beat
+from qlop.model.ids import VmId
+from qlop.model.observed.state import Observed
+from qlop.model.plan.plan import Plan
+
+if TYPE_CHECKING:  # Commands that only read start faster without this.
+    from qlop.executor.executor import Executor
+
+
+class Uptime:
+    """Records how long this process has run."""
+
+    def __init__(self) -> None:
+        self.has_begun = False
+        """Whether this process has recorded its start."""
+
+    def record(
+        self,
+        executor: "Executor",
+        history: Callable[[], History],
+        now: datetime,
+        every: timedelta = HEARTBEAT_INTERVAL,
+    ) -> None:
+        """Record how long qlop has run, if the last record of this is older than ``every``."""
+        runs = history().runs
+        beat = next_beat(runs, now, every) if self.has_begun else first_beat(runs, now)
+        if beat is not None:
+            executor.note([beat])
+            # If the disk is full, nothing was written. Then the next record is the first again.
+            self.has_begun = history().runs != runs
+
+
+def record_notes(executor: "Executor", history: Callable[[], History], plan: Plan) -> bool:
+    """Record the notes of the plan. Return whether they may change the next plan."""
+    if plan.seen is not None:
+        executor.note([plan.seen])
+    before = history()
+    executor.note((*plan.journal_notes, *plan.trial_results))
+    return history() is not before
+
+
+def settle_lost(
+    executor: "Executor",
+    observed: Observed,
+    history: History,
+    now: datetime,
+    touch: Callable[[VmId], None],
+) -> None:
+    """Record the results of actions with a lost answer, as far as the cluster shows them."""
+    for left in history.inflight.values():
+        if not left.ambiguous:
+            continue
+        attempt = left.intended.action, left.intended.attempt
+        match settle(left, observed, now):
+            case FollowTask(upid=upid):
+                executor.settle(*attempt, Outcome.SUCCEEDED, "", upid=upid)
+            case Settled(outcome=outcome, message=message):
+                executor.settle(*attempt, outcome, message)
+            case None:
+                for vmid in left.intended.touches:
+                    touch(vmid)
+    for change in history.objects_in_flight.values():
+        settled = settle_object(change, observed, now) if change.ambiguous else None
+        if settled is not None:
+            attempt = change.intended.action, change.intended.attempt
+            executor.settle(*attempt, settled.outcome, settled.message)

@@ -1,0 +1,125 @@
+"""List what the features add to a cycle. The rest of the controller imports none of them."""
+
+from collections.abc import Iterator
+from dataclasses import dataclass, field, replace
+from datetime import datetime, timedelta
+from typing import Self
+
+from qlop.features.backups.run import backup_status
+from qlop.features.backups.show.backups import backup_events
+from qlop.features.drain.plan.node_failures import node_failures
+from qlop.features.drain.run.failure_check import FailureCheck
+from qlop.features.drain.run.maintenance_file import MaintenanceFile
+from qlop.features.drain.show.drain import drain_events
+from qlop.features.dumps.plan import choose
+from qlop.features.firewall.plan.lost_change import settle_rules
+from qlop.features.load_tests.run.runner import LoadTestRunner, failed_tests
+from qlop.features.restore_tests.plan.restore_proof import failed_restore_tests
+from qlop.features.survive.run.failover_watch import FailoverWatch
+from qlop.features.survive.run.outlook_check import OutlookCheck
+from qlop.guests import lost_answers
+from qlop.model.desired.state import Desired
+from qlop.model.event import Event
+from qlop.model.features.backups import BackupStatus
+from qlop.model.finding import Finding
+from qlop.model.history.records import GuestsSeen, Inflight, ObjectIntended
+from qlop.model.observed.state import Observed
+from qlop.model.plan.plan import Plan, PlanInput
+from qlop.model.status import Status
+from qlop.model.subject import service_of_access
+from qlop.pve.reads.limits import WantedReads
+
+BACKUPS_JUDGED_EVERY = timedelta(minutes=1)
+"""How often the age of the backups is compared with the manifests."""
+
+predicted_failures = node_failures
+"""Returns the guests that would have no place if a node failed after a plan."""
+
+with_newer_data = choose.added
+"""Adds what the restore of a site loads into a guest after its backup."""
+
+
+@dataclass(slots=True, kw_only=True)
+class CycleFeatures:
+    """What the features keep from one cycle to the next."""
+
+    failure_check: FailureCheck = field(default_factory=FailureCheck)
+    outlook: OutlookCheck = field(default_factory=OutlookCheck)
+    failovers: FailoverWatch = field(default_factory=FailoverWatch)
+    maintenance: MaintenanceFile | None = None
+    load_tests: LoadTestRunner | None = None
+    """None in commands: only the daemon has this part."""
+    _backups: tuple[Plan, datetime, tuple[BackupStatus, ...]] | None = None
+
+    @classmethod
+    def continued(cls, source: PlanInput, status: Status) -> Self:
+        """Return the state for a preview, which uses the results of a cycle again."""
+        return cls(failure_check=FailureCheck(source, status.node_failures))
+
+    def with_reads(self, wanted: WantedReads, desired: Desired, now: datetime) -> WantedReads:
+        """Return ``wanted`` with the data that only the status needs."""
+        return replace(
+            wanted,
+            questions=wanted.questions.joined(self.outlook.questions(desired)),
+            rereads_objects=wanted.rereads_objects or self.outlook.needs_new_jobs(now),
+        )
+
+    def findings(self, source: PlanInput) -> Iterator[Finding]:
+        """Yield the warnings about failed tests and an interrupted maintenance."""
+        yield from failed_restore_tests(source)
+        yield from failed_tests(source)
+        if self.maintenance is not None:
+            yield from self.maintenance.findings(source)
+
+    def added_to(self, status: Status, source: PlanInput, plan: Plan) -> Status:
+        """Return a status with the parts of the features."""
+        failures = self.failure_check.current(source)
+        return replace(
+            status,
+            access=plan.access,
+            drains=plan.drains,
+            node_failures=failures,
+            survive=self.outlook.current(source, plan, failures),
+            balance=plan.balance,
+            rebalanced=plan.rebalanced,
+            backups=self._backup_status(source, plan),
+        )
+
+    def added_to_blind(self, status: Status) -> Status:
+        """Return the same for a cycle without valid manifests."""
+        return replace(status, survive=self.outlook.unread())
+
+    def records(self, source: PlanInput, plan: Plan, status: Status) -> list[GuestsSeen]:
+        """Return the failovers that have ended, for the journal."""
+        ended = self.failovers.ended(source, plan, status.survive)
+        return [GuestsSeen(at=one.at, failover=one) for one in ended]
+
+    def follow(self, plan: Plan, status: Status) -> None:
+        """Start or end the work of a plan that is no action."""
+        if self.load_tests is not None:
+            self.load_tests.follow(plan.load_tests, status.stalled)
+
+    def _backup_status(self, source: PlanInput, plan: Plan) -> tuple[BackupStatus, ...]:
+        """Return the backups of all guests, judged again every minute or after a change."""
+        if self._backups is not None:
+            judged, at, found = self._backups
+            if judged is plan and timedelta() <= source.now - at < BACKUPS_JUDGED_EVERY:
+                return found
+        found = backup_status.backups(source, plan)
+        self._backups = plan, source.now, found
+        return found
+
+
+def events_between(before: Status | None, after: Status) -> tuple[Event, ...]:
+    """Return the events of the features between two statuses."""
+    return (*backup_events(before, after), *drain_events(before, after))
+
+
+def settle_object(
+    change: Inflight[ObjectIntended], observed: Observed, now: datetime
+) -> lost_answers.Settled | None:
+    """Return the result of an action on an object whose answer was lost, None if it is unknown."""
+    if service := service_of_access(change.intended.subject):
+        lost_at = change.doubtful_since or change.intended.at
+        return settle_rules(change.intended, observed.firewalls.get(service), lost_at)
+    return lost_answers.settle_object(change, observed, now)

@@ -1,0 +1,81 @@
+"""Make the status of a cycle from its plan."""
+
+from collections.abc import Mapping
+
+from qlop.controller.manifests.active import ActiveManifests
+from qlop.controller.status import cycle_warnings, status, working
+from qlop.controller.status.status import with_progress
+from qlop.model.ids import CycleId, SubjectId
+from qlop.model.plan.plan import Plan, PlanInput
+from qlop.model.reading import Known
+from qlop.model.status import NodeStatus, Status, SubjectStatus
+
+
+class StatusBuilder:
+    """Makes each status, and uses the guests and nodes again while the plan is the same."""
+
+    def __init__(self) -> None:
+        self._subjects: tuple[SubjectStatus, ...] = ()
+        """The guests of the last plan, without the progress of their actions."""
+
+    def build(
+        self,
+        source: PlanInput,
+        plan: Plan,
+        cycle: CycleId,
+        active: ActiveManifests,
+        *,
+        last: Status | None,
+        is_same_plan: bool,
+        leading: bool,
+        progress: Mapping[SubjectId, str],
+    ) -> Status:
+        """Return the status without the parts of the daemon and of the features."""
+        observed = source.observed
+        times = (last.observed_at, last.reconciled_at) if last else (None, None)
+        observed_at, reconciled_at = (
+            (observed.taken_at, source.now) if observed.complete else times
+        )
+        if last is not None and is_same_plan:
+            subjects, nodes = self._subjects, last.nodes
+        else:
+            found = status.subjects(source.desired, observed, source.history, plan)
+            subjects = working.with_earlier_outages(found, last.subjects if last else ())
+            self._subjects, nodes = subjects, _nodes(source, last)
+        return Status(
+            at=source.now,
+            cycle=cycle,
+            revision=source.desired.revision,
+            observed_at=observed_at,
+            reconciled_at=reconciled_at,
+            leading=leading,
+            stalled=cycle_warnings.stalled(active, observed, plan, leading=leading),
+            quorate=observed.quorate == Known(True),
+            has_lost_quorum=observed.quorate == Known(False),
+            zone=source.desired.cluster.policy.timezone,
+            nodes=nodes,
+            subjects=with_progress(subjects, progress),
+            objects=with_progress(status.objects(source.history, plan), progress),
+            unmanaged=plan.unmanaged,
+            unknown=plan.unknown,
+            findings=plan.findings,
+            cluster_ahead=source.cluster_ahead,
+            gaps=observed.gaps,
+            skipped=observed.skipped,
+            usage=observed.usage,
+            orders=status.orders(source),
+            awaiting_approval=plan.awaiting_approval,
+            fuses=plan.fuses,
+            windows=status.windows(source.desired, source.now),
+            unhealthy=working.reported_unhealthy(
+                source, subjects, last.unhealthy if last is not None else frozenset()
+            ),
+            commit=active.commit,
+        )
+
+
+def _nodes(source: PlanInput, last: Status | None) -> tuple[NodeStatus, ...]:
+    """Return the nodes. If none could be read, return the last known ones."""
+    if not source.observed.nodes and last is not None:
+        return status.unseen(last.nodes)
+    return status.nodes(source.desired, source.observed)
