@@ -9,18 +9,11 @@ from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from typing import assert_never
 
-from qlop.executor.intent import EXPECTS_SIZE
+from qlop.model.action import expect
 from qlop.model.action.action import Verb
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.source_file import CD_NAME
-from qlop.model.history.records import (
-    EXPECTS_HOLDER,
-    EXPECTS_SLOT,
-    EXPECTS_SNAPSHOT,
-    EXPECTS_SUCCESSOR,
-    EXPECTS_VOLUME,
-    Intended,
-)
+from qlop.model.history.records import Intended
 from qlop.model.ids import NodeName, StorageId, Upid, VmId
 from qlop.model.pauses import grown
 from qlop.ports import Clock, ErrorKind, PortError, PveApi
@@ -212,7 +205,7 @@ async def _missing_guest(api: PveApi, intended: Intended) -> str:
 
 
 async def _missing_size(api: PveApi, intended: Intended) -> str:
-    slot, size = intended.expects[EXPECTS_SLOT], int(intended.expects[EXPECTS_SIZE])
+    slot, size = expect.SLOT.read(intended), expect.SIZE.read(intended)
     config = await live_guest.config_of(api, intended.kind, intended.node, intended.vmid)
     disk = config.disks.get(slot)
     if disk is None or disk.size_bytes is None:
@@ -222,11 +215,11 @@ async def _missing_size(api: PveApi, intended: Intended) -> str:
 
 async def _missing_disk(api: PveApi, intended: Intended) -> str:
     """Return whether a disk is not in the successor yet. PVE writes its old guest first."""
-    slot, successor = intended.expects[EXPECTS_SLOT], intended.expects[EXPECTS_SUCCESSOR]
+    slot, successor = expect.SLOT.read(intended), expect.SUCCESSOR.read(intended)
     old = await live_guest.config_of(api, intended.kind, intended.node, intended.vmid)
     if slot in old.disks:
         return f"{slot} is still in guest {intended.vmid}"
-    new = await live_guest.config_of(api, intended.kind, intended.node, VmId(int(successor)))
+    new = await live_guest.config_of(api, intended.kind, intended.node, successor)
     return "" if slot in new.disks else f"guest {successor} has no {slot}"
 
 
@@ -245,7 +238,7 @@ async def _missing_power(api: PveApi, intended: Intended, now: datetime) -> str:
 
 
 async def _missing_snapshot(api: PveApi, intended: Intended) -> str:
-    name = intended.expects[EXPECTS_SNAPSHOT]
+    name = expect.SNAPSHOT.read(intended)
     answer = await api.call(
         read_calls.guest_snapshots(intended.kind, intended.node, intended.vmid)
     )
@@ -260,7 +253,7 @@ async def _missing_snapshot(api: PveApi, intended: Intended) -> str:
 
 async def _missing_backup(api: PveApi, intended: Intended) -> str:
     """Return whether a new backup is missing or empty, or a deleted one is still there."""
-    volume, holder = intended.expects[EXPECTS_VOLUME], NodeName(intended.expects[EXPECTS_HOLDER])
+    volume, holder = expect.VOLUME.read(intended), expect.HOLDER.read(intended)
     storage = StorageId(volume.partition(":")[0])
     answer = await api.call(read_calls.guest_backups(holder, storage, intended.vmid))
     found = live_guest.value_of(parse_archives(answer, holder, storage, verifies=False))
@@ -272,7 +265,7 @@ async def _missing_backup(api: PveApi, intended: Intended) -> str:
 
 
 async def _missing_rollback(api: PveApi, intended: Intended) -> str:
-    name = intended.expects[EXPECTS_SNAPSHOT]
+    name = expect.SNAPSHOT.read(intended)
     config = await live_guest.config_of(api, intended.kind, intended.node, intended.vmid)
     if lock := live_guest.lock_of(config):
         return f"guest {intended.vmid} is still locked ({lock})"

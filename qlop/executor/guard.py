@@ -8,6 +8,7 @@ check protects all others.
 import asyncio
 from datetime import datetime, timedelta
 
+from qlop.model.action import expect
 from qlop.model.action.action import (
     ConfigureGuest,
     Creation,
@@ -19,7 +20,6 @@ from qlop.model.action.action import (
 )
 from qlop.model.archives import Verification
 from qlop.model.guest.guest import Power
-from qlop.model.history.records import EXPECTS_HEALING, EXPECTS_OWNER
 from qlop.model.ids import NodeName, VmId
 from qlop.model.observed.state import GuestConfig, ObservedBackup
 from qlop.model.plan.plan import OtherGuest, Planned, PlannedAction, PlannedObject, Precondition
@@ -53,7 +53,7 @@ async def reason_not_to_send(api: PveApi, planned: Planned) -> str:
     assert precondition is not None, f"{planned.id} does not say which guest it changes"
     try:
         change = await _guest_change(api, action, precondition)
-        if not change and EXPECTS_HEALING in planned.expects:
+        if not change and expect.HEALING.is_in(planned):
             change = await _overload(api, action)
     except PortError as error:
         if error.kind is not ErrorKind.NOT_FOUND:
@@ -74,7 +74,7 @@ def relies_on_digest(planned: Planned) -> bool:
         isinstance(planned, PlannedAction)
         and isinstance(action, ConfigureGuest)
         and bool(action.digest)
-        and EXPECTS_OWNER in planned.expects
+        and expect.OWNER.is_in(planned)
     )
 
 

@@ -10,6 +10,7 @@ from datetime import datetime
 from typing import assert_never
 
 from qlop.model.action import action as act
+from qlop.model.action import expect
 from qlop.model.action.action import (
     CloneGuest,
     GuestAction,
@@ -18,26 +19,11 @@ from qlop.model.action.action import (
 )
 from qlop.model.action.action_id import approval_key
 from qlop.model.guest.source_file import own_files_in
-from qlop.model.history.folds import software
-from qlop.model.history.records import (
-    EXPECTS_HOLDER,
-    EXPECTS_IMAGES,
-    EXPECTS_PROTECTED,
-    EXPECTS_SLOT,
-    EXPECTS_SNAPSHOT,
-    EXPECTS_SUCCESSOR,
-    EXPECTS_VOLUME,
-    AnyIntended,
-    Intended,
-    ObjectIntended,
-)
+from qlop.model.history.records import AnyIntended, Intended, ObjectIntended
 from qlop.model.ids import CycleId
 from qlop.model.plan import write_group
 from qlop.model.plan.plan import Planned, PlannedObject
 from qlop.render.action import action_text
-
-EXPECTS_SIZE = "size-bytes"
-"""A key of ``Intended.expects``: the size of the disk after the action."""
 
 
 def intended_for(planned: Planned, *, cycle: CycleId, attempt: int, at: datetime) -> AnyIntended:
@@ -96,30 +82,30 @@ def with_writes(intended: AnyIntended, first: Planned, others: Sequence[Planned]
 def _expected_effect(action: GuestAction) -> Mapping[str, str]:
     match action:
         case act.ProvisionGuest() | act.UpdatePackages() | act.CheckSoftware():
-            return {
-                software.EXPECTS_RUN: action.run.value,
-                software.EXPECTS_BASIS: action.basis,
-                software.EXPECTS_TIMEOUT: str(action.timeout_s),
-            }
+            return (
+                expect.RUN_KIND.of(action.run)
+                | expect.BASIS.of(action.basis)
+                | expect.TIMEOUT.of(action.timeout_s)
+            )
         case act.ResizeDisk():
-            return {EXPECTS_SLOT: action.slot, EXPECTS_SIZE: str(action.size_bytes)}
+            return expect.SLOT.of(action.slot) | expect.SIZE.of(action.size_bytes)
         case act.ReassignDisk():
-            return {EXPECTS_SLOT: action.slot, EXPECTS_SUCCESSOR: str(action.successor)}
+            return expect.SLOT.of(action.slot) | expect.SUCCESSOR.of(action.successor)
         case act.BackUpGuest():
-            return {EXPECTS_VOLUME: f"{action.storage}:", EXPECTS_HOLDER: action.node}
+            return expect.VOLUME.of(f"{action.storage}:") | expect.HOLDER.of(action.node)
         case act.DeleteBackup():
-            return {EXPECTS_VOLUME: action.volume, EXPECTS_HOLDER: action.holder}
+            return expect.VOLUME.of(action.volume) | expect.HOLDER.of(action.holder)
         case act.ProtectBackup():
-            return {
-                EXPECTS_VOLUME: action.volume,
-                EXPECTS_HOLDER: action.holder,
-                EXPECTS_PROTECTED: str(int(action.protected)),
-            }
+            return (
+                expect.VOLUME.of(action.volume)
+                | expect.HOLDER.of(action.holder)
+                | expect.PROTECTED.of(str(int(action.protected)))
+            )
         case act.CreateSnapshot() | act.DeleteSnapshot() | act.RollbackSnapshot():
-            return {EXPECTS_SNAPSHOT: action.snapshot}
+            return expect.SNAPSHOT.of(action.snapshot)
         case act.ConfigureGuest():
             files = own_files_in(action.set.values())
-            return {EXPECTS_IMAGES: " ".join(files)} if files else {}
+            return expect.IMAGES.of(files) if files else {}
         case (
             act.CreateGuest() | act.CloneGuest() | act.RestoreGuest()
             | act.MarkForReplacement() | act.RegenerateCloudInit() | act.AssignPool()

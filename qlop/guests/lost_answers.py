@@ -8,6 +8,7 @@ not arrive.
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
+from qlop.model.action import expect
 from qlop.model.action.action import Verb
 from qlop.model.action.traits import TRAITS, Effect
 from qlop.model.cluster_object import ENABLE, HA_MODE
@@ -16,17 +17,7 @@ from qlop.model.guest.guest import Power
 from qlop.model.guest.guest_run import RunState
 from qlop.model.guest.source_file import planned_id
 from qlop.model.history.folds import software
-from qlop.model.history.records import (
-    EXPECTS_DIGEST,
-    EXPECTS_FILE,
-    EXPECTS_HARDWARE_ID,
-    EXPECTS_SLOT,
-    EXPECTS_SUCCESSOR,
-    Inflight,
-    Intended,
-    ObjectIntended,
-    Outcome,
-)
+from qlop.model.history.records import Inflight, Intended, ObjectIntended, Outcome
 from qlop.model.ids import NodeName, Upid, VmId
 from qlop.model.masking import without_queries
 from qlop.model.observed.state import Observed, ObservedGuest, ObservedTask
@@ -195,7 +186,7 @@ def _has_servers(intended: Intended, observed: Observed) -> bool:
     found = observed.load_balancers.get(intended.vmid)
     if intended.verb is not Verb.SET_SERVERS or not isinstance(found, Known):
         return False
-    return found.value.servers_digest == intended.expects.get(EXPECTS_FILE)
+    return found.value.servers_digest == expect.FILE.get(intended)
 
 
 def _settle_run(in_flight: Inflight, observed: Observed, now: datetime) -> Settled | None:
@@ -238,7 +229,7 @@ def _tasks_of(intended: Intended, observed: Observed) -> tuple[ObservedTask, ...
     The task that moves a disk has the slot and both VMIDs, because several disks of one guest may
     move within seconds.
     """
-    slot, successor = intended.expects.get(EXPECTS_SLOT), intended.expects.get(EXPECTS_SUCCESSOR)
+    slot, successor = expect.SLOT.get(intended), expect.SUCCESSOR.get(intended)
     move = "" if successor is None else f":{intended.vmid}-{slot}>{successor}-{slot}:"
     vmid = intended.source if intended.verb is Verb.CLONE else intended.vmid
     return tuple(
@@ -259,10 +250,10 @@ def _is_effect_seen(intended: Intended, guest: ObservedGuest | None) -> bool:
     match effect:
         case Effect.CREATED:
             return not guest.lock and _has_our_mark(intended, guest)
-        case Effect.CONFIGURED if EXPECTS_HARDWARE_ID in intended.expects:
-            return _has_hardware_id(guest, intended.expects[EXPECTS_HARDWARE_ID])
+        case Effect.CONFIGURED if expect.HARDWARE_ID.is_in(intended):
+            return _has_hardware_id(guest, expect.HARDWARE_ID.read(intended))
         case Effect.CONFIGURED:
-            before = intended.expects.get(EXPECTS_DIGEST, "")
+            before = expect.DIGEST.get(intended) or ""
             config = guest.config
             return bool(before) and isinstance(config, Known) and config.value.digest != before
         case Effect.RUNNING:
@@ -288,8 +279,8 @@ def _is_disk_moved(intended: Intended, observed: Observed) -> bool:
     """Return whether an action has moved its disk to the successor."""
     if intended.verb is not Verb.HAND_OVER:
         return False
-    slot = intended.expects.get(EXPECTS_SLOT, "")
-    successor = VmId(int(intended.expects.get(EXPECTS_SUCCESSOR) or 0))
+    slot = expect.SLOT.get(intended) or ""
+    successor = expect.SUCCESSOR.get(intended) or VmId(0)
     old, new = observed.guests.get(intended.vmid), observed.guests.get(successor)
     return (
         old is not None
@@ -326,7 +317,7 @@ def _has_our_mark(intended: Intended, guest: ObservedGuest) -> bool:
 def _is_file_written(intended: Intended, observed: Observed) -> bool:
     """Return whether the guest has the new file. Its digest also depends on its path."""
     return TRAITS[intended.verb].effect is Effect.FILE and any(
-        isinstance(found, Known) and found.value.version == intended.expects.get(EXPECTS_FILE)
+        isinstance(found, Known) and found.value.version == expect.FILE.get(intended)
         for file, found in observed.guest_files.items()
         if file.vmid == intended.vmid
     )

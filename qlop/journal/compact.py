@@ -11,6 +11,7 @@ from datetime import datetime
 
 import structlog
 
+from qlop.model.action import expect
 from qlop.model.action.action import Verb
 from qlop.model.action.traits import TRAITS
 from qlop.model.cluster_object import HA_MODE
@@ -19,12 +20,6 @@ from qlop.model.history.folds.fold import fold
 from qlop.model.history.folds.outcomes import FAILS_BY_TARGET
 from qlop.model.history.folds.software import CHANGING_RUNS, fingerprint_of
 from qlop.model.history.records import (
-    EXPECTS_CLOUD_INIT,
-    EXPECTS_COMPLETION,
-    EXPECTS_HARDWARE_ID,
-    EXPECTS_OWNER,
-    EXPECTS_SNAPSHOT,
-    EXPECTS_VOLUME,
     AnyIntended,
     CommitRecord,
     Dispatched,
@@ -244,18 +239,18 @@ def _written_entries(intended: Intended) -> Iterator[tuple[object, ...]]:
         yield ("has run", intended.vmid)
     if intended.verb is Verb.HAND_OVER:
         yield ("has run", intended.touches[-1])
-    if EXPECTS_HARDWARE_ID in intended.expects:
+    if expect.HARDWARE_ID.is_in(intended):
         yield ("hardware id", replica)
-    if EXPECTS_OWNER in intended.expects:
+    if expect.OWNER.is_in(intended):
         yield ("owner", intended.vmid)
-    if EXPECTS_CLOUD_INIT in intended.expects:
+    if expect.CLOUD_INIT.is_in(intended):
         yield ("cloud-init changed", intended.subject)
-    if is_visible(intended.verb, intended.impact) or EXPECTS_COMPLETION in intended.expects:
+    if is_visible(intended.verb, intended.impact) or expect.COMPLETION.is_in(intended):
         yield ("changed", replica)
     if intended.role is TrialRole.SNAPSHOT or intended.verb is Verb.DELETE_SNAPSHOT:
-        yield ("snapshot", replica, intended.expects.get(EXPECTS_SNAPSHOT, ""))
+        yield ("snapshot", replica, expect.SNAPSHOT.get(intended) or "")
     if intended.verb is Verb.PROTECT_BACKUP:
-        yield ("protected", replica, intended.expects.get(EXPECTS_VOLUME, ""))
+        yield ("protected", replica, expect.VOLUME.get(intended) or "")
 
 
 def _without_counts(history: History) -> History:

@@ -12,9 +12,10 @@ from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from typing import NoReturn
 
+from qlop.model.action import expect
 from qlop.model.action.action import Verb
 from qlop.model.guest.impact import Impact
-from qlop.model.history.records import EXPECTS_PATHS, AnyIntended, ObjectIntended
+from qlop.model.history.records import AnyIntended, ObjectIntended
 from qlop.model.ids import VmId
 from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.observed.usage import UsageSeries
@@ -115,7 +116,7 @@ class Observer:
         if intended.verb is Verb.CONFIGURE and intended.impact is Impact.NONE:
             self._reader.memory.mark_due(intended.vmid)
             return
-        if paths := intended.expects.get(EXPECTS_PATHS, "").split():
+        if paths := expect.PATHS.get(intended) or ():
             self._answers.guest_files.forget_written(intended.vmid, paths)
         if paths or intended.verb is Verb.SET_SERVERS:
             self._answers.balancers.forget(intended.vmid)

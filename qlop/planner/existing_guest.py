@@ -27,6 +27,7 @@ from qlop.guests.replacement import handover, predecessor, replace_guest
 from qlop.guests.restore import missing, swap, undo
 from qlop.guests.rollback import bad_revision, rollback_snapshot, trial
 from qlop.guests.rollback import rollback_snapshot as replication_base
+from qlop.model.action import expect
 from qlop.model.action.action import RegenerateCloudInit, ShutdownGuest
 from qlop.model.action.action_id import action_id
 from qlop.model.desired.change_policy import POWER, UNUSED_GUEST_POLICY, ChangeMode
@@ -261,7 +262,7 @@ def _cloud_init(
     if guest.power is not Power.RUNNING or want.kind is not GuestKind.VM:
         return ()
     is_stale = want.name in builder.source.history.stale_cloud_init
-    changes = any(step.expects.get("cloud-init") for step in steps)
+    changes = any(expect.CLOUD_INIT.is_in(step) for step in steps)
     has_drive = any("cloudinit" in disk.volume for disk in have.disks.values())
     if not has_drive or not (is_stale or changes):
         return ()

@@ -4,16 +4,11 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
+from qlop.model.action import expect
 from qlop.model.desired.commit import Commit
 from qlop.model.history.commits import CommitActive, CommitDone
 from qlop.model.history.downtime import interruptions
-from qlop.model.history.records import (
-    EXPECTS_HEALING,
-    EXPECTS_ORDER,
-    Intended,
-    JournalRecord,
-    Outcome,
-)
+from qlop.model.history.records import Intended, JournalRecord, Outcome
 from qlop.model.ids import ActionId, GuestName, ServiceName
 from qlop.model.local_time import utc_text, with_local_times
 from qlop.model.status import Status, SubjectStatus
@@ -31,7 +26,7 @@ from qlop.text.markdown import table as markdown_table
 DETAILS_LENGTH_MAX = 30_000
 """Git servers refuse comments with more than 64 KiB."""
 
-_NOT_CAUSED = frozenset({EXPECTS_HEALING, EXPECTS_ORDER})
+_NOT_CAUSED = frozenset({expect.HEALING, expect.ORDER})
 """Actions with one of these have another reason than the manifests."""
 
 
@@ -117,7 +112,7 @@ def _caused(
         elif (
             isinstance(record, Intended)
             and record.service in services
-            and not _NOT_CAUSED & record.expects.keys()
+            and not any(key.is_in(record) for key in _NOT_CAUSED)
         ):
             caused.add((record.action, record.attempt))
     return caused, services, None if active.services else active.at

@@ -8,6 +8,7 @@ from typing import assert_never
 
 from qlop.features.load_tests.show.report import record_text
 from qlop.features.survive.show.outlook import failover_text
+from qlop.model.action import expect
 from qlop.model.features.drain import Home
 from qlop.model.features.firewall import AccessProbed
 from qlop.model.features.healing import Recovered, StepDue
@@ -16,7 +17,6 @@ from qlop.model.features.restore_tests import CopyChecked, RestoreTested
 from qlop.model.features.survive import Failover
 from qlop.model.history.commits import CommitActive, CommitDone
 from qlop.model.history.records import (
-    EXPECTS_OWNER,
     OURS,
     AnyIntended,
     CommitRecord,
@@ -226,7 +226,7 @@ def entry_lines(entry: Entry, *, now: datetime) -> list[Line]:
 
 def _summary(intended: AnyIntended) -> str:
     """Return what an action does. For PVE, an adoption or a release only edits the notes."""
-    if isinstance(intended, Intended) and (owner := intended.expects.get(EXPECTS_OWNER)):
+    if isinstance(intended, Intended) and (owner := expect.OWNER.get(intended)):
         guest = f"{intended.subject} ({intended.vmid})"
         return f"mark {guest} as managed by qlop" if owner == OURS else f"release {guest}"
     return intended.summary or intended.action

@@ -6,6 +6,7 @@ from datetime import datetime
 from enum import Enum
 from typing import Final, assert_never
 
+from qlop.model.action import expect
 from qlop.model.action.action import Verb
 from qlop.model.action.action_id import subject_and_verb
 from qlop.model.desired.state import DesiredGuest
@@ -13,7 +14,7 @@ from qlop.model.features.restore_tests import TestResult
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition
 from qlop.model.guest.purpose import Purpose, name_of_copy, service_of_copy
-from qlop.model.history.records import EXPECTS_ORDER, Finished, JournalRecord, Outcome
+from qlop.model.history.records import Finished, Intended, JournalRecord, Outcome
 from qlop.model.ids import GuestName
 from qlop.model.local_time import utc_text
 from qlop.model.orders import BackUp, DeleteCopy, MakeCopy, Recreate, Restart, Restore, UndoRestore
@@ -131,7 +132,8 @@ def _attempt(
             if (
                 isinstance(entry, history.Attempt)
                 and entry.finished is not None
-                and getattr(entry.intended, "expects", {}).get(EXPECTS_ORDER) == order.id
+                and isinstance(entry.intended, Intended)
+                and expect.ORDER.get(entry.intended) == order.id
             ):
                 return entry.intended.at, entry.finished
     return None

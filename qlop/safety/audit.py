@@ -9,6 +9,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from typing import TypeVar
 
+from qlop.model.action import expect
 from qlop.model.action.action import ConfigureGuest, Creation, DestroyGuest, ShutdownGuest
 from qlop.model.action.traits import traits_of
 from qlop.model.archives import Verification
@@ -17,7 +18,6 @@ from qlop.model.finding import Finding
 from qlop.model.guest.guest import Power
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.owner_mark import OWN_TAG, OwnerMark, is_ours, parse_mark, strip_mark
-from qlop.model.history.records import EXPECTS_HARDWARE_ID
 from qlop.model.history.uptime import protection_end
 from qlop.model.ids import GuestName, ObjectId, SubjectId, VmId
 from qlop.model.observed.state import GuestConfig
@@ -287,7 +287,7 @@ def _adopts(source: PlanInput, planned: PlannedAction, config: GuestConfig) -> b
 def _sets_hardware_id_first(plan: Plan, vmid: VmId) -> bool:
     """Return whether the first action on a guest sets its hardware id."""
     first = next(planned for planned in plan.on_guests if planned.action.vmid == vmid)
-    return EXPECTS_HARDWARE_ID in first.expects
+    return expect.HARDWARE_ID.is_in(first)
 
 
 def _check_destruction(source: PlanInput, plan: Plan) -> Iterator[Finding]:

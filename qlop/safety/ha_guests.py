@@ -6,12 +6,12 @@ This uses only the observation: the state of a guest in HA, and the comment of i
 from collections.abc import Iterator
 
 from qlop.model.action import action as act
+from qlop.model.action import expect
 from qlop.model.active_orders import in_force
 from qlop.model.cluster_object import is_ours
 from qlop.model.finding import Finding
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.owner_mark import parse_mark
-from qlop.model.history.records import EXPECTS_COMPLETION
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import Plan, PlanInput, PlannedAction
 from qlop.model.reading import Known
@@ -62,7 +62,7 @@ def has_own_resource(source: PlanInput, guest: ObservedGuest) -> bool:
 def _needs_ownership(planned: PlannedAction) -> bool:
     """Return whether an action changes the power of a guest for longer than a restart."""
     if isinstance(planned.action, act.StartGuest):
-        return EXPECTS_COMPLETION not in planned.expects
+        return not expect.COMPLETION.is_in(planned)
     return isinstance(planned.action, act.ShutdownGuest | act.DestroyGuest | _AGAINST_HA)
 
 

@@ -3,12 +3,12 @@
 from collections.abc import Iterator
 from datetime import timedelta
 
+from qlop.model.action import expect
 from qlop.model.action.action import ResetGuest, RestartGuest, RestartUnit
 from qlop.model.active_orders import in_force
 from qlop.model.features.healing import HealingMode
 from qlop.model.finding import Finding
 from qlop.model.guest.health import Condition
-from qlop.model.history.records import EXPECTS_CHECK, EXPECTS_HEALING
 from qlop.model.plan.plan import Plan, PlanInput, PlannedAction
 from qlop.safety.finding import refused
 from qlop.safety.ha_guests import has_own_resource
@@ -49,7 +49,7 @@ def _objection(source: PlanInput, planned: PlannedAction) -> str:
     action, replica = planned.action, (planned.service, planned.index)
     service = source.desired.services.get(planned.service)
     rules = service.healing if service is not None else ()
-    step, check = planned.expects.get(EXPECTS_HEALING), planned.expects.get(EXPECTS_CHECK)
+    step, check = expect.HEALING.get(planned), expect.CHECK.get(planned)
     if not any(
         rule.mode is HealingMode.ACT
         and rule.check == check

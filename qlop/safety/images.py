@@ -2,11 +2,11 @@
 
 from collections.abc import Collection, Iterator
 
+from qlop.model.action import expect
 from qlop.model.action.action import AddObject
 from qlop.model.finding import Finding
 from qlop.model.guest import source_file
 from qlop.model.guest.source_file import is_own, planned_id
-from qlop.model.history.records import EXPECTS_IMAGES
 from qlop.model.ids import ClusterName, NodeName
 from qlop.model.plan.plan import Plan, PlanInput, PlannedObject
 from qlop.model.reading import Known
@@ -41,7 +41,7 @@ def _check(
         configs = map(known_config, source.observed.guests.values())
         declared = {disk.volume for want in source.desired.guests.values() for disk in want.disks}
         for running in source.history.inflight.values():
-            declared.update(running.intended.expects.get(EXPECTS_IMAGES, "").split())
+            declared.update(expect.IMAGES.get(running.intended) or ())
         if volume in source.desired.images | declared or any(
             one is None or volume in one.volumes for one in configs
         ):

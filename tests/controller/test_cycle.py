@@ -5,19 +5,14 @@ from datetime import timedelta
 
 import pytest
 
+from qlop.model.action import expect
 from qlop.model.action.action import Verb
 from qlop.model.active_orders import Orders
 from qlop.model.desired.state import Snapshots
 from qlop.model.event import EventKind
 from qlop.model.finding import Finding, Severity
 from qlop.model.guest.guest import Power
-from qlop.model.history.records import (
-    EXPECTS_HARDWARE_ID,
-    Dispatched,
-    Finished,
-    JournalRecord,
-    Outcome,
-)
+from qlop.model.history.records import Dispatched, Finished, JournalRecord, Outcome
 from qlop.model.ids import ActionId, OrderId, ServiceName, Upid, VmId
 from qlop.model.observed.state import Observed, ObservedTask
 from qlop.model.orders import Claim
@@ -145,7 +140,7 @@ OLD_HARDWARE_ID = b.observed(
     [
         pytest.param(
             OLD_HARDWARE_ID,
-            just_ended(Verb.CONFIGURE, {EXPECTS_HARDWARE_ID: b.mark().hardware_id}),
+            just_ended(Verb.CONFIGURE, {expect.HARDWARE_ID.name: b.mark().hardware_id}),
             id="hardware-id-set-after-the-configuration-was-read",
         ),
         pytest.param(OFF, just_ended(Verb.START), id="started-after-the-list-was-read"),

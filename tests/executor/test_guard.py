@@ -5,10 +5,11 @@ from dataclasses import replace
 
 import pytest
 
+from qlop.model.action import expect
 from qlop.model.action.action import EditObject, Verb
 from qlop.model.cluster_object import ObservedObject
 from qlop.model.guest.guest import Power
-from qlop.model.history.records import EXPECTS_HEALING, EXPECTS_OWNER, OURS, Outcome
+from qlop.model.history.records import OURS, Outcome
 from qlop.model.ids import NodeName, StorageId, VmId
 from qlop.model.plan.plan import PlannedAction, Precondition
 from qlop.model.reading import Known
@@ -73,14 +74,14 @@ async def test_guest_is_not_healed_while_its_node_is_overloaded(
     only(cluster).pressure = pressure
 
     end = await harness.carry_out(
-        replace(planned(Verb.RESTART), expects={EXPECTS_HEALING: "restart"})
+        replace(planned(Verb.RESTART), expects={expect.HEALING.name: "restart"})
     )
 
     assert end.outcome.value == outcome
 
 
 def adoption() -> PlannedAction:
-    return replace(planned(Verb.CONFIGURE), expects={EXPECTS_OWNER: OURS})
+    return replace(planned(Verb.CONFIGURE), expects={expect.OWNER.name: OURS})
 
 
 async def test_owner_mark_is_written_without_another_check() -> None:
@@ -398,7 +399,9 @@ async def test_replaced_guest_is_not_healed():
     harness = Harness(cluster := cluster_for(Verb.RESTART))
     replaced(cluster)
 
-    await harness.carry_out(replace(planned(Verb.RESTART), expects={EXPECTS_HEALING: "restart"}))
+    await harness.carry_out(
+        replace(planned(Verb.RESTART), expects={expect.HEALING.name: "restart"})
+    )
 
     assert cluster.mutations == []
 

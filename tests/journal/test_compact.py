@@ -7,18 +7,12 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from qlop.journal.compact import forgettable
+from qlop.model.action import expect
 from qlop.model.action.action import Verb
 from qlop.model.desired.commit import Commit
 from qlop.model.history.commits import CommitActive, CommitDone
 from qlop.model.history.folds.fold import fold
-from qlop.model.history.records import (
-    EXPECTS_CLOUD_INIT,
-    EXPECTS_HARDWARE_ID,
-    History,
-    Intended,
-    JournalRecord,
-    Outcome,
-)
+from qlop.model.history.records import History, Intended, JournalRecord, Outcome
 from qlop.model.ids import ServiceName
 from tests.executor.planned import GUEST_VERBS
 from tests.journal.records import (
@@ -140,7 +134,7 @@ def journals(draw: st.DrawFn) -> list[JournalRecord]:
     for minute in range(draw(st.integers(0, 25))):
         index = draw(st.integers(1, 2))
         expects = draw(
-            st.sampled_from([{}, {EXPECTS_HARDWARE_ID: "1"}, {EXPECTS_CLOUD_INIT: "1"}])
+            st.sampled_from([{}, {expect.HARDWARE_ID.name: "1"}, {expect.CLOUD_INIT.name: "1"}])
         )
         bare = intended(
             minute,

@@ -3,16 +3,11 @@
 from dataclasses import replace
 from datetime import timedelta
 
+from qlop.model.action import expect
 from qlop.model.action.action import Verb
 from qlop.model.desired.commit import Commit
 from qlop.model.history.commits import CommitActive, CommitDone
-from qlop.model.history.records import (
-    EXPECTS_HEALING,
-    Finished,
-    Intended,
-    JournalRecord,
-    Outcome,
-)
+from qlop.model.history.records import Finished, Intended, JournalRecord, Outcome
 from qlop.model.ids import GuestName, ServiceName
 from qlop.render.commit_report import CommitReport, report, report_lines, report_markdown
 from qlop.text import line
@@ -69,7 +64,7 @@ def test_later_changes_belong_to_the_later_commit() -> None:
 
 
 def test_healing_and_changes_after_the_end_do_not_count() -> None:
-    healed = replace(intended(1, Verb.RESTART), expects={EXPECTS_HEALING: "restart"})
+    healed = replace(intended(1, Verb.RESTART), expects={expect.HEALING.name: "restart"})
     end = CommitDone(at=at(1.9), commit=FIRST)
 
     found = of(active(0, FIRST, SIMRS), healed, done(healed, 0.5), end, REBOOT, done(REBOOT, 1))

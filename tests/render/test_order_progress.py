@@ -6,20 +6,14 @@ from typing import Any
 
 import pytest
 
+from qlop.model.action import expect
 from qlop.model.action.action import Verb
 from qlop.model.active_orders import fold
 from qlop.model.features.restore_tests import CopyChecked, CopyRun, RestoreTested, TestResult
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import AgentCheck, Condition, Health
 from qlop.model.guest.purpose import Purpose
-from qlop.model.history.records import (
-    EXPECTS_ORDER,
-    Failure,
-    Finished,
-    History,
-    JournalRecord,
-    Outcome,
-)
+from qlop.model.history.records import Failure, Finished, History, JournalRecord, Outcome
 from qlop.model.ids import ActionId, GuestName, OrderId, ServiceName, VmId
 from qlop.model.orders import BackUp, DeleteCopy, Head, MakeCopy, Restart, Restore
 from qlop.model.status import BEFORE_FIRST_CYCLE, SubjectStatus
@@ -123,7 +117,7 @@ def test_order_that_can_not_proceed_says_why() -> None:
     ("outcome", "stage"), [(Outcome.SUCCEEDED, Stage.DONE), (Outcome.FAILED, Stage.FAILED)]
 )
 def test_backup_ends_as_its_action_does(outcome: Outcome, stage: Stage) -> None:
-    intended = replace(INTENDED, service=b.WEB, expects={EXPECTS_ORDER: BACKUP.id})
+    intended = replace(INTENDED, service=b.WEB, expects={expect.ORDER.name: BACKUP.id})
     finished = Finished(
         at=b.NOW, action=intended.action, attempt=intended.attempt, outcome=outcome
     )
@@ -166,7 +160,7 @@ def test_copy_is_done_only_if_its_checks_have_passed(result: TestResult) -> None
 )
 def test_restart_is_done_when_it_has_succeeded_and_the_guest_is_healthy(outcome, condition, stage):
     order = Restart(**HEAD, service=b.WEB, index=1, vmid=b.WEB_VMID)
-    intended = replace(INTENDED, service=b.WEB, expects={EXPECTS_ORDER: order.id})
+    intended = replace(INTENDED, service=b.WEB, expects={expect.ORDER.name: order.id})
     finished = Finished(
         at=b.NOW, action=intended.action, attempt=intended.attempt, outcome=outcome
     )

@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from qlop.model.action import expect
 from qlop.model.action.action import AddObject, DestroyGuest
 from qlop.model.action.action_id import action_id
 from qlop.model.cluster_object import DesiredObject
@@ -18,7 +19,7 @@ from qlop.model.finding import Finding, Origin, Severity
 from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.health import Condition, Health
 from qlop.model.history.folds.fold import fold
-from qlop.model.history.records import EXPECTS_OWNER, OURS, UNMANAGED
+from qlop.model.history.records import OURS, UNMANAGED
 from qlop.model.ids import GuestName, PoolId, VmId
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.orders import Revoke
@@ -246,7 +247,7 @@ def test_long_values_show_where_they_differ() -> None:
     [(OURS, "mark web-1 (10001) as managed by qlop"), (UNMANAGED, "release web-1 (10001)")],
 )
 def test_history_names_a_change_of_the_owner(owner, text) -> None:
-    record = replace(worlds.INTENDED, expects={EXPECTS_OWNER: owner})
+    record = replace(worlds.INTENDED, expects={expect.OWNER.name: owner})
 
     assert text in line.plain(history.history_lines(history.entries([record]), now=worlds.NOW))
 

@@ -6,6 +6,7 @@ from datetime import timedelta
 
 import pytest
 
+from qlop.model.action import expect
 from qlop.model.action.action import (
     CreateGuest,
     DestroyGuest,
@@ -22,7 +23,7 @@ from qlop.model.desired.state import Desired
 from qlop.model.finding import Finding, Severity
 from qlop.model.guest.guest import GuestKind, MigrationMode, OptionValue, Power
 from qlop.model.guest.impact import Impact
-from qlop.model.history.records import EXPECTS_HARDWARE_ID, JournalRecord
+from qlop.model.history.records import JournalRecord
 from qlop.model.ids import ActionId, ClusterName, GuestName, Revision, ServiceName, VmId
 from qlop.model.observed.state import Observed, ObservedBackup, ObservedGuest
 from qlop.model.plan.plan import Plan, PlannedAction, Precondition
@@ -221,7 +222,7 @@ def test_action_needs_a_guest_with_proven_owner(
 
 
 def test_clone_may_be_changed_after_its_hardware_id_is_set() -> None:
-    first = planned(start(), CLONED, expects={EXPECTS_HARDWARE_ID: b.mark().hardware_id})
+    first = planned(start(), CLONED, expects={expect.HARDWARE_ID.name: b.mark().hardware_id})
 
     assert codes(WANT, b.observed(CLONE), first, planned(start(), CLONED, number=2)) == []
 

@@ -1,7 +1,8 @@
 """The audit lets an adoption write nothing but the owner mark and the tag of qlop."""
 
+from qlop.model.action import expect
 from qlop.model.action.action import ConfigureGuest, CreateGuest, StartGuest
-from qlop.model.history.records import EXPECTS_HARDWARE_ID, Inflight
+from qlop.model.history.records import Inflight
 from qlop.model.orders import Adopt
 from tests import builders as b
 from tests.safety.cases import A, B, C, Case, assert_refusals, mark, marked, order, step, vm
@@ -49,7 +50,7 @@ def test_adoption_only_adds_the_mark():
 
 STRANGER = vm(C, name="shop", owner=None)
 START = step(StartGuest, C, service="shop")
-SEAL = step(ConfigureGuest, expects={EXPECTS_HARDWARE_ID: "uuid:new"})
+SEAL = step(ConfigureGuest, expects={expect.HARDWARE_ID.name: "uuid:new"})
 
 
 def test_each_action_is_checked_for_its_own_guest():

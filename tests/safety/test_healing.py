@@ -3,6 +3,7 @@
 from dataclasses import replace
 from datetime import timedelta
 
+from qlop.model.action import expect
 from qlop.model.action.action import ResetGuest, RestartGuest, RestartUnit, StartGuest
 from qlop.model.features.healing import (
     HealingCase,
@@ -13,7 +14,6 @@ from qlop.model.features.healing import (
     StepTaken,
 )
 from qlop.model.guest.health import Condition, Health
-from qlop.model.history.records import EXPECTS_CHECK, EXPECTS_HEALING
 from qlop.model.orders import Restart
 from tests import builders as b
 from tests.safety.one_action import (
@@ -50,7 +50,10 @@ def site(**rule):
 
 def step(action, text, mark=None, **fields):
     return on_guest(
-        action, mark, plan={"expects": {EXPECTS_HEALING: text, EXPECTS_CHECK: "agent"}}, **fields
+        action,
+        mark,
+        plan={"expects": {expect.HEALING.name: text, expect.CHECK.name: "agent"}},
+        **fields,
     )
 
 

@@ -4,12 +4,12 @@ from dataclasses import replace
 
 import pytest
 
+from qlop.model.action import expect
 from qlop.model.action.action import AddObject, RemoveObject, Verb
 from qlop.model.action.action_id import action_id
 from qlop.model.features.images import ObservedImages
 from qlop.model.guest.source_file import Content, DesiredImage, subject_of
 from qlop.model.history.folds.fold import fold
-from qlop.model.history.records import EXPECTS_IMAGES
 from qlop.model.plan.plan import PlannedObject
 from qlop.model.reading import Known, Unknown
 from tests import builders as b
@@ -38,7 +38,7 @@ def with_config(config):
 ADD, REMOVE = on_file(AddObject, OWN), on_file(RemoveObject, OWN)
 IN_USE = Known(replace(GUEST.config.value, unused={"unused0": OWN}))
 DECLARED = replace(listing(OWN), desired=replace(WEB.desired, images=frozenset({OWN})))
-INSERT = replace(intended(0, Verb.CONFIGURE), expects={EXPECTS_IMAGES: OWN})
+INSERT = replace(intended(0, Verb.CONFIGURE), expects={expect.IMAGES.name: OWN})
 INSERTING = replace(listing(OWN), history=fold([INSERT]))
 
 CASES = {

@@ -3,6 +3,7 @@
 from dataclasses import replace
 from datetime import timedelta
 
+from qlop.model.action import expect
 from qlop.model.action.action import (
     CheckSoftware,
     ConfigureGuest,
@@ -23,7 +24,7 @@ from qlop.model.features.software import DesiredProvision, OsUpdates
 from qlop.model.guest.guest import FileLocation, MigrationMode
 from qlop.model.guest.guest_run import RunKind
 from qlop.model.guest.impact import Impact
-from qlop.model.history.records import EXPECTS_HARDWARE_ID, Repetition
+from qlop.model.history.records import Repetition
 from qlop.model.history.trial import RunOnTrial, TrialRole
 from qlop.model.observed.state import ObservedSnapshot
 from qlop.model.orders import (
@@ -130,7 +131,7 @@ def test_change_needs_what_its_manifest_says():
         new_guest_has_run=ASKS.but("consent", history=reserved(ran=True)),
         clone_gets_its_hardware_id=ASKS.but(
             guests=[vm(hardware_id="uuid:new")],
-            last={"expects": {EXPECTS_HARDWARE_ID: "uuid:new"}},
+            last={"expects": {expect.HARDWARE_ID.name: "uuid:new"}},
         ),
         unread_guest=ASKS.but("consent not-ours", guests=[b.guest(config=UNREAD)]),
         undo=UNDO,

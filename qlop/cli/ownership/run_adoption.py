@@ -9,13 +9,8 @@ from functools import partial
 from qlop.cli import terminal
 from qlop.cli.progress import count_bar
 from qlop.controller.cycle import CycleResult
-from qlop.model.history.records import (
-    EXPECTS_OWNER,
-    Finished,
-    Intended,
-    JournalRecord,
-    Outcome,
-)
+from qlop.model.action import expect
+from qlop.model.history.records import Finished, Intended, JournalRecord, Outcome
 from qlop.model.ids import ActionId, VmId
 from qlop.model.plan.plan import Plan
 from qlop.observer.observer import ObserverCache
@@ -161,7 +156,7 @@ def marked(records: Iterable[JournalRecord], order: MarkOrder) -> frozenset[VmId
         if record.at < order.at:
             continue
         match record:
-            case Intended() if record.expects.get(EXPECTS_OWNER) == order.owner:
+            case Intended() if expect.OWNER.get(record) == order.owner:
                 intended[record.action, record.attempt] = record.vmid
             case Finished(outcome=Outcome.SUCCEEDED):
                 vmid = intended.get((record.action, record.attempt))

@@ -14,6 +14,7 @@ from typing import assert_never
 from qlop.features.firewall.plan.predicted_rules import with_new_guest, with_rules
 from qlop.features.templates.plan.predicted_boot import with_boot
 from qlop.model.action import action as act
+from qlop.model.action import expect
 from qlop.model.action.action import GuestAction
 from qlop.model.archives import Archive
 from qlop.model.cluster_object import ObservedObject
@@ -28,7 +29,6 @@ from qlop.model.guest.option import base_of, render, render_properties
 from qlop.model.guest.option_table import DISK_BASES
 from qlop.model.guest.owner_mark import derived_mac, derived_uuid, parse_mark
 from qlop.model.guest.source_file import planned_id
-from qlop.model.history.folds.software import EXPECTS_RUN
 from qlop.model.ids import ClusterName, NodeName, PoolId, ServiceName, StorageId, VmId
 from qlop.model.observed.state import GuestConfig, Observed, ObservedGuest, ObservedSnapshot
 from qlop.model.plan.plan import Planned, PlannedAction, PlannedObject
@@ -82,9 +82,8 @@ def _with_run(observed: Observed, planned: PlannedAction, at: datetime) -> Obser
             hardware_id=planned.hardware_id,
             basis=action.basis,
         )
-    elif (
-        not isinstance(action, act.CloneGuest | act.CreateGuest)
-        or EXPECTS_RUN not in planned.expects
+    elif not isinstance(action, act.CloneGuest | act.CreateGuest) or not expect.RUN_KIND.is_in(
+        planned
     ):
         return observed
     return replace(observed, guest_runs={**observed.guest_runs, action.vmid: Known(runs)})

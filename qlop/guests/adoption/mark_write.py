@@ -5,6 +5,7 @@ from collections.abc import Iterable, Mapping
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import on_guest
 from qlop.guests.config.config_diff import change_of
+from qlop.model.action import expect
 from qlop.model.action.action import ConfigureGuest
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Power
@@ -17,7 +18,7 @@ from qlop.model.guest.owner_mark import (
     strip_damaged_mark,
     strip_mark,
 )
-from qlop.model.history.records import EXPECTS_DIGEST, EXPECTS_OWNER, OURS, UNMANAGED
+from qlop.model.history.records import OURS, UNMANAGED
 from qlop.model.ids import GuestName
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.plan.plan import Change, Precondition, ProposedAction
@@ -117,7 +118,7 @@ def owner_step(
         reason=reason,
         impact=Impact.NONE,
         precondition=Precondition(mark=have.mark, hardware_id=have.hardware_id),
-        expects={EXPECTS_DIGEST: have.digest, EXPECTS_OWNER: owner},
+        expects=expect.DIGEST.of(have.digest) | expect.OWNER.of(owner),
         changes=tuple(changes),
     )
 

@@ -6,6 +6,7 @@ from dataclasses import replace
 
 from qlop.guests.builder.proposal import on_guest, on_vmid, precondition_of
 from qlop.guests.config import clone_check, config_diff, disk_growth, root_only
+from qlop.model.action import expect
 from qlop.model.action.action import AssignPool, ConfigureGuest
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.device import disk_text, is_cloud_init, nic_text, pve_size
@@ -14,12 +15,7 @@ from qlop.model.guest.impact import Impact
 from qlop.model.guest.option import base_of, is_met, merged, render
 from qlop.model.guest.option_table import DISK_BASES
 from qlop.model.guest.owner_mark import parse_mark, signed_description
-from qlop.model.history.records import (
-    EXPECTS_CLOUD_INIT,
-    EXPECTS_DIGEST,
-    EXPECTS_HARDWARE_ID,
-    History,
-)
+from qlop.model.history.records import History
 from qlop.model.ids import NodeName, VmId
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.plan.plan import ProposedAction
@@ -50,11 +46,11 @@ def steps_for(
     )
     if not diff.set and not diff.delete:
         return growth
-    expects = {EXPECTS_DIGEST: have.digest}
+    expects = expect.DIGEST.of(have.digest)
     if diff.sets_hardware_id:
-        expects[EXPECTS_HARDWARE_ID] = diff.hardware_id
+        expects |= expect.HARDWARE_ID.of(diff.hardware_id)
     if want.kind is GuestKind.VM and any(map(is_cloud_init, (*diff.set, *diff.delete))):
-        expects[EXPECTS_CLOUD_INIT] = "changed"
+        expects |= expect.CLOUD_INIT.of("changed")
     fields = [change.field for change in diff.changes]
     write = ProposedAction(
         action=ConfigureGuest(

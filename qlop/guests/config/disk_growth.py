@@ -16,13 +16,14 @@ from datetime import timedelta
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import on_guest, on_vmid, precondition_of
 from qlop.guests.config.config_diff import ConfigDiff
+from qlop.model.action import expect
 from qlop.model.action.action import ConfigureGuest, ResizeDisk
 from qlop.model.action.action_id import action_id
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.device import disk_text
 from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.impact import Impact
-from qlop.model.history.records import EXPECTS_DIGEST, Failure, History
+from qlop.model.history.records import Failure, History
 from qlop.model.ids import NodeName, VmId
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.plan.plan import ProposedAction
@@ -101,7 +102,7 @@ def steps(
                 reason=f"{slot} should be {format_size(size_bytes)}{suffix}",
                 impact=change.impact,
                 precondition=precondition_of(have),
-                expects={EXPECTS_DIGEST: have.digest} if reads else {},
+                expects=expect.DIGEST.of(have.digest) if reads else {},
                 changes=(change,),
                 hints=(FILE_SYSTEM,)
                 if want.kind is GuestKind.VM and change.impact is Impact.HOT

@@ -12,6 +12,7 @@ from qlop.guests.config import can_start
 from qlop.guests.config.config_diff import ConfigDiff, change_of
 from qlop.guests.ownership import ownership
 from qlop.guests.ownership.marks import config_of
+from qlop.model.action import expect
 from qlop.model.action.action import ConfigureGuest
 from qlop.model.desired.state import BackupSource, Desired, DesiredGuest
 from qlop.model.guest.guest import Power
@@ -21,7 +22,6 @@ from qlop.model.guest.option import base_of
 from qlop.model.guest.option_table import DISK_BASES
 from qlop.model.guest.source_file import CD_NAME
 from qlop.model.guest.start_needs import StartNeeds
-from qlop.model.history.records import EXPECTS_DIGEST
 from qlop.model.ids import GuestName, VmId
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.plan.plan import ProposedAction
@@ -118,7 +118,7 @@ def detach(
         reason=f"guest {active.vmid} gets the existing volume in {', '.join(slots)}",
         impact=Impact.NONE,
         precondition=precondition_of(have, Power.STOPPED),
-        expects={EXPECTS_DIGEST: have.digest},
+        expects=expect.DIGEST.of(have.digest),
         changes=tuple(change_of(slot, have.disks[slot].volume, "", Impact.NONE) for slot in slots),
     )
 

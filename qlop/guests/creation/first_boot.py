@@ -17,6 +17,7 @@ from qlop.guests.config import config_diff, drives
 from qlop.guests.creation import cloud_init_cd, source_images
 from qlop.guests.existence.interrupted_creation import never_started
 from qlop.guests.ownership.marks import cd_slot, config_of, is_pending, mark_of
+from qlop.model.action import expect
 from qlop.model.action.action import ConfigureGuest, StartGuest
 from qlop.model.desired.source_name import with_user_data
 from qlop.model.desired.state import DesiredGuest, DesiredNic, user_data_of
@@ -25,7 +26,6 @@ from qlop.model.guest.guest import Power
 from qlop.model.guest.guest_run import RunPlace
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.owner_mark import OwnerMark, derived_mac, signed_description
-from qlop.model.history.records import EXPECTS_DIGEST
 from qlop.model.local_time import utc_text
 from qlop.model.observed.state import ObservedGuest, ObservedTask
 from qlop.model.plan.plan import ProposedAction
@@ -168,7 +168,7 @@ def _write(
         reason=reason,
         impact=Impact.NONE,
         precondition=precondition_of(have, Power.STOPPED),
-        expects={EXPECTS_DIGEST: have.digest},
+        expects=expect.DIGEST.of(have.digest),
         changes=(config_diff.change_of("cloud-init drive", "", medium, Impact.NONE),),
     )
     return Proposal(steps=(step,))

@@ -13,6 +13,7 @@ from qlop.guests.config.config_diff import OWNER_MARK, change_of
 from qlop.guests.existence import known_sources
 from qlop.guests.ownership.marks import config_of, mark_of
 from qlop.guests.ownership.ownership import generations, needs_hardware_id
+from qlop.model.action import expect
 from qlop.model.action.action import ConfigureGuest, MarkForReplacement
 from qlop.model.action.action_id import action_id
 from qlop.model.desired.same_source import respelled
@@ -22,7 +23,6 @@ from qlop.model.guest.guest import Power
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.lineage import Line, Turn, extended
 from qlop.model.guest.owner_mark import OwnerMark, signed_description, strip_mark
-from qlop.model.history.records import EXPECTS_DIGEST
 from qlop.model.ids import GuestName, ReplicaId
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.plan.plan import OtherGuest, ProposedAction
@@ -182,7 +182,7 @@ def marking(
         reason=reason,
         impact=impact,
         precondition=precondition_of(have),
-        expects={EXPECTS_DIGEST: have.digest},
+        expects=expect.DIGEST.of(have.digest),
     )
 
 
@@ -211,7 +211,7 @@ def _write(
         reason=reason,
         impact=Impact.NONE,
         precondition=precondition_of(have),
-        expects={EXPECTS_DIGEST: have.digest},
+        expects=expect.DIGEST.of(have.digest),
         changes=(change_of(OWNER_MARK, _state(mark_of(guest)), _state(mark), Impact.NONE),),
     )
 

@@ -14,6 +14,7 @@ from qlop.guests.ownership.marks import config_of, mark_of
 from qlop.guests.ownership.ownership import previous
 from qlop.guests.preconditions.readiness import readiness_of
 from qlop.guests.replacement import approved_time, blockers, handover
+from qlop.model.action import expect
 from qlop.model.action.action import ResumeGuest, StartGuest
 from qlop.model.desired.change_policy import ReplacementOrder, RollbackMode
 from qlop.model.desired.source_name import (
@@ -27,7 +28,6 @@ from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition
 from qlop.model.guest.impact import Impact
-from qlop.model.history.records import EXPECTS_COMPLETION
 from qlop.model.ids import GuestName, ReplicaId
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import ProposedAction
@@ -71,7 +71,7 @@ def guarded_start(builder: PlanBuilder, want: DesiredGuest, step: ProposedAction
     guarded = replace(
         step,
         precondition=replace(step.precondition, other_guest=other),
-        expects={**step.expects, EXPECTS_COMPLETION: str(last.vmid)},
+        expects={**step.expects, **expect.COMPLETION.of(last.vmid)},
     )
     return Proposal(steps=(guarded,))
 

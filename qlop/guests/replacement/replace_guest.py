@@ -40,6 +40,7 @@ from qlop.guests.replacement import (
 )
 from qlop.guests.replacement.replacement_reason import ReplacementReason
 from qlop.guests.rollback import bad_revision
+from qlop.model.action import expect
 from qlop.model.action.action import ReassignDisk, StartGuest
 from qlop.model.action.action_id import action_id
 from qlop.model.desired.change_policy import (
@@ -53,7 +54,6 @@ from qlop.model.desired.state import BackupSource, DesiredGuest
 from qlop.model.guest.guest import Power
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.lineage import Turn
-from qlop.model.history.records import EXPECTS_COMPLETION
 from qlop.model.ids import NodeName, VmId
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.plan.plan import OtherGuest, Precondition, ProposedAction
@@ -409,7 +409,7 @@ def _start(
             reason="the manifest says power: running",
             impact=Impact.HOT,
             precondition=precondition,
-            expects={EXPECTS_COMPLETION: str(guest.vmid)},
+            expects=expect.COMPLETION.of(guest.vmid),
         ),
     )
 

@@ -7,6 +7,7 @@ from qlop.guests.builder.proposal import Proposal, on_guest, precondition_of
 from qlop.guests.changes import power
 from qlop.guests.config import config_actions
 from qlop.guests.ownership.marks import config_of
+from qlop.model.action import expect
 from qlop.model.action.action import (
     ConfigureGuest,
     GuestAction,
@@ -19,7 +20,6 @@ from qlop.model.desired.state import DesiredGuest, DesiredService
 from qlop.model.guest.device import CLOUD_INIT_VOLUME, is_cloud_init
 from qlop.model.guest.guest import Power
 from qlop.model.guest.impact import Impact
-from qlop.model.history.records import EXPECTS_CLOUD_INIT, EXPECTS_DIGEST
 from qlop.model.history.trial import Trial, TrialRole
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.plan.plan import Change, Precondition, ProposedAction
@@ -92,10 +92,10 @@ def _configure(
     options = config_actions.differing(want.kind, trial.before, have)
     if not options:
         return ()
-    expects = {EXPECTS_DIGEST: have.digest}
+    expects = expect.DIGEST.of(have.digest)
     has_drive = any(CLOUD_INIT_VOLUME in disk.volume for disk in have.disks.values())
     if has_drive and any(is_cloud_init(key) for key in options):
-        expects[EXPECTS_CLOUD_INIT] = "changed"
+        expects |= expect.CLOUD_INIT.of("changed")
     action = ConfigureGuest(
         **on_guest(want.name, guest),
         digest=have.digest,

@@ -15,9 +15,6 @@ from qlop.model.verdict import Hold
 NO_SERVICE = ServiceName("@unmanaged")
 """The service in actions on unmanaged guests. No manifest can have this name."""
 
-EXPECTS_BYTES = "copy-bytes"
-"""A key of ``Intended.expects``: how much data a migration copies."""
-
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Home:

@@ -48,12 +48,6 @@ class DesiredRestoreTest:
 
 # Describe copies of guests, and the results of restore tests, as the journal has them.
 
-EXPECTS_RUN = "run"
-"""A key of ``Intended.expects``: why this copy was made, an id of an order or a scheduled time."""
-EXPECTS_BACKUP, EXPECTS_TAKEN_AT = "backup", "taken-at"
-"""Keys of ``Intended.expects``: the backup of a copy, and when the backup was made."""
-EXPECTS_STEP = "measured-step"
-"""A key of ``Intended.expects``: which step of a measured recovery an action on a copy is."""
 
 RESTORE_TEST_FAILED = "restore-test-failed"
 """The code of the finding about a guest whose last restore test has failed."""

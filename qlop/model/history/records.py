@@ -11,6 +11,7 @@ from typing import Generic
 
 from typing_extensions import TypeVar
 
+from qlop.model.action import expect
 from qlop.model.action.action import Verb
 from qlop.model.features.drain import DrainHistory, Home
 from qlop.model.features.firewall import AccessProbed
@@ -75,33 +76,7 @@ REPETITION_GAP_MAX = timedelta(hours=1)
 OBSERVATION_TIME_MAX = timedelta(minutes=5)
 """Every observation is shorter, because it has a deadline."""
 
-EXPECTS_HARDWARE_ID = "seal"
-EXPECTS_CLOUD_INIT = "cloud-init"
-EXPECTS_DIGEST = "digest"
-EXPECTS_SNAPSHOT = "snapshot"
-EXPECTS_OWNER = "owner"
-"""``OURS`` if the action adopts a guest, ``UNMANAGED`` if it removes the owner mark."""
 OURS, UNMANAGED = "ours", "nobodys"
-EXPECTS_SLOT = "slot"
-EXPECTS_SUCCESSOR = "heir"
-EXPECTS_COMPLETION = "completion"
-EXPECTS_HEALING = "healing"
-"""The step of healing that the action takes."""
-EXPECTS_CHECK = "check"
-"""The failed health check, if the action heals a guest."""
-EXPECTS_FILE = "file"
-"""The key in ``Intended.expects`` for the digest of a file that is written."""
-EXPECTS_PATHS = "paths"
-"""The paths of all files that the action writes, separated by spaces."""
-EXPECTS_ORDER = "order"
-"""The order that the action carries out."""
-EXPECTS_VOLUME = "volume"
-EXPECTS_IMAGES = "images"
-"""The files of qlop that the action puts into drives, separated by spaces."""
-EXPECTS_HOLDER = "holder"
-"""The node on which the storage of a backup is read."""
-EXPECTS_PROTECTED = "protected"
-"""``1`` if the action protects a backup, ``0`` if it ends the protection."""
 
 
 class Outcome(Enum):
@@ -125,7 +100,7 @@ class Intended:
 
     ``vmid``, ``node`` and ``hardware_id`` reserve the identity of a new guest. ``source`` is the
     template of a clone. ``expects`` says how to recognise the effect (see
-    ``guests.lost_answers``). With ``EXPECTS_HARDWARE_ID`` or ``EXPECTS_CLOUD_INIT``, the action
+    ``guests.lost_answers``). With ``expect.HARDWARE_ID`` or ``expect.CLOUD_INIT``, the action
     sets the hardware id, or options of the cloud-init drive. ``queues`` are in use until the
     result is known. ``fingerprint`` is that of the service. ``role`` is the role in a trial.
     ``before`` has the previous values of the written options, as PVE accepts them (empty: not
@@ -166,8 +141,8 @@ class Intended:
     @property
     def touches(self) -> tuple[VmId, ...]:
         """Return the guests that the action changes: two if a disk is moved between them."""
-        successor = self.expects.get(EXPECTS_SUCCESSOR)
-        return (self.vmid,) if successor is None else (self.vmid, VmId(int(successor)))
+        successor = expect.SUCCESSOR.get(self)
+        return (self.vmid,) if successor is None else (self.vmid, successor)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

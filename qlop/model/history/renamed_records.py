@@ -7,11 +7,12 @@ groups: these objects have the old name in PVE until qlop has removed them.
 from collections.abc import Sequence
 from dataclasses import replace
 
+from qlop.model.action import expect
 from qlop.model.features.drain import Home
 from qlop.model.features.firewall import AccessProbed
 from qlop.model.features.healing import Recovered, StepDue
 from qlop.model.features.load_tests import LoadTested
-from qlop.model.features.restore_tests import EXPECTS_RUN, CopyChecked, RestoreTested
+from qlop.model.features.restore_tests import CopyChecked, RestoreTested
 from qlop.model.features.survive import Failover
 from qlop.model.guest.purpose import Purpose, original_service, purpose_of, service_of_copy
 from qlop.model.history.commits import CommitActive
@@ -76,9 +77,9 @@ def _of_copy(record: Intended | CopyChecked, rename: Rename) -> JournalRecord:
     purpose = purpose_of(record.service)
     if purpose is Purpose.LOAD_TEST and isinstance(record, Intended):
         # The run of a load test begins with the tested service, also in the copies of others.
-        tested, _, rest = record.expects.get(EXPECTS_RUN, "").partition("/")
+        tested, _, rest = (expect.COPY_REASON.get(record) or "").partition("/")
         if tested == rename.old:
-            expects = {**record.expects, EXPECTS_RUN: f"{rename.new}/{rest}"}
+            expects = {**record.expects, **expect.COPY_REASON.of(f"{rename.new}/{rest}")}
             record = replace(record, expects=expects)
     if (
         purpose is None

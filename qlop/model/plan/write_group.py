@@ -6,7 +6,7 @@ The plan has an action for each file, so each one is shown, approved and audited
 from collections.abc import Sequence
 from dataclasses import replace
 
-from qlop.model.history.records import EXPECTS_PATHS
+from qlop.model.action import expect
 from qlop.model.plan.plan import Plan, Planned, PlannedAction
 
 
@@ -24,10 +24,10 @@ def as_one(first: Planned, others: Sequence[Planned]) -> Planned:
     if not others:
         return first
     group = [one for one in (first, *others) if isinstance(one, PlannedAction)]
-    paths = " ".join(one.expects[EXPECTS_PATHS] for one in group)
+    paths = [path for one in group for path in expect.PATHS.read(one)]
     return replace(
         group[0],
         reason="; ".join(one.reason for one in group),
         changes=tuple(change for one in group for change in one.changes),
-        expects={**group[-1].expects, EXPECTS_PATHS: paths},
+        expects={**group[-1].expects, **expect.PATHS.of(paths)},
     )

@@ -9,8 +9,9 @@ import pytest
 from qlop.cli.ownership import run_adoption
 from qlop.cli.ownership.run_adoption import TIMEOUT_S, MarkOrder
 from qlop.controller.cycle import CycleResult
+from qlop.model.action import expect
 from qlop.model.action.action import Verb
-from qlop.model.history.records import EXPECTS_OWNER, OURS, UNMANAGED, JournalRecord, Outcome
+from qlop.model.history.records import OURS, UNMANAGED, JournalRecord, Outcome
 from qlop.model.ids import VmId
 from qlop.observer.cluster.change_log import ChangeLog
 from qlop.observer.cluster.guest_cache import GuestCache
@@ -20,7 +21,7 @@ from tests.cli.scripts import Script, result
 
 VMIDS = tuple(VmId(100 + number) for number in range(20))
 CACHE = ObserverCache(guests=GuestCache(), events=ChangeLog())
-INTENDED = b.intended(Verb.CONFIGURE, vmid=100, expects={EXPECTS_OWNER: OURS})
+INTENDED = b.intended(Verb.CONFIGURE, vmid=100, expects={expect.OWNER.name: OURS})
 FINISHED = b.finished(Verb.CONFIGURE)
 
 
@@ -81,7 +82,9 @@ async def test_progress_of_a_daemon_is_read_from_its_journal() -> None:
         pytest.param([INTENDED, replace(FINISHED, outcome=Outcome.FAILED)], set(), id="failed"),
         pytest.param([FINISHED], set(), id="another-action"),
         pytest.param(
-            [replace(INTENDED, expects={EXPECTS_OWNER: UNMANAGED}), FINISHED], set(), id="released"
+            [replace(INTENDED, expects={expect.OWNER.name: UNMANAGED}), FINISHED],
+            set(),
+            id="released",
         ),
         pytest.param(
             [

@@ -19,8 +19,9 @@ from typing_extensions import override
 from pvesim.cluster_spec import GuestSpec
 from qlop.controller.cycle import CycleResult
 from qlop.features.backups.show.backups import HARMLESS
+from qlop.model.action import expect
 from qlop.model.features.restore_tests import RestoreTested, TestResult
-from qlop.model.history.records import EXPECTS_HEALING, Intended
+from qlop.model.history.records import Intended
 from tests.faults.accidents import hospital
 from tests.faults.accidents.harm import HarmDetector
 from tests.faults.accidents.month_record import LateBackup, MonthRecord
@@ -211,8 +212,8 @@ class _Watch(HarmDetector):
         for record in self._records[self._read :]:
             if isinstance(record, RestoreTested):
                 self._judge(record)
-            elif isinstance(record, Intended) and EXPECTS_HEALING in record.expects:
-                self.heals[record.expects[EXPECTS_HEALING].partition(" ")[0]] += 1
+            elif isinstance(record, Intended) and expect.HEALING.name in record.expects:
+                self.heals[record.expects[expect.HEALING.name].partition(" ")[0]] += 1
         self._read = len(self._records)
 
     def _judge(self, test: RestoreTested) -> None:

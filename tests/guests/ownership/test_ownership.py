@@ -6,17 +6,11 @@ import pytest
 
 from qlop.guests.ownership import ownership
 from qlop.guests.ownership.ownership import Ownership
+from qlop.model.action import expect
 from qlop.model.action.action import Verb
 from qlop.model.guest.owner_mark import OPEN_HARDWARE_ID
 from qlop.model.history.folds.fold import fold
-from qlop.model.history.records import (
-    EXPECTS_HARDWARE_ID,
-    Dispatched,
-    Finished,
-    Intended,
-    JournalRecord,
-    Outcome,
-)
+from qlop.model.history.records import Dispatched, Finished, Intended, JournalRecord, Outcome
 from qlop.model.ids import ClusterName, ServiceName, Upid, VmId
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.reading import Unknown
@@ -41,7 +35,7 @@ def journal_of_clone(
     clone = b.intended(
         Verb.CLONE, hardware_id=b.mark().hardware_id if hardware_id is None else hardware_id
     )
-    write = b.intended(Verb.CONFIGURE, expects={EXPECTS_HARDWARE_ID: b.mark().hardware_id})
+    write = b.intended(Verb.CONFIGURE, expects={expect.HARDWARE_ID.name: b.mark().hardware_id})
     return [*succeeded(clone), *(succeeded(write) if has_hardware_id else ())]
 
 

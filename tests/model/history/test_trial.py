@@ -5,10 +5,11 @@ from datetime import timedelta
 
 import pytest
 
+from qlop.model.action import expect
 from qlop.model.action.action import Verb
 from qlop.model.guest.impact import Impact
 from qlop.model.history.folds.fold import fold
-from qlop.model.history.records import EXPECTS_COMPLETION, EXPECTS_OWNER, Intended, JournalRecord
+from qlop.model.history.records import Intended, JournalRecord
 from qlop.model.history.trial import BAD_KEPT, Changed, Trial, TrialResult, TrialRole
 from qlop.model.ids import ServiceName, VmId
 from tests import builders as b
@@ -122,7 +123,7 @@ def successful(verb: Verb, number: int, **more: object) -> list[JournalRecord]:
     return [replace(intended, vmid=VmId(number)), *rest]
 
 
-ADOPTS = {EXPECTS_OWNER: "ours"}
+ADOPTS = {expect.OWNER.name: "ours"}
 
 
 @pytest.mark.parametrize(
@@ -144,10 +145,10 @@ def test_trials_belong_to_one_guest_of_the_replica(
     assert history.bad[WEB] == (judged(TrialResult.BAD),), "the revision stays bad"
 
 
-@pytest.mark.parametrize("expects", [{EXPECTS_COMPLETION: "heir"}, ADOPTS])
+@pytest.mark.parametrize("expects", [{expect.COMPLETION.name: "heir"}, ADOPTS])
 def test_successor_does_not_inherit_trials(expects: dict[str, str]) -> None:
     start, *rest = successful(
-        Verb.START if EXPECTS_COMPLETION in expects else Verb.CONFIGURE, 10009
+        Verb.START if expect.COMPLETION.name in expects else Verb.CONFIGURE, 10009
     )
     assert isinstance(start, Intended)
 

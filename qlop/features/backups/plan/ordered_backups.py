@@ -11,12 +11,12 @@ from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal, on_guest, precondition_of
 from qlop.guests.ownership.marks import config_of, mark_of
 from qlop.guests.preconditions import availability
+from qlop.model.action import expect
 from qlop.model.action.action import BackUpGuest, OlderBackups, ResumeGuest, StartGuest
 from qlop.model.action.action_id import action_id
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.features.backups import BackupMode
 from qlop.model.guest.impact import Impact
-from qlop.model.history.records import EXPECTS_ORDER
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.verdict import Held, Hold
@@ -56,7 +56,7 @@ def first(
         reason=f"ordered by {order.by}" + (f": {order.reason}" if order.reason else ""),
         impact=Impact.HOT,
         precondition=precondition_of(config_of(guest)),
-        expects={EXPECTS_ORDER: order.id},
+        expects=expect.ORDER.of(order.id),
     )
     return replace(changes, steps=(step,))
 

@@ -9,13 +9,14 @@ from dataclasses import replace
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal, on_guest, precondition_of
 from qlop.guests.data.disk_data import DiskData
+from qlop.model.action import expect
 from qlop.model.action.action import ProtectBackup
 from qlop.model.action.action_id import action_id
 from qlop.model.archives import Archive
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.features.restore_tests import TestResult
 from qlop.model.guest.impact import Impact
-from qlop.model.history.records import EXPECTS_PROTECTED, History
+from qlop.model.history.records import History
 from qlop.model.ids import ReplicaId, StorageId
 from qlop.model.observed.last_known import ALL_DISKS, OTHER_DISKS
 from qlop.model.observed.state import GuestConfig, ObservedGuest
@@ -44,7 +45,7 @@ def plan_last_backups(
         step = replace(
             _step(want, guest, have, backup, protected=True),
             reason=f"newer backups lack the data of {_DISKS.get(slot, slot)}",
-            expects={EXPECTS_PROTECTED: "lasting"},
+            expects=expect.PROTECTED.of("lasting"),
         )
         if held := builder.backoff_hold(action_id(step.action)):
             doubts.append(f"{backup.volume} could not be protected. {held.message.rstrip('.')}")

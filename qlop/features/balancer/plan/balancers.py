@@ -16,11 +16,11 @@ from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import in_sequence, on_guest, precondition_of
 from qlop.guests.ownership.marks import config_of
 from qlop.guests.preconditions import availability, suspend
+from qlop.model.action import expect
 from qlop.model.action.action import SetServers, Verb, verb_of
 from qlop.model.features.balancer import BalancerQuestion, Server, digest_of
 from qlop.model.guest.guest import Power
 from qlop.model.guest.impact import Impact
-from qlop.model.history.records import EXPECTS_FILE
 from qlop.model.plan.plan import PlannedAction, ProposedAction
 from qlop.model.plan.questions import Questions
 from qlop.model.reading import Known
@@ -103,7 +103,7 @@ def _action(
         reason=reasons or "the saved list of servers differs from the running one",
         impact=Impact.NONE,
         precondition=precondition_of(config_of(guest), Power.RUNNING),
-        expects={EXPECTS_FILE: digest_of(wanted)},
+        expects=expect.FILE.of(digest_of(wanted)),
     )
     return in_sequence([step], *balancer.want.replica)[0]
 

@@ -16,10 +16,10 @@ from qlop.guests.gates import failing_start
 from qlop.guests.ownership.marks import config_of
 from qlop.guests.placement import search
 from qlop.guests.preconditions import suspend
+from qlop.model.action import expect
 from qlop.model.action.action import MigrateGuest, Verb
 from qlop.model.action.action_id import action_id
 from qlop.model.desired.change_policy import PLACEMENT, POWER, ChangeMode
-from qlop.model.features.drain import EXPECTS_BYTES
 from qlop.model.guest.guest import GuestKind, MigrationMode, Power
 from qlop.model.guest.impact import Impact
 from qlop.model.ids import NodeName
@@ -165,7 +165,7 @@ def migration_to(
     return replace(
         step,
         action=replace(step.action, with_conntrack=conntrack),
-        expects={EXPECTS_BYTES: str(move.copy_bytes(observed, target))},
+        expects=expect.BYTES.of(move.copy_bytes(observed, target)),
     )
 
 

@@ -15,6 +15,7 @@ from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal, on_vmid, precondition_of
 from qlop.guests.config import allowed_changes
 from qlop.guests.ownership.marks import config_of, is_pending
+from qlop.model.action import expect
 from qlop.model.action.action import WriteFile
 from qlop.model.desired.change_policy import ChangeMode
 from qlop.model.desired.state import DesiredGuest
@@ -24,7 +25,6 @@ from qlop.model.features.files import DesiredFile, file_subject, is_ours, versio
 from qlop.model.guest import agent_limits
 from qlop.model.guest.guest import FileLocation, Power
 from qlop.model.guest.impact import Impact
-from qlop.model.history.records import EXPECTS_FILE, EXPECTS_PATHS
 from qlop.model.ids import GuestName, ObjectId
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import Change, PlannedAction, ProposedAction
@@ -210,7 +210,7 @@ def _allowed(
             reason=f"{write.file.path} {state}",
             impact=Impact.HOT,
             precondition=precondition_of(config_of(guest), Power.RUNNING),
-            expects={EXPECTS_FILE: digest, EXPECTS_PATHS: write.file.path},
+            expects=expect.FILE.of(digest) | expect.PATHS.of([write.file.path]),
             changes=(
                 Change(field="sha256", old=write.digest[:12], new=digest[:12], impact=Impact.HOT),
             ),

@@ -20,6 +20,7 @@ from qlop.guests.gates import failing_start
 from qlop.guests.ownership.marks import config_of
 from qlop.guests.preconditions import availability, suspend
 from qlop.model import windows
+from qlop.model.action import expect
 from qlop.model.action.traits import RESTARTING_TASKS
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.features.healing import (
@@ -33,7 +34,6 @@ from qlop.model.features.healing import (
 )
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.health import Condition, Health
-from qlop.model.history.records import EXPECTS_HEALING
 from qlop.model.ids import GuestName, VmId
 from qlop.model.local_time import utc_clock_text
 from qlop.model.observed.state import ObservedGuest
@@ -161,7 +161,7 @@ def _is_refused(builder: PlanBuilder, want: DesiredGuest) -> bool:
 def _being_healed(builder: PlanBuilder, found: Sequence[UnhealthyGuest]) -> GuestName | None:
     """Return a guest with a running step, or one that may still recover from its last step."""
     for subject, action in sorted(builder.source.history.inflight.items()):
-        if EXPECTS_HEALING in action.intended.expects:
+        if expect.HEALING.is_in(action.intended):
             return subject
     for unhealthy in found:
         end = next_step.recovery_end(unhealthy.rules[0], unhealthy.steps)

@@ -12,6 +12,7 @@ from typing import assert_never
 
 from qlop.guests.builder.proposal import on_guest, precondition_of
 from qlop.guests.ownership.marks import config_of
+from qlop.model.action import expect
 from qlop.model.action.action import ResetGuest, RestartGuest, RestartUnit
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.features.healing import (
@@ -25,7 +26,6 @@ from qlop.model.features.healing import (
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Health
 from qlop.model.guest.impact import Impact
-from qlop.model.history.records import EXPECTS_CHECK, EXPECTS_HEALING
 from qlop.model.ids import OrderId
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import ProposedAction
@@ -106,7 +106,7 @@ def healing_action(
         guest,
         chosen.step,
         reason=f"its health check failed: {health.message}",
-        expects={EXPECTS_HEALING: chosen.step.text(), EXPECTS_CHECK: chosen.rule.check},
+        expects=expect.HEALING.of(chosen.step.text()) | expect.CHECK.of(chosen.rule.check),
     )
 
 

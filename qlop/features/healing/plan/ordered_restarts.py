@@ -4,9 +4,9 @@ from qlop.features.healing.plan.next_step import restart_action
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal
 from qlop.guests.preconditions import availability
+from qlop.model.action import expect
 from qlop.model.features.healing import HealingStep, StepKind
 from qlop.model.guest.guest import GuestKind, Power
-from qlop.model.history.records import EXPECTS_ORDER
 from qlop.model.orders import Restart
 from qlop.model.verdict import Held, Hold, held_in
 
@@ -34,7 +34,7 @@ def plan_restarts(builder: PlanBuilder) -> None:
             guest,
             HealingStep(kind=StepKind.RESET if order.reset else StepKind.RESTART),
             reason=f"ordered by {order.by}" + (f": {order.reason}" if order.reason else ""),
-            expects={EXPECTS_ORDER: order.id},
+            expects=expect.ORDER.of(order.id),
             order=order.id,
         )
         held = held_in(builder.verdicts[want.name].verdict)

@@ -5,15 +5,9 @@ from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from enum import Enum
 
+from qlop.model.action import expect
 from qlop.model.features.healing import Recovered, StepDue
-from qlop.model.history.records import (
-    EXPECTS_CHECK,
-    EXPECTS_HEALING,
-    Finished,
-    Intended,
-    JournalRecord,
-    Outcome,
-)
+from qlop.model.history.records import Finished, Intended, JournalRecord, Outcome
 from qlop.model.ids import GuestName, ReplicaId, ServiceName
 from qlop.model.local_time import utc_seconds_text
 from qlop.model.units import counted
@@ -83,7 +77,7 @@ def judged_cases(records: Iterable[JournalRecord]) -> tuple[JudgedCase, ...]:
             case StepDue() if record.replica not in current:
                 current[record.replica] = len(cases)
                 cases.append(_case(record, record.check, record.step, was_taken=False))
-            case Intended(expects=expects) if EXPECTS_HEALING in expects:
+            case Intended() if expect.HEALING.is_in(record):
                 sent[record.action, record.attempt] = record
             case Finished():
                 intended = sent.pop((record.action, record.attempt), None)
@@ -91,9 +85,7 @@ def judged_cases(records: Iterable[JournalRecord]) -> tuple[JudgedCase, ...]:
                     continue
                 if intended.replica not in current:
                     current[intended.replica] = len(cases)
-                    check, step = (
-                        intended.expects[key] for key in (EXPECTS_CHECK, EXPECTS_HEALING)
-                    )
+                    check, step = (expect.CHECK.read(intended), expect.HEALING.read(intended))
                     cases.append(_case(intended, check, step, was_taken=True))
             case Recovered() if record.replica in current:
                 index = current.pop(record.replica)

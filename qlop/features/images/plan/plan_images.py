@@ -5,6 +5,7 @@ from collections.abc import Iterator
 
 from qlop.guests.builder.plan_builder import NeededFiles, PlanBuilder
 from qlop.guests.creation import source_images
+from qlop.model.action import expect
 from qlop.model.action.action import AddObject, ConfigureGuest, RemoveObject
 from qlop.model.action.action_id import action_id
 from qlop.model.action.traits import TRAITS
@@ -20,7 +21,6 @@ from qlop.model.guest.source_file import (
     own_files_in,
     subject_of,
 )
-from qlop.model.history.records import EXPECTS_IMAGES
 from qlop.model.ids import NodeName
 from qlop.model.local_time import utc_clock_text
 from qlop.model.observed.state import GuestConfig, ObservedGuest
@@ -161,7 +161,7 @@ def _stored_id(builder: PlanBuilder, volume: str, node: NodeName) -> str:
 def _named_by_actions(builder: PlanBuilder) -> Iterator[str]:
     """Yield the files that running or planned actions put into a drive."""
     for running in builder.source.history.inflight.values():
-        yield from running.intended.expects.get(EXPECTS_IMAGES, "").split()
+        yield from expect.IMAGES.get(running.intended) or ()
     for planned in (one for actions in builder.actions.values() for one in actions):
         if isinstance(planned.action, ConfigureGuest):
             yield from own_files_in(planned.action.set.values())

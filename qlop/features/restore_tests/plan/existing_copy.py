@@ -13,6 +13,7 @@ from qlop.guests.ownership.marks import config_of, mark_of
 from qlop.guests.preconditions import availability
 from qlop.guests.removal import rename_check
 from qlop.model import guest_addresses
+from qlop.model.action import expect
 from qlop.model.action.action import ConfigureGuest, DeleteCopy, StartGuest, StopCopy
 from qlop.model.desired.state import TriedCommit
 from qlop.model.features.restore_tests import CopyChecked, CopyRun, TestNetwork, TestResult
@@ -20,7 +21,6 @@ from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.purpose import Purpose, original_service, purpose_of
-from qlop.model.history.records import EXPECTS_DIGEST
 from qlop.model.ids import GuestName, ReplicaId
 from qlop.model.local_time import utc_text
 from qlop.model.observed.state import BackupContent, ObservedGuest
@@ -238,7 +238,7 @@ def _closing(copy: ExistingCopy, change: closed.Closing) -> ProposedAction:
         reason="a copy must not reach other guests or devices of the node",
         impact=Impact.NONE,
         precondition=precondition_of(have, Power.STOPPED),
-        expects={EXPECTS_DIGEST: have.digest},
+        expects=expect.DIGEST.of(have.digest),
         changes=tuple(
             change_of(field, "", change.set.get(field, ""), Impact.NONE) for field in fields
         ),

@@ -12,14 +12,14 @@ from qlop.features.restore_tests.plan.wanted import WantedCopy
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal, on_guest, precondition_of
 from qlop.guests.ownership.marks import config_of
+from qlop.model.action import expect
 from qlop.model.action.action import ConfigureGuest, RebootGuest
-from qlop.model.features.restore_tests import EXPECTS_STEP, CopyRun, MeasuredStep, TestResult
+from qlop.model.features.restore_tests import CopyRun, MeasuredStep, TestResult
 from qlop.model.guest.device import nic_text
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition, Health, NetworkCheck, RunningCheck, check_text
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.purpose import Recovery
-from qlop.model.history.records import EXPECTS_DIGEST
 from qlop.model.ids import GuestName
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import ProposedAction
@@ -119,7 +119,7 @@ def _reboot(copy: _Copy, grace: timedelta) -> ProposedAction | _Result | None:
         reason="the restore test measures a reboot",
         impact=Impact.HOT,
         precondition=precondition_of(config_of(guest), Power.RUNNING),
-        expects={EXPECTS_STEP: _REBOOT},
+        expects=expect.STEP.of(_REBOOT),
     )
 
 
@@ -169,5 +169,5 @@ def _write_links(copy: _Copy, step: str) -> ProposedAction:
         # After an action with an impact, the checks run at once, but with a new start period.
         impact=Impact.HOT if is_undo else Impact.NONE,
         precondition=precondition_of(have),
-        expects={EXPECTS_DIGEST: have.digest, EXPECTS_STEP: step},
+        expects=expect.DIGEST.of(have.digest) | expect.STEP.of(step),
     )

@@ -8,13 +8,9 @@ from qlop.guests.builder.capacity import queue_of, storage_on
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.creation import choose_vmid, restored_disks, restored_options, root_restore
 from qlop.guests.existence import interrupted_creation
+from qlop.model.action import expect
 from qlop.model.action.action import RestoreGuest
-from qlop.model.features.restore_tests import (
-    EXPECTS_BACKUP,
-    EXPECTS_RUN,
-    EXPECTS_TAKEN_AT,
-    TestNetwork,
-)
+from qlop.model.features.restore_tests import TestNetwork
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.option import render_properties
@@ -277,11 +273,9 @@ def _action(
         impact=Impact.NONE,
         queues=(queue_of(storage),) if storage is not None else (),
         hardware_id=mark.hardware_id,
-        expects={
-            EXPECTS_RUN: wanted.run,
-            EXPECTS_BACKUP: wanted.backup,
-            EXPECTS_TAKEN_AT: wanted.taken_at.isoformat(),
-        },
+        expects=expect.COPY_REASON.of(wanted.run)
+        | expect.BACKUP.of(wanted.backup)
+        | expect.TAKEN_AT.of(wanted.taken_at),
     )
 
 

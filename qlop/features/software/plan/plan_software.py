@@ -12,13 +12,13 @@ from qlop.features.software.plan.run_steps import RunGuest, run_guest
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal
 from qlop.guests.ownership.marks import config_of, is_pending
+from qlop.model.action import expect
 from qlop.model.action.action import CloneGuest, CreateGuest, Verb
 from qlop.model.desired.state import DesiredService
 from qlop.model.features.software import DesiredProvision
 from qlop.model.guest import agent_limits
 from qlop.model.guest.guest import Power
 from qlop.model.guest.guest_run import RunKind
-from qlop.model.history.folds.software import EXPECTS_RUN
 from qlop.model.ids import GuestName, ObjectId
 from qlop.model.plan.questions import Questions
 from qlop.model.subject import Subject, SubjectKind
@@ -170,7 +170,7 @@ def _mark_creations(builder: PlanBuilder, service: DesiredService) -> None:
     """Let the journal record that new guests have no users before their first run."""
     for name in builder.actions.keys() & service.guests:
         builder.actions[name] = tuple(
-            replace(planned, expects={**planned.expects, EXPECTS_RUN: RunKind.PROVISION.value})
+            replace(planned, expects={**planned.expects, **expect.RUN_KIND.of(RunKind.PROVISION)})
             if isinstance(planned.action, CloneGuest | CreateGuest)
             else planned
             for planned in builder.actions[name]

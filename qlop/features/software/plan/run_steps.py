@@ -8,6 +8,7 @@ from qlop.guests.builder.proposal import Proposal, on_guest, precondition_of
 from qlop.guests.ownership.marks import config_of
 from qlop.guests.preconditions.readiness import is_unprovisioned
 from qlop.guests.rollback import rollback_snapshot
+from qlop.model.action import expect
 from qlop.model.action.action import CheckSoftware, ProvisionGuest, RunAction, UpdatePackages
 from qlop.model.action.action_id import approval_key
 from qlop.model.desired.contact_address import static_address
@@ -16,8 +17,6 @@ from qlop.model.features.software import UPDATE_TIMEOUT
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.guest_run import GuestRuns, RunKind, RunPlace, RunState
 from qlop.model.guest.impact import Impact
-from qlop.model.history.folds import software
-from qlop.model.history.records import EXPECTS_SNAPSHOT
 from qlop.model.history.trial import TrialRole
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import ProposedAction
@@ -101,10 +100,7 @@ def run_step(
         impact=Impact.NONE if is_check or one.is_new else Impact.DOWNTIME,
         precondition=precondition_of(have, Power.RUNNING),
         hardware_id=have.hardware_id,
-        expects={
-            software.EXPECTS_ADDRESS: place.address,
-            software.EXPECTS_MACS: " ".join(place.macs),
-        },
+        expects=expect.ADDRESS.of(place.address) | expect.MACS.of(place.macs),
     )
 
 
@@ -115,5 +111,5 @@ def with_snapshot(builder: PlanBuilder, one: RunGuest, step: ProposedAction) -> 
     snapshot = rollback_snapshot.prepare(builder, one.want, one.guest, have, None, name=name)
     if isinstance(snapshot, Held):
         return Proposal(held=snapshot)
-    expects = {**step.expects, EXPECTS_SNAPSHOT: name}
+    expects = {**step.expects, **expect.SNAPSHOT.of(name)}
     return Proposal(steps=(*snapshot, replace(step, role=TrialRole.APPLY, expects=expects)))

@@ -13,6 +13,7 @@ from qlop.guests.ownership.marks import config_of
 from qlop.guests.preconditions.readiness import condition_of
 from qlop.guests.rollback import trial as trials
 from qlop.guests.rollback import undo
+from qlop.model.action import expect
 from qlop.model.action.action import RebootGuest
 from qlop.model.desired.change_policy import RollbackMode
 from qlop.model.desired.state import DesiredGuest
@@ -20,7 +21,6 @@ from qlop.model.guest.guest import Power
 from qlop.model.guest.guest_run import GuestRun, RunKind, RunState
 from qlop.model.guest.health import Condition
 from qlop.model.guest.impact import Impact
-from qlop.model.history.folds.software import EXPECTS_RUN
 from qlop.model.history.trial import RunOnTrial, Trial, TrialResult, TrialRole
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import ProposedAction
@@ -157,6 +157,6 @@ def _reboot(one: RunGuest, run: RunOnTrial) -> ProposedAction:
         reason="the updated packages require it",
         impact=Impact.REBOOT,
         precondition=precondition_of(config_of(one.guest), Power.RUNNING),
-        expects={EXPECTS_RUN: run.kind.value},
+        expects=expect.RUN_KIND.of(run.kind),
         role=TrialRole.APPLY,
     )

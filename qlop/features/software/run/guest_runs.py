@@ -13,9 +13,10 @@ import structlog
 from qlop.features.software.run.run_archive import archive
 from qlop.features.software.run.run_records import RunReader, as_root, printable
 from qlop.journal import run_output
+from qlop.model.action import expect
 from qlop.model.action.action import RunAction
 from qlop.model.guest.guest_run import GuestRun, RunKind, RunState
-from qlop.model.history.folds.software import EXPECTS_TIMEOUT, kind_of, place_of, run_id
+from qlop.model.history.folds.software import kind_of, place_of, run_id
 from qlop.model.history.records import Intended
 from qlop.model.pauses import grown
 from qlop.model.units import counted
@@ -85,7 +86,7 @@ class GuestRunner:
             raise PortError(ErrorKind.TRANSIENT, "the guest has no record of this run")
         await on_start()
         if not _has_ended(run):
-            limit_s = int(intended.expects[EXPECTS_TIMEOUT]) + SILENCE_S
+            limit_s = expect.TIMEOUT.read(intended) + SILENCE_S
             run = await self._wait(intended, limit_s, _has_ended)
         if run is None or not _has_ended(run):
             raise PortError(ErrorKind.AMBIGUOUS, "the guest has not recorded the end of the run")

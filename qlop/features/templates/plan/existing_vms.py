@@ -9,11 +9,11 @@ from qlop.guests.builder.proposal import Proposal, on_guest
 from qlop.guests.ownership import ownership
 from qlop.guests.ownership.built_templates import TemplateVm
 from qlop.guests.ownership.marks import config_of, mark_of
+from qlop.model.action import expect
 from qlop.model.action.action import MakeTemplate, MigrateGuest
 from qlop.model.desired.state import DesiredTemplate
 from qlop.model.guest.build_mark import Stage
 from qlop.model.guest.guest import MigrationMode, Power
-from qlop.model.history.records import EXPECTS_HARDWARE_ID
 from qlop.model.ids import NodeName
 from qlop.model.verdict import Hold
 
@@ -82,7 +82,9 @@ def _hardware_id(vm: TemplateVm) -> Proposal | None:
     wanted = mark_of(vm.guest).hardware_id
     options = {"smbios1": wanted.replace(":", "=")}
     (step,) = vm_steps.write(vm, options, "the clone needs its hardware id").steps
-    return Proposal(steps=(replace(step, expects={**step.expects, EXPECTS_HARDWARE_ID: wanted}),))
+    return Proposal(
+        steps=(replace(step, expects={**step.expects, **expect.HARDWARE_ID.of(wanted)}),)
+    )
 
 
 def _copy(vm: TemplateVm) -> Proposal:

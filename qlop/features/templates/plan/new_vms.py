@@ -16,6 +16,7 @@ from qlop.guests.ownership import ownership
 from qlop.guests.ownership.built_templates import TemplateVm
 from qlop.guests.ownership.marks import config_of
 from qlop.guests.placement import choose_node, find_template
+from qlop.model.action import expect
 from qlop.model.desired.state import (
     CloneSource,
     DesiredDisk,
@@ -25,7 +26,6 @@ from qlop.model.desired.state import (
     Placement,
     name_in_pve,
 )
-from qlop.model.features.restore_tests import EXPECTS_RUN
 from qlop.model.guest.build_mark import Build, Stage, name_for
 from qlop.model.guest.device import CLOUD_INIT_VOLUME
 from qlop.model.guest.guest import Power
@@ -251,5 +251,7 @@ def _request(
 def _creation(request: CreationRequest, node: NodeName) -> Proposal:
     """Return only the creation. The next steps follow from the new VM."""
     proposal = creation_actions.propose_creation(request, node)
-    steps = (replace(one, expects={EXPECTS_RUN: request.build}) for one in proposal.steps[:1])
+    steps = (
+        replace(one, expects=expect.COPY_REASON.of(request.build)) for one in proposal.steps[:1]
+    )
     return replace(proposal, steps=tuple(steps))

@@ -9,6 +9,7 @@ from qlop.guests.builder.proposal import Proposal, on_guest, precondition_of
 from qlop.guests.config import config_actions, config_diff
 from qlop.guests.ownership.built_templates import TemplateVm
 from qlop.guests.ownership.marks import config_of, mark_of
+from qlop.model.action import expect
 from qlop.model.action.action import ConfigureGuest, GuestAction
 from qlop.model.action.action_id import subject_and_verb
 from qlop.model.desired.state import DesiredGuest
@@ -17,7 +18,6 @@ from qlop.model.guest.build_mark import Stage
 from qlop.model.guest.guest_run import RunPlace
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.owner_mark import signed_description, strip_mark
-from qlop.model.history.records import EXPECTS_DIGEST
 from qlop.model.local_time import utc_text
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.plan.questions import Questions
@@ -53,7 +53,7 @@ def step(vm: TemplateVm, action: GuestAction, reason: str) -> Proposal:
         reason=reason,
         impact=Impact.NONE,
         precondition=precondition_of(have, vm.guest.power),
-        expects={EXPECTS_DIGEST: have.digest},
+        expects=expect.DIGEST.of(have.digest),
     )
     return Proposal(steps=(proposed,))
 

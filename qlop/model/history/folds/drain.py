@@ -3,9 +3,10 @@
 from collections import deque
 from datetime import datetime
 
+from qlop.model.action import expect
 from qlop.model.action.action import Verb
 from qlop.model.cluster_object import DISABLE, ENABLE, HA_MODE
-from qlop.model.features.drain import EXPECTS_BYTES, DrainHistory, Home
+from qlop.model.features.drain import DrainHistory, Home
 from qlop.model.guest.impact import Impact
 from qlop.model.history.records import Finished, Inflight, Intended, ObjectIntended, Outcome
 from qlop.model.ids import ObjectId, VmId
@@ -36,9 +37,9 @@ class DrainFold:
             return
         if intended.impact is Impact.DOWNTIME:
             self._restarts[intended.subject] = record.at
-        if EXPECTS_BYTES in intended.expects and record.at > intended.at:
+        if expect.BYTES.is_in(intended) and record.at > intended.at:
             seconds = (record.at - intended.at).total_seconds()
-            self._durations.append((int(intended.expects[EXPECTS_BYTES]), seconds))
+            self._durations.append((expect.BYTES.read(intended), seconds))
 
     def end_on_object(self, ended: Inflight[ObjectIntended], record: Finished) -> None:
         """Note a change of a maintenance mode. PVE HA may carry out a request much later."""

@@ -10,6 +10,7 @@ from dataclasses import replace
 from datetime import UTC, datetime
 from typing import assert_never
 
+from qlop.model.action import expect
 from qlop.model.action.action import Verb
 from qlop.model.action.traits import TRAITS
 from qlop.model.features.drain import NO_SERVICE, Home
@@ -29,11 +30,6 @@ from qlop.model.history.folds.restore_tests import CopyFold
 from qlop.model.history.folds.software import RunFold
 from qlop.model.history.folds.trial_fold import Trials
 from qlop.model.history.records import (
-    EXPECTS_CLOUD_INIT,
-    EXPECTS_HARDWARE_ID,
-    EXPECTS_OWNER,
-    EXPECTS_PROTECTED,
-    EXPECTS_VOLUME,
     OBSERVATION_TIME_MAX,
     OURS,
     UNMANAGED,
@@ -370,9 +366,9 @@ class HistoryFold:
             case Verb.CREATE | Verb.CLONE | Verb.RESTORE:
                 self._add_created(intended)
             case Verb.CONFIGURE:
-                if EXPECTS_HARDWARE_ID in intended.expects and reserved is not None:
+                if expect.HARDWARE_ID.is_in(intended) and reserved is not None:
                     self._reservations[intended.replica] = replace(reserved, has_hardware_id=True)
-                if EXPECTS_CLOUD_INIT in intended.expects:
+                if expect.CLOUD_INIT.is_in(intended):
                     self._stale_cloud_init.add(intended.subject)
                 self._change_owner(intended)
             case Verb.REGENERATE | Verb.START | Verb.REBOOT | Verb.RESTART:
@@ -402,8 +398,8 @@ class HistoryFold:
 
     def _protect(self, intended: Intended) -> None:
         before = self._protected.pop(intended.replica, frozenset())
-        volume = frozenset({intended.expects.get(EXPECTS_VOLUME, "")})
-        is_protected = intended.expects.get(EXPECTS_PROTECTED) == "1"
+        volume = frozenset({expect.VOLUME.get(intended) or ""})
+        is_protected = expect.PROTECTED.get(intended) == "1"
         if after := (before | volume if is_protected else before - volume):
             self._protected[intended.replica] = after
 
@@ -415,7 +411,7 @@ class HistoryFold:
                 self._last_known[vmid] = replace(self._last_known[vmid], has_run=True)
 
     def _change_owner(self, intended: Intended) -> None:
-        owner = intended.expects.get(EXPECTS_OWNER)
+        owner = expect.OWNER.get(intended)
         known = self._last_known.get(intended.vmid) or _known(intended, has_run=True)
         if owner == OURS:
             self._last_known[intended.vmid] = replace(

@@ -2,8 +2,9 @@
 
 from dataclasses import replace
 
+from qlop.model.action import expect
 from qlop.model.features.healing import HealingCase, Recovered, StepDue, StepTaken
-from qlop.model.history.records import EXPECTS_HEALING, EXPECTS_ORDER, Finished, Intended, Outcome
+from qlop.model.history.records import Finished, Intended, Outcome
 from qlop.model.ids import OrderId, ReplicaId
 
 
@@ -26,18 +27,18 @@ class HealingFold:
 
     def begin(self, intended: Intended) -> None:
         """Add the step that an action takes, if it is one."""
-        step = intended.expects.get(EXPECTS_HEALING)
+        step = expect.HEALING.get(intended)
         if step is not None:
             case = self.cases.get(intended.replica, HealingCase())
             self.cases[intended.replica] = case.with_step(StepTaken(step=step, at=intended.at))
 
     def end(self, intended: Intended, finished: Finished) -> None:
         """Note the end of a step. A step that was not sent is removed."""
-        order = intended.expects.get(EXPECTS_ORDER)
+        order = expect.ORDER.get(intended)
         if order is not None and finished.outcome is not Outcome.SUPERSEDED:
-            self.orders.add(OrderId(order))
+            self.orders.add(order)
         case = self.cases.get(intended.replica)
-        if EXPECTS_HEALING not in intended.expects or case is None or not case.steps:
+        if not expect.HEALING.is_in(intended) or case is None or not case.steps:
             return
         *before, last = case.steps
         if finished.outcome is not Outcome.SUPERSEDED:

@@ -1,17 +1,12 @@
 """Build the history of copies and restore tests."""
 
-from collections.abc import Mapping
 from dataclasses import replace
-from datetime import datetime
 
+from qlop.model.action import expect
 from qlop.model.action.action import Verb
 from qlop.model.action.traits import TRAITS
 from qlop.model.features.load_tests import RECORDS_MAX, LoadTested
 from qlop.model.features.restore_tests import (
-    EXPECTS_BACKUP,
-    EXPECTS_RUN,
-    EXPECTS_STEP,
-    EXPECTS_TAKEN_AT,
     RESULTS_MAX,
     CopyChecked,
     CopyRun,
@@ -34,15 +29,15 @@ class CopyFold:
         """Note the beginning of a creation. Another attempt belongs to the same test."""
         if not TRAITS[record.verb].is_creation:
             return
-        run = record.expects.get(EXPECTS_RUN, "")
+        run = expect.COPY_REASON.get(record) or ""
         before = self.copies.get(record.replica)
         is_retry = before is not None and before.run == run
         self.copies[record.replica] = CopyRun(
             run=run,
             vmid=record.vmid,
             node=record.node,
-            backup=record.expects.get(EXPECTS_BACKUP, ""),
-            taken_at=_instant(record.expects, record.at),
+            backup=expect.BACKUP.get(record) or "",
+            taken_at=expect.TAKEN_AT.get(record) or record.at,
             begun_at=before.begun_at if is_retry and before is not None else record.at,
             failures=before.failures if is_retry and before is not None else 0,
             error=before.error if is_retry and before is not None else "",
@@ -57,7 +52,7 @@ class CopyFold:
         is_failure = finished.outcome is Outcome.FAILED and in_flight.dispatched
         if is_failure and TRAITS[intended.verb].is_creation:
             copy = replace(copy, error=finished.message, failures=copy.failures + 1)
-        step = intended.expects.get(EXPECTS_STEP)
+        step = expect.STEP.get(intended)
         if step and (is_failure or finished.outcome is Outcome.SUCCEEDED):
             error = f"{intended.verb.value} failed: {finished.message}" if is_failure else ""
             ended = MeasuredStep(begun_at=intended.at, error=error)
@@ -81,8 +76,3 @@ class CopyFold:
             self.load_tests[record.service] = (*earlier, record)[-RECORDS_MAX:]
         elif replica in self.copies:
             self.copies[replica] = self.copies[replica].with_check(record)
-
-
-def _instant(expects: Mapping[str, str], default: datetime) -> datetime:
-    text = expects.get(EXPECTS_TAKEN_AT)
-    return datetime.fromisoformat(text) if text else default

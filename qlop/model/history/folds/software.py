@@ -3,18 +3,12 @@
 from datetime import datetime
 from hashlib import sha256
 
+from qlop.model.action import expect
 from qlop.model.action.action import Verb
 from qlop.model.action.traits import TRAITS
 from qlop.model.guest.guest_run import RunKind, RunPlace, run_fingerprint
 from qlop.model.history.records import Intended
 from qlop.model.ids import ReplicaId, VmId
-
-EXPECTS_RUN = "run"
-"""The kind of the run. On a creation: the new guest is not in use before this run."""
-EXPECTS_BASIS = "basis"
-EXPECTS_ADDRESS = "address"
-EXPECTS_MACS = "macs"
-EXPECTS_TIMEOUT = "timeout-s"
 
 CHANGING_RUNS = frozenset({Verb.PROVISION, Verb.UPDATE_PACKAGES})
 
@@ -29,12 +23,12 @@ class RunFold:
     def succeed(self, intended: Intended) -> None:
         """Note a successful action."""
         is_creation = TRAITS[intended.verb].is_creation
-        if is_creation and EXPECTS_RUN in intended.expects:
+        if is_creation and expect.RUN_KIND.is_in(intended):
             self.unprovisioned[intended.vmid] = intended.at
         elif is_creation or intended.verb in {Verb.PROVISION, Verb.DESTROY}:
             self.unprovisioned.pop(intended.vmid, None)
         if intended.verb is Verb.PROVISION:
-            self.provisioned[intended.replica] = intended.expects.get(EXPECTS_BASIS, "")
+            self.provisioned[intended.replica] = expect.BASIS.get(intended) or ""
 
 
 def run_id(intended: Intended) -> str:
@@ -45,12 +39,12 @@ def run_id(intended: Intended) -> str:
 
 def kind_of(intended: Intended) -> RunKind:
     """Return the kind of a run."""
-    return RunKind(intended.expects.get(EXPECTS_RUN, RunKind.PROVISION.value))
+    return expect.RUN_KIND.get(intended) or RunKind.PROVISION
 
 
 def fingerprint_of(intended: Intended) -> str:
     """Return the name under which a run is remembered if it is bad."""
-    return run_fingerprint(kind_of(intended), intended.expects.get(EXPECTS_BASIS, ""))
+    return run_fingerprint(kind_of(intended), expect.BASIS.get(intended) or "")
 
 
 def place_of(intended: Intended) -> RunPlace:
@@ -60,6 +54,6 @@ def place_of(intended: Intended) -> RunPlace:
         vmid=intended.vmid,
         kind=intended.kind,
         node=intended.node,
-        address=intended.expects.get(EXPECTS_ADDRESS, ""),
-        macs=tuple(intended.expects.get(EXPECTS_MACS, "").split()),
+        address=expect.ADDRESS.get(intended) or "",
+        macs=tuple(expect.MACS.get(intended) or ()),
     )

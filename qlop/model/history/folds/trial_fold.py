@@ -3,19 +3,12 @@
 from dataclasses import replace
 from datetime import datetime, timedelta
 
+from qlop.model.action import expect
 from qlop.model.action.action import Verb
 from qlop.model.action.traits import TRAITS
 from qlop.model.guest.guest_run import RunKind
 from qlop.model.history.folds import software
-from qlop.model.history.records import (
-    EXPECTS_COMPLETION,
-    EXPECTS_OWNER,
-    EXPECTS_SNAPSHOT,
-    Finished,
-    Inflight,
-    Intended,
-    Outcome,
-)
+from qlop.model.history.records import Finished, Inflight, Intended, Outcome
 from qlop.model.history.trial import (
     BAD_KEPT,
     Changed,
@@ -76,7 +69,7 @@ class Trials:
         if succeeded:
             self._succeed(intended, finished.at)
         replica = intended.replica
-        if software.EXPECTS_RUN in intended.expects and intended.role is not TrialRole.UNDO:
+        if expect.RUN_KIND.is_in(intended) and intended.role is not TrialRole.UNDO:
             if succeeded or may_have_effect or in_flight.ambiguous:
                 self._end_run(intended, finished)
             return
@@ -128,7 +121,7 @@ class Trials:
             self._kept.pop((replica, software.kind_of(intended)), None)
         if intended.role is not TrialRole.APPLY:
             return
-        timeout = timedelta(seconds=int(intended.expects[software.EXPECTS_TIMEOUT]))
+        timeout = timedelta(seconds=expect.TIMEOUT.read(intended))
         self.trials[replica] = Trial(
             fingerprint=fingerprint,
             vmid=intended.vmid,
@@ -152,9 +145,7 @@ class Trials:
             leftovers -= {snapshot}
         if leftovers:
             self.leftovers[replica] = leftovers
-        visible = (
-            is_visible(intended.verb, intended.impact) or EXPECTS_COMPLETION in intended.expects
-        )
+        visible = is_visible(intended.verb, intended.impact) or expect.COMPLETION.is_in(intended)
         if visible:
             self.changes[replica] = Changed(fingerprint=intended.fingerprint, at=at)
         if visible or intended.role is not TrialRole.NONE:
@@ -167,12 +158,12 @@ class Trials:
         predecessor that is destroyed afterwards.
         """
         replica = intended.replica
-        begins = TRAITS[intended.verb].is_creation or EXPECTS_OWNER in intended.expects
+        begins = TRAITS[intended.verb].is_creation or expect.OWNER.is_in(intended)
         is_same_guest = self._vmids.get(replica, intended.vmid) == intended.vmid
         is_new_or_gone = begins or intended.verb is Verb.DESTROY
         if is_new_or_gone and (is_same_guest or intended.verb is Verb.CONFIGURE):
             self.changes.pop(replica, None)
-        elif EXPECTS_COMPLETION not in intended.expects:
+        elif not expect.COMPLETION.is_in(intended):
             return
         self.trials.pop(replica, None)
         self.leftovers.pop(replica, None)
@@ -194,4 +185,4 @@ def _written(trial: Trial | None, intended: Intended) -> Trial:
 
 
 def _snapshot(intended: Intended) -> str:
-    return intended.expects.get(EXPECTS_SNAPSHOT, "")
+    return expect.SNAPSHOT.get(intended) or ""

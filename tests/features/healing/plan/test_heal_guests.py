@@ -7,11 +7,12 @@ from datetime import time, timedelta
 import pytest
 
 from qlop.guests.ownership.marks import config_of
+from qlop.model.action import expect
 from qlop.model.action.action import ResetGuest, RestartGuest, RestartUnit, Verb
 from qlop.model.features.healing import HealingMode, Recovered, StepDue
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition, health_of
-from qlop.model.history.records import EXPECTS_HEALING, Finished, JournalRecord, Outcome
+from qlop.model.history.records import Finished, JournalRecord, Outcome
 from qlop.model.ids import GuestName, OrderId, Upid
 from qlop.model.observed.state import ObservedTask
 from qlop.model.orders import Freeze
@@ -50,7 +51,7 @@ def taken(
     verb = Verb(step.partition(" ")[0])
     at = b.NOW - minutes_ago * MINUTE
     began = replace(
-        intended(0, verb, subject="web", expects={EXPECTS_HEALING: step}), at=at, service=b.WEB
+        intended(0, verb, subject="web", expects={expect.HEALING.name: step}), at=at, service=b.WEB
     )
     ended = Finished(at=at, action=began.action, attempt=began.attempt, outcome=outcome)
     return [began, ended]

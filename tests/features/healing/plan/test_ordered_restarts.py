@@ -5,9 +5,10 @@ from datetime import timedelta
 
 import pytest
 
+from qlop.model.action import expect
 from qlop.model.action.action import ResetGuest, RestartGuest, Verb
 from qlop.model.guest.guest import GuestKind, Power
-from qlop.model.history.records import EXPECTS_ORDER, Finished, JournalRecord, Outcome
+from qlop.model.history.records import Finished, JournalRecord, Outcome
 from qlop.model.ids import GuestName, OrderId, VmId
 from qlop.model.orders import Restart
 from qlop.model.verdict import Hold
@@ -61,7 +62,7 @@ def test_order_that_does_not_apply_restarts_nothing(order: Restart) -> None:
     [(Outcome.SUCCEEDED, True), (Outcome.FAILED, True), (Outcome.SUPERSEDED, False)],
 )
 def test_order_is_carried_out_once(*, outcome: Outcome, is_done: bool) -> None:
-    began = intended(0, Verb.RESTART, subject="web", expects={EXPECTS_ORDER: "r1"})
+    began = intended(0, Verb.RESTART, subject="web", expects={expect.ORDER.name: "r1"})
     records: list[JournalRecord] = [
         replace(began, service=b.WEB),
         Finished(at=began.at, action=began.action, attempt=1, outcome=outcome),

@@ -3,9 +3,10 @@
 import pytest
 
 from qlop.features.healing.show.healing import Result, judged_cases, report_lines, reports
+from qlop.model.action import expect
 from qlop.model.action.action import Verb
 from qlop.model.features.healing import Recovered, StepDue
-from qlop.model.history.records import EXPECTS_CHECK, EXPECTS_HEALING, JournalRecord, Outcome
+from qlop.model.history.records import JournalRecord, Outcome
 from qlop.model.ids import GuestName, ServiceName
 from qlop.text import line
 from tests.journal.records import at, finished, intended
@@ -28,7 +29,7 @@ def recovered(minute: float, *, was_restarted: bool = False) -> Recovered:
 
 
 TAKEN = intended(
-    0, Verb.RESTART, expects={EXPECTS_HEALING: "restart", EXPECTS_CHECK: "http :8080/"}
+    0, Verb.RESTART, expects={expect.HEALING.name: "restart", expect.CHECK.name: "http :8080/"}
 )
 
 

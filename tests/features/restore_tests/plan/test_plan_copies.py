@@ -5,9 +5,10 @@ from datetime import timedelta
 
 import pytest
 
+from qlop.model.action import expect
 from qlop.model.action.action import DeleteCopy, RestoreGuest, StartGuest, Verb
 from qlop.model.desired.state import Desired
-from qlop.model.features.restore_tests import EXPECTS_RUN, TestNetwork
+from qlop.model.features.restore_tests import TestNetwork
 from qlop.model.guest.guest import Power
 from qlop.model.guest.purpose import Purpose
 from qlop.model.history.records import Dispatched, Finished, JournalRecord, Outcome
@@ -153,7 +154,7 @@ def test_copy_waits_for_another_one_with_its_address() -> None:
 @pytest.mark.parametrize("is_wanted", [True, False])
 def test_guest_of_a_person_on_the_vmid_of_a_failed_copy_is_left_alone(*, is_wanted: bool) -> None:
     began = b.intended(
-        Verb.RESTORE, service="test-copy/web", vmid=9900, expects={EXPECTS_RUN: "c"}
+        Verb.RESTORE, service="test-copy/web", vmid=9900, expects={expect.COPY_REASON.name: "c"}
     )
     journal: list[JournalRecord] = [
         began,

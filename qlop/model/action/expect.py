@@ -1,0 +1,91 @@
+"""Define what the journal keeps of an action, so that its effect can be recognised later.
+
+The journal stores these values as text, under names that never change. A ``Key`` writes and reads
+one of them with its type.
+"""
+
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass
+from datetime import datetime
+from typing import Generic, Protocol, TypeVar
+
+from qlop.model.guest.guest_run import RunKind
+from qlop.model.ids import NodeName, OrderId, VmId
+
+T = TypeVar("T")
+
+
+class Expecting(Protocol):
+    """An action that is proposed, planned or recorded."""
+
+    @property
+    def expects(self) -> Mapping[str, str]:
+        """Return the values as they are stored."""
+
+
+@dataclass(frozen=True)
+class Key(Generic[T]):
+    """One value in ``expects``."""
+
+    name: str
+    parse: Callable[[str], T]
+    text: Callable[[T], str] = str
+
+    def of(self, value: T) -> dict[str, str]:
+        """Return the stored form of a value. ``|`` joins several."""
+        return {self.name: self.text(value)}
+
+    def is_in(self, action: Expecting) -> bool:
+        """Return whether an action has this value."""
+        return self.name in action.expects
+
+    def read(self, action: Expecting) -> T:
+        """Return the value of an action that must have it."""
+        return self.parse(action.expects[self.name])
+
+    def get(self, action: Expecting) -> T | None:
+        """Return the value, None if the action has none."""
+        return self.read(action) if self.name in action.expects else None
+
+
+DIGEST = Key("digest", str)
+HARDWARE_ID = Key("seal", str)
+CLOUD_INIT = Key("cloud-init", str)
+SNAPSHOT = Key("snapshot", str)
+SLOT = Key("slot", str)
+SUCCESSOR = Key("heir", lambda text: VmId(int(text)))
+COMPLETION = Key("completion", lambda text: VmId(int(text)))
+SIZE = Key("size-bytes", int)
+"""The size of the disk after the action."""
+BYTES = Key("copy-bytes", int)
+"""How much data a migration copies."""
+OWNER = Key("owner", str)
+"""``OURS`` if the action adopts a guest, ``UNMANAGED`` if it removes the owner mark."""
+ORDER = Key("order", OrderId)
+"""The order that the action carries out."""
+HEALING, CHECK = Key("healing", str), Key("check", str)
+"""The step of healing that the action takes, and the failed health check."""
+FILE = Key("file", str)
+"""The digest of a file that is written."""
+PATHS = Key[Sequence[str]]("paths", str.split, " ".join)
+"""The paths of all files that the action writes."""
+IMAGES = Key[Sequence[str]]("images", str.split, " ".join)
+"""The files of qlop that the action puts into drives."""
+VOLUME, HOLDER = Key("volume", str), Key("holder", NodeName)
+"""A backup, and the node on which its storage is read."""
+PROTECTED = Key("protected", str)
+"""``1`` if the action protects a backup, ``lasting`` if qlop never ends that, ``0`` at the end."""
+
+RUN_KIND = Key[RunKind]("run", RunKind, lambda kind: kind.value)
+"""The kind of a run. On a creation: the new guest is not in use before this run."""
+BASIS, ADDRESS = Key("basis", str), Key("address", str)
+MACS = Key[Sequence[str]]("macs", str.split, " ".join)
+TIMEOUT = Key("timeout-s", int)
+
+COPY_REASON = Key("run", str)
+"""Why a temporary guest was made: an order, a scheduled time or a build. It has no ``RUN_KIND``."""
+BACKUP = Key("backup", str)
+TAKEN_AT = Key[datetime]("taken-at", datetime.fromisoformat, datetime.isoformat)
+"""When the ``BACKUP`` of a copy was made."""
+STEP = Key("measured-step", str)
+"""Which step of a measured recovery an action on a copy is."""
