@@ -5,7 +5,7 @@ from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 
 from qlop.model.action.action import Verb
-from qlop.model.action.action_id import subject_and_verb
+from qlop.model.action.action_id import action_name
 from qlop.model.active_orders import fold as fold_orders
 from qlop.model.archives import Verification
 from qlop.model.desired.change_policy import ChangeMode, ChangePolicy, Update
@@ -531,7 +531,7 @@ def intended(
         action=action_id,
         attempt=attempt,
         verb=verb,
-        subject=GuestName(subject_and_verb(action_id)[0]),
+        subject=GuestName(action_name(action_id).subject),
         service=ServiceName(service),
         index=index,
         vmid=VmId(vmid),

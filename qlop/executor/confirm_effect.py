@@ -11,6 +11,7 @@ from typing import assert_never
 
 from qlop.model.action import expect
 from qlop.model.action.action import Verb
+from qlop.model.action.traits import TRAITS, Boot
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.source_file import CD_NAME
 from qlop.model.history.records import Intended
@@ -39,8 +40,6 @@ count as missing."""
 HA_TIMEOUT = timedelta(minutes=30)
 """How long the HA manager may take for a request. A migration has no limit while it runs."""
 
-_NEW_PROCESS = frozenset({Verb.REBOOT, Verb.RESTART})
-"""After these actions a guest has a new process. After a reset it keeps its process."""
 
 POLL_FIRST_S = 0.1
 POLL_MAX_S = 2.0
@@ -68,7 +67,9 @@ async def wait_for_effect(
     # The tasks `hastart`, `hastop` and `hamigrate` only send a request (PVE/API2/Qemu.pm).
     if parts is not None and parts.verb.startswith("ha"):
         return await _wait_for_ha(api, clock, intended)
-    timeout_s = (REBOOT_TIMEOUT if intended.verb in _NEW_PROCESS else TIMEOUT).total_seconds()
+    timeout_s = (
+        REBOOT_TIMEOUT if TRAITS[intended.verb].boot is Boot.IN_NEW_PROCESS else TIMEOUT
+    ).total_seconds()
     pause_s, waited_s = POLL_FIRST_S, 0.0
     while True:
         error_kind = ErrorKind.TRANSIENT
@@ -232,7 +233,7 @@ async def _missing_power(api: PveApi, intended: Intended, now: datetime) -> str:
     # The guest's process must be younger than the action. A reboot from inside the guest does not
     # apply pending changes, and keeps the process.
     age_s = (now - intended.at).total_seconds()
-    if intended.verb in _NEW_PROCESS and found.uptime_s > age_s:
+    if TRAITS[intended.verb].boot is Boot.IN_NEW_PROCESS and found.uptime_s > age_s:
         return f"guest {intended.vmid} has not been restarted"
     return ""
 

@@ -10,6 +10,7 @@ from datetime import UTC, datetime, timedelta
 from enum import Enum
 from typing import TypedDict
 
+from qlop.model.action.action_id import action_name
 from qlop.model.desired.state import TriedCommit
 from qlop.model.guest.purpose import Purpose, Recovery
 from qlop.model.ids import (
@@ -472,7 +473,7 @@ def with_proven_user(order: Order, proven: str) -> Order:
 
 def approval_id(action: ActionId) -> str:
     """Return the short form of an action's id, which people see and type to approve it."""
-    return action.rpartition("/")[2][:8]
+    return action_name(action).fingerprint[:8]
 
 
 # The fields that every new order gets, whether a command or the page gives it.

@@ -14,6 +14,7 @@ from typing import NoReturn
 
 from qlop.model.action import expect
 from qlop.model.action.action import Verb
+from qlop.model.action.traits import TRAITS, Aim
 from qlop.model.guest.impact import Impact
 from qlop.model.history.records import AnyIntended, ObjectIntended
 from qlop.model.ids import VmId
@@ -43,9 +44,6 @@ from qlop.pve.reads.limits import ObserverLimits, WantedReads
 
 _UNLISTED_PAUSE = timedelta(seconds=1)
 """The pause of ``refresh_forever`` before the first list of guests."""
-
-_ON_BACKUPS = frozenset({Verb.BACK_UP, Verb.DELETE_BACKUP, Verb.PROTECT_BACKUP})
-"""Actions that change the list of backups."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True, repr=False)  # As for ``CycleResult``.
@@ -121,7 +119,7 @@ class Observer:
         if paths or intended.verb is Verb.SET_SERVERS:
             self._answers.balancers.forget(intended.vmid)
             return
-        if intended.verb in _ON_BACKUPS:
+        if TRAITS[intended.verb].aim is Aim.BACKUPS:
             self._answers.forget_archives()
         for vmid in intended.touches:
             self.touch(vmid)

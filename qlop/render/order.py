@@ -5,7 +5,7 @@ from datetime import datetime
 from typing import assert_never
 
 from qlop.model import orders as kind
-from qlop.model.action.action_id import subject_and_verb
+from qlop.model.action.action_id import action_name
 from qlop.model.local_time import utc_text
 from qlop.model.orders import NO_END, Order, ReplicaOrder, approval_id, kind_of
 from qlop.model.units import counted
@@ -19,7 +19,7 @@ def subject_of(order: Order) -> str:
     """Return the guest, service or node that an order applies to, else ``cluster``."""
     match order:
         case kind.Approve(action=action):
-            return subject_and_verb(action)[0]
+            return action_name(action).subject
         case kind.Suspend(scope=scope) | kind.BreakGlass(scope=scope):
             return scope.name or "cluster"
         case (
@@ -72,10 +72,10 @@ def what_text(order: Order) -> str:  # noqa: C901, PLR0912 - one case for each o
     """Return the content of an order in a few words."""
     match order:
         case kind.Approve(action=action, is_refusal=True):
-            subject, verb = subject_and_verb(action)
+            subject, verb, _ = action_name(action)
             return f"refuse {verb} of {subject} ({approval_id(action)})"
         case kind.Approve(action=action, since=since):
-            subject, verb = subject_and_verb(action)
+            subject, verb, _ = action_name(action)
             start = "" if since is None else f" from {utc_text(since)} on"
             return f"approve {verb} of {subject} ({approval_id(action)}){start}"
         case kind.Suspend(scope=scope):

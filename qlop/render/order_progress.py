@@ -7,8 +7,8 @@ from enum import Enum
 from typing import Final, assert_never
 
 from qlop.model.action import expect
-from qlop.model.action.action import Verb
-from qlop.model.action.action_id import subject_and_verb
+from qlop.model.action.action_id import action_name
+from qlop.model.action.traits import Aim, verbs_for
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.features.restore_tests import TestResult
 from qlop.model.guest.guest import Power
@@ -27,7 +27,7 @@ from qlop.text.duration import duration_text
 Followed = Restore | UndoRestore | MakeCopy | DeleteCopy | BackUp | Restart | Recreate
 Records = Callable[[], Sequence[JournalRecord]]
 
-ROUTINE: Final = frozenset({Verb.BACK_UP, Verb.DELETE_BACKUP, Verb.PROTECT_BACKUP})
+ROUTINE: Final = verbs_for(Aim.BACKUPS)
 """Actions on a guest that are no part of its restore."""
 
 _ENDING: Final = frozenset({Hold.AMBIGUOUS, Hold.LOAD_BALANCER, Hold.TASK_RUNNING, Hold.VERIFYING})
@@ -202,7 +202,7 @@ def _is_being_changed(guest: SubjectStatus) -> bool:
     """Return whether an action runs or is planned. A restore does not wait for the next backup."""
     planned = guest.verdict.actions if isinstance(guest.verdict, Act) else ()
     running = [guest.inflight.intended.action] if guest.inflight is not None else []
-    return any(Verb(subject_and_verb(one)[1]) not in ROUTINE for one in (*planned, *running))
+    return any(action_name(one).verb not in ROUTINE for one in (*planned, *running))
 
 
 def _failure(
@@ -212,7 +212,7 @@ def _failure(
     held = held_in(guest.verdict) if guest is not None else None
     remedy = (held and held.remedy) or "qlop may try again."
     for action, failure in source.history.failures.items():
-        subject, verb = subject_and_verb(action)
+        subject, verb, _ = action_name(action)
         if subject == name and failure.at >= order.at:
             return OrderProgress(
                 Stage.FAILED,

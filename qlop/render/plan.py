@@ -18,7 +18,7 @@ from qlop.model.action.action import (
     destination,
     verb_of,
 )
-from qlop.model.action.action_id import approval_key, subject_and_verb
+from qlop.model.action.action_id import action_name, approval_key
 from qlop.model.guest.build_mark import template_in_name
 from qlop.model.guest.impact import Impact
 from qlop.model.ids import ActionId, SubjectId
@@ -176,7 +176,7 @@ def held_by(fuse: TrippedFuse) -> list[str]:
     """Return all subjects that a fuse holds, by verb: ``shutdown: web-1, web-2``."""
     by_verb: dict[str, list[str]] = {}
     for action in sorted(fuse.actions):
-        subject, verb = subject_and_verb(action)
+        subject, verb, _ = action_name(action)
         by_verb.setdefault(verb, []).append(subject)
     if fuse.services:
         by_verb["services without a manifest"] = sorted(fuse.services)

@@ -6,7 +6,7 @@ from datetime import datetime, timedelta
 from typing import Final
 
 from qlop.model.action.action import Verb
-from qlop.model.action.action_id import subject_and_verb
+from qlop.model.action.action_id import action_name
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.features.dumps import DumpStatus, DumpTask
 from qlop.model.guest.guest import Power
@@ -82,7 +82,7 @@ def _work(subject: SubjectStatus | ObjectStatus) -> str:
     if subject.inflight is not None and subject.inflight.intended.verb not in ROUTINE:
         return subject.inflight.intended.summary
     planned = subject.verdict.actions if isinstance(subject.verdict, Act) else ()
-    if any(Verb(subject_and_verb(one)[1]) not in ROUTINE for one in planned):
+    if any(action_name(one).verb not in ROUTINE for one in planned):
         return "The next step is planned."
     held = held_in(subject.verdict)
     is_backup = isinstance(subject, SubjectStatus) and subject.has_backup_task
@@ -124,7 +124,7 @@ def _guest(
     why = f"{held.message} {held.remedy}".strip() if held is not None else ""
     if held is not None and guest.power is not want.power:
         for action, failure in source.history.failures.items():
-            if subject_and_verb(action)[0] == want.name and failure.count >= FAILURES_MAX:
+            if action_name(action).subject == want.name and failure.count >= FAILURES_MAX:
                 return Stage.FAILED, why
         return Stage.UNSURE if held.reason in _WAITING else Stage.HELD, why
     if guest.power is not want.power:

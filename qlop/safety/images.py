@@ -3,7 +3,8 @@
 from collections.abc import Collection, Iterator
 
 from qlop.model.action import expect
-from qlop.model.action.action import AddObject
+from qlop.model.action.action import AddObject, Verb
+from qlop.model.action.action_id import does
 from qlop.model.finding import Finding
 from qlop.model.guest import source_file
 from qlop.model.guest.source_file import is_own, planned_id
@@ -49,4 +50,4 @@ def _check(
 
 
 def _has_failed(source: PlanInput, planned: PlannedObject) -> bool:
-    return any(one.startswith(f"{planned.action.subject}/add/") for one in source.history.failures)
+    return any(does(one, Verb.ADD, planned.action.subject) for one in source.history.failures)

@@ -19,10 +19,11 @@ from qlop.model.action.action import (
     RebootGuest,
     RunAction,
     ShutdownGuest,
+    Verb,
     WriteFile,
     nodes_of,
 )
-from qlop.model.action.action_id import approval_key, subject_and_verb
+from qlop.model.action.action_id import action_name, approval_key
 from qlop.model.active_orders import Orders, in_force
 from qlop.model.desired.change_policy import (
     PLACEMENT,
@@ -49,7 +50,7 @@ from qlop.safety.finding import broken, refused
 from qlop.safety.managed_guests import known_config, managed_guests
 from qlop.safety.templates import is_on_template
 
-_POWER_VERBS = frozenset({"shutdown", "start", "resume", "reboot", "rollback"})
+_POWER_VERBS = frozenset({Verb.SHUTDOWN, Verb.START, Verb.RESUME, Verb.REBOOT, Verb.ROLLBACK})
 
 
 def check_orders(source: PlanInput, plan: Plan) -> Iterator[Finding]:
@@ -271,10 +272,10 @@ def _was_shut_down(source: PlanInput, planned: PlannedAction) -> bool:
     """Return whether qlop shut down the guest, and has not started it since."""
     ended = []
     for action, done in source.history.repetitions.items():
-        subject, verb = subject_and_verb(action)
-        if subject == planned.action.subject and verb in _POWER_VERBS:
-            ended.append((done.at, verb))
-    return bool(ended) and max(ended)[1] == "shutdown"
+        name = action_name(action)
+        if name.subject == planned.action.subject and name.verb in _POWER_VERBS:
+            ended.append((done.at, name.word))
+    return bool(ended) and max(ended)[1] == Verb.SHUTDOWN.value
 
 
 def _has_failed_trial(source: PlanInput, planned: PlannedAction) -> bool:

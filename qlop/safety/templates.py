@@ -14,6 +14,7 @@ from qlop.model.action.action import (
     StartGuest,
     Verb,
 )
+from qlop.model.action.action_id import does
 from qlop.model.desired.site_policy import Prune
 from qlop.model.desired.source_name import has_version, split_user_data, with_user_data
 from qlop.model.desired.state import CloneSource, DesiredGuest, WhenMissing
@@ -90,8 +91,8 @@ def _is_needed(
         for at, (other_name, other) in builds.items()
         if other_name == name and at != vmid and other.has_passed and guests[at].template
     ]
-    conversion = f"{deletion.action.subject}/{Verb.MAKE_TEMPLATE.value}/"
-    is_incomplete = any(action.startswith(conversion) for action in source.history.failures)
+    subject, failures = deletion.action.subject, source.history.failures
+    is_incomplete = any(does(action, Verb.MAKE_TEMPLATE, subject) for action in failures)
     is_pruned = (
         name not in source.desired.templates
         and source.desired.cluster.policy.prune.mode is Prune.DESTROY

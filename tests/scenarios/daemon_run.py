@@ -16,7 +16,7 @@ from qlop.controller.loop import Triggers
 from qlop.daemon import STANDBY_POLL
 from qlop.executor.executor import BUG
 from qlop.features.load_tests.run.runner import Measure
-from qlop.model.action.action_id import subject_and_verb
+from qlop.model.action.action_id import action_name
 from qlop.model.desired.state import Desired
 from qlop.model.event import Event, EventKind
 from qlop.model.history.records import (
@@ -244,7 +244,7 @@ class DaemonRun:
     def _verb_of(self, record: ActionRecord) -> str:
         if isinstance(record, Intended):
             return record.verb.value
-        return subject_and_verb(record.action)[1]
+        return action_name(record.action).word
 
     def _kill_at(self, moment: str, verb: str) -> bool:
         """Kill the process if this was planned, and return whether."""
@@ -257,7 +257,7 @@ class DaemonRun:
 
     async def _block_if_killed_at(self, moment: str) -> None:
         action = structlog.contextvars.get_contextvars()["action"]
-        if self._kill_at(moment, subject_and_verb(ActionId(action))[1]):
+        if self._kill_at(moment, action_name(ActionId(action)).word):
             await self._block_if_dead()
 
     async def _block_if_dead(self) -> None:

@@ -5,7 +5,7 @@ from datetime import timedelta
 from enum import Enum
 
 from qlop.controller.cycle import CycleResult
-from qlop.model.action.action_id import subject_and_verb
+from qlop.model.action.action_id import action_name
 from qlop.model.finding import Severity
 from qlop.model.guest.build_mark import template_in_name
 from qlop.model.ids import SubjectId
@@ -89,9 +89,9 @@ def final_failures(result: CycleResult) -> dict[str, str]:
     ready = {subject.name for subject in result.status.everything if subject.is_ready}
     listed = {subject.name for subject in result.status.everything}
     failed = {
-        subject_and_verb(action)[0]: failure.message
+        action_name(action).subject: failure.message
         for action, failure in sorted([*history.unsent.items(), *history.failures.items()])
-        if failure.count >= FAILURES_MAX and subject_and_verb(action)[0] not in ready
+        if failure.count >= FAILURES_MAX and action_name(action).subject not in ready
     }
     # The journal also has failures of subjects that are gone. The VM of a build may be unlisted.
     return {name: why for name, why in failed.items() if name in listed or template_in_name(name)}

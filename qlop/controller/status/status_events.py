@@ -7,7 +7,8 @@ from typing import assert_never
 from qlop.controller import features
 from qlop.controller.cluster_clock import CODE
 from qlop.model.action.action import Verb
-from qlop.model.action.action_id import approval_key, subject_and_verb
+from qlop.model.action.action_id import action_name, approval_key
+from qlop.model.action.traits import Aim, verbs_for
 from qlop.model.event import Event, EventKind
 from qlop.model.finding import Severity
 from qlop.model.guest.health import NO_GUEST_ANSWERS
@@ -31,8 +32,6 @@ _DURING_ACTIONS = frozenset({Hold.IN_FLIGHT, Hold.TASK_RUNNING})
 _OF_HEALTH = frozenset({Hold.HEALING, Hold.UNHEALTHY})
 """Holds of unhealthy guests. These match their manifests, and have events of their own."""
 
-_RESTARTS = frozenset({Verb.RESTART_UNIT.value, Verb.RESTART.value, Verb.RESET.value})
-"""Actions on guests that match their manifests."""
 
 _OF_CLUSTER = frozenset({Hold.NO_QUORUM, Hold.OBSERVATION_INCOMPLETE})
 """Holds of all guests at once. There is one event for the cluster instead."""
@@ -204,8 +203,8 @@ def _subject(
 
 def _is_planned_move(status: Status, name: str, verdict: Act) -> bool:
     """Return whether a guest only moves for a drain, or to balance the nodes."""
-    verbs = {subject_and_verb(action)[1] for action in verdict.actions}
-    return verbs <= {Verb.MIGRATE.value, Verb.SHUTDOWN.value} and (
+    verbs = {action_name(action).verb for action in verdict.actions}
+    return verbs <= {Verb.MIGRATE, Verb.SHUTDOWN} and (
         status.rebalanced == name
         or any(guest.name == name for drain in status.drains for guest in drain.guests)
     )
@@ -217,10 +216,8 @@ def _matches(verdict: Verdict) -> bool:
         case Converged():
             return True
         case Act(actions=actions, held=held):
-            verbs = {subject_and_verb(action)[1] for action in actions}
-            return (
-                held is None and bool(verbs) and verbs <= _RESTARTS | {Verb.CHECK_SOFTWARE.value}
-            )
+            verbs = {action_name(action).verb for action in actions}
+            return held is None and bool(verbs) and verbs <= verbs_for(Aim.HEALTH)
         case Held(reason=reason):
             return reason in _OF_HEALTH
         case _ as never:

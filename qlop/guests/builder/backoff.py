@@ -5,13 +5,15 @@ from datetime import datetime, timedelta
 from shlex import quote
 
 from qlop.guests.builder import missing_privilege
-from qlop.model.action.action_id import subject_and_verb
+from qlop.model.action.action import Verb
+from qlop.model.action.action_id import action_name, does
 from qlop.model.desired.site_policy import Policy
 from qlop.model.guest import agent_limits
 from qlop.model.history.records import Failure, History, Repetition
 from qlop.model.ids import ActionId
 from qlop.model.local_time import utc_seconds_text
 from qlop.model.pauses import grown
+from qlop.model.subject import SubjectKind
 from qlop.model.text import sentence
 from qlop.model.verdict import Held, Hold
 
@@ -30,8 +32,7 @@ def hold(
 
     ``caller`` is the user or token of qlop in PVE.
     """
-    subject, verb = subject_and_verb(action)
-    is_fetch = subject.startswith("image/") and verb == "add"
+    verb, is_fetch = action_name(action).word, does(action, Verb.ADD, SubjectKind.IMAGE)
     waits: list[tuple[datetime, str]] = []
     failure, unsent = history.failures.get(action), history.unsent.get(action)
     if failure is not None:

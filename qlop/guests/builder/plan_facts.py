@@ -10,7 +10,7 @@ from qlop.guests.ownership.catalogue import Catalogue
 from qlop.guests.ownership.lookalike import Lookalikes
 from qlop.guests.ownership.renames import Renames
 from qlop.model.action.action import Verb
-from qlop.model.action.action_id import subject_and_verb
+from qlop.model.action.action_id import action_name
 from qlop.model.action.traits import TRAITS
 from qlop.model.active_orders import in_force
 from qlop.model.desired.state import DesiredGuest
@@ -33,7 +33,7 @@ from qlop.model.renames import cluster_names
 CONSOLES = frozenset({"vncproxy", "vncshell", "termproxy", "spiceproxy", "spiceshell"})
 """Tasks that run while somebody has the console of a guest open. They change nothing."""
 
-_STARTS = frozenset(verb.value for verb, traits in TRAITS.items() if traits.brings_up)
+_STARTS = frozenset(verb for verb, traits in TRAITS.items() if traits.brings_up)
 
 
 T = TypeVar("T")
@@ -99,7 +99,7 @@ class PlanFacts:
     @cached_property
     def shut_down(self) -> Mapping[str, datetime]:
         """Return when qlop last shut down each guest, by name."""
-        return _last_times(self.source, frozenset({Verb.SHUTDOWN.value}))
+        return _last_times(self.source, frozenset({Verb.SHUTDOWN}))
 
     @cached_property
     def renames(self) -> Renames:
@@ -177,11 +177,10 @@ def once_per_plan(index: Callable[[PlanFacts], T]) -> Callable[[PlanFacts], T]:
     return kept
 
 
-def _last_times(source: PlanInput, verbs: frozenset[str]) -> dict[str, datetime]:
+def _last_times(source: PlanInput, verbs: frozenset[Verb]) -> dict[str, datetime]:
     """Return when an action with one of these verbs last succeeded, by subject."""
     found: dict[str, datetime] = {}
     for action, done in source.history.repetitions.items():
-        subject, verb = subject_and_verb(action)
-        if verb in verbs:
-            found[subject] = max(done.at, found.get(subject, done.at))
+        if (name := action_name(action)).verb in verbs:
+            found[name.subject] = max(done.at, found.get(name.subject, done.at))
     return found

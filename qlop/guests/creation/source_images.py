@@ -6,8 +6,8 @@ from dataclasses import replace
 from qlop.guests.builder import backoff
 from qlop.guests.builder.capacity import storage_on
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.model.action.action import AddObject
-from qlop.model.action.action_id import action_id
+from qlop.model.action.action import AddObject, Verb
+from qlop.model.action.action_id import action_id, does
 from qlop.model.guest import source_file
 from qlop.model.guest.source_file import OCI, Content, DesiredImage, public, subject_of
 from qlop.model.ids import NodeName
@@ -62,7 +62,7 @@ def fetching(builder: PlanBuilder, image: DesiredImage, node: NodeName) -> AddOb
 def may_be_incomplete(builder: PlanBuilder, image: DesiredImage, action: AddObject) -> bool:
     """Return whether the last upload of a file has failed. A download is listed only at its end."""
     failed = builder.source.history.failures
-    return image.is_uploaded and any(one.startswith(f"{action.subject}/add/") for one in failed)
+    return image.is_uploaded and any(does(one, Verb.ADD, action.subject) for one in failed)
 
 
 def is_written(builder: PlanBuilder, image: DesiredImage) -> bool:

@@ -6,7 +6,7 @@ from dataclasses import dataclass, replace
 from qlop.guests.ownership.marks import config_of, mark_of
 from qlop.guests.ownership.ownership import Ownership
 from qlop.model.action.action import Verb
-from qlop.model.action.action_id import subject_and_verb
+from qlop.model.action.action_id import does
 from qlop.model.desired.state import name_in_pve
 from qlop.model.guest.build_mark import Build, name_for, template_of
 from qlop.model.history.records import History
@@ -67,7 +67,7 @@ def _is_half_converted(guest: ObservedGuest, name: GuestName, history: History) 
     if (running := history.inflight.get(name)) and running.intended.verb is Verb.MAKE_TEMPLATE:
         return True
     disks = (one for one in config_of(guest).disks.values() if not one.is_cdrom)
-    has_failed = (name, Verb.MAKE_TEMPLATE.value) in map(subject_and_verb, history.failures)
+    has_failed = any(does(action, Verb.MAKE_TEMPLATE, name) for action in history.failures)
     return has_failed and any(f"base-{guest.vmid}-" not in one.volume for one in disks)
 
 

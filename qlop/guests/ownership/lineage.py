@@ -9,7 +9,7 @@ from itertools import pairwise
 
 from qlop.guests.ownership.marks import config_of, disks_to_move, mark_of
 from qlop.model.action.action import Verb
-from qlop.model.action.action_id import subject_and_verb
+from qlop.model.action.action_id import does
 from qlop.model.desired.source_name import guest_name, is_restored
 from qlop.model.guest.guest import Power
 from qlop.model.guest.lineage import Line, Turn, extended
@@ -174,5 +174,5 @@ def _may_be_replaced(
     if mark.line:
         return False
     known = history.last_known.get(guest.vmid)
-    marking = (known.name if known is not None else "", Verb.REPLACE.value)
-    return marking not in map(subject_and_verb, history.repetitions)
+    name = known.name if known is not None else ""
+    return not any(does(action, Verb.REPLACE, name) for action in history.repetitions)

@@ -4,7 +4,7 @@ from collections.abc import Mapping
 
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.model.action.action import Verb
-from qlop.model.action.action_id import subject_and_verb
+from qlop.model.action.action_id import does
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.health import Condition
 from qlop.model.ids import GuestName
@@ -80,7 +80,7 @@ def _cause(builder: PlanBuilder, name: GuestName, lock: str) -> str:
         return ". It is hibernated, and its node does not report whether it is running."
     verb = _VERBS.get(lock)
     for action, failure in sorted(builder.source.history.failures.items()):
-        if verb is not None and subject_and_verb(action) == (name, verb.value):
+        if verb is not None and does(action, verb, name):
             at = utc_seconds_text(failure.at)
             return (
                 f". The lock was left by a failed {verb.value} of qlop at {at}: {failure.message}"

@@ -14,7 +14,7 @@ from qlop.guests.existence import interrupted_creation, last_seen, own_backups, 
 from qlop.guests.ownership import ownership
 from qlop.guests.placement import choose_node
 from qlop.model.action.action import Verb
-from qlop.model.action.action_id import subject_and_verb
+from qlop.model.action.action_id import does
 from qlop.model.desired.state import BackupSource, DesiredGuest, ExistingSource, Identity
 from qlop.model.ids import NodeName, StorageId
 from qlop.model.local_time import utc_text
@@ -59,7 +59,7 @@ def after_failure(builder: PlanBuilder, want: DesiredGuest, order: Restore) -> s
     """Return the offer of the next best backup if an ordered restore has failed, else nothing."""
     failures = builder.source.history.failures.items()
     if not any(
-        subject_and_verb(action) == (want.name, Verb.RESTORE.value) and failure.at >= order.at
+        does(action, Verb.RESTORE, want.name) and failure.at >= order.at
         for action, failure in failures
     ):
         return ""

@@ -7,7 +7,7 @@ from qlop.guests.builder.capacity import storage_on
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.changes import snapshot_support, snapshots
 from qlop.model.action.action import Verb
-from qlop.model.action.action_id import subject_and_verb
+from qlop.model.action.action_id import does
 from qlop.model.desired.change_policy import RollbackMode
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import GuestKind, Power
@@ -187,7 +187,7 @@ def undeletable_with_tpm(
         return {}
     storage = storage_on(builder.source.observed, tpm.storage, guest.node)
     was_refused = any(
-        subject_and_verb(action) == (want.name, Verb.DELETE_SNAPSHOT.value)
+        does(action, Verb.DELETE_SNAPSHOT, want.name)
         and f"top-most snapshot of TPM state '{tpm.volume}'" in failure.message
         for action, failure in builder.source.history.failures.items()
     )
@@ -229,7 +229,7 @@ def _rolled_back_at(builder: PlanBuilder, want: DesiredGuest) -> datetime | None
     ends = (
         done.at + source.cluster_ahead
         for action, done in source.history.repetitions.items()
-        if subject_and_verb(action) == (want.name, Verb.ROLLBACK.value)
+        if does(action, Verb.ROLLBACK, want.name)
     )
     return max(ends, default=None)
 

@@ -3,10 +3,14 @@
 import hashlib
 from collections.abc import Iterable, Mapping
 from dataclasses import fields
+from typing import NamedTuple
 
-from qlop.model.action.action import Action, Creation, verb_of
+from qlop.model.action.action import Action, Creation, Verb, verb_of
 from qlop.model.guest.lineage import TIME
 from qlop.model.ids import ActionId
+from qlop.model.subject import SubjectKind, parse_subject
+
+_BY_WORD = {verb.value: verb for verb in Verb}
 
 _LEFT_OUT = frozenset({"digest", "writes", "with_conntrack", "older"})
 """Fields that depend on the time of the decision. Ids depend only on what the action does."""
@@ -21,10 +25,32 @@ def action_id(action: Action) -> ActionId:
     return _id(action, _LEFT_OUT)
 
 
-def subject_and_verb(action: ActionId) -> tuple[str, str]:
-    """Return the subject and the verb of an action."""
-    subject, verb, _ = action.rsplit("/", 2)
-    return subject, verb
+class ActionName(NamedTuple):
+    """What an id stands for. Orders and the history store only ids."""
+
+    subject: str
+    word: str
+    """The verb for messages."""
+    fingerprint: str
+
+    @property
+    def verb(self) -> Verb | None:
+        """Return the verb, None for one of a newer version."""
+        return _BY_WORD.get(self.word)
+
+
+def action_name(action: ActionId) -> ActionName:
+    """Return what an id stands for. No other code takes an id apart."""
+    return ActionName(*action.rsplit("/", 2))
+
+
+def does(action: ActionId, verb: Verb, subject: str | SubjectKind) -> bool:
+    """Return whether an action has this verb, and this subject or one of this kind."""
+    name = action_name(action)
+    if isinstance(subject, SubjectKind):
+        about = parse_subject(name.subject)
+        return name.verb is verb and about is not None and about.kind is subject
+    return name.subject == subject and name.verb is verb
 
 
 def approval_key(action: Action) -> ActionId:

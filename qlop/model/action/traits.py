@@ -58,6 +58,25 @@ class Effect(Enum):
     """Nothing shows the result. The action is repeated, which does no harm."""
 
 
+class Boot(Enum):
+    """Whether the system in the guest starts after an action."""
+
+    NO = "no"
+    YES = "yes"
+    IN_NEW_PROCESS = "in-new-process"
+    """The running guest gets a new process. After a reset it keeps its process."""
+
+
+class Aim(Enum):
+    """What an action is for."""
+
+    MANIFEST = "manifest"
+    HEALTH = "health"
+    """It restarts or checks a guest that matches its manifest."""
+    BACKUPS = "backups"
+    """It changes only the list of backups, so it is no part of a guest's restore."""
+
+
 class Queue(Enum):
     """A resource that only a few actions may use at the same time."""
 
@@ -89,6 +108,8 @@ class ActionTraits:
     journal_format: int
     """The oldest format whose readers know the action. A new action needs a new format."""
     effect: Effect
+    boot: Boot
+    aim: Aim
     tasks: tuple[str, ...] = ()
     """The types of PVE task that the action can start."""
     downtime: Downtime = Downtime.NEVER
@@ -109,6 +130,8 @@ class ActionTraits:
 _CHANGING_RUN = ActionTraits(
     journal_format=5,
     effect=Effect.RUN,
+    boot=Boot.NO,
+    aim=Aim.MANIFEST,
     downtime=Downtime.BY_IMPACT,
     fuse=Disruption.REBOOT,
     queues=(Queue.RUN,),
@@ -120,6 +143,8 @@ TRAITS: Mapping[Verb, ActionTraits] = {
     Verb.CREATE: ActionTraits(
         journal_format=1,
         effect=Effect.CREATED,
+        boot=Boot.NO,
+        aim=Aim.MANIFEST,
         tasks=("qmcreate", "vzcreate"),
         is_creation=True,
         is_final=True,
@@ -127,6 +152,8 @@ TRAITS: Mapping[Verb, ActionTraits] = {
     Verb.CLONE: ActionTraits(
         journal_format=1,
         effect=Effect.CREATED,
+        boot=Boot.NO,
+        aim=Aim.MANIFEST,
         tasks=("qmclone", "vzclone"),
         is_creation=True,
         is_final=True,
@@ -134,6 +161,8 @@ TRAITS: Mapping[Verb, ActionTraits] = {
     Verb.RESTORE: ActionTraits(
         journal_format=5,
         effect=Effect.CREATED,
+        boot=Boot.NO,
+        aim=Aim.MANIFEST,
         tasks=("qmrestore", "vzrestore"),
         is_creation=True,
         is_final=True,
@@ -141,6 +170,8 @@ TRAITS: Mapping[Verb, ActionTraits] = {
     Verb.CONFIGURE: ActionTraits(
         journal_format=1,
         effect=Effect.CONFIGURED,
+        boot=Boot.NO,
+        aim=Aim.MANIFEST,
         tasks=("qmconfig",),
         downtime=Downtime.BY_IMPACT,
         fuse=Disruption.DISCONNECT,
@@ -149,6 +180,8 @@ TRAITS: Mapping[Verb, ActionTraits] = {
     Verb.REPLACE: ActionTraits(
         journal_format=2,
         effect=Effect.CONFIGURED,
+        boot=Boot.NO,
+        aim=Aim.MANIFEST,
         downtime=Downtime.STOPPED,
         fuse=Disruption.STOP,
         is_change=True,
@@ -158,32 +191,52 @@ TRAITS: Mapping[Verb, ActionTraits] = {
     Verb.HAND_OVER: ActionTraits(
         journal_format=2,
         effect=Effect.DISK_MOVED,
+        boot=Boot.NO,
+        aim=Aim.MANIFEST,
         tasks=("qmmove", "move_volume"),
         downtime=Downtime.STOPPED,
     ),
     Verb.RESIZE: ActionTraits(
         journal_format=1,
         effect=Effect.CONFIGURED,
+        boot=Boot.NO,
+        aim=Aim.MANIFEST,
         tasks=("resize",),
         downtime=Downtime.BY_IMPACT,
         is_change=True,
     ),
     Verb.REGENERATE: ActionTraits(
-        journal_format=1, effect=Effect.NOTHING, downtime=Downtime.BY_IMPACT, is_change=True
+        journal_format=1,
+        effect=Effect.NOTHING,
+        boot=Boot.NO,
+        aim=Aim.MANIFEST,
+        downtime=Downtime.BY_IMPACT,
+        is_change=True,
     ),
-    Verb.ASSIGN_POOL: ActionTraits(journal_format=1, effect=Effect.NOTHING, queues=()),
+    Verb.ASSIGN_POOL: ActionTraits(
+        journal_format=1, effect=Effect.NOTHING, boot=Boot.NO, aim=Aim.MANIFEST, queues=()
+    ),
     Verb.START: ActionTraits(
         journal_format=1,
         effect=Effect.RUNNING,
+        boot=Boot.YES,
+        aim=Aim.MANIFEST,
         tasks=("qmstart", "vzstart", "hastart"),
         brings_up=True,
     ),
     Verb.RESUME: ActionTraits(
-        journal_format=1, effect=Effect.RUNNING, tasks=("qmresume", "vzresume"), brings_up=True
+        journal_format=1,
+        effect=Effect.RUNNING,
+        boot=Boot.NO,
+        aim=Aim.MANIFEST,
+        tasks=("qmresume", "vzresume"),
+        brings_up=True,
     ),
     Verb.SHUTDOWN: ActionTraits(
         journal_format=1,
         effect=Effect.STOPPED,
+        boot=Boot.NO,
+        aim=Aim.MANIFEST,
         tasks=("qmshutdown", "vzshutdown", "hastop"),
         downtime=Downtime.ALWAYS,
         fuse=Disruption.STOP,
@@ -191,6 +244,8 @@ TRAITS: Mapping[Verb, ActionTraits] = {
     Verb.REBOOT: ActionTraits(
         journal_format=1,
         effect=Effect.TASK,
+        boot=Boot.IN_NEW_PROCESS,
+        aim=Aim.MANIFEST,
         tasks=("qmreboot", "vzreboot"),
         downtime=Downtime.ALWAYS,
         fuse=Disruption.REBOOT,
@@ -200,6 +255,8 @@ TRAITS: Mapping[Verb, ActionTraits] = {
     Verb.RESTART_UNIT: ActionTraits(
         journal_format=5,
         effect=Effect.NOTHING,
+        boot=Boot.NO,
+        aim=Aim.HEALTH,
         downtime=Downtime.ALWAYS,
         brings_up=True,
         channel=Channel.GUEST,
@@ -207,6 +264,8 @@ TRAITS: Mapping[Verb, ActionTraits] = {
     Verb.WRITE_FILE: ActionTraits(
         journal_format=5,
         effect=Effect.FILE,
+        boot=Boot.NO,
+        aim=Aim.MANIFEST,
         downtime=Downtime.BY_IMPACT,
         is_change=True,
         channel=Channel.GUEST,
@@ -214,11 +273,18 @@ TRAITS: Mapping[Verb, ActionTraits] = {
     Verb.PROVISION: _CHANGING_RUN,
     Verb.UPDATE_PACKAGES: _CHANGING_RUN,
     Verb.CHECK_SOFTWARE: ActionTraits(
-        journal_format=5, effect=Effect.RUN, queues=(Queue.RUN,), channel=Channel.GUEST
+        journal_format=5,
+        effect=Effect.RUN,
+        boot=Boot.NO,
+        aim=Aim.HEALTH,
+        queues=(Queue.RUN,),
+        channel=Channel.GUEST,
     ),
     Verb.RESTART: ActionTraits(
         journal_format=5,
         effect=Effect.TASK,
+        boot=Boot.IN_NEW_PROCESS,
+        aim=Aim.HEALTH,
         tasks=("qmreboot", "vzreboot"),
         downtime=Downtime.ALWAYS,
         fuse=Disruption.REBOOT,
@@ -227,34 +293,51 @@ TRAITS: Mapping[Verb, ActionTraits] = {
     Verb.RESET: ActionTraits(
         journal_format=5,
         effect=Effect.TASK,
+        boot=Boot.YES,
+        aim=Aim.HEALTH,
         tasks=("qmreset",),
         downtime=Downtime.ALWAYS,
         fuse=Disruption.REBOOT,
         brings_up=True,
     ),
     Verb.SET_SERVERS: ActionTraits(
-        journal_format=5, effect=Effect.SERVERS, queues=(), channel=Channel.GUEST
+        journal_format=5,
+        effect=Effect.SERVERS,
+        boot=Boot.NO,
+        aim=Aim.MANIFEST,
+        queues=(),
+        channel=Channel.GUEST,
     ),
     Verb.MIGRATE: ActionTraits(
         journal_format=1,
         effect=Effect.MOVED,
+        boot=Boot.NO,
+        aim=Aim.MANIFEST,
         tasks=("qmigrate", "vzmigrate", "hamigrate"),
         downtime=Downtime.BY_IMPACT,
         fuse=Disruption.MOVE,
         queues=(Queue.NODE, Queue.TARGET, Queue.MIGRATION),
     ),
     Verb.SNAPSHOT: ActionTraits(
-        journal_format=1, effect=Effect.TASK, tasks=("qmsnapshot", "vzsnapshot")
+        journal_format=1,
+        effect=Effect.TASK,
+        boot=Boot.NO,
+        aim=Aim.MANIFEST,
+        tasks=("qmsnapshot", "vzsnapshot"),
     ),
     Verb.DELETE_SNAPSHOT: ActionTraits(
         journal_format=1,
         effect=Effect.TASK,
+        boot=Boot.NO,
+        aim=Aim.MANIFEST,
         tasks=("qmdelsnapshot", "vzdelsnapshot"),
         may_lose_data=True,
     ),
     Verb.ROLLBACK: ActionTraits(
         journal_format=2,
         effect=Effect.TASK,
+        boot=Boot.YES,
+        aim=Aim.MANIFEST,
         tasks=("qmrollback", "vzrollback"),
         downtime=Downtime.ALWAYS,
         brings_up=True,
@@ -263,6 +346,8 @@ TRAITS: Mapping[Verb, ActionTraits] = {
     Verb.DESTROY: ActionTraits(
         journal_format=1,
         effect=Effect.DELETED,
+        boot=Boot.NO,
+        aim=Aim.MANIFEST,
         tasks=("qmdestroy", "vzdestroy"),
         downtime=Downtime.STOPPED,
         fuse=Disruption.DESTROY,
@@ -273,31 +358,58 @@ TRAITS: Mapping[Verb, ActionTraits] = {
     Verb.BACK_UP: ActionTraits(
         journal_format=5,
         effect=Effect.TASK,
+        boot=Boot.NO,
+        aim=Aim.BACKUPS,
         tasks=("vzdump",),
         downtime=Downtime.BY_IMPACT,
         queues=(Queue.BACKUP,),
     ),
     Verb.DELETE_BACKUP: ActionTraits(
-        journal_format=5, effect=Effect.NOTHING, tasks=("imgdel",), may_lose_data=True
+        journal_format=5,
+        effect=Effect.NOTHING,
+        boot=Boot.NO,
+        aim=Aim.BACKUPS,
+        tasks=("imgdel",),
+        may_lose_data=True,
     ),
-    Verb.PROTECT_BACKUP: ActionTraits(journal_format=5, effect=Effect.NOTHING),
+    Verb.PROTECT_BACKUP: ActionTraits(
+        journal_format=5, effect=Effect.NOTHING, boot=Boot.NO, aim=Aim.BACKUPS
+    ),
     Verb.STOP_COPY: ActionTraits(
-        journal_format=5, effect=Effect.STOPPED, tasks=("qmstop", "vzstop")
+        journal_format=5,
+        effect=Effect.STOPPED,
+        boot=Boot.NO,
+        aim=Aim.MANIFEST,
+        tasks=("qmstop", "vzstop"),
     ),
     Verb.DELETE_COPY: ActionTraits(
         journal_format=5,
         effect=Effect.DELETED,
+        boot=Boot.NO,
+        aim=Aim.MANIFEST,
         tasks=("qmdestroy", "vzdestroy"),
         queues=(Queue.NODE, Queue.DESTRUCTION),
     ),
     Verb.CLEAN_IDENTITY: ActionTraits(
-        journal_format=6, effect=Effect.NOTHING, channel=Channel.GUEST
+        journal_format=6,
+        effect=Effect.NOTHING,
+        boot=Boot.NO,
+        aim=Aim.MANIFEST,
+        channel=Channel.GUEST,
     ),
-    Verb.MAKE_TEMPLATE: ActionTraits(journal_format=6, effect=Effect.TASK, tasks=("qmtemplate",)),
+    Verb.MAKE_TEMPLATE: ActionTraits(
+        journal_format=6, effect=Effect.TASK, boot=Boot.NO, aim=Aim.MANIFEST, tasks=("qmtemplate",)
+    ),
     # Firewall rules count for the fuse with their guests: see `PlannedObject.disconnected`.
-    Verb.ADD: ActionTraits(journal_format=4, effect=Effect.OPTIONS, queues=()),
-    Verb.EDIT: ActionTraits(journal_format=4, effect=Effect.OPTIONS, queues=()),
-    Verb.REMOVE: ActionTraits(journal_format=4, effect=Effect.DELETED, queues=()),
+    Verb.ADD: ActionTraits(
+        journal_format=4, effect=Effect.OPTIONS, boot=Boot.NO, aim=Aim.MANIFEST, queues=()
+    ),
+    Verb.EDIT: ActionTraits(
+        journal_format=4, effect=Effect.OPTIONS, boot=Boot.NO, aim=Aim.MANIFEST, queues=()
+    ),
+    Verb.REMOVE: ActionTraits(
+        journal_format=4, effect=Effect.DELETED, boot=Boot.NO, aim=Aim.MANIFEST, queues=()
+    ),
 }
 assert TRAITS.keys() == {*Verb}, "an action has no row"
 
@@ -353,3 +465,8 @@ RESTARTING_TASKS = frozenset(
     for task in traits.tasks
 )
 """Tasks in PVE after which a guest has been restarted."""
+
+
+def verbs_for(aim: Aim) -> frozenset[Verb]:
+    """Return the verbs of all actions with this aim."""
+    return frozenset(verb for verb, traits in TRAITS.items() if traits.aim is aim)

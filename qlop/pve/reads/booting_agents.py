@@ -12,6 +12,7 @@ from datetime import datetime, timedelta
 from typing import NoReturn
 
 from qlop.model.action.action import Verb
+from qlop.model.action.traits import TRAITS, Boot
 from qlop.model.guest.guest import GuestKind
 from qlop.model.history.records import AnyIntended, History, Intended
 from qlop.model.ids import NodeName, VmId
@@ -25,7 +26,6 @@ BOOT_MAX = timedelta(minutes=2)
 """After this time a VM is read like every other one."""
 PAUSE_FIRST, PAUSE_MAX = timedelta(milliseconds=250), timedelta(seconds=4)
 
-_BOOTING = frozenset({Verb.START, Verb.REBOOT, Verb.RESTART, Verb.RESET, Verb.ROLLBACK})
 _SILENT = "QEMU guest agent is not running"
 """The error of ``assert_agent_available`` (PVE/QemuServer/Agent.pm)."""
 _NOT_YET = "the guest was just started"
@@ -57,7 +57,7 @@ class BootingAgents:
         """Note that a VM boots, if this action may have started it."""
         if not isinstance(intended, Intended) or intended.kind is not GuestKind.VM:
             return
-        if intended.verb in _BOOTING:
+        if TRAITS[intended.verb].boot is not Boot.NO:
             self._boots[intended.vmid] = _Boot(intended.vmid, self.clock.now())
 
     async def call(self, call: PveCall) -> Json:

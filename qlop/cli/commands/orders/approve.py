@@ -11,6 +11,7 @@ from qlop.cli import arguments, options, order_options
 from qlop.cli.commands.orders import suspend
 from qlop.cli.order_options import EndOptions, OrderOptions, State
 from qlop.cli.terminal import CommandError
+from qlop.model.action.action_id import action_name
 from qlop.model.guest.impact import Impact
 from qlop.model.ids import ActionId, ServiceName
 from qlop.model.orders import APPROVED_FOR, EVERYTHING, Acknowledge, Approve, BreakGlass, Order
@@ -264,6 +265,6 @@ def _opening(windows: Iterable[Mapping[str, Plain]], name: str) -> tuple[datetim
 def matches(request: Mapping[str, Plain], name: str) -> bool:
     """Return whether ``name`` is the short id, the full id or the guest of a waiting action."""
     action = str(request["action"])
-    digits = action.rpartition("/")[2]
+    digits = action_name(ActionId(action)).fingerprint
     is_short_id = len(name) >= ID_LENGTH_MIN and digits.startswith(name)
     return is_short_id or name in {action, request["subject"]}

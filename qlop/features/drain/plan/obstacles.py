@@ -13,7 +13,7 @@ from qlop.guests.ownership.marks import config_of
 from qlop.guests.preconditions import availability
 from qlop.guests.preconditions import availability as ha_state
 from qlop.model.action.action import StartGuest, Verb
-from qlop.model.action.action_id import subject_and_verb
+from qlop.model.action.action_id import action_name, does
 from qlop.model.guest.guest import MigrationMode, Power
 from qlop.model.guest.owner_mark import is_ours
 from qlop.model.ids import StorageId
@@ -148,9 +148,9 @@ def is_stopped_to_move(builder: PlanBuilder, move: Move) -> bool:
     if len(chain) != 1 or not isinstance(chain[0].action, StartGuest):
         return False
     history = builder.source.history
-    tried = [(at, subject_and_verb(action)) for action, at in history.tried.items()]
-    last = max(((at, verb) for at, (name, verb) in tried if name == move.name), default=None)
-    is_unsent = any(subject_and_verb(action)[0] == move.name for action in history.unsent)
+    tried = [(at, action_name(action)) for action, at in history.tried.items()]
+    last = max(((at, one.word) for at, one in tried if one.subject == move.name), default=None)
+    is_unsent = any(action_name(action).subject == move.name for action in history.unsent)
     return last is not None and last[1] == Verb.SHUTDOWN.value and not is_unsent
 
 
@@ -201,8 +201,8 @@ def _not_live(builder: PlanBuilder, move: Move) -> str:
 
 def has_failed(builder: PlanBuilder, move: Move) -> bool:
     """Return whether a migration of a guest has failed since the last one that succeeded."""
-    which = move.name, Verb.MIGRATE.value
-    return any(subject_and_verb(action) == which for action in builder.source.history.failures)
+    failures = builder.source.history.failures
+    return any(does(action, Verb.MIGRATE, move.name) for action in failures)
 
 
 def _interruption_hold(move: Move) -> Held | None:

@@ -20,6 +20,8 @@ from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.changes import power, replication_targets
 from qlop.guests.config.can_start import Weight
 from qlop.guests.gates.ha_manager import RELEASED
+from qlop.model.action.action import Verb
+from qlop.model.action.action_id import does
 from qlop.model.cluster_object import COMMENT, ObservedObject, without_mark
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.features.survive import MINUTE, Ha, Survival
@@ -356,7 +358,7 @@ def is_first(builder: PlanBuilder) -> bool:
     """Return whether the cluster has no HA resource. One that a successor takes over counts."""
     source = builder.source
     return not ha_objects.objects_of(source.observed, SubjectKind.HA_RESOURCE) and not any(
-        action.startswith("ha/") and "/remove/" in action and source.now - at < _RECENT
+        does(action, Verb.REMOVE, SubjectKind.HA_RESOURCE) and source.now - at < _RECENT
         for action, at in source.history.tried.items()
     )
 

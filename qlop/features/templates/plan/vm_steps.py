@@ -11,7 +11,7 @@ from qlop.guests.ownership.built_templates import TemplateVm
 from qlop.guests.ownership.marks import config_of, mark_of
 from qlop.model.action import expect
 from qlop.model.action.action import ConfigureGuest, GuestAction
-from qlop.model.action.action_id import subject_and_verb
+from qlop.model.action.action_id import action_name
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.features.templates import BootReport
 from qlop.model.guest.build_mark import Stage
@@ -121,7 +121,7 @@ def waiting(builder: PlanBuilder, vm: TemplateVm, why: str, limit: timedelta) ->
     source = builder.source
     run = source.history.copies[vm.replica]
     actions = source.history.repetitions.items()
-    ends = (done.at for action, done in actions if subject_and_verb(action)[0] == vm.name)
+    ends = (done.at for action, done in actions if action_name(action).subject == vm.name)
     end = max(run.started_at or run.begun_at, source.reads.steady_since, *ends) + limit
     if end <= source.now and vm.guest.vmid in source.observed.boots:
         return None

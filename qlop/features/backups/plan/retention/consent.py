@@ -8,7 +8,7 @@ from qlop.features.backups.plan.retention import compare
 from qlop.features.backups.plan.retention import compare as forecast
 from qlop.guests.builder import approvals
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.model.action.action_id import approval_key, subject_and_verb
+from qlop.model.action.action_id import action_name, approval_key
 from qlop.model.guest.impact import Impact
 from qlop.model.ids import VmId
 from qlop.model.orders import approval_id
@@ -131,6 +131,6 @@ def _is_outdated(builder: PlanBuilder, planned: PlannedObject) -> bool:
     history = builder.source.history
     approval = approvals.approval_of(builder.orders, history, planned.action)
     return approval is not None and any(
-        at > approval.at and subject_and_verb(action)[0] == planned.action.subject
+        at > approval.at and action_name(action).subject == planned.action.subject
         for action, at in history.tried.items()
     )
