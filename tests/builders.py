@@ -4,8 +4,8 @@ from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 
-from qlop.model.action.action import Verb
 from qlop.model.action.action_id import action_name
+from qlop.model.action.verb import Verb
 from qlop.model.active_orders import fold as fold_orders
 from qlop.model.archives import Verification
 from qlop.model.desired.change_policy import ChangeMode, ChangePolicy, Update
@@ -24,7 +24,7 @@ from qlop.model.desired.state import (
 )
 from qlop.model.finding import Origin
 from qlop.model.guest.guest import Disk, GuestKind, Nic, OptionValue, Power
-from qlop.model.guest.lineage import parse_line
+from qlop.model.guest.lineage import parse_lineage
 from qlop.model.guest.owner_mark import OwnerMark, derived_mac, derived_uuid, signed_description
 from qlop.model.history.records import (
     Finished,
@@ -116,7 +116,7 @@ def mark(
         next_build=next_build,
         moved_disks=moved_disks,
         boots=boots,
-        line=parse_line(line),
+        line=parse_lineage(line),
     )
 
 

@@ -6,8 +6,8 @@ from typing import assert_never
 
 from qlop.audit_trail.writer import Trail
 from qlop.model import active_orders, orders
-from qlop.model.action.action import nodes_of
 from qlop.model.action.action_id import approval_key
+from qlop.model.action.traits import nodes_of
 from qlop.model.desired.commit import Commit
 from qlop.model.guest.purpose import original_service
 from qlop.model.history.records import AnyIntended, Finished, History

@@ -10,7 +10,7 @@ import structlog
 from pydantic import TypeAdapter, ValidationError
 
 from qlop.controller.cycle import CycleResult
-from qlop.model.action.action import verb_of
+from qlop.model.action.verb import verb_of
 from qlop.model.finding import Finding
 from qlop.model.ids import ServiceName
 from qlop.model.service_uptime import ServiceState, ServiceUptime, interrupts, service_states

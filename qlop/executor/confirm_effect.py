@@ -10,8 +10,8 @@ from datetime import datetime, timedelta
 from typing import assert_never
 
 from qlop.model.action import expect
-from qlop.model.action.action import Verb
 from qlop.model.action.traits import TRAITS, Boot
+from qlop.model.action.verb import Verb
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.source_file import CD_NAME
 from qlop.model.history.records import Intended

@@ -11,13 +11,10 @@ from typing import assert_never
 
 from qlop.model.action import action as act
 from qlop.model.action import expect
-from qlop.model.action.action import (
-    CloneGuest,
-    GuestAction,
-    destination,
-    verb_of,
-)
+from qlop.model.action.action import CloneGuest, GuestAction
 from qlop.model.action.action_id import approval_key
+from qlop.model.action.traits import destination
+from qlop.model.action.verb import verb_of
 from qlop.model.guest.source_file import own_files_in
 from qlop.model.history.records import AnyIntended, Intended, ObjectIntended
 from qlop.model.ids import CycleId

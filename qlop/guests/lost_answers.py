@@ -9,8 +9,8 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 
 from qlop.model.action import expect
-from qlop.model.action.action import Verb
 from qlop.model.action.traits import TRAITS, Effect
+from qlop.model.action.verb import Verb
 from qlop.model.cluster_object import ENABLE, HA_MODE
 from qlop.model.guest import source_file
 from qlop.model.guest.guest import Power

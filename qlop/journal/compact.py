@@ -12,8 +12,8 @@ from datetime import datetime
 import structlog
 
 from qlop.model.action import expect
-from qlop.model.action.action import Verb
 from qlop.model.action.traits import TRAITS
+from qlop.model.action.verb import Verb
 from qlop.model.cluster_object import HA_MODE
 from qlop.model.guest.source_file import VOLUME
 from qlop.model.history.folds.fold import fold

@@ -20,8 +20,7 @@ from qlop.manifest.generated.service_files import Site
 from qlop.manifest.inherit.resolve import Resolver
 from qlop.manifest.schema.documents import Cluster, ClusterSpec, zone_of
 from qlop.manifest.schema.validate import Entry, check_document
-from qlop.manifest.yaml import document as spaces
-from qlop.manifest.yaml.document import parse_file
+from qlop.manifest.yaml.document import invisible_cause, parse_file, with_normal_spaces
 from qlop.model.desired.manifest_files import SourceFile, SourceTree, digest_of
 from qlop.model.desired.state import Desired, DesiredCluster, FileSource
 from qlop.model.finding import Finding, Origin, Severity
@@ -184,9 +183,9 @@ def _check_file(file: SourceFile, known: CheckedFile | None) -> CheckedFile:
     if name_of_file(file.path) is not None or is_for_guests(file):
         return CheckedFile(digest=digest_of(file), entries=(), findings=())
     checked = _check_documents(file)
-    if (normal := spaces.with_normal_spaces(file, checked.findings)) is not None:
+    if (normal := with_normal_spaces(file, checked.findings)) is not None:
         other = _check_documents(normal)
-        if (cause := spaces.invisible_cause(file, checked.findings, other.findings)) is not None:
+        if (cause := invisible_cause(file, checked.findings, other.findings)) is not None:
             return replace(other, digest=checked.digest, findings=(cause, *other.findings))
     return checked
 

@@ -9,8 +9,8 @@ from datetime import UTC, date, datetime, time, timedelta
 from enum import Enum
 from zoneinfo import ZoneInfo
 
-from qlop.model.action.action import Verb
 from qlop.model.action.traits import TRAITS, Downtime
+from qlop.model.action.verb import Verb
 from qlop.model.desired.state import Desired, DesiredService
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition

@@ -185,7 +185,7 @@ def _use_of_vmid(request: VmRequest, old: VmId, source: PlanInput) -> str:
 def _nodes(
     request: VmRequest, guests: list[ObservedGuest], builder: PlanBuilder
 ) -> Mapping[VmId, NodeName]:
-    room = targets.room_of(builder)
+    room = targets.free_capacity(builder)
     refusals = {
         one.vmid: {node: _refusal(request, one, node, builder) for node in room.memory}
         for one in guests

@@ -13,8 +13,8 @@ from datetime import datetime, timedelta
 from typing import NoReturn
 
 from qlop.model.action import expect
-from qlop.model.action.action import Verb
 from qlop.model.action.traits import TRAITS, Aim
+from qlop.model.action.verb import Verb
 from qlop.model.guest.impact import Impact
 from qlop.model.history.records import AnyIntended, ObjectIntended
 from qlop.model.ids import VmId
@@ -114,7 +114,7 @@ class Observer:
         if intended.verb is Verb.CONFIGURE and intended.impact is Impact.NONE:
             self._reader.memory.mark_due(intended.vmid)
             return
-        if paths := expect.PATHS.get(intended) or ():
+        if paths := expect.PATHS.get(intended):
             self._answers.guest_files.forget_written(intended.vmid, paths)
         if paths or intended.verb is Verb.SET_SERVERS:
             self._answers.balancers.forget(intended.vmid)

@@ -91,7 +91,7 @@ def _plan_guest(builder: PlanBuilder, scratch: PlanBuilder, want: DesiredGuest) 
     is_existing = isinstance(want.source, ExistingSource)
     if guest is None:
         if is_existing:
-            held = missing_guest.hold(builder, want) or not_possible(
+            held = missing_guest.why_not_recreated(builder, want) or not_possible(
                 f"Guest {want.vmid} does not exist. Its manifest says source.existing, so"
                 " qlop does not create it.",
                 f"Restore it with VMID {want.vmid}, or give the manifest another source.",

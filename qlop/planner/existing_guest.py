@@ -26,7 +26,6 @@ from qlop.guests.preconditions import availability
 from qlop.guests.replacement import handover, predecessor, replace_guest
 from qlop.guests.restore import missing, swap, undo
 from qlop.guests.rollback import bad_revision, rollback_snapshot, trial
-from qlop.guests.rollback import rollback_snapshot as replication_base
 from qlop.model.action import expect
 from qlop.model.action.action import RegenerateCloudInit, ShutdownGuest
 from qlop.model.action.action_id import action_id
@@ -56,7 +55,7 @@ def needs(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> Pro
     want = swap.with_ordered_backup(builder, want, guest)
     held = (
         _template_hold(builder, want, guest)
-        or availability.hold(builder, want.name, guest)
+        or availability.why_unavailable(builder, want.name, guest)
         or interrupted_creation.incomplete_hold(builder, guest)
         or predecessor.missing_disk_hold(builder, want, guest)
     )
@@ -171,7 +170,7 @@ def _changes(
     if not steps:
         steps += rollback_snapshot.cleanup(builder, want, guest, have)
     if not steps and not holds:
-        needed = replication_base.needed_by_replication(builder, want, guest)
+        needed = rollback_snapshot.needed_by_replication(builder, want, guest)
         taken = snapshots.plan_snapshots(builder, want, guest, have, needed)
         steps += taken.steps
         holds += [taken.held] if taken.held is not None else []
@@ -299,7 +298,7 @@ def _unsupported_hold(
             f" {want.kind.name.lower()}. PVE can't convert it.",
             remedy="Give the service another name. qlop then creates a new guest beside this one.",
         )
-    line = generations(builder.ownership, want.replica, guest).line
+    line = generations(builder.ownership, want.replica, guest).lineage
     is_whole = line[0].generation == 0
     if want.vmid is not None and is_whole and all(turn.vmid != want.vmid for turn in line):
         return Held(

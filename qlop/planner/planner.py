@@ -34,17 +34,15 @@ from qlop.features.files.plan import guest_files
 from qlop.features.firewall.plan import first_start, pending_rename, plan_firewall
 from qlop.features.healing.plan import heal_guests, ordered_restarts
 from qlop.features.images.plan.plan_images import plan_images
-from qlop.features.load_tests.plan import gate as load_tests
+from qlop.features.load_tests.plan import gate
 from qlop.features.objects.plan import cluster_objects
 from qlop.features.restore_tests.plan import plan_copies, restore_proof
-from qlop.features.restore_tests.plan import restore_proof as restore_warnings
 from qlop.features.software.plan.plan_software import SoftwarePlan
 from qlop.features.survive.plan import failover_memory
 from qlop.features.survive.plan.plan_survive import plan_survive
 from qlop.features.templates.plan.plan_templates import plan_templates
 from qlop.guests import unmanaged_guests
 from qlop.guests.adoption import claim, release, renaming
-from qlop.guests.adoption import renaming as cluster_rename
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.creation import create_guest
 from qlop.guests.existence import (
@@ -76,7 +74,6 @@ from qlop.guests.removal import rename_check
 from qlop.guests.replacement import following, ha_and_replication, predecessor
 from qlop.guests.restore import missing as restore_missing
 from qlop.guests.restore import undo
-from qlop.guests.restore import undo as failed_start
 from qlop.guests.rollback import bad_revision
 from qlop.model.features.load_tests import LoadTests
 from qlop.model.plan.plan import Plan, PlanInput
@@ -84,7 +81,6 @@ from qlop.model.plan.questions import FIRST
 from qlop.model.reading import Known
 from qlop.model.verdict import Held, Hold
 from qlop.planner import adopt_guest, existing_guest, removed_guest
-from qlop.planner import adopt_guest as adoption_hint
 
 
 def plan(source: PlanInput) -> Plan:
@@ -95,7 +91,7 @@ def plan(source: PlanInput) -> Plan:
     """
     builder = PlanBuilder(source)
     builder.capacity.emptied_nodes = node_tasks.nodes_being_emptied(source.observed, source.now)
-    held = _cluster_hold(source) or cluster_rename.other_cluster_name_hold(builder)
+    held = _cluster_hold(source) or renaming.other_cluster_name_hold(builder)
     if held is not None:
         return _all_held(builder, held)
     cluster_objects.plan_objects(builder)
@@ -129,7 +125,7 @@ def plan(source: PlanInput) -> Plan:
     with failover_memory.kept_free(builder):
         balance, rebalanced = rebalance.plan_move(builder)
     balancers.plan_servers(builder)
-    restore_warnings.warn_of_unrestorable(builder)
+    restore_proof.warn_of_unrestorable(builder)
     spread.warn(builder)
     software.set_verdicts()
     built_at = {name: at for one in templates for name, at in one.set_verdict().items()}
@@ -137,7 +133,7 @@ def plan(source: PlanInput) -> Plan:
     plan_survive(builder)
     ha_manager.release_guests(builder)
     ha_and_replication.hold_unprotected(builder)
-    failed_start.recommend_undo(builder)
+    undo.recommend_undo(builder)
     own_backups.ask_for_proofs(builder)
     builder.seen = journal_gap.noted(builder, last_seen.changes(builder))
     return replace(
@@ -156,7 +152,9 @@ def _plan_guests(builder: PlanBuilder) -> None:
     source = builder.source
     missing = []
     wanted = [source.desired.guests[name] for name in sorted(source.desired.guests)]
-    idle = [want for want in wanted if not in_flight.hold(builder, want.name, want.replica)]
+    idle = [
+        want for want in wanted if not in_flight.hold_if_busy(builder, want.name, want.replica)
+    ]
     for want in idle:
         owned = builder.ownership.owned.get(want.replica)
         if owned is None:
@@ -179,7 +177,7 @@ def _plan_guests(builder: PlanBuilder) -> None:
                 missing, key=lambda one: (-one.memory_bytes, one.service, one.index)
             ):
                 create_guest.plan_guest(builder, following.with_version(builder, want))
-    adoption_hint.suggest_adoption(builder, missing)
+    adopt_guest.suggest_adoption(builder, missing)
     bad_revision.hold_same_revision(builder)
     removed_guest.plan_removed_guests(builder)
     rename_check.hold_renamed(builder)
@@ -187,7 +185,7 @@ def _plan_guests(builder: PlanBuilder) -> None:
     plan_copies.plan_copies(builder)
     in_flight.hold_rest(builder)
     unreadable_guest.hold_orphans(builder)
-    journal_gap.hold(builder)
+    journal_gap.hold_final_actions(builder)
 
 
 def _hold_forbidden(builder: PlanBuilder) -> None:
@@ -201,9 +199,9 @@ def _hold_forbidden(builder: PlanBuilder) -> None:
 
 
 def _test_and_heal(builder: PlanBuilder) -> LoadTests:
-    untested = load_tests.plan_tests(builder)
+    untested = gate.plan_tests(builder)
     heal_guests.heal_guests(builder)
-    return load_tests.set_holds(builder, untested)
+    return gate.set_holds(builder, untested)
 
 
 def _all_held(builder: PlanBuilder, held: Held) -> Plan:

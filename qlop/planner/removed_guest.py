@@ -71,7 +71,7 @@ def plan_removed_guests(builder: PlanBuilder) -> None:
         guest = owners.owned[replica]
         name = waiting_for_deletion.last_known_name(builder, guest, replica)
         builder.orphans.add(name)
-        if not in_flight.hold(builder, name, replica):
+        if not in_flight.hold_if_busy(builder, name, replica):
             deletions += _plan_orphan(builder, replica, guest, name=name, replacing=None)
     for replica in sorted({*owners.predecessors, *owners.successors}):
         guests = [*owners.predecessors.get(replica, ())]
@@ -112,7 +112,7 @@ def _plan_orphan(
         if replacing is None
         else predecessor.text(builder, replica, guest)
     )
-    held = _hold(builder, name, guest, why)
+    held = _why_unchangeable(builder, name, guest, why)
     if held is None and replacing is not None and replica not in builder.ownership.owned:
         held = predecessor.last_guest_hold(builder, replacing, guest)
     if held is not None:
@@ -247,7 +247,9 @@ def _shutdown(orphan: _Orphan) -> ProposedAction:
     )
 
 
-def _hold(builder: PlanBuilder, name: GuestName, guest: ObservedGuest, why: str) -> Held | None:
+def _why_unchangeable(
+    builder: PlanBuilder, name: GuestName, guest: ObservedGuest, why: str
+) -> Held | None:
     """Return why an orphaned guest can't be changed now, None if it can."""
     if guest.template:
         return Held(
@@ -255,7 +257,7 @@ def _hold(builder: PlanBuilder, name: GuestName, guest: ObservedGuest, why: str)
             message="The guest was converted to a template.",
             remedy="Delete it in PVE if nobody needs the template.",
         )
-    held = availability.hold(builder, name, guest)
+    held = availability.why_unavailable(builder, name, guest)
     if held is not None:
         return replace(held, message=f"The guest was {why}. {held.message}")
     task = builder.tasks.get(guest.vmid)

@@ -6,7 +6,8 @@ Only the names of changed options are shown, not their values: some values are s
 from typing import assert_never
 
 from qlop.model.action import action as act
-from qlop.model.action.action import Action, verb_of
+from qlop.model.action.action import Action
+from qlop.model.action.verb import verb_of
 from qlop.model.cluster_object import HA_MODE
 from qlop.model.desired.source_name import source_text
 from qlop.model.guest import source_file

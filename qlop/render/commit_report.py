@@ -26,7 +26,7 @@ from qlop.text.markdown import table as markdown_table
 DETAILS_LENGTH_MAX = 30_000
 """Git servers refuse comments with more than 64 KiB."""
 
-_NOT_CAUSED = frozenset({expect.HEALING, expect.ORDER})
+_NOT_CAUSED = (expect.HEALING, expect.ORDER)
 """Actions with one of these have another reason than the manifests."""
 
 

@@ -4,12 +4,8 @@ from collections.abc import Sequence
 from typing import assert_never
 
 from qlop.model.action import action as act
-from qlop.model.action.action import (
-    Action,
-    Creation,
-    SetServers,
-    verb_of,
-)
+from qlop.model.action.action import Action, Creation, SetServers
+from qlop.model.action.verb import verb_of
 from qlop.model.guest.build_mark import template_in_name
 from qlop.model.plan.plan import Plan, Planned
 from qlop.render.action import action_text

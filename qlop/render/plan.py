@@ -15,10 +15,10 @@ from qlop.model.action.action import (
     ObjectAction,
     RebootGuest,
     RemoveObject,
-    destination,
-    verb_of,
 )
 from qlop.model.action.action_id import action_name, approval_key
+from qlop.model.action.traits import destination
+from qlop.model.action.verb import verb_of
 from qlop.model.guest.build_mark import template_in_name
 from qlop.model.guest.impact import Impact
 from qlop.model.ids import ActionId, SubjectId
@@ -60,7 +60,7 @@ _SYMBOL_TONES = {"+": Tone.ADD, "-": Tone.REMOVE, "~": Tone.CHANGE, "±": Tone.C
 def plan_lines(plan: Plan) -> list[Line]:
     """Return the whole plan. Guests are in the order of their first actions."""
     lines: list[Line] = []
-    held = _held(plan)
+    held = _held_verdicts(plan)
     partly_held = {verdict.subject for verdict, _ in held}
     numbers = {planned.id: number for number, planned in enumerate(plan.actions, start=1)}
     for subject, actions in _by_subject(plan.actions).items():
@@ -106,7 +106,7 @@ def summary_line(plan: Plan, later: Sequence[Planned] = ()) -> Line:
         "destroy": symbols.count("-"),
     }
     parts = [f"{count} to {verb}" for verb, count in counts.items() if count]
-    if held := _held(plan):
+    if held := _held_verdicts(plan):
         waiting = ""
         if plan.awaiting_approval:
             subjects = {planned.action.subject for planned in plan.awaiting_approval}
@@ -299,7 +299,7 @@ def _subject_lines(
     return lines
 
 
-def _held(plan: Plan) -> list[tuple[SubjectVerdict, Held]]:
+def _held_verdicts(plan: Plan) -> list[tuple[SubjectVerdict, Held]]:
     return [(verdict, held) for verdict in plan.all_verdicts if (held := held_in(verdict.verdict))]
 
 

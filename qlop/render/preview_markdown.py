@@ -59,7 +59,7 @@ def _text(lines: Iterable[str]) -> str:
 
 def _plan(preview: Preview, plan: Plan) -> list[str]:
     planned = [*plan.actions, *new_actions(plan, preview.later), *plan.awaiting_approval]
-    if not planned and not plan.fuses and not _held(plan):
+    if not planned and not plan.fuses and not _held_lines(plan):
         return ["Nothing changes."]
     worst: dict[SubjectId, Impact] = {}
     for one in planned:
@@ -69,7 +69,7 @@ def _plan(preview: Preview, plan: Plan) -> list[str]:
     for fuse in plan.fuses:
         command = f"`qlop approve {fuse.fingerprint}`"
         lines += [f"**Fuse:** {escaped(fuse.message)} Nothing is changed until: {command}", ""]
-    lines += _held(plan)
+    lines += _held_lines(plan)
     if worst:
         harmless = (
             "The other changes interrupt no guest." if lines else "**No guest is interrupted.**"
@@ -109,7 +109,7 @@ def _table(
     return [*table(("guest", "change", "impact", "usual downtime"), rows[:ROWS_MAX]), *more]
 
 
-def _held(plan: Plan) -> list[str]:
+def _held_lines(plan: Plan) -> list[str]:
     """Return what is held and why, the refused changes first. Approvals and fuses have own lines."""
     shared: dict[tuple[bool, str], list[str]] = {}
     for one in plan.all_verdicts:

@@ -6,7 +6,6 @@ They can be run again: existing roles keep their privileges.
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 from qlop.model import privileges
-from qlop.model import privileges as kept_privileges
 from qlop.model.privileges import Feature, Grant
 
 CALLER = "qlop@pve!daemon"
@@ -62,7 +61,7 @@ def adding_commands(
     grantees: dict[tuple[str, bool, str], list[str]] = {}
     for grantee, listed in ((f"--users {user}", of_user), (f"--tokens '{token_id}'", of_token)):
         roles: dict[tuple[str, bool], dict[str, None]] = {}
-        for grant in kept_privileges.with_kept(grants, listed, before_9=before_9):
+        for grant in privileges.with_kept(grants, listed, before_9=before_9):
             names.setdefault(grant.role, {}).update(dict.fromkeys(grant.privileges))
             roles.setdefault((grant.path, grant.propagates), {})[grant.role] = None
         for (path, propagates), given in roles.items():

@@ -5,8 +5,8 @@ from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from typing import Final
 
-from qlop.model.action.action import Verb
 from qlop.model.action.action_id import action_name
+from qlop.model.action.verb import Verb
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.features.dumps import DumpStatus, DumpTask
 from qlop.model.guest.guest import Power

@@ -63,7 +63,9 @@ def checked(source: PlanInput, plan: Plan) -> Plan:
     """Return ``plan`` without unsafe actions, and with a finding for each refusal."""
     refusals = [*check_load_test(source, plan)]
     if refusals:
-        plan = _without_load(plan, _held(f"A safety rule is violated: {refusals[0].message}."))
+        plan = _without_load(
+            plan, _refused_by_audit(f"A safety rule is violated: {refusals[0].message}.")
+        )
     while found := audit(source, plan):
         refusals += found
         if any(finding.action is None for finding in found):
@@ -122,7 +124,9 @@ def audit(source: PlanInput, plan: Plan) -> tuple[Finding, ...]:
 def dropped(plan: Plan, found: tuple[Finding, ...]) -> Plan:
     """Return ``plan`` without any action. Its subjects are held with the reason."""
     cause = next((finding for finding in found if finding.action is None), found[0])
-    held = _held(f"The plan violates a safety rule, so nothing is changed: {cause.message}.")
+    held = _refused_by_audit(
+        f"The plan violates a safety rule, so nothing is changed: {cause.message}."
+    )
     acting = [verdict.subject for verdict in plan.all_verdicts if isinstance(verdict.verdict, Act)]
     plan = _without_load(_with_holds(plan, dict.fromkeys(acting, held)), held)
     return replace(plan, actions=(), journal_notes=(), trial_results=(), seen=None)
@@ -132,7 +136,7 @@ def _without(plan: Plan, found: tuple[Finding, ...]) -> Plan:
     """Return ``plan`` without the actions on subjects that have a refused action."""
     reasons = {finding.action: finding.message for finding in reversed(found)}
     holds = {
-        planned.action.subject: _held(
+        planned.action.subject: _refused_by_audit(
             "An action violates a safety rule, so"
             f" {planned.action.subject} is not changed: {reasons[planned.id]}."
         )
@@ -170,7 +174,7 @@ def _with_holds(plan: Plan, holds: Mapping[SubjectId, Held]) -> Plan:
     )
 
 
-def _held(message: str) -> Held:
+def _refused_by_audit(message: str) -> Held:
     return Held(
         reason=Hold.AUDIT,
         message=message,

@@ -5,9 +5,17 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from qlop.model.action.action import WriteFile
-from qlop.model.features import balancer as balancer_endpoints
 from qlop.model.features import gateways
-from qlop.model.features.balancer import CONFIG_FILE, OFF, ON, Key, Route, Setting, parse_file
+from qlop.model.features.balancer import (
+    CONFIG_FILE,
+    OFF,
+    ON,
+    Key,
+    Route,
+    Setting,
+    ended,
+    parse_file,
+)
 from qlop.model.features.files import ObservedFile
 from qlop.model.features.firewall import (
     AccessChange,
@@ -83,7 +91,7 @@ def write_cuts_off(source: PlanInput, service: ServiceName, action: WriteFile) -
     if balancer and are_stricter(source, service, action, old):
         return True
     if balancer and path == CONFIG_FILE:
-        return bool(balancer_endpoints.ended(old.endpoints, content))
+        return bool(ended(old.endpoints, content))
     if old.peers is not None:
         return gateways.needs_approval(old.peers, gateways.parse_list(content), source.cluster_now)
     if old.routing is not None:

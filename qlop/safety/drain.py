@@ -6,7 +6,9 @@ This uses only the observation, the journal, the manifests and the orders.
 from collections import Counter
 from collections.abc import Collection, Iterator
 
-from qlop.model.action.action import Creation, MigrateGuest, Verb, destination
+from qlop.model.action.action import Creation, MigrateGuest
+from qlop.model.action.traits import destination
+from qlop.model.action.verb import Verb
 from qlop.model.active_orders import in_force
 from qlop.model.cluster_object import ENABLE, HA_MODE
 from qlop.model.finding import Finding

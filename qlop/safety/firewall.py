@@ -2,7 +2,8 @@
 
 from collections.abc import Collection, Iterator
 
-from qlop.model.action.action import RemoveObject, StartGuest, Verb
+from qlop.model.action.action import RemoveObject, StartGuest
+from qlop.model.action.verb import Verb
 from qlop.model.active_orders import in_force
 from qlop.model.cluster_object import is_ours
 from qlop.model.features.firewall import (

@@ -3,8 +3,9 @@
 from collections.abc import Collection, Iterator
 
 from qlop.model.action import expect
-from qlop.model.action.action import AddObject, Verb
+from qlop.model.action.action import AddObject
 from qlop.model.action.action_id import does
+from qlop.model.action.verb import Verb
 from qlop.model.finding import Finding
 from qlop.model.guest import source_file
 from qlop.model.guest.source_file import is_own, planned_id

@@ -1,6 +1,6 @@
 """Check that only the guest in use starts, and that it changes only when this was decided.
 
-This uses only the lines in the owner marks (``model.guest.line``) and the orders.
+This uses only the lineages in the owner marks (``model.guest.lineage``) and the orders.
 """
 
 from collections.abc import Iterable, Iterator
@@ -19,7 +19,7 @@ from qlop.safety.restores import is_ordered_swap
 
 
 def last_turn(guests: Iterable[ManagedGuest]) -> Turn | None:
-    """Return the newest turn in the marks of a replica, None if they have no line."""
+    """Return the newest turn in the marks of a replica, None if they have no lineage."""
     turns = (turn for guest in guests for turn in guest.mark.line[-1:])
     return max(turns, key=lambda turn: turn.generation, default=None)
 

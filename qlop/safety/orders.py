@@ -6,7 +6,6 @@ This uses only the orders, the manifests and the clock, not the results of ``pla
 from collections.abc import Collection, Iterator
 
 from qlop.model import backup_job
-from qlop.model import windows as maintenance_times
 from qlop.model.action.action import (
     BackUpGuest,
     ConfigureGuest,
@@ -19,11 +18,11 @@ from qlop.model.action.action import (
     RebootGuest,
     RunAction,
     ShutdownGuest,
-    Verb,
     WriteFile,
-    nodes_of,
 )
 from qlop.model.action.action_id import action_name, approval_key
+from qlop.model.action.traits import nodes_of
+from qlop.model.action.verb import Verb
 from qlop.model.active_orders import Orders, in_force
 from qlop.model.desired.change_policy import (
     PLACEMENT,
@@ -45,6 +44,7 @@ from qlop.model.ids import GuestName, ServiceName, VmId
 from qlop.model.plan.plan import Plan, PlanInput, Planned, PlannedAction
 from qlop.model.retention import RetentionApproved, is_scheduled
 from qlop.model.schedule import pve_calendar_event
+from qlop.model.windows import is_open
 from qlop.safety import cut_off, limit_cuts, restores
 from qlop.safety.finding import broken, refused
 from qlop.safety.managed_guests import known_config, managed_guests
@@ -164,7 +164,7 @@ def _has_consent(
         return True
     if mode is ChangeMode.WINDOW:
         blackouts = source.desired.cluster.policy.blackouts
-        return maintenance_times.is_open(want.windows, blackouts, source.cluster_now)
+        return is_open(want.windows, blackouts, source.cluster_now)
     return is_approved(source, orders, planned)
 
 
@@ -239,7 +239,7 @@ def _is_run_allowed(source: PlanInput, orders: Orders, planned: PlannedAction) -
         is_wanted = updates and (updates.may_reboot or not isinstance(planned.action, RebootGuest))
         windows = updates.windows if updates and is_wanted else ()
     blackouts = source.desired.cluster.policy.blackouts
-    return maintenance_times.is_open(windows, blackouts, source.cluster_now)
+    return is_open(windows, blackouts, source.cluster_now)
 
 
 def _is_already_approved(source: PlanInput, planned: PlannedAction) -> bool:

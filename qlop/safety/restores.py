@@ -1,6 +1,7 @@
 """Check restores from backups against the orders and the journal."""
 
-from qlop.model.action.action import MarkForReplacement, RestoreGuest, Verb
+from qlop.model.action.action import MarkForReplacement, RestoreGuest
+from qlop.model.action.verb import Verb
 from qlop.model.active_orders import in_force
 from qlop.model.desired.source_name import guest_name
 from qlop.model.guest.guest import GuestKind, Power

@@ -12,9 +12,9 @@ from qlop.model.action.action import (
     MarkForReplacement,
     RunAction,
     StartGuest,
-    Verb,
 )
 from qlop.model.action.action_id import does
+from qlop.model.action.verb import Verb
 from qlop.model.desired.site_policy import Prune
 from qlop.model.desired.source_name import has_version, split_user_data, with_user_data
 from qlop.model.desired.state import CloneSource, DesiredGuest, WhenMissing

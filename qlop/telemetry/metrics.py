@@ -22,7 +22,7 @@ from prometheus_client import (
     generate_latest,
 )
 
-from qlop.model.action.action import Verb
+from qlop.model.action.verb import Verb
 from qlop.model.event import EventKind
 from qlop.model.green_words import proven
 from qlop.model.history.records import Outcome

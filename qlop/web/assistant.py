@@ -12,7 +12,7 @@ from aiohttp import web
 from qlop.model.plan.plan import NOTES, Plan, Planned
 from qlop.model.view import Control, View
 from qlop.ports import PortError
-from qlop.render import explain, history, plan, status
+from qlop.render import explain, explanation, history, plan, status
 from qlop.text import subject_names
 from qlop.text.line import Line, line, plain, printable
 from qlop.web import health
@@ -79,7 +79,7 @@ def _explain(view: View, name: str) -> list[Line]:
     if view.source is None:
         raise _no_data(view)
     shown, lines = _shown_plan(view), []
-    for found in explain.explain(
+    for found in explanation.explanations_of(
         name, given=view.source, plan=shown, records=view.records(), status=view.status
     ):
         # ``qlop import`` copies notes into the manifests.

@@ -18,6 +18,7 @@ from qlop.render import (
     site_progress,
     status,
 )
+from qlop.render.explanation import explanations_of
 from qlop.render.page import fleet
 from qlop.text import line, subject_names
 from qlop.text.json_value import json_value
@@ -59,7 +60,7 @@ def _explain(view: View, name: str) -> Answer:
         raise NoAnswerError(503, "no plan yet")
     named = view.named(name)
     name = named.name
-    found = explain.explain(
+    found = explanations_of(
         name, given=view.source, plan=view.plan, records=view.records(), status=view.status
     )
     if not found:

@@ -8,7 +8,8 @@ from typing import get_args
 import pytest
 
 from qlop.executor import intent
-from qlop.model.action.action import Action, AddObject, EditObject, RemoveObject, Verb, verb_of
+from qlop.model.action.action import Action, AddObject, EditObject, RemoveObject
+from qlop.model.action.verb import Verb, verb_of
 from qlop.model.history.records import Outcome
 from qlop.model.ids import CycleId
 from qlop.model.subject import Subject, SubjectKind

@@ -1,7 +1,7 @@
 """Every action is tested with faults: it has a case in ``tests/faults/action_cases.py``."""
 
-from qlop.model.action.action import Verb
 from qlop.model.action.traits import TRAITS, Channel
+from qlop.model.action.verb import Verb
 from qlop.model.guest.guest import GuestKind
 from tests.executor.planned import GUEST_VERBS
 from tests.faults.action_cases import all_cases, ordered_cases

@@ -6,7 +6,7 @@ from typing import get_args
 import pytest
 
 from qlop.audit_trail.decisions import applies
-from qlop.model.action.action import Verb
+from qlop.model.action.verb import Verb
 from qlop.model.orders import DeleteCopy, MakeCopy, Order, ReplicaOrder
 from tests.executor.planned import planned
 from tests.model.test_renames import sample

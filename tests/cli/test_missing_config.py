@@ -5,7 +5,7 @@ from typer.main import get_command
 
 from qlop.cli import main, thin_client
 from qlop.system import paths
-from tests.cli.support.test_daemon_client import with_daemon
+from tests.cli.test_daemon_client import with_daemon
 
 
 @pytest.fixture(autouse=True)

@@ -6,7 +6,7 @@ from datetime import timedelta
 import pytest
 
 from qlop.model.action import expect
-from qlop.model.action.action import Verb
+from qlop.model.action.verb import Verb
 from qlop.model.active_orders import Orders
 from qlop.model.desired.state import Snapshots
 from qlop.model.event import EventKind

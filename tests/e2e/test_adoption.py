@@ -8,7 +8,7 @@ import pytest
 
 from pvesim.http.server import SimServer
 from qlop.journal.sqlite import SqliteJournal
-from qlop.model.action.action import Verb
+from qlop.model.action.verb import Verb
 from tests import builders as b
 from tests.e2e.commands import qlop
 

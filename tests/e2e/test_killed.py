@@ -14,7 +14,7 @@ import pytest
 
 from pvesim.core.faults import Effect, Fault, Match
 from pvesim.messages import SimRequest
-from qlop.model.action.action import Verb
+from qlop.model.action.verb import Verb
 from qlop.model.guest.guest import GuestKind
 from qlop.model.history.folds.fold import fold
 from qlop.model.history.records import Dispatched, Finished, Intended, JournalRecord, Outcome

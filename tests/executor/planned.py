@@ -5,7 +5,8 @@ from dataclasses import replace
 from functools import partial
 
 from qlop.model.action import action as act
-from qlop.model.action.action import GuestAction, Verb, verb_of
+from qlop.model.action.action import GuestAction
+from qlop.model.action.verb import Verb, verb_of
 from qlop.model.features.backups import BackupMode
 from qlop.model.features.files import DesiredFile
 from qlop.model.features.software import DesiredProvision

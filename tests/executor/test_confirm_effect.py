@@ -2,7 +2,7 @@
 
 import pytest
 
-from qlop.model.action.action import Verb
+from qlop.model.action.verb import Verb
 from qlop.model.history.records import Outcome
 from qlop.model.ids import NodeName
 from qlop.ports import ErrorKind, Json, PortError, PveCall

@@ -12,7 +12,7 @@ import pytest
 from typing_extensions import override
 
 from qlop.journal.memory import MemoryJournal
-from qlop.model.action.action import Verb
+from qlop.model.action.verb import Verb
 from qlop.model.history.records import Inflight, JournalRecord, Outcome
 from qlop.model.ids import Upid
 from qlop.ports import Json, PveCall

@@ -8,7 +8,7 @@ import pytest
 from typing_extensions import override
 
 from qlop.journal.memory import MemoryJournal
-from qlop.model.action.action import Verb
+from qlop.model.action.verb import Verb
 from qlop.model.desired.site_policy import Limits
 from qlop.model.event import EventKind
 from qlop.model.history.records import Finished, Intended, JournalRecord, Outcome

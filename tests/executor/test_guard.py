@@ -6,7 +6,8 @@ from dataclasses import replace
 import pytest
 
 from qlop.model.action import expect
-from qlop.model.action.action import EditObject, Verb
+from qlop.model.action.action import EditObject
+from qlop.model.action.verb import Verb
 from qlop.model.cluster_object import ObservedObject
 from qlop.model.guest.guest import Power
 from qlop.model.history.records import OURS, Outcome

@@ -5,7 +5,7 @@ import asyncio
 import pytest
 
 from qlop.executor.guard import VALID_FOR, QuorumCheck
-from qlop.model.action.action import Verb
+from qlop.model.action.verb import Verb
 from qlop.model.history.records import Outcome
 from qlop.model.ids import NodeName
 from qlop.ports import ErrorKind, PveCall

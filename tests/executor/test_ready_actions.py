@@ -5,7 +5,7 @@ from functools import partial
 import pytest
 
 from qlop.executor.ready_actions import choose, size_of
-from qlop.model.action.action import Verb
+from qlop.model.action.verb import Verb
 from qlop.model.desired.site_policy import Limits
 from qlop.model.ids import ActionId, GuestName
 from qlop.model.plan.plan import PlannedAction

@@ -2,7 +2,8 @@
 
 import pytest
 
-from qlop.model.action.action import EditObject, Verb
+from qlop.model.action.action import EditObject
+from qlop.model.action.verb import Verb
 from qlop.model.history.records import Outcome
 from qlop.model.observed.ha_objects import RUN_ON
 from qlop.model.subject import Subject, SubjectKind

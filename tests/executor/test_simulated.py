@@ -16,7 +16,8 @@ from pvesim.cluster_spec import GuestSpec, hospital
 from pvesim.core.faults import Effect, Fault, Match
 from qlop.journal.memory import MemoryJournal
 from qlop.model.action import action as act
-from qlop.model.action.action import GuestAction, Verb
+from qlop.model.action.action import GuestAction
+from qlop.model.action.verb import Verb
 from qlop.model.guest.guest import GuestKind, MigrationMode
 from qlop.model.guest.owner_mark import OwnerMark, signed_description
 from qlop.model.history.records import Outcome

@@ -5,7 +5,7 @@ import asyncio
 import pytest
 
 from qlop.executor.tasks import TaskWatch
-from qlop.model.action.action import Verb
+from qlop.model.action.verb import Verb
 from qlop.model.history.records import Outcome
 from qlop.model.ids import Upid
 from qlop.ports import ErrorKind, Json, PortError, PveCall

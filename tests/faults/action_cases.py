@@ -5,7 +5,7 @@ from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 
 from pvesim.accidents import commands
-from qlop.model.action.action import Verb
+from qlop.model.action.verb import Verb
 from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import OrderId, ServiceName, VmId
 from qlop.model.orders import Restart

@@ -10,7 +10,7 @@ from pvesim.accidents import commands
 from pvesim.core.faults import Effect, Fault
 from pvesim.core.state import Guest
 from qlop.journal.memory import MemoryJournal
-from qlop.model.action.action import Verb
+from qlop.model.action.verb import Verb
 from qlop.model.guest import lineage
 from qlop.model.guest.guest import GuestKind
 from qlop.model.history.folds.fold import fold

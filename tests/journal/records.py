@@ -4,7 +4,7 @@ from collections.abc import Mapping
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 
-from qlop.model.action.action import Verb
+from qlop.model.action.verb import Verb
 from qlop.model.guest.guest import GuestKind
 from qlop.model.history.records import (
     AnyIntended,

@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 
 from qlop.journal.compact import forgettable
 from qlop.model.action import expect
-from qlop.model.action.action import Verb
+from qlop.model.action.verb import Verb
 from qlop.model.desired.commit import Commit
 from qlop.model.history.commits import CommitActive, CommitDone
 from qlop.model.history.folds.fold import fold

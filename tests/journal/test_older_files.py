@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from qlop.journal import order_json, record_json
-from qlop.model.action.action import Verb
+from qlop.model.action.verb import Verb
 from qlop.model.desired.commit import Commit
 from qlop.model.features.drain import Home
 from qlop.model.features.firewall import AccessProbed

@@ -7,7 +7,7 @@ import pytest
 
 from qlop.journal import record_json
 from qlop.journal.json_values import RecordError
-from qlop.model.action.action import Verb
+from qlop.model.action.verb import Verb
 from qlop.model.desired.commit import Commit
 from qlop.model.history.commits import CommitActive, CommitDone
 from qlop.model.history.records import JournalRecord, Outcome

@@ -15,7 +15,7 @@ import pytest
 
 from qlop.journal import sqlite
 from qlop.journal.sqlite import SqliteJournal
-from qlop.model.action.action import Verb
+from qlop.model.action.verb import Verb
 from qlop.model.history.folds.fold import fold
 from qlop.model.history.records import Intended, JournalRecord
 from qlop.ports import ErrorKind, PortError

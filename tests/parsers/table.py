@@ -25,15 +25,14 @@ from qlop.model.desired.manifest_files import MAX_FILE_BYTES, SourceFile, Source
 from qlop.model.features import balancer, files
 from qlop.model.features.balancer import RouteRequest
 from qlop.model.guest import owner_mark
-from qlop.model.guest import owner_mark as damaged_mark
 from qlop.model.guest.guest import GuestKind
 from qlop.model.history.records import Failure
 from qlop.model.ids import NodeName, ServiceName, StorageId, VmId
 from qlop.model.privileges import LEASE_MAP
 from qlop.model.subject import Subject, SubjectKind, parse_subject
 from qlop.ports import CommandResult, Json, PortError
-from qlop.pve.calls import balancer as balancer_socket
 from qlop.pve.calls import lease_calls
+from qlop.pve.calls.balancer import parse_balancer
 from qlop.pve.http import answer
 from qlop.pve.parsers import (
     parse,
@@ -55,7 +54,6 @@ from qlop.sources import git_tree, lookalikes, transfer
 from qlop.telemetry.repeats import Repeats
 from qlop.text import markdown
 from qlop.web import authorization
-from qlop.web import authorization as webhook
 from tests.manifest import trees
 from tests.parsers.parser import Parser, as_bytes, of_json
 from tests.parsers.programs import PROGRAMS
@@ -171,7 +169,7 @@ PEOPLE: Mapping[str, Parser] = {
     "subject": Parser(parse_subject, "pool/a"),
     "commit": Parser(lambda text: git_tree.parse_commit("a", as_bytes(text)), "Ani\x001\x00Add a"),
     "owner mark": Parser(_mark, f"notes\n{MARK}"),
-    "damaged mark": Parser(damaged_mark.parse_damaged_mark, "qlop/v1 service=b index=1 vmid="),
+    "damaged mark": Parser(owner_mark.parse_damaged_mark, "qlop/v1 service=b index=1 vmid="),
     "mark in a comment": Parser(
         lambda text: (
             ObservedObject(subject=Subject(SubjectKind.POOL, "a"), options={"comment": text}).mark
@@ -195,7 +193,7 @@ MESSAGES: Mapping[str, Parser] = {
         'ERROR: invalid input for type a: "b" at or near "c"',
     ),
     "missing privilege": Parser(
-        lambda text: missing_privilege.hold(
+        lambda text: missing_privilege.denial_in(
             "a", Failure(count=1, at=NOW, error="denied", message=text), "b", ""
         ),
         "Permission check failed (/vms/100, VM.Audit|VM.Clone)",
@@ -209,9 +207,12 @@ MESSAGES: Mapping[str, Parser] = {
 REQUESTS: Mapping[str, Parser] = {
     "Authorization": Parser(_request, "Basic YTpi"),
     "token": Parser(_request, "Bearer a"),
-    "webhook secret": Parser(lambda t: webhook.is_authentic("a", {"X-Gitlab-Token": t}, b""), "a"),
+    "webhook secret": Parser(
+        lambda t: authorization.is_authentic("a", {"X-Gitlab-Token": t}, b""), "a"
+    ),
     "webhook signature": Parser(
-        lambda text: not webhook.is_authentic("a", {"X-Gitea-Signature": text}, b""), "sha256=a"
+        lambda text: not authorization.is_authentic("a", {"X-Gitea-Signature": text}, b""),
+        "sha256=a",
     ),
     "order": Parser(
         order_json.decode,
@@ -275,7 +276,7 @@ GUESTS: Mapping[str, Parser] = {
         (ValueError,),
     ),
     "servers": Parser(
-        lambda t: balancer_socket.parse_balancer(
+        lambda t: parse_balancer(
             CommandResult(status=0, output=t, errors=""),
             [RouteRequest(service=ServiceName("a"), protocol="http", listen=80, host="a")],
         ),

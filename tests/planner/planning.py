@@ -4,8 +4,9 @@ from collections.abc import Iterable
 from dataclasses import replace
 from typing import Any
 
-from qlop.model.action.action import GuestAction, ResumeGuest, StartGuest, verb_of
+from qlop.model.action.action import GuestAction, ResumeGuest, StartGuest
 from qlop.model.action.action_id import approval_key
+from qlop.model.action.verb import verb_of
 from qlop.model.desired.state import Desired, DesiredGuest
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.owner_mark import OwnerMark

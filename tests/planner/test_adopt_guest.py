@@ -6,7 +6,8 @@ from datetime import timedelta
 
 import pytest
 
-from qlop.model.action.action import ConfigureGuest, Verb
+from qlop.model.action.action import ConfigureGuest
+from qlop.model.action.verb import Verb
 from qlop.model.desired.change_policy import ChangeMode, ChangePolicy
 from qlop.model.desired.state import (
     CloneSource,

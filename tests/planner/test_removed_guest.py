@@ -6,7 +6,8 @@ from datetime import datetime, timedelta
 
 import pytest
 
-from qlop.model.action.action import DestroyGuest, ShutdownGuest, StartGuest, Verb
+from qlop.model.action.action import DestroyGuest, ShutdownGuest, StartGuest
+from qlop.model.action.verb import Verb
 from qlop.model.archives import Verification
 from qlop.model.desired.site_policy import BackupNeed, Policy, Prune, Pruning
 from qlop.model.guest.guest import GuestKind, Power

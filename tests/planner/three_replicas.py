@@ -4,7 +4,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from datetime import datetime, timedelta
 
-from qlop.model.action.action import Verb
+from qlop.model.action.verb import Verb
 from qlop.model.desired.change_policy import Rollback, RollbackMode, Update
 from qlop.model.desired.site_policy import Budget, Fuse, Policy
 from qlop.model.desired.state import Desired, DesiredGuest

@@ -5,7 +5,7 @@ import asyncio
 import pytest
 
 from qlop.controller.background import in_background
-from qlop.model.action.action import Verb
+from qlop.model.action.verb import Verb
 from qlop.model.history.records import History
 from qlop.ports import ErrorKind, PortError, PveCall
 from qlop.pve.calls import read_calls

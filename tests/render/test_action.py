@@ -10,8 +10,8 @@ from qlop.model.action.action import (
     ConfigureGuest,
     MigrateGuest,
     ShutdownGuest,
-    Verb,
 )
+from qlop.model.action.verb import Verb
 from qlop.model.guest.guest import GuestKind, MigrationMode
 from qlop.model.history.records import Outcome
 from qlop.render.action import action_text, outcome_text, started_text

@@ -4,7 +4,7 @@ from dataclasses import replace
 from datetime import timedelta
 
 from qlop.model.action import expect
-from qlop.model.action.action import Verb
+from qlop.model.action.verb import Verb
 from qlop.model.desired.commit import Commit
 from qlop.model.history.commits import CommitActive, CommitDone
 from qlop.model.history.records import Finished, Intended, JournalRecord, Outcome

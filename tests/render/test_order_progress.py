@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from qlop.model.action import expect
-from qlop.model.action.action import Verb
+from qlop.model.action.verb import Verb
 from qlop.model.active_orders import fold
 from qlop.model.features.restore_tests import CopyChecked, CopyRun, RestoreTested, TestResult
 from qlop.model.guest.guest import Power

@@ -27,7 +27,7 @@ from qlop.model.plan.plan import PlannedObject
 from qlop.model.reading import Absent, Known, Unknown
 from qlop.model.subject import Subject, SubjectKind
 from qlop.model.verdict import Act, Converged, Held, Hold, SubjectVerdict
-from qlop.render import event, explain, finding, history, plan, status
+from qlop.render import event, explain, explanation, finding, history, plan, status
 from qlop.render.explain_manifest import manifest_fields
 from qlop.text import line, subject_names
 from qlop.text.json_value import json_value
@@ -164,7 +164,9 @@ def test_history_as_json() -> None:
 
 
 def test_explanation_as_text() -> None:
-    (found,) = explain.explain("web", given=worlds.INPUT, plan=worlds.PLAN, records=worlds.RECORDS)
+    (found,) = explanation.explanations_of(
+        "web", given=worlds.INPUT, plan=worlds.PLAN, records=worlds.RECORDS
+    )
 
     text = line.plain(explain.explanation_lines(found, now=worlds.NOW))
 
@@ -184,14 +186,18 @@ def test_explanation_as_text() -> None:
     ],
 )
 def test_guest_is_explained_by_vmid_or_name(name: str, expected: str) -> None:
-    (found,) = explain.explain(name, given=worlds.INPUT, plan=worlds.PLAN, records=())
+    (found,) = explanation.explanations_of(name, given=worlds.INPUT, plan=worlds.PLAN, records=())
 
     assert expected in line.plain(explain.explanation_lines(found, now=worlds.NOW))
 
 
 def test_unknown_name_has_no_explanation() -> None:
-    assert explain.explain("nix", given=worlds.INPUT, plan=worlds.PLAN, records=()) == ()
-    assert explain.explain("99", given=worlds.INPUT, plan=worlds.PLAN, records=()) == ()
+    assert (
+        explanation.explanations_of("nix", given=worlds.INPUT, plan=worlds.PLAN, records=()) == ()
+    )
+    assert (
+        explanation.explanations_of("99", given=worlds.INPUT, plan=worlds.PLAN, records=()) == ()
+    )
     assert subject_names.known_names(worlds.INPUT, worlds.PLAN) == (
         "apm",
         "db",
@@ -313,7 +319,7 @@ def test_explanation_shows_the_state_in_the_cluster(
     observed = replace(worlds.OBSERVED, guests={have.vmid: have})
     given = replace(worlds.INPUT, observed=observed)
 
-    (found,) = explain.explain("web-1", given=given, plan=worlds.PLAN, records=())
+    (found,) = explanation.explanations_of("web-1", given=given, plan=worlds.PLAN, records=())
 
     text = " ".join(line.plain(explain.explanation_lines(found, now=worlds.NOW)).split())
     assert [row for row in expected if " ".join(row.split()) not in text] == []
@@ -334,7 +340,7 @@ def test_explanation_of_a_short_manifest() -> None:
     desired = replace(worlds.DESIRED, guests={want.name: want}, services={want.service: service})
     given = replace(worlds.INPUT, desired=desired)
 
-    (found,) = explain.explain("web-1", given=given, plan=worlds.QUIET, records=())
+    (found,) = explanation.explanations_of("web-1", given=given, plan=worlds.QUIET, records=())
 
     text = line.plain(explain.explanation_lines(found, now=worlds.NOW))
     assert "within 3m, never by force" in text
@@ -355,7 +361,7 @@ def test_guest_that_is_destroyed_and_created_again_is_one_change() -> None:
 
     text = line.plain(plan.plan_lines(replaced))
 
-    (found,) = explain.explain("web-1", given=worlds.INPUT, plan=replaced, records=())
+    (found,) = explanation.explanations_of("web-1", given=worlds.INPUT, plan=replaced, records=())
     assert "because" not in line.plain(explain.explanation_lines(found, now=worlds.NOW))[:200]
     assert text.startswith("± web-1 (10001 on pve1)\n")
     assert "Plan: 1 to change, 2 held. 2 actions, worst impact: data loss." in text
@@ -436,18 +442,20 @@ def test_object_of_the_cluster_is_explained_by_its_text_form() -> None:
     verdict = SubjectVerdict(subject=pool.object_id, vmid=None, verdict=Act(actions=(add.id,)))
     plan_ = replace(worlds.PLAN, actions=(add,), object_verdicts={pool.object_id: verdict})
 
-    (found,) = explain.explain("pool/hospital", given=given, plan=plan_, records=())
+    (found,) = explanation.explanations_of("pool/hospital", given=given, plan=plan_, records=())
 
     text = line.plain(explain.explanation_lines(found, now=worlds.NOW))
     assert text.startswith("pool/hospital\n")
     assert "add pool/hospital  [no impact]" in text
     assert "comment  For patients" in text
-    assert explain.explain("pool/other", given=given, plan=plan_, records=()) == ()
+    assert explanation.explanations_of("pool/other", given=given, plan=plan_, records=()) == ()
 
 
 def test_guest_may_be_named_with_its_kind() -> None:
     long, short = (
-        explain.explain(name, given=worlds.INPUT, plan=worlds.PLAN, records=worlds.RECORDS)
+        explanation.explanations_of(
+            name, given=worlds.INPUT, plan=worlds.PLAN, records=worlds.RECORDS
+        )
         for name in ("guest/web", "web")
     )
 
@@ -486,7 +494,7 @@ def test_explanation_of_an_unhealthy_guest_begins_with_the_failure() -> None:
     site = Site(rules={"web": (rule(mode=HealingMode.OBSERVE),)}, records=[due(UNIT.text(), 1)])
     source = b.plan_input(site.desired(), site.observed(), fold(site.records))
 
-    (found,) = explain.explain("web", given=source, plan=site.plan(), records=())
+    (found,) = explanation.explanations_of("web", given=source, plan=site.plan(), records=())
     text = line.plain(explain.explanation_lines(found, now=b.NOW))
 
     note = "restart-unit nginx.service was due at 07:59:00 UTC, but heal.mode is report"

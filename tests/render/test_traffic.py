@@ -8,7 +8,6 @@ import pytest
 
 from qlop.features.firewall.show import firewall
 from qlop.features.gateways.show import gateways, vpn
-from qlop.features.gateways.show import gateways as waf
 from qlop.model.features.firewall import AccessProbed
 from qlop.model.features.gateways import Cause, GatewayKind, GatewayReport, Peer, SeenPeer
 from qlop.text.line import Line, plain
@@ -78,7 +77,7 @@ def test_state_of_a_peer_follows_manifest_and_report(
 
 def test_silent_gateway_has_unknown_peers_and_findings() -> None:
     assert "10.0.90.2 unknown" in text_of(vpn.lines([replace(UNREAD, peers=(PEER,))], NOW, "UTC"))
-    assert "findings are unknown" in text_of(waf.waf_lines([WAF], "UTC"))
+    assert "findings are unknown" in text_of(gateways.waf_lines([WAF], "UTC"))
 
 
 def test_findings_of_all_guests_are_added_up_and_sorted() -> None:
@@ -86,7 +85,7 @@ def test_findings_of_all_guests_are_added_up_and_sorted() -> None:
     causes = (rare, replace(rare, rule=942100, count=5), replace(rare, service="removed"))
     guest = replace(WAF, report=GatewayReport(at=NOW, causes=causes))
 
-    text = text_of(waf.waf_lines([guest, guest], "UTC"))
+    text = text_of(gateways.waf_lines([guest, guest], "UTC"))
 
     assert (
         text.index("web: not protected") < text.index("web 10 942100") < text.index("web 2 941100")

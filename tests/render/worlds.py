@@ -9,8 +9,8 @@ from qlop.model.action.action import (
     DestroyGuest,
     RebootGuest,
     StartGuest,
-    Verb,
 )
+from qlop.model.action.verb import Verb
 from qlop.model.desired.change_policy import ChangeMode, ChangePolicy
 from qlop.model.desired.commit import Commit
 from qlop.model.desired.site_policy import Policy

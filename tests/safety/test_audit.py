@@ -15,8 +15,8 @@ from qlop.model.action.action import (
     RebootGuest,
     ShutdownGuest,
     StartGuest,
-    Verb,
 )
+from qlop.model.action.verb import Verb
 from qlop.model.archives import Verification
 from qlop.model.desired.site_policy import BackupNeed, Policy, Prune, Pruning
 from qlop.model.desired.state import Desired

@@ -5,13 +5,8 @@ from dataclasses import replace
 import pytest
 
 from qlop.features.firewall.plan.security_group import content_of
-from qlop.model.action.action import (
-    EditObject,
-    RegenerateCloudInit,
-    RemoveObject,
-    StartGuest,
-    Verb,
-)
+from qlop.model.action.action import EditObject, RegenerateCloudInit, RemoveObject, StartGuest
+from qlop.model.action.verb import Verb
 from qlop.model.cluster_object import ObservedObject
 from qlop.model.features.firewall import (
     AccessChange,

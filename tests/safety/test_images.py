@@ -5,8 +5,9 @@ from dataclasses import replace
 import pytest
 
 from qlop.model.action import expect
-from qlop.model.action.action import AddObject, RemoveObject, Verb
+from qlop.model.action.action import AddObject, RemoveObject
 from qlop.model.action.action_id import action_id
+from qlop.model.action.verb import Verb
 from qlop.model.features.images import ObservedImages
 from qlop.model.guest.source_file import Content, DesiredImage, subject_of
 from qlop.model.history.folds.fold import fold

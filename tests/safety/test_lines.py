@@ -3,7 +3,7 @@
 from dataclasses import replace
 
 from qlop.model.action.action import ConfigureGuest, CreateGuest, ResumeGuest, StartGuest
-from qlop.model.guest.lineage import parse_line
+from qlop.model.guest.lineage import parse_lineage
 from qlop.model.orders import Claim, Recreate, Restore
 from tests.safety.cases import (
     EARLIER,
@@ -77,7 +77,7 @@ def writes(vmid, line, **more):
 END = Case(steps=writes(A, THEN, requires={"power": OFF}), guests=[OLD, NEW])
 SWAP = END.but("replaced", guests=[vm(A, OFF, line=FIRST, next_build=RESTORED), NEW])
 TAKE = Case(steps=writes(B, THEN), guests=[vm(A, OFF, line=FIRST), NEW], expected="replaced")
-LINE = parse_line(THEN)
+LINE = parse_lineage(THEN)
 THIRD = f"0:{C},1:{A},2:{B}"
 
 
@@ -120,7 +120,8 @@ def test_turn_ends_only_when_this_was_decided():
             "replaced", history={"last_known": {A: known(line=LINE[:1])}}
         ),
         journal_has_the_third_turn=TAKE.but(
-            steps=writes(B, THIRD), history={"last_known": {B: known(B, line=parse_line(THIRD))}}
+            steps=writes(B, THIRD),
+            history={"last_known": {B: known(B, line=parse_lineage(THIRD))}},
         ),
         third_guest_does_not_exist=END.but(
             "replaced", guests=[OLD], last={"set": marked(line=THIRD)}

@@ -3,14 +3,8 @@
 from dataclasses import replace
 from datetime import time
 
-from qlop.model.action.action import (
-    DeleteCopy,
-    RebootGuest,
-    RestoreGuest,
-    StartGuest,
-    StopCopy,
-    Verb,
-)
+from qlop.model.action.action import DeleteCopy, RebootGuest, RestoreGuest, StartGuest, StopCopy
+from qlop.model.action.verb import Verb
 from qlop.model.features.load_tests import LoadTests, Measurement
 from qlop.model.features.restore_tests import TestNetwork
 from qlop.model.guest.guest import GuestKind, Power

@@ -8,8 +8,8 @@ from qlop.model.action.action import (
     RebootGuest,
     RestoreGuest,
     ShutdownGuest,
-    Verb,
 )
+from qlop.model.action.verb import Verb
 from qlop.model.desired.change_policy import ChangeMode
 from qlop.model.desired.state import DesiredDisk
 from qlop.model.guest.guest import GuestKind

@@ -10,8 +10,8 @@ from qlop.model.action.action import (
     MakeTemplate,
     ProvisionGuest,
     StartGuest,
-    Verb,
 )
+from qlop.model.action.verb import Verb
 from qlop.model.desired.site_policy import Prune
 from qlop.model.desired.state import DesiredTemplate
 from qlop.model.features.software import DesiredProvision

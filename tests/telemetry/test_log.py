@@ -14,7 +14,6 @@ from typing_extensions import override
 from qlop.model.masking import Masker, is_secret_name
 from qlop.settings.reporting import LogFormat, LogLevel
 from qlop.telemetry import log
-from qlop.telemetry import log as mask_log
 
 UUID = "11111111-2222-3333-4444-555555555555"
 
@@ -192,7 +191,7 @@ def test_second_setup_replaces_the_stream() -> None:
     ],
 )  # fmt: skip
 def test_secret_in_a_value_is_masked(value: object, shown: object) -> None:
-    assert mask_log.masked(value, Masker()) == shown
+    assert log.masked(value, Masker()) == shown
 
 
 @pytest.mark.parametrize(
@@ -217,4 +216,4 @@ def test_value_that_contains_itself_is_written() -> None:
     endless: list[object] = []
     endless.append(endless)
 
-    assert "..." in str(mask_log.masked(endless, Masker()))
+    assert "..." in str(log.masked(endless, Masker()))

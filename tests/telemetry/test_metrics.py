@@ -7,7 +7,7 @@ from datetime import UTC, datetime
 
 import pytest
 
-from qlop.model.action.action import Verb
+from qlop.model.action.verb import Verb
 from qlop.model.event import EventKind
 from qlop.model.finding import Finding, Severity
 from qlop.model.guest.guest import Power

@@ -16,8 +16,8 @@ import pytest
 from pvesim import cluster_spec
 from qlop.controller.cycle import CycleResult
 from qlop.manifest.load import load
-from qlop.model.action.action import Verb
 from qlop.model.action.action_id import action_id, approval_key
+from qlop.model.action.verb import Verb
 from qlop.model.desired.manifest_files import SourceFile, SourceTree
 from qlop.model.desired.source_name import source_name
 from qlop.model.desired.state import Desired

@@ -18,7 +18,6 @@ from qlop.cli.doctor import (
     reporting,
     token,
 )
-from qlop.cli.doctor import machine as secrets
 from qlop.cli.doctor.connection import Connection
 from qlop.controller.lease import lease_setup
 from qlop.controller.manifests.active import ActiveManifests
@@ -56,7 +55,7 @@ async def check_all(settings: Settings) -> tuple[CheckedArea, ...]:
     ssh += await drain.check(settings, observed)
     local = await asyncio.to_thread(_machine_results, settings)
     about_manifests = cluster.check_manifests(manifests.desired, manifests.findings, observed)
-    about_manifests += secrets.check_secrets(settings.secrets, manifests.desired)
+    about_manifests += machine.check_secrets(settings.secrets, manifests.desired)
     about_manifests += await other_daemons.check_fleet(settings)
     if settings.git is not None:
         if manifests.commit is not None:

@@ -19,7 +19,8 @@ from qlop.cli.terminal import CommandError
 from qlop.controller.cycle import CycleResult
 from qlop.controller.site_restore.unprotected import unprotected
 from qlop.model import backup_job
-from qlop.model.action.action import BackUpGuest, verb_of
+from qlop.model.action.action import BackUpGuest
+from qlop.model.action.verb import verb_of
 from qlop.model.guest.purpose import Purpose, service_of_copy
 from qlop.model.ids import ObjectId, OrderId
 from qlop.model.orders import BackUp, DeleteCopy, MakeCopy, Recreate, Restore, Revoke, UndoRestore

@@ -17,8 +17,7 @@ from pydantic_core import ErrorDetails
 
 from qlop.cli.settings import secrets, settings_yaml
 from qlop.cli.settings.setting_text import ENVIRONMENT_PREFIX, variable_of
-from qlop.manifest.yaml import document as spaces
-from qlop.manifest.yaml.document import Document
+from qlop.manifest.yaml.document import Document, invisible_cause, with_normal_spaces
 from qlop.manifest.yaml.paths import put, value_at
 from qlop.manifest.yaml.positions import Yaml
 from qlop.model.desired.manifest_files import SourceFile
@@ -128,14 +127,14 @@ def load(
     try:
         return _load(path, source, environ, overrides)
     except SettingsError as error:
-        if source is None or not (normal := spaces.with_normal_spaces(source, error.findings)):
+        if source is None or not (normal := with_normal_spaces(source, error.findings)):
             raise
         others: tuple[Finding, ...] = ()
         try:
             _load(path, normal, environ, overrides)
         except SettingsError as again:
             others = again.findings
-        if (cause := spaces.invisible_cause(source, error.findings, others)) is None:
+        if (cause := invisible_cause(source, error.findings, others)) is None:
             raise
         raise SettingsError(cause, *others) from None
 

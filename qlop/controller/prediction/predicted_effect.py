@@ -18,7 +18,7 @@ from qlop.model.action import expect
 from qlop.model.action.action import GuestAction
 from qlop.model.archives import Archive
 from qlop.model.cluster_object import ObservedObject
-from qlop.model.features import files as guest_file
+from qlop.model.features.files import observed_file, with_mark
 from qlop.model.guest import source_file
 from qlop.model.guest.device import CLOUD_INIT_VOLUME, disk_text, nic_text
 from qlop.model.guest.guest import FileLocation, GuestKind, Power
@@ -135,7 +135,7 @@ def _after(
             return replace(observed, guests=rest)
         case act.WriteFile(vmid=vmid, node=node, file=file):
             location = FileLocation(vmid=vmid, node=node, path=file.path)
-            written = Known(guest_file.observed_file(guest_file.with_mark(file)))
+            written = Known(observed_file(with_mark(file)))
             return replace(observed, guest_files={**observed.guest_files, location: written})
         case act.SetServers(vmid=vmid) if isinstance(
             found := observed.load_balancers[vmid], Known

@@ -7,7 +7,8 @@ from typing import Final
 from qlop.controller.site_restore.site_plan import SitePlan
 from qlop.guests.existence import known_sources
 from qlop.guests.ownership import built_templates
-from qlop.model.action.action import RemoveObject, verb_of
+from qlop.model.action.action import RemoveObject
+from qlop.model.action.verb import verb_of
 from qlop.model.desired.state import CloneSource, DesiredGuest, FileSource, user_data_of
 from qlop.model.guest.build_mark import template_in_name
 from qlop.model.guest.guest import Power

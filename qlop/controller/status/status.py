@@ -7,10 +7,10 @@ from datetime import datetime, timedelta
 from typing import TypeVar, assert_never
 
 from qlop.guests.builder.approvals import is_used
-from qlop.guests.ownership import marks as first_boot_mark
+from qlop.guests.ownership.marks import is_pending
 from qlop.model import green_words
 from qlop.model import orders as kind
-from qlop.model.action.action import Verb
+from qlop.model.action.verb import Verb
 from qlop.model.active_orders import in_force
 from qlop.model.desired.state import Desired, DesiredGuest
 from qlop.model.evidence import Fact, Facts, patience
@@ -287,7 +287,7 @@ def _was_deleted(want: DesiredGuest, observed: Observed, history: History) -> bo
 def _is_new(guest: ObservedGuest | None) -> bool:
     """Return whether a VM has no users yet, because its user data has not succeeded."""
     config = guest.config if guest is not None else None
-    return isinstance(config, Known) and first_boot_mark.is_pending(config.value)
+    return isinstance(config, Known) and is_pending(config.value)
 
 
 def _is_in_service(want: DesiredGuest, history: History) -> bool:

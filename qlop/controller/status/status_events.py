@@ -6,9 +6,9 @@ from typing import assert_never
 
 from qlop.controller import features
 from qlop.controller.cluster_clock import CODE
-from qlop.model.action.action import Verb
 from qlop.model.action.action_id import action_name, approval_key
 from qlop.model.action.traits import Aim, verbs_for
+from qlop.model.action.verb import Verb
 from qlop.model.event import Event, EventKind
 from qlop.model.finding import Severity
 from qlop.model.guest.health import NO_GUEST_ANSWERS

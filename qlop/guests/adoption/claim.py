@@ -36,7 +36,7 @@ def _plan_guest(builder: PlanBuilder, want: DesiredGuest, order: Claim | None) -
     guest = builder.source.observed.guests.get(order.vmid) if order is not None else None
     if order is None or guest is None or _is_outdated(builder, order):
         return False
-    held = mark_write.hold(builder, guest)
+    held = mark_write.why_not_writable(builder, guest)
     if held is None:
         have = config_of(guest)
         if have.hardware_id != order.hardware_id or refusal(builder, want, guest):
@@ -58,7 +58,7 @@ def _is_outdated(builder: PlanBuilder, order: Claim) -> bool:
     given = order.at + builder.source.cluster_ahead
     return found is not None and any(
         turn.vmid != order.vmid and turn.since is not None and turn.since > given
-        for turn in found.line
+        for turn in found.lineage
     )
 
 
@@ -75,7 +75,7 @@ def refusal(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> s
     """Return why a person can't claim a guest: its owner. Empty if it has none."""
     replica = ownership.replicas(builder.ownership).get(guest.vmid)
     if replica == want.replica:
-        unread = unreadable_guest.hold(builder, replica)
+        unread = unreadable_guest.of_replica(builder, replica)
         return f"guest {unread[0].vmid} may still be in use, and can't be read" if unread else ""
     if replica is not None:
         return f"it is guest {replica[1]} of service {replica[0]}"
@@ -98,7 +98,7 @@ def mark_for(
     cluster, old = builder.source.desired.cluster.name, have.mark
     is_same = old is not None and (old.service, old.index) == replica
     found = builder.ownership.generations.get(replica)
-    line = found.line if found is not None else ()
+    line = found.lineage if found is not None else ()
     if found is None and is_same and old is not None and old.vmid == guest.vmid:
         line = old.line
     if line and line[-1].vmid != guest.vmid:

@@ -32,7 +32,7 @@ MARK_MAX = 400
 """More than the longest owner mark needs."""
 
 
-def hold(builder: PlanBuilder, guest: ObservedGuest, change: str = "") -> Held | None:
+def why_not_writable(builder: PlanBuilder, guest: ObservedGuest, change: str = "") -> Held | None:
     """Return why the owner mark of a guest can't be changed now, None if it can.
 
     ``change`` is the beginning of the message: what happens later.

@@ -23,7 +23,7 @@ def plan_guest(
     if order is None or order.replica != replica:
         return False
     want = builder.source.desired.guests.get(name)
-    held = mark_write.hold(
+    held = mark_write.why_not_writable(
         builder, guest, f"Guest {guest.vmid} will be released"
     ) or _recreation_hold(want, guest)
     steps = () if held is not None else (_unmarking(name, guest, by=order.by),)

@@ -41,7 +41,7 @@ def plan_guest(
     new = builder.renames.current(old)
     if new == old:
         return False
-    held = mark_write.hold(builder, guest)
+    held = mark_write.why_not_writable(builder, guest)
     if held is not None:
         builder.set_verdict(name, guest.vmid, held)
         return True

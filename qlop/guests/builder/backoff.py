@@ -5,8 +5,8 @@ from datetime import datetime, timedelta
 from shlex import quote
 
 from qlop.guests.builder import missing_privilege
-from qlop.model.action.action import Verb
 from qlop.model.action.action_id import action_name, does
+from qlop.model.action.verb import Verb
 from qlop.model.desired.site_policy import Policy
 from qlop.model.guest import agent_limits
 from qlop.model.history.records import Failure, History, Repetition
@@ -25,7 +25,7 @@ FREE_REPEATS = 3
 """How often an action may be repeated without a wait, because people may undo it by hand."""
 
 
-def hold(
+def pause_of(
     action: ActionId, history: History, policy: Policy, caller: str = ""
 ) -> tuple[Held, datetime] | None:
     """Return why an action must wait and until when, None if it never failed.
@@ -37,7 +37,7 @@ def hold(
     failure, unsent = history.failures.get(action), history.unsent.get(action)
     if failure is not None:
         at = failure.at + missing_privilege.PAUSE
-        refused = missing_privilege.hold(
+        refused = missing_privilege.denial_in(
             verb, failure, caller, f"Next attempt: {utc_seconds_text(at)}."
         )
         if refused is not None:
@@ -47,11 +47,11 @@ def hold(
                 retry_at(failure, policy),
                 failure.at + least_download_pause(failure),
             )
-            name = subject.rpartition("/")[2].split("-", 3)[-1]
+            name = action_name(action).subject.rpartition("/")[2].split("-", 3)[-1]
             message = f"Fetching {name} failed {_times(failure)}. Last error: {failure.message}"
             remedy = f"{download_remedy(failure)} Next attempt: {utc_seconds_text(at)}."
             if unsent is None or resend_at(unsent, policy) <= at:
-                return _held(sentence(message), remedy.lstrip()), at
+                return _paused(sentence(message), remedy.lstrip()), at
         message = f"{verb} failed {_times(failure)}. Last error: {failure.message}"
         waits.append((retry_at(failure, policy), message))
     if unsent is not None:
@@ -61,7 +61,7 @@ def hold(
         at, message = max(waits)
         advice = agent_limits.remedy(message) or _snippet_remedy(message)
         remedy = f"{advice} Next attempt: {utc_seconds_text(at)}."
-        return _held(sentence(message), remedy.lstrip()), at
+        return _paused(sentence(message), remedy.lstrip()), at
     repetition = history.repetitions.get(action)
     if repetition is None:
         return None
@@ -70,7 +70,7 @@ def hold(
         message = f"{verb} has just ended. qlop is reading the result."
         return Held(reason=Hold.IN_FLIGHT, message=message), at
     message = f"{verb} succeeded {times}, but something undid it each time."
-    return _held(message, f"Find out what undoes it. Next attempt: {utc_seconds_text(at)}."), at
+    return _paused(message, f"Find out what undoes it. Next attempt: {utc_seconds_text(at)}."), at
 
 
 def _snippet_remedy(error: str) -> str:
@@ -84,7 +84,7 @@ def _snippet_remedy(error: str) -> str:
     )
 
 
-def _held(message: str, remedy: str) -> Held:
+def _paused(message: str, remedy: str) -> Held:
     return Held(reason=Hold.BACKOFF, message=message, remedy=remedy)
 
 

@@ -32,7 +32,7 @@ _ROOT_ONLY = re.compile(
 )
 
 
-def hold(verb: str, failure: Failure, caller: str, again: str) -> Held | None:
+def denial_in(verb: str, failure: Failure, caller: str, again: str) -> Held | None:
     """Return the hold of a missing privilege, None for other failures.
 
     ``again`` is the time of the next attempt, ``caller`` is the user or ``user!token`` of qlop.

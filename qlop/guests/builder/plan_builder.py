@@ -304,7 +304,7 @@ class PlanBuilder(PlanFacts):
         """Return why an action must wait after failures, None if it may be sent now."""
         source = self.source
         policy = source.desired.cluster.policy
-        waiting = backoff.hold(action, source.history, policy, source.caller)
+        waiting = backoff.pause_of(action, source.history, policy, source.caller)
         if waiting is None or waiting[1] <= source.now:
             return None
         self.replan_at(waiting[1])

@@ -9,9 +9,9 @@ from qlop.guests.ownership import built_templates, ownership
 from qlop.guests.ownership.catalogue import Catalogue
 from qlop.guests.ownership.lookalike import Lookalikes
 from qlop.guests.ownership.renames import Renames
-from qlop.model.action.action import Verb
 from qlop.model.action.action_id import action_name
 from qlop.model.action.traits import TRAITS
+from qlop.model.action.verb import Verb
 from qlop.model.active_orders import in_force
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Power

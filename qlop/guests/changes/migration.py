@@ -41,7 +41,7 @@ def plan_migration(
     if not reason:
         return Proposal()
     held = (
-        _hold(builder, guest, have, reason)
+        _why_not_movable(builder, guest, have, reason)
         or device_check.tie_hold(want, guest, have)
         or device_check.live_hold(guest, have, capacity)
     )
@@ -80,7 +80,7 @@ def _reason(want: DesiredGuest, guest: ObservedGuest, capacity: Capacity) -> str
     return ""
 
 
-def _hold(
+def _why_not_movable(
     builder: PlanBuilder, guest: ObservedGuest, have: GuestConfig, reason: str
 ) -> Held | None:
     if guest.power is Power.UNKNOWN:

@@ -24,8 +24,9 @@ from qlop.guests.config import (
 from qlop.guests.data.disk_data import DiskData
 from qlop.guests.ownership import marks
 from qlop.guests.ownership.ownership import needs_hardware_id
-from qlop.model.action.action import Verb, nodes_of, verb_of
 from qlop.model.action.action_id import approval_key
+from qlop.model.action.traits import nodes_of
+from qlop.model.action.verb import Verb, verb_of
 from qlop.model.desired.change_policy import UNUSED_GUEST_POLICY, ChangeMode, strictest
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.device import CLOUD_INIT_VOLUME

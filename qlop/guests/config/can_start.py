@@ -16,7 +16,6 @@ from qlop.guests.config import combinations, device_check
 from qlop.guests.ownership.marks import config_of
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest import hotplug, node_device, portability, start_needs
-from qlop.model.guest import node_device as node_ties
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.start_needs import StartNeeds
 from qlop.model.ids import GuestName, NodeName, ServiceName, StorageId
@@ -156,7 +155,7 @@ def needs_of(guest: ObservedGuest, want: DesiredGuest | None = None) -> StartNee
     """
     have = config_of(guest)
     paths = {slot: (disk.volume, disk.properties) for slot, disk in have.disks.items()}
-    ties = sorted(node_ties.ties_of_options(have.options) | node_ties.ties_of_disks(paths))
+    ties = sorted(node_device.ties_of_options(have.options) | node_device.ties_of_disks(paths))
     is_placed = want is None or want.placement.allowed is not None
     settings = {**have.options, **{slot: one.properties for slot, one in have.disks.items()}}
     settings |= {slot: one.properties for slot, one in have.nics.items()}

@@ -20,7 +20,7 @@ _FOLDERS = frozenset({"dir", "nfs", "cifs", "glusterfs"})
 _FOR_CLOUD_INIT = {"ciuser", "cipassword", "sshkeys", "cicustom", "nameserver", "searchdomain"}
 
 
-def hold(want: DesiredGuest, source: CloneSource, template: ObservedGuest) -> Held | None:
+def why_no_match(want: DesiredGuest, source: CloneSource, template: ObservedGuest) -> Held | None:
     """Return why a clone of ``template`` can't match the manifest, None if it can."""
     if not isinstance(template.config, Known):
         return None

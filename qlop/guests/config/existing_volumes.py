@@ -35,7 +35,9 @@ def creation_hold(builder: PlanBuilder, want: DesiredGuest, vmid: VmId) -> Held 
     """Return why a new guest must not get one of its existing volumes, None if it may."""
     if isinstance(want.source, BackupSource):
         return None  # A restore attaches none.
-    holds = (_hold(builder, want, vmid, volume) for volume in _volumes(want).values())
+    holds = (
+        _why_not_attachable(builder, want, vmid, volume) for volume in _volumes(want).values()
+    )
     return next(filter(None, holds), None)
 
 
@@ -66,7 +68,7 @@ def hold_back(
         if disk.slot not in diff.set or (current is not None and current.volume == disk.volume):
             continue
         volume, needs = disk.existing_volume, StartNeeds(volumes=required(want, {disk.slot}))
-        held = _hold(builder, want, guest.vmid, volume) if volume else None
+        held = _why_not_attachable(builder, want, guest.vmid, volume) if volume else None
         if found := can_start.refusal(needs, guest.node, builder.capacity):
             held = held or Held(
                 reason=Hold.NO_STORAGE,
@@ -140,7 +142,9 @@ def _volumes(want: DesiredGuest) -> dict[str, str]:
     return {disk.slot: disk.existing_volume for disk in want.disks if disk.existing_volume}
 
 
-def _hold(builder: PlanBuilder, want: DesiredGuest, vmid: VmId, volume: str) -> Held | None:
+def _why_not_attachable(
+    builder: PlanBuilder, want: DesiredGuest, vmid: VmId, volume: str
+) -> Held | None:
     """Return why a guest must not get a volume."""
     owners, guests, owner = builder.ownership, builder.source.observed.guests, owner_of(volume)
     earlier = {guest.vmid for guest in owners.predecessors.get(want.replica, ())}

@@ -91,7 +91,7 @@ def hold_back(
         return
     node, after = guest.node, {**have.options, **want.options}  # Undeclared options stay.
 
-    def hold(keys: set[str], found: can_start.Obstacle | None) -> None:
+    def hold_back_keys(keys: set[str], found: can_start.Obstacle | None) -> None:
         if found is not None:
             message = f"{', '.join(sorted(keys))} not changed: node {node} {found.text}."
             diff.hold_back(keys, Held(reason=found.reason, message=message, remedy=found.remedy))
@@ -103,19 +103,19 @@ def hold_back(
             needs = of_hardware(
                 want.kind, options | {k: after[k] for k in group & after.keys()}, None
             )
-            hold(keys, can_start.refusal(needs, node, capacity))
+            hold_back_keys(keys, can_start.refusal(needs, node, capacity))
     rights = capacity.token_rights() if "nested-virt" in diff.set.get("cpu", "") else None
     if rights is not None and () < rights.version < (9,):
         why, remedy = "needs PVE 9 for the flag nested-virt", "Remove it from cpu.flags."
-        hold({"cpu"}, can_start.Obstacle(Hold.UNSUPPORTED_CHANGE, why, remedy))
+        hold_back_keys({"cpu"}, can_start.Obstacle(Hold.UNSUPPORTED_CHANGE, why, remedy))
     if "memory" in diff.set and (text := memory_problem(want, node, capacity)):
-        hold({"memory"}, can_start.Obstacle(Hold.NO_CAPACITY, text, _REMEDY))
+        hold_back_keys({"memory"}, can_start.Obstacle(Hold.NO_CAPACITY, text, _REMEDY))
     for nic in want.nics:
         if nic.slot in diff.set:
             old = have.nics[nic.slot].properties if nic.slot in have.nics else {}
             needs = StartNeeds(nics=[merged(want.kind, nic.slot, nic.properties, old)])
             found = can_start.refusal(needs, node, capacity)
-            hold({nic.slot}, found and found._replace(remedy=f"{_REMEDY} {VNET}"))
+            hold_back_keys({nic.slot}, found and found._replace(remedy=f"{_REMEDY} {VNET}"))
 
 
 def hold_back_disks(

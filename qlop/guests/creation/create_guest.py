@@ -24,7 +24,7 @@ from qlop.guests.placement import choose_node
 from qlop.guests.preconditions import suspend
 from qlop.guests.rollback import bad_revision
 from qlop.model.desired.state import BackupSource, CloneSource, DesiredGuest, FileSource
-from qlop.model.guest.lineage import Line, extended
+from qlop.model.guest.lineage import Lineage, extended
 from qlop.model.ids import NodeName, VmId
 from qlop.model.plan.questions import Questions
 from qlop.model.verdict import Held, Hold
@@ -33,7 +33,7 @@ from qlop.model.verdict import Held, Hold
 def plan_guest(builder: PlanBuilder, want: DesiredGuest) -> None:
     """Plan the creation of a missing guest, or hold it with the reason."""
     first_boot.ask_for_cds(builder, want)
-    unreadable = unreadable_guest.hold(builder, want.replica)
+    unreadable = unreadable_guest.of_replica(builder, want.replica)
     if unreadable is not None:
         builder.set_verdict(want.name, unreadable[0].vmid, unreadable[1])
         return
@@ -136,13 +136,13 @@ def _backup_hold(builder: PlanBuilder, want: DesiredGuest) -> Held | None:
     )
 
 
-def _line(builder: PlanBuilder, want: DesiredGuest, generation: int, vmid: VmId) -> Line:
+def _line(builder: PlanBuilder, want: DesiredGuest, generation: int, vmid: VmId) -> Lineage:
     """Return the line for the mark of a new guest. A successor is not in it before its turn."""
     owners, replica = builder.ownership, want.replica
     if replica in owners.owned:
-        return ownership.generations(owners, replica, owners.owned[replica]).line
+        return ownership.generations(owners, replica, owners.owned[replica]).lineage
     found = owners.generations.get(replica)
-    return extended(found.line, generation, vmid, builder.source.cluster_now) if found else ()
+    return extended(found.lineage, generation, vmid, builder.source.cluster_now) if found else ()
 
 
 def existence_hold(builder: PlanBuilder, want: DesiredGuest, generation: int) -> Held | None:
@@ -154,15 +154,15 @@ def existence_hold(builder: PlanBuilder, want: DesiredGuest, generation: int) ->
             message=f"Guests {', '.join(map(str, duplicates))} have the same identity, {want.name}.",
             remedy="Remove the owner mark (the last line of the notes) from all but one of them.",
         )
-    unrecorded = unrecorded_creation.hold(builder, want)
+    unrecorded = unrecorded_creation.why_it_may_appear(builder, want)
     if unrecorded is not None:
         return unrecorded
     leftover = interrupted_creation.find(builder, want.replica)
     if leftover is not None:
-        return interrupted_creation.hold(leftover)
+        return interrupted_creation.why_not_created(leftover)
     return (
         builder.renamed.get(want.name)
-        or possible_duplicate.hold(builder, want, generation=generation)
-        or missing_guest.hold(builder, want)
+        or possible_duplicate.why_it_may_exist(builder, want, generation=generation)
+        or missing_guest.why_not_recreated(builder, want)
         or ownership.unread_hold(builder.ownership, f"One of them may be {want.name}.")
     )

@@ -39,7 +39,7 @@ from qlop.model.desired.state import (
 from qlop.model.guest.device import CLOUD_INIT_VOLUME, new_disk_text, nic_text
 from qlop.model.guest.guest import GuestKind, OptionValue, Power
 from qlop.model.guest.impact import Impact
-from qlop.model.guest.lineage import Line
+from qlop.model.guest.lineage import Lineage
 from qlop.model.guest.option import base_of, merged, render
 from qlop.model.guest.owner_mark import (
     OPEN_HARDWARE_ID,
@@ -69,7 +69,7 @@ class CreationRequest:
     templates: tuple[ObservedGuest, ...]
     capacity: Capacity
     generation: int = 0
-    line: Line = ()
+    line: Lineage = ()
     reason: str = ""
     """Why the guest is created; empty if it is simply missing."""
     over_remains: bool = False
@@ -232,7 +232,7 @@ def _clone(request: CreationRequest, node: NodeName, source: CloneSource) -> Pro
     guest = request.guest
     template = find_template.find(guest, source, node, request.observed, request.templates)
     assert isinstance(template, ObservedGuest), "the node was chosen because it has a template"
-    held = clone_check.hold(guest, source, template)
+    held = clone_check.why_no_match(guest, source, template)
     if held is not None:
         return Proposal(held=held)
     action = CloneGuest(
@@ -267,7 +267,9 @@ def _restore(request: CreationRequest, node: NodeName, source: BackupSource) -> 
         storage=layout.storage,
         over_remains=request.over_remains,
     )
-    held = root_restore.hold(action, restored, request.observed, request.capacity.token_rights)
+    held = root_restore.why_only_root(
+        action, restored, request.observed, request.capacity.token_rights
+    )
     if held is not None:
         return Proposal(held=held)
     storages = set(layout.targets.values())

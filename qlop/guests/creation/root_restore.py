@@ -11,8 +11,9 @@ from collections.abc import Callable, Iterator, Mapping
 from qlop.guests.config.root_only import command_line
 from qlop.guests.creation import restored_disks
 from qlop.guests.creation.restored_options import RestoredGuest
-from qlop.model.action.action import RestoreGuest, Verb
+from qlop.model.action.action import RestoreGuest
 from qlop.model.action.traits import TRAITS
+from qlop.model.action.verb import Verb
 from qlop.model.desired.state import Identity
 from qlop.model.guest import node_device
 from qlop.model.guest.device import disk_text
@@ -29,7 +30,7 @@ ReadRights = Callable[[], TokenRights | None]
 _RESTORES = TRAITS[Verb.RESTORE].tasks
 
 
-def hold(
+def why_only_root(
     action: RestoreGuest, restored: RestoredGuest, observed: Observed, rights: ReadRights
 ) -> Held | None:
     """Return the hold of a restore that only root can make, None if the token can make it."""

@@ -6,8 +6,9 @@ from dataclasses import replace
 from qlop.guests.builder import backoff
 from qlop.guests.builder.capacity import storage_on
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.model.action.action import AddObject, Verb
+from qlop.model.action.action import AddObject
 from qlop.model.action.action_id import action_id, does
+from qlop.model.action.verb import Verb
 from qlop.model.guest import source_file
 from qlop.model.guest.source_file import OCI, Content, DesiredImage, public, subject_of
 from qlop.model.ids import NodeName
@@ -105,7 +106,7 @@ def wait(builder: PlanBuilder, image: DesiredImage, node: NodeName) -> Held | No
 def _waiting(builder: PlanBuilder, image: DesiredImage, action: AddObject) -> Held:
     """Return the hold during an attempt. After a failure its reason stays, so that it is steady."""
     source = builder.source
-    failed = backoff.hold(action_id(action), source.history, source.desired.cluster.policy)
+    failed = backoff.pause_of(action_id(action), source.history, source.desired.cluster.policy)
     if failed is not None and action_id(action) in source.history.failures:
         cure = failed[0].remedy.partition("Next attempt")[0]
         return replace(failed[0], remedy=f"{cure}qlop is trying again now.")

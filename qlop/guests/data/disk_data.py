@@ -11,7 +11,7 @@ from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.data.disk_backups import DiskBackups, LastBackups
 from qlop.guests.ownership import ownership
 from qlop.guests.ownership.marks import config_of, mark_of
-from qlop.model.action.action import Verb
+from qlop.model.action.verb import Verb
 from qlop.model.archives import Archive
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Power

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.ownership import ownership
-from qlop.model.action.action import Verb
+from qlop.model.action.verb import Verb
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import CREATION_LOCKS, GuestKind, Power
 from qlop.model.history.records import InterruptedCreation
@@ -79,7 +79,7 @@ def has_no_content(config: GuestConfig) -> bool:
     )
 
 
-def hold(leftover: Leftover) -> Held:
+def why_not_created(leftover: Leftover) -> Held:
     """Return the hold of a new guest while an incomplete one exists."""
     creation, guest = leftover.creation, leftover.guest
     verb, tool = creation.verb.value, "qm" if guest.kind is GuestKind.VM else "pct"

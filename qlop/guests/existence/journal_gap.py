@@ -49,7 +49,7 @@ _SHOWN = 5
 """How much evidence a message contains."""
 
 
-def hold(builder: PlanBuilder) -> None:
+def hold_final_actions(builder: PlanBuilder) -> None:
     """Hold creations, replacements and destructions if the journal is incomplete.
 
     Restores that a person ordered continue, because they create no empty guest. So do the builds
@@ -70,7 +70,7 @@ def hold(builder: PlanBuilder) -> None:
     evidence = _evidence(builder, is_needed=bool(waiting) or is_next or is_stuck)
     doubts = _doubts(builder, waiting, has_gap=bool(evidence))
     rest = {subject: first for subject, first in waiting.items() if subject not in doubts}
-    gap = _held(evidence) if evidence and not _is_confirmed(builder, rest) else None
+    gap = _incomplete_journal(evidence) if evidence and not _is_confirmed(builder, rest) else None
     gap = gap or (_storage_hold(builder) if waiting and not evidence else None)
     for subject, first in waiting.items():
         if held := doubts.get(subject) or gap or _unsearched(builder, first):
@@ -287,7 +287,7 @@ def _is_confirmed(builder: PlanBuilder, waiting: dict[GuestName, PlannedAction])
     return True
 
 
-def _held(evidence: tuple[str, ...]) -> Held:
+def _incomplete_journal(evidence: tuple[str, ...]) -> Held:
     more = len(evidence) - _SHOWN
     rest = f"; and {more} more" if more > 0 else ""
     return Held(

@@ -43,7 +43,7 @@ def vanished(builder: PlanBuilder) -> Mapping[ReplicaId, VanishedGuest]:
 
 
 def _vanished(builder: PlanBuilder) -> Mapping[ReplicaId, VanishedGuest]:
-    source, lines = builder.source, builder.ownership.generations
+    source, generations = builder.source, builder.ownership.generations
     found: dict[ReplicaId, VanishedGuest] = {}
     for recorded, earlier in source.history.vanished.items():
         known = builder.renames.known(earlier.guest, source.desired.services)
@@ -56,14 +56,16 @@ def _vanished(builder: PlanBuilder) -> Mapping[ReplicaId, VanishedGuest]:
         replica = known.replica
         if replica is None or vmid in ignored or not _is_lost(builder, replica, vmid):
             continue
-        known = replace(known, line=lines[replica].line) if replica in lines else known
+        known = (
+            replace(known, line=generations[replica].lineage) if replica in generations else known
+        )
         gone = found.get(replica)
         if gone is None or (gone.guest.generation <= known.generation and gone.guest != known):
             found[replica] = VanishedGuest(guest=known, since=source.now)
-    for replica in sorted(lines.keys() & builder.wanted.keys() - found.keys()):
-        last = lines[replica].line[-1].vmid
+    for replica in sorted(generations.keys() & builder.wanted.keys() - found.keys()):
+        last = generations[replica].lineage[-1].vmid
         if last not in ignored and _is_lost(builder, replica, last):
-            known = _from_line(builder, builder.wanted[replica], lines[replica])
+            known = _from_line(builder, builder.wanted[replica], generations[replica])
             found[replica] = VanishedGuest(guest=known, since=source.now)
     return found
 
@@ -74,12 +76,12 @@ def _is_lost(builder: PlanBuilder, replica: ReplicaId, vmid: VmId) -> bool:
     if replica in owners.owned or replica in owners.duplicates:
         return False
     found = owners.generations.get(replica)
-    return found is None or (found.line[-1].vmid == vmid and not found.is_in_doubt)
+    return found is None or (found.lineage[-1].vmid == vmid and not found.is_in_doubt)
 
 
 def _from_line(builder: PlanBuilder, want: DesiredGuest, found: Generations) -> KnownGuest:
     """Return the guest that the marks of other guests name as the one in use."""
-    turn, older = found.line[-1], found.predecessors[-1:]
+    turn, older = found.lineage[-1], found.predecessors[-1:]
     return KnownGuest(
         vmid=turn.vmid,
         kind=want.kind,
@@ -87,7 +89,7 @@ def _from_line(builder: PlanBuilder, want: DesiredGuest, found: Generations) -> 
         node=older[0].node if older else min(builder.source.observed.nodes),
         replica=want.replica,
         generation=turn.generation,
-        line=found.line,
+        line=found.lineage,
     )
 
 

@@ -25,11 +25,11 @@ RESTORES = frozenset({"qmrestore", "vzrestore"})
 _NOT_RECREATED = "This guest has run, so qlop does not create a new, empty one."
 
 
-def hold(builder: PlanBuilder, want: DesiredGuest) -> Held | None:
+def why_not_recreated(builder: PlanBuilder, want: DesiredGuest) -> Held | None:
     """Return the hold of a missing guest that has run, None if the guest may be created."""
-    line = builder.ownership.generations.get(want.replica)
-    if line is not None and line.is_in_doubt:
-        return _doubt_hold(builder, want, line.line[-1].vmid)
+    generations = builder.ownership.generations.get(want.replica)
+    if generations is not None and generations.is_in_doubt:
+        return _doubt_hold(builder, want, generations.lineage[-1].vmid)
     gone = last_seen.vanished(builder).get(want.replica)
     if gone is None or not want.has_data:
         return None
@@ -39,7 +39,7 @@ def hold(builder: PlanBuilder, want: DesiredGuest) -> Held | None:
     can_continue = DiskData(builder, want).fallback() is not None
     if recreation(builder, want) and (can_continue or not isinstance(want.source, ExistingSource)):
         return None
-    return _held(builder, want, gone)
+    return _reported_missing(builder, want, gone)
 
 
 def recreation(builder: PlanBuilder, want: DesiredGuest) -> Recreate | None:
@@ -71,7 +71,7 @@ def _doubt_hold(builder: PlanBuilder, want: DesiredGuest, vmid: VmId) -> Held:
     )
 
 
-def _held(builder: PlanBuilder, want: DesiredGuest, gone: VanishedGuest) -> Held:
+def _reported_missing(builder: PlanBuilder, want: DesiredGuest, gone: VanishedGuest) -> Held:
     guest, observed = gone.guest, builder.source.observed
     builder.ask(Questions(deleted=frozenset() if gone.deletion else frozenset({guest.vmid})))
     listed = own_backups.OwnBackups(builder, want).restorable()

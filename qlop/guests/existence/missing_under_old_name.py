@@ -16,7 +16,7 @@ def creation_holds(
 ) -> Mapping[GuestName, Held]:
     """Return the holds of new guests that look like a missing guest of a removed service."""
     found = ((want, lookalike(builder, want)) for want in missing)
-    return {want.name: _held(builder, want, gone.guest) for want, gone in found if gone}
+    return {want.name: _maybe_renamed(builder, want, gone.guest) for want, gone in found if gone}
 
 
 def lookalike(builder: PlanBuilder, want: DesiredGuest) -> VanishedGuest | None:
@@ -66,7 +66,7 @@ def _likeness(builder: PlanBuilder, want: DesiredGuest, guest: KnownGuest) -> st
     return "configuration" if is_same and guest.replica[1] == want.index else ""
 
 
-def _held(builder: PlanBuilder, want: DesiredGuest, guest: KnownGuest) -> Held:
+def _maybe_renamed(builder: PlanBuilder, want: DesiredGuest, guest: KnownGuest) -> Held:
     assert guest.replica is not None, "only managed guests vanish"
     return Held(
         reason=Hold.MISSING,

@@ -15,10 +15,9 @@ from qlop.guests.data.disk_data import DiskData
 from qlop.guests.existence import last_seen
 from qlop.guests.ownership.catalogue import NOT_READ, Ours, SomebodyElses, Unreadable, doubt_text
 from qlop.guests.ownership.marks import config_of
-from qlop.model import archives as archive
-from qlop.model.archives import Archive, Verification
+from qlop.model.archives import Archive, Verification, cluster_in
 from qlop.model.desired.state import DesiredGuest
-from qlop.model.guest.lineage import Line, Turn, in_use_at
+from qlop.model.guest.lineage import Lineage, Turn, in_use_at
 from qlop.model.ids import VmId
 from qlop.model.local_time import utc_text
 from qlop.model.observed.state import ObservedBackup
@@ -88,10 +87,10 @@ class OwnBackups:
         guest, found = owners.owned.get(self._replica), owners.generations.get(self._replica)
         gone = None if guest is not None else last_seen.vanished(builder).get(self._replica)
         last = guest or (gone.guest if gone is not None else None)
-        first: Line = (Turn(generation=0, vmid=last.vmid),) if last is not None else ()
+        first: Lineage = (Turn(generation=0, vmid=last.vmid),) if last is not None else ()
         if gone is not None and gone.guest.line and gone.guest.line[-1].vmid == gone.guest.vmid:
             first = gone.guest.line
-        self.line: Line = found.line if found is not None else first
+        self.line: Lineage = found.lineage if found is not None else first
         """Empty if the replica never had a guest."""
         self._kind = last.kind if last is not None else want.kind
         self._gone = gone.guest if gone is not None else None
@@ -318,7 +317,7 @@ class OwnBackups:
         if isinstance(backup, Archive) and vmid not in self._others:
             if vmid not in in_use:
                 return Judged(backup=backup, vmid=vmid, refusal=NOT_IN_USE)
-            is_noted = archive.cluster_in(backup.notes) is not None and len(in_use) == 1
+            is_noted = cluster_in(backup.notes) is not None and len(in_use) == 1
             if is_noted and owner.reason == NOT_READ:
                 return Judged(backup=backup, vmid=vmid)
         return Judged(backup=backup, vmid=vmid, doubt=owner.reason)

@@ -21,7 +21,9 @@ NAMED_MAX = 5
 REASONS_MAX = 3
 
 
-def hold(builder: PlanBuilder, want: DesiredGuest, *, generation: int = 0) -> Held | None:
+def why_it_may_exist(
+    builder: PlanBuilder, want: DesiredGuest, *, generation: int = 0
+) -> Held | None:
     """Return the hold of a guest that may already exist, None if no guest could be it.
 
     The possible guests are read in every cycle until a person has decided, because PVE does not
@@ -34,7 +36,7 @@ def hold(builder: PlanBuilder, want: DesiredGuest, *, generation: int = 0) -> He
         return None
     restoring = [builder.tasks.get(match.guest.vmid) for match in found]
     if all(task is not None and task.verb in missing_guest.RESTORES for task in restoring):
-        return missing_guest.hold(builder, want) or Held(
+        return missing_guest.why_not_recreated(builder, want) or Held(
             reason=Hold.TASK_RUNNING,
             message="Not created: it may be the guest that is being restored"
             f" ({', '.join(_text(match.guest) for match in found)}).",

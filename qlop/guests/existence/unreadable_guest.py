@@ -17,13 +17,13 @@ from qlop.model.reading import Unknown
 from qlop.model.verdict import Held, Hold
 
 
-def hold(builder: PlanBuilder, replica: ReplicaId) -> tuple[ObservedGuest, Held] | None:
+def of_replica(builder: PlanBuilder, replica: ReplicaId) -> tuple[ObservedGuest, Held] | None:
     """Return the unreadable guest of a replica according to the journal, and its hold."""
     guest = _by_replica(builder).get(replica)
     if guest is None:
         return None
     what = "According to the journal it is this guest, so qlop waits until it can be read."
-    return guest, _held(builder, guest, what)
+    return guest, _unreadable(builder, guest, what)
 
 
 def hold_orphans(builder: PlanBuilder) -> None:
@@ -39,7 +39,7 @@ def hold_orphans(builder: PlanBuilder) -> None:
         what = (
             "According to the journal it belongs to a service that was removed from the manifests."
         )
-        builder.set_verdict(name, guest.vmid, _held(builder, guest, what))
+        builder.set_verdict(name, guest.vmid, _unreadable(builder, guest, what))
 
 
 def unknown(builder: PlanBuilder) -> tuple[Unmanaged, ...]:
@@ -60,16 +60,16 @@ def unknown(builder: PlanBuilder) -> tuple[Unmanaged, ...]:
 
 def _by_replica(builder: PlanBuilder) -> Mapping[ReplicaId, ObservedGuest]:
     """Return the unreadable guest of each replica, according to the journal."""
-    last_known, lines = builder.source.history.last_known, builder.ownership.generations
+    last_known, generations = builder.source.history.last_known, builder.ownership.generations
     return {
         replica: guest
         for guest in builder.ownership.unread
         if guest.vmid in last_known and (replica := last_known[guest.vmid].replica) is not None
-        if replica not in lines or lines[replica].line[-1].vmid == guest.vmid
+        if replica not in generations or generations[replica].lineage[-1].vmid == guest.vmid
     }
 
 
-def _held(builder: PlanBuilder, guest: ObservedGuest, what: str) -> Held:
+def _unreadable(builder: PlanBuilder, guest: ObservedGuest, what: str) -> Held:
     if builder.source.observed.is_online(guest.node):
         reason = Hold.CONFIG_UNREAD
         why = guest.config.reason if isinstance(guest.config, Unknown) else ""

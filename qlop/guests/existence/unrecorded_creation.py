@@ -9,7 +9,7 @@ from collections import Counter
 from collections.abc import Collection, Iterable, Iterator, Mapping
 
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.model.action.action import Verb
+from qlop.model.action.verb import Verb
 from qlop.model.desired.state import CloneSource, DesiredGuest
 from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import Upid, VmId
@@ -28,7 +28,7 @@ CREATION_TASKS: Mapping[str, tuple[GuestKind, Verb]] = {
 task that of the new guest (``PVE/API2/Qemu.pm``, ``PVE/API2/LXC.pm``)."""
 
 
-def hold(builder: PlanBuilder, want: DesiredGuest) -> Held | None:
+def why_it_may_appear(builder: PlanBuilder, want: DesiredGuest) -> Held | None:
     """Return the hold of a guest that an unrecorded task may be creating, else None."""
     source = builder.source
     running = (task for task in source.observed.tasks if not task.exit_status)

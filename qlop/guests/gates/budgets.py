@@ -8,8 +8,9 @@ from typing import assert_never
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.ownership.marks import mark_of
 from qlop.guests.preconditions.readiness import is_coming_up, is_down, is_uncertain
-from qlop.model.action.action import MarkForReplacement, Verb
+from qlop.model.action.action import MarkForReplacement
 from qlop.model.action.traits import TRAITS, Downtime, takes_down
+from qlop.model.action.verb import Verb
 from qlop.model.desired.change_policy import ReplacementOrder
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Power
@@ -71,7 +72,7 @@ def hold_over_budget(builder: PlanBuilder) -> None:
         if subject in down.unhealthy and want.service not in down.repairing:
             down.repairing.add(want.service)
             continue
-        held = _hold(builder, want, node, down)
+        held = _exceeded_budget(builder, want, node, down)
         if held is None:
             down.add(want, node)
         else:
@@ -86,7 +87,7 @@ def hold_together(builder: PlanBuilder, wants: Iterable[DesiredGuest]) -> Held |
             down.add(builder.source.desired.guests[subject], planned.action.node)
     for want in wants:
         node = builder.ownership.owned[want.replica].node
-        held = _hold(builder, want, node, down)
+        held = _exceeded_budget(builder, want, node, down)
         if held is not None:
             return held
         down.add(want, node)
@@ -124,7 +125,9 @@ def _down(builder: PlanBuilder) -> _Down:
     return down
 
 
-def _hold(builder: PlanBuilder, want: DesiredGuest, node: NodeName, down: _Down) -> Held | None:
+def _exceeded_budget(
+    builder: PlanBuilder, want: DesiredGuest, node: NodeName, down: _Down
+) -> Held | None:
     service = builder.source.desired.services[want.service]
     budget = builder.source.desired.cluster.policy.budget
     # A guest that is still starting counts already. An ordered restore does not wait for the

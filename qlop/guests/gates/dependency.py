@@ -31,7 +31,7 @@ def hold_dependents(builder: PlanBuilder) -> None:
         if want is None:
             continue
         for planned in builder.actions[subject]:
-            held = _hold(builder, want, planned, dependents)
+            held = _awaited_service(builder, want, planned, dependents)
             if held is not None:
                 builder.hold_from(subject, planned.id, held)
                 break
@@ -48,7 +48,7 @@ def _dependents(
     return {name: frozenset(others) for name, others in found.items()}
 
 
-def _hold(
+def _awaited_service(
     builder: PlanBuilder,
     want: DesiredGuest,
     planned: PlannedAction,

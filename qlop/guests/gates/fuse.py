@@ -6,7 +6,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.ownership.marks import config_of
 from qlop.guests.removal import waiting_for_deletion
-from qlop.model.action.action import nodes_of
+from qlop.model.action.traits import nodes_of
 from qlop.model.desired.site_policy import Disruption, Fuse, Prune
 from qlop.model.guest.guest import Power
 from qlop.model.history.records import Tombstone

@@ -15,16 +15,10 @@ from qlop.guests.changes import power
 from qlop.guests.config.config_diff import change_of
 from qlop.guests.ownership import ha
 from qlop.guests.preconditions import availability
-from qlop.model.action.action import (
-    EditObject,
-    MigrateGuest,
-    RollbackSnapshot,
-    ShutdownGuest,
-    Verb,
-    verb_of,
-)
+from qlop.model.action.action import EditObject, MigrateGuest, RollbackSnapshot, ShutdownGuest
 from qlop.model.action.action_id import action_id
 from qlop.model.action.traits import TRAITS
+from qlop.model.action.verb import Verb, verb_of
 from qlop.model.cluster_object import COMMENT, ObservedObject, mark_text, without_mark
 from qlop.model.guest.guest import Power
 from qlop.model.guest.impact import Impact

@@ -14,7 +14,8 @@ from datetime import datetime
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.ownership.marks import mark_of
 from qlop.guests.preconditions.readiness import is_down, readiness_of
-from qlop.model.action.action import MarkForReplacement, WriteFile, verb_of
+from qlop.model.action.action import MarkForReplacement, WriteFile
+from qlop.model.action.verb import verb_of
 from qlop.model.desired.source_name import has_version
 from qlop.model.desired.state import DesiredGuest, DesiredService
 from qlop.model.guest.guest import FileLocation, Power
@@ -80,7 +81,7 @@ def _hold_service(
             held = _pause(builder, service, step)
         if held is not None:
             later = [want for rest in steps[number + 1 :] for want in rest]
-            _hold(builder, later, changes, held)
+            _hold_all_but_one(builder, later, changes, held)
             return
 
 
@@ -95,7 +96,7 @@ def _steps(builder: PlanBuilder, service: DesiredService) -> list[Sequence[Desir
     return [step for step in (wants[:canaries], *batches) if step]
 
 
-def _hold(
+def _hold_all_but_one(
     builder: PlanBuilder,
     later: Sequence[DesiredGuest],
     changes: Mapping[GuestName, PlannedAction],

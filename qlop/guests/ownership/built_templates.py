@@ -5,8 +5,8 @@ from dataclasses import dataclass, replace
 
 from qlop.guests.ownership.marks import config_of, mark_of
 from qlop.guests.ownership.ownership import Ownership
-from qlop.model.action.action import Verb
 from qlop.model.action.action_id import does
+from qlop.model.action.verb import Verb
 from qlop.model.desired.state import name_in_pve
 from qlop.model.guest.build_mark import Build, name_for, template_of
 from qlop.model.history.records import History

@@ -176,7 +176,7 @@ class Lookalikes:
                 found[vmid].append(f"hardware id of {want.name}")
         recorded = self._known.get(want.replica, ())
         marks = self._owners.generations.get(want.replica)
-        last = marks.line[-1].vmid if marks is not None and not is_replaced else None
+        last = marks.lineage[-1].vmid if marks is not None and not is_replaced else None
         if last in self._guests and all(known.vmid != last for known in recorded):
             found[last].append(f"last VMID of {want.name}")
         for known in recorded:

@@ -143,7 +143,7 @@ def _replaced_in_journal(history: History) -> Mapping[ReplicaId, list[KnownGuest
 def generations(found: Ownership, replica: ReplicaId, guest: ObservedGuest) -> Generations:
     """Return the line of a replica whose guest in use is ``guest``, also if it is the first."""
     first = Turn(generation=0, vmid=guest.vmid)
-    return found.generations.get(replica) or Generations(line=(first,), active=guest)
+    return found.generations.get(replica) or Generations(lineage=(first,), active=guest)
 
 
 def previous(found: Ownership, replica: ReplicaId) -> ObservedGuest | None:

@@ -60,7 +60,7 @@ def choose(
         guest, _fit_for_backup(guest, candidates, capacity), capacity
     )
     if not candidates:
-        return _held(guest, refusals)
+        return _no_node(guest, refusals)
     return min(candidates, key=lambda node: _score(guest, node, observed, capacity))
 
 
@@ -174,7 +174,7 @@ def refusals_text(refusals: Mapping[NodeName, str]) -> str:
     )
 
 
-def _held(guest: DesiredGuest, refusals: Mapping[NodeName, _Reason]) -> Held:
+def _no_node(guest: DesiredGuest, refusals: Mapping[NodeName, _Reason]) -> Held:
     reasons = {one[0] for one in refusals.values()}
     order = (Hold.NO_CAPACITY, Hold.NO_STORAGE, Hold.NO_TEMPLATE, Hold.NO_BRIDGE, Hold.NO_NODE)
     reason = next((hold for hold in (Hold.NO_DEVICE, *order) if hold in reasons), Hold.NO_NODE)

@@ -41,7 +41,7 @@ class Demand:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Room:
+class FreeCapacity:
     """The free memory of each node, and the free space of its local storages."""
 
     memory: Mapping[NodeName, int]
@@ -54,10 +54,10 @@ class Placed:
 
     nodes: Mapping[VmId, NodeName]
     is_proven: bool
-    left: Room
+    left: FreeCapacity
 
 
-def place(demands: Iterable[Demand], room: Room, *, effort: float = 1.0) -> Placed:
+def place(demands: Iterable[Demand], room: FreeCapacity, *, effort: float = 1.0) -> Placed:
     """Return nodes for as many guests as possible. ``effort`` scales the limits of the search."""
     packing = _Packing(room)
     guests = sorted(
@@ -92,7 +92,7 @@ def _sums(guests: Sequence[Demand]) -> list[int]:
 class _Packing:
     """Guests on nodes, and the room that is left."""
 
-    def __init__(self, room: Room) -> None:
+    def __init__(self, room: FreeCapacity) -> None:
         self.memory = {node: max(0, free) for node, free in room.memory.items()}
         self.nodes: dict[VmId, NodeName] = {}
         self._space = Counter({key: max(0, free) for key, free in room.space.items()})
@@ -121,9 +121,9 @@ class _Packing:
         )
         return [choice[-1] for choice in found]
 
-    def left(self, room: Room) -> Room:
+    def left(self, room: FreeCapacity) -> FreeCapacity:
         """Return the rest of ``room``. It stays negative where it was."""
-        return Room(
+        return FreeCapacity(
             memory={node: min(free, self.memory[node]) for node, free in room.memory.items()},
             space={key: min(free, self._space[key]) for key, free in room.space.items()},
         )
@@ -154,7 +154,7 @@ class _ExactSearch:
     """Tries each node for each guest, largest first, unless the result can't beat ``best``."""
 
     def __init__(
-        self, guests: Sequence[Demand], room: Room, best: dict[VmId, NodeName], steps: int
+        self, guests: Sequence[Demand], room: FreeCapacity, best: dict[VmId, NodeName], steps: int
     ) -> None:
         self._guests, self._sums, self._packing = guests, _sums(guests), _Packing(room)
         self.best, self.steps = best, steps
@@ -177,7 +177,9 @@ class _ExactSearch:
         self.visit(position + 1)
 
 
-def _repacked(guests: Sequence[Demand], room: Room, most: int, steps: int) -> dict[VmId, NodeName]:
+def _repacked(
+    guests: Sequence[Demand], room: FreeCapacity, most: int, steps: int
+) -> dict[VmId, NodeName]:
     """Return a result of the local search: empty three nodes and fill them again, many times.
 
     A change is kept if it places more guests, or collects the free memory on fewer nodes.

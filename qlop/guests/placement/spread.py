@@ -8,11 +8,8 @@ from collections.abc import Iterator
 from qlop.guests.builder.capacity import storage_on
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.placement import choose_node, find_template
-from qlop.model.action.action import (
-    Creation,
-    MigrateGuest,
-    destination,
-)
+from qlop.model.action.action import Creation, MigrateGuest
+from qlop.model.action.traits import destination
 from qlop.model.desired.state import CloneSource, DesiredGuest
 from qlop.model.ids import NodeName
 

@@ -12,13 +12,13 @@ from qlop.model.outage import offline_remedy
 from qlop.model.verdict import Held, Hold
 
 
-def hold(builder: PlanBuilder, name: GuestName, guest: ObservedGuest) -> Held | None:
+def why_unavailable(builder: PlanBuilder, name: GuestName, guest: ObservedGuest) -> Held | None:
     """Return why a managed guest can't be changed now, None if it can."""
     node = guest.node
     if builder.source.observed.is_online(node):
         return (
-            locked.hold(builder, name, guest)
-            or node_tasks.hold(builder, guest)
+            locked.why_locked(builder, name, guest)
+            or node_tasks.why_node_is_busy(builder, guest)
             or ha_busy_hold(builder, guest)
         )
     return Held(

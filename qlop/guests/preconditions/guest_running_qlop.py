@@ -25,7 +25,7 @@ def hold_own_guest(builder: PlanBuilder) -> None:
     for subject, first in builder.first_actions(interrupts).items():
         guest = own_guests.get(builder.actions[subject][0].action.vmid)
         if guest is not None:
-            builder.hold_from(subject, first.id, _held(first.action, guest))
+            builder.hold_from(subject, first.id, _left_to_a_person(first.action, guest))
     waiting = [one for one in builder.awaiting_approval.values() if isinstance(one, PlannedAction)]
     for planned in waiting:
         guest = own_guests.get(planned.action.vmid)
@@ -34,7 +34,7 @@ def hold_own_guest(builder: PlanBuilder) -> None:
         del builder.awaiting_approval[planned.id]
         verdict = builder.verdicts[planned.action.subject].verdict
         if isinstance(verdict, Held | Act):
-            builder.reword_hold(planned.action.subject, _held(planned.action, guest))
+            builder.reword_hold(planned.action.subject, _left_to_a_person(planned.action, guest))
 
 
 def interrupts(planned: PlannedAction) -> bool:
@@ -48,7 +48,7 @@ def interrupts(planned: PlannedAction) -> bool:
             return traits_of(planned.action).downtime in {Downtime.ALWAYS, Downtime.STOPPED}
 
 
-def _held(action: Action, guest: ObservedGuest) -> Held:
+def _left_to_a_person(action: Action, guest: ObservedGuest) -> Held:
     tool = "qm" if guest.kind is GuestKind.VM else "pct"
     match action:
         case RebootGuest():

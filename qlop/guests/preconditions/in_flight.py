@@ -2,7 +2,7 @@
 
 from qlop.guests.builder.capacity import promised_bytes
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.model.action.action import Verb
+from qlop.model.action.verb import Verb
 from qlop.model.guest.guest import Power
 from qlop.model.history.records import Inflight
 from qlop.model.ids import GuestName, ReplicaId, VmId
@@ -11,7 +11,7 @@ from qlop.model.text import sentence
 from qlop.model.verdict import Held, Hold
 
 
-def hold(builder: PlanBuilder, subject: GuestName, replica: ReplicaId) -> bool:
+def hold_if_busy(builder: PlanBuilder, subject: GuestName, replica: ReplicaId) -> bool:
     """Return whether a guest has an action in flight, and hold it in that case.
 
     The replica is checked too, because the name of a guest changes when its service gets
@@ -20,7 +20,7 @@ def hold(builder: PlanBuilder, subject: GuestName, replica: ReplicaId) -> bool:
     in_flight = builder.source.history.inflight.get(subject) or builder.in_flight.get(replica)
     if in_flight is None:
         return False
-    builder.set_verdict(subject, in_flight.intended.vmid, _held(in_flight))
+    builder.set_verdict(subject, in_flight.intended.vmid, _waiting_for_result(in_flight))
     _reserve_memory(builder, subject, in_flight)
     return True
 
@@ -29,7 +29,7 @@ def hold_predecessor(builder: PlanBuilder, subject: GuestName, vmid: VmId) -> bo
     """Return whether a replaced guest has an action in flight, and hold it in that case."""
     for name, in_flight in builder.source.history.inflight.items():
         if name == subject or vmid in in_flight.intended.touches:
-            builder.set_verdict(subject, vmid, _held(in_flight))
+            builder.set_verdict(subject, vmid, _waiting_for_result(in_flight))
             return True
     return False
 
@@ -42,10 +42,10 @@ def hold_rest(builder: PlanBuilder) -> None:
     shown = {verdict.vmid for verdict in builder.verdicts.values()}
     for subject, in_flight in builder.source.history.inflight.items():
         if subject not in builder.verdicts and in_flight.intended.vmid not in shown:
-            builder.set_verdict(subject, in_flight.intended.vmid, _held(in_flight))
+            builder.set_verdict(subject, in_flight.intended.vmid, _waiting_for_result(in_flight))
 
 
-def _held(in_flight: Inflight) -> Held:
+def _waiting_for_result(in_flight: Inflight) -> Held:
     intended = in_flight.intended
     action = intended.summary or intended.verb.value
     if in_flight.ambiguous:

@@ -3,8 +3,8 @@
 from collections.abc import Mapping
 
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.model.action.action import Verb
 from qlop.model.action.action_id import does
+from qlop.model.action.verb import Verb
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.health import Condition
 from qlop.model.ids import GuestName
@@ -25,7 +25,7 @@ _VERBS: Mapping[str, Verb] = {
 """PVE's locks, and the actions of qlop that leave them behind when they fail."""
 
 
-def hold(builder: PlanBuilder, name: GuestName, guest: ObservedGuest) -> Held | None:
+def why_locked(builder: PlanBuilder, name: GuestName, guest: ObservedGuest) -> Held | None:
     """Return why a managed guest can't be changed, None if no task or lock prevents it.
 
     The lock of a hibernated guest does not count, because the guest can be started.

@@ -36,7 +36,7 @@ REPORT_AGE_MAX = timedelta(seconds=30)
 """The greatest age of a node's uptime. The node may have booted this much earlier than it seems."""
 
 
-def hold(builder: PlanBuilder, guest: ObservedGuest) -> Held | None:
+def why_node_is_busy(builder: PlanBuilder, guest: ObservedGuest) -> Held | None:
     """Return the hold while a task works on all guests of the node, None if there is none."""
     for task in builder.node_tasks:
         if task.exit_status:

@@ -4,7 +4,8 @@ from collections.abc import Iterable
 from dataclasses import replace
 
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.model.action.action import ProtectBackup, nodes_of
+from qlop.model.action.action import ProtectBackup
+from qlop.model.action.traits import nodes_of
 from qlop.model.active_orders import Orders
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.ids import GuestName, ServiceName
@@ -28,7 +29,7 @@ def hold_suspended(builder: PlanBuilder) -> None:
             builder.hold(subject, _with_risk(held, chain[0]))
     if freeze is not None:
         for name in list(builder.object_actions):
-            builder.set_object_verdict(name, _held(freeze))
+            builder.set_object_verdict(name, _stopped_by(freeze))
 
 
 def _with_risk(held: Held, first: PlannedAction) -> Held:
@@ -47,7 +48,7 @@ def hold_of(builder: PlanBuilder, chain: Iterable[PlannedAction]) -> Held | None
     """Return the hold if a freeze or a suspension forbids these actions on a guest."""
     freeze = max(builder.orders.freezes, key=lambda order: order.until, default=None)
     order = freeze or _suspension_of(builder.orders, chain)
-    return _held(order) if order is not None else None
+    return _stopped_by(order) if order is not None else None
 
 
 def service_hold(
@@ -61,7 +62,7 @@ def service_hold(
     names = service.guests if service is not None else (GuestName(name),)
     for order in builder.orders.suspensions:
         if any(order.scope.covers(guest, name, nodes) for guest in names):
-            return _held(order)
+            return _stopped_by(order)
     return None
 
 
@@ -71,13 +72,13 @@ def hold_of_guest(orders: Orders, want: DesiredGuest, nodes: tuple[str, ...]) ->
         one for one in orders.suspensions if one.scope.covers(want.name, want.service, nodes)
     )
     order = next(iter(orders.freezes), None) or next(suspensions, None)
-    return _held(order) if order is not None else None
+    return _stopped_by(order) if order is not None else None
 
 
 def left_missing(orders: Orders, want: DesiredGuest) -> Held | None:
     """Return the hold of a guest that the restore of a site leaves missing, else None."""
     found = (one for one in orders.suspensions if one.is_for_restore)
-    return next((_held(one) for one in found if one.scope.name == want.name), None)
+    return next((_stopped_by(one) for one in found if one.scope.name == want.name), None)
 
 
 def revocations(orders: Orders, want: DesiredGuest, head: Head) -> list[Revoke]:
@@ -96,7 +97,7 @@ def _suspension_of(orders: Orders, chain: Iterable[PlannedAction]) -> Suspend | 
     return None
 
 
-def _held(order: Freeze | Suspend) -> Held:
+def _stopped_by(order: Freeze | Suspend) -> Held:
     why = f": {order.reason}" if order.reason else ""
     until = utc_text(order.until)
     if isinstance(order, Freeze):

@@ -106,7 +106,7 @@ def hold_renamed(builder: PlanBuilder) -> None:
         if shutdown is None:
             _mention(builder, rename)
         elif name in same_address:
-            _hold(builder, rename, shutdown)
+            _ask_before_shutdown(builder, rename, shutdown)
 
 
 def _is_new(builder: PlanBuilder, want: DesiredGuest) -> bool:
@@ -196,7 +196,7 @@ def _mention(builder: PlanBuilder, rename: _Rename) -> None:
         builder.reword_hold(rename.name, replace(held, message=message, remedy=remedy))
 
 
-def _hold(builder: PlanBuilder, rename: _Rename, shutdown: PlannedAction) -> None:
+def _ask_before_shutdown(builder: PlanBuilder, rename: _Rename, shutdown: PlannedAction) -> None:
     """Hold the shutdown of a removed guest until a person approves it.
 
     Until then, no guest with its VMID is created, and no guest with its address is started.

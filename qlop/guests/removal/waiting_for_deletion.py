@@ -8,7 +8,8 @@ from datetime import datetime, timedelta
 
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import removed_guest_name
-from qlop.model.action.action import DestroyGuest, Verb
+from qlop.model.action.action import DestroyGuest
+from qlop.model.action.verb import Verb
 from qlop.model.desired.site_policy import Prune
 from qlop.model.desired.source_name import is_restored
 from qlop.model.guest.guest import Power

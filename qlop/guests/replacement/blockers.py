@@ -79,7 +79,7 @@ def begin_hold(
 def ha_hold(builder: PlanBuilder, guest: ObservedGuest) -> Held | None:
     """Return the hold of a guest that PVE HA would start again, else None.
 
-    An ignored resource keeps its rules, so qlop can name them for the new guest (``duties``).
+    An ignored resource keeps its rules, so qlop can name them for the new guest.
     qlop sets its own resources to ``ignored`` itself (``gates.ha_manager``).
     """
     if not power.is_in_unmanaged_ha(builder, guest):
@@ -96,7 +96,7 @@ def _unused_hold(builder: PlanBuilder, want: DesiredGuest) -> Held | None:
     """Return the hold while the guest of a cancelled replacement could be taken for the new one."""
     for other in builder.ownership.predecessors.get(want.replica, ()):
         if not mark_of(other).next_build:
-            return _held(
+            return _blocked(
                 f"The guest has to be replaced. First, guest {other.vmid} has to be marked as not"
                 " in use.",
                 f"No action needed, unless `qlop explain {other.vmid}` shows a problem.",
@@ -112,9 +112,9 @@ def _lost_hold(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -
         return None
     message = f"The guest has to be replaced, but {', '.join(lost)} had data and is gone."
     if not mark_of(guest).next_build:
-        return _held(message)  # The hold of the disk has the remedies.
+        return _blocked(message)  # The hold of the disk has the remedies.
     empty = f"To go on without its data, add an empty {lost[0]} to guest {guest.vmid} in PVE."
-    return _held(message, f"{data.way_back(guest, lost[0])} {empty}")
+    return _blocked(message, f"{data.way_back(guest, lost[0])} {empty}")
 
 
 def unrecorded_restore_hold(builder: PlanBuilder, want: DesiredGuest) -> Held | None:
@@ -144,13 +144,13 @@ def continue_hold(
         return held
     if successor.template:
         return Held(reason=Hold.IS_TEMPLATE, message=f"{who} was converted to a template.")
-    held = availability.hold(builder, name, successor) or interrupted_creation.incomplete_hold(
-        builder, successor
-    )
+    held = availability.why_unavailable(
+        builder, name, successor
+    ) or interrupted_creation.incomplete_hold(builder, successor)
     if held is not None:
         return replace(held, message=f"{who} has to wait. {held.message}")
     if successor.power is Power.RUNNING and is_restored(mark_of(guest).next_build):
-        return _held(f"{who} was started before its turn.", "Shut it down.")
+        return _blocked(f"{who} was started before its turn.", "Shut it down.")
     if successor.power is Power.SUSPENDED:
         return Held(
             reason=Hold.LOCKED,
@@ -248,7 +248,7 @@ def _disks_hold(
 ) -> Held | None:
     """Return why PVE can't move these disks to another guest, None if it can."""
     if slots and have.options.get("parent"):
-        return _held(
+        return _blocked(
             "The guest has to be replaced, but it has snapshots (the last one is"
             f" {have.options['parent']}). PVE can't move disks that a snapshot"
             f" uses ({', '.join(slots)}). Reason: {reason}.",
@@ -257,14 +257,14 @@ def _disks_hold(
         )
     if pending := ", ".join(sorted(have.pending.intersection(slots))):
         # The pending value would stay with the old guest, and name a volume that it no longer has.
-        return _held(
+        return _blocked(
             f"The guest has to be replaced, but {pending} has a pending change. Reason: {reason}.",
             "Reboot the guest first, or revert that change in PVE.",
         )
     for slot in slots:
         why = _move_refusal(builder, guest, have.disks[slot])
         if why:
-            return _held(
+            return _blocked(
                 f"The guest has to be replaced, but {slot} can't be moved to the"
                 f" new one: {why}. Reason: {reason}.",
                 f"Move {slot} to a storage of another type, or remove persistent: true.",
@@ -295,7 +295,7 @@ def _template_hold(
             continue
         used = sorted(find_template.slots(template) & set(slots))
         if used:
-            return _held(
+            return _blocked(
                 f"The guest has to be replaced, but template {template.vmid} has its"
                 f" own {used[0]}. Reason: {reason}.",
                 "Remove that disk from the template, or give the persistent disk"
@@ -310,20 +310,22 @@ def _successor_hold(
     """Return why the successor can't get these disks, None if it can."""
     in_both = [slot for slot in slots if slot in config_of(successor).disks]
     if in_both:
-        return _held(
+        return _blocked(
             f"{who} already has {in_both[0]}, and {guest.vmid} has one too.",
             f"Detach it from {successor.vmid} if its data is not needed.",
         )
     if successor.node != guest.node:
-        return _held(
+        return _blocked(
             f"{who} is on node {successor.node}, but {', '.join(slots)} is on"
             f" {guest.node}. PVE moves disks only between guests on the same node.",
             f"Migrate {successor.vmid} to {guest.node}.",
         )
     if successor.power is not Power.STOPPED:
-        return _held(f"{who} is {successor.power.value} before it has its disks.", "Shut it down.")
+        return _blocked(
+            f"{who} is {successor.power.value} before it has its disks.", "Shut it down."
+        )
     return None
 
 
-def _held(message: str, remedy: str = "") -> Held:
+def _blocked(message: str, remedy: str = "") -> Held:
     return Held(reason=Hold.REPLACEMENT, message=message, remedy=remedy)

@@ -23,7 +23,7 @@ def cancel(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, why: 
     """Return the next write that gives up a replacement."""
     found = generations(builder.ownership, want.replica, guest)
     first = _hardware_id_write(builder, want, guest, found.successor)
-    return Proposal(steps=first or (handover.cancellation(want, guest, found.line, why),))
+    return Proposal(steps=first or (handover.cancellation(want, guest, found.lineage, why),))
 
 
 def _hardware_id_write(
@@ -32,7 +32,7 @@ def _hardware_id_write(
     """Return the write that a new clone needs to stay provably managed when it is given up."""
     if successor is None or not needs_hardware_id(have := config_of(successor)):
         return ()
-    if availability.hold(builder, want.name, successor) is not None:
+    if availability.why_unavailable(builder, want.name, successor) is not None:
         return ()
     bare = select_fields.only_fields(replace(want, kind=successor.kind), have, lambda _: False)
     writes = allowed_changes.plan_writes(builder, bare, successor, have)

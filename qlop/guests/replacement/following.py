@@ -77,7 +77,7 @@ def postponed(builder: PlanBuilder, want: DesiredGuest) -> Proposal | None:
     return None
 
 
-def wait(
+def reason_to_wait(
     builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, marking: Proposal
 ) -> Proposal | None:
     """Return what a guest waits for instead of ``marking``, the result of its policy; or None."""
@@ -85,11 +85,13 @@ def wait(
     opens_at = builder.window(want.windows)[1] if mode is ChangeMode.WINDOW else None
     if not marking.steps and opens_at is not None:
         return _warning(want, f"replaces the guest in the window at {utc_text(opens_at)}")
-    held = _hold(builder, want, guest) if marking.steps else None
+    held = _why_not_renewed(builder, want, guest) if marking.steps else None
     return Proposal(held=held) if held is not None else None
 
 
-def _hold(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> Held | None:
+def _why_not_renewed(
+    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest
+) -> Held | None:
     """Return why this guest can't get the new version, None if it can."""
     source, observed = want.source, builder.source.observed
     assert isinstance(source, CloneSource), "only clones follow a template"
@@ -133,7 +135,7 @@ def _has_returned(builder: PlanBuilder, want: DesiredGuest, build: str) -> bool:
     return found is not None and any(
         mark_of(old).build == build
         and is_restored(mark_of(old).next_build)
-        and was_used(old, found.line)
+        and was_used(old, found.lineage)
         for old in found.predecessors
     )
 

@@ -43,7 +43,7 @@ def hold_unprotected(builder: PlanBuilder) -> None:
             if order is not None and not olds:
                 remedies.append(f"To go on without this: `qlop revoke {order.id}`.")
             message = " ".join(held.message for held in holds)
-            builder.hold(want.name, _held(message, " ".join(remedies)))
+            builder.hold(want.name, _unprotected(message, " ".join(remedies)))
 
 
 def _ha(
@@ -74,7 +74,7 @@ def _ha(
     run = f"Run on a node: `{' && '.join(commands)}`. " if commands else ""
     if old is not None:
         unread = "" if rules is not None else f" On PVE 9, also add {new} to its rules."
-        yield _held(
+        yield _unprotected(
             f"PVE HA still has {old}, but guest {guest.vmid} is in use.",
             f"{run}`ha-manager config` shows the options of {old}, such as its group on PVE 8."
             f" Give them to {new} with `ha-manager set`.{unread} Then remove the old guest from HA:"
@@ -83,12 +83,12 @@ def _ha(
     elif commands:
         lacks = "is not in all its rules" if guest.ha_state else "is not"
         unread = "" if had else f"If the guest had an HA group or rules, add {new} to them."
-        yield _held(
+        yield _unprotected(
             f"The guest was in PVE HA before the restore, but guest {guest.vmid} {lacks}.",
             f"{run}{unread}".strip(),
         )
     for name in sorted({*had} - {rule.name for rule in rules}) if rules is not None else ():
-        yield _held(
+        yield _unprotected(
             f"PVE has deleted the HA rule {name}, which had only this guest.",
             f"Create rule {name} again for {new}: Datacenter > HA > Affinity Rules.",
         )
@@ -128,12 +128,12 @@ def _replication(
     for target, schedule, message, rest in wanted:
         if target not in covered:
             covered.add(target)
-            yield _held(
+            yield _unprotected(
                 message,
                 f"Run on {guest.node}: `pvesr create-local-job {next(free)} {target} --schedule"
                 f" {shlex.quote(schedule)}`.{rest}",
             )
 
 
-def _held(message: str, remedy: str) -> Held:
+def _unprotected(message: str, remedy: str) -> Held:
     return Held(reason=Hold.REPLACEMENT, message=message, remedy=remedy)

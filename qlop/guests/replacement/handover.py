@@ -1,7 +1,7 @@
-"""Write into the owner marks which guest of a replica is in use (``model.guest.line``).
+"""Write into the owner marks which guest of a replica is in use (``model.guest.lineage``).
 
 One write on the stopped old guest ends its turn. Until then it starts with its node, and the
-replacement can be cancelled. The new guest gets the same line before it starts.
+replacement can be cancelled. The new guest gets the same lineage before it starts.
 """
 
 from collections.abc import Mapping
@@ -21,7 +21,7 @@ from qlop.model.desired.source_name import guest_name, source_text
 from qlop.model.desired.state import CloneSource, DesiredGuest
 from qlop.model.guest.guest import Power
 from qlop.model.guest.impact import Impact
-from qlop.model.guest.lineage import Line, Turn, extended
+from qlop.model.guest.lineage import Lineage, Turn, extended
 from qlop.model.guest.owner_mark import OwnerMark, signed_description, strip_mark
 from qlop.model.ids import GuestName, ReplicaId
 from qlop.model.observed.state import GuestConfig, ObservedGuest
@@ -39,9 +39,9 @@ def end_turn(
 
     ``other`` is the required state of that guest, None if it does not exist yet.
     """
-    line = generations(builder.ownership, want.replica, guest).line
-    line = extended(line, turn.generation, turn.vmid, builder.source.cluster_now)
-    step = _retirement(want.name, guest, line, f"guest {turn.vmid} is ready to take over")
+    lineage = generations(builder.ownership, want.replica, guest).lineage
+    lineage = extended(lineage, turn.generation, turn.vmid, builder.source.cluster_now)
+    step = _retirement(want.name, guest, lineage, f"guest {turn.vmid} is ready to take over")
     precondition = precondition_of(config_of(guest), Power.STOPPED)
     return replace(
         step,
@@ -59,9 +59,11 @@ def stay_off(want: DesiredGuest, guest: ObservedGuest) -> tuple[ProposedAction, 
     return (_write(want.name, guest, mark, {"onboot": "0"}, reason),)
 
 
-def cancellation(want: DesiredGuest, guest: ObservedGuest, line: Line, why: str) -> ProposedAction:
+def cancellation(
+    want: DesiredGuest, guest: ObservedGuest, lineage: Lineage, why: str
+) -> ProposedAction:
     """Return the write that removes a planned replacement from the owner mark."""
-    mark = replace(mark_of(guest), line=line)
+    mark = replace(mark_of(guest), line=lineage)
     return _write(want.name, guest, _in_use(mark), _onboot(guest, boots=mark.boots), why)
 
 
@@ -70,8 +72,10 @@ def begin_turn(
 ) -> ProposedAction:
     """Return the write that puts a replaced guest back into use, because no other guest is."""
     found = builder.ownership.generations[want.replica]
-    line = extended(found.line, found.next_generation, guest.vmid, builder.source.cluster_now)
-    mark = _in_use(replace(mark_of(guest), generation=found.next_generation, line=line))
+    lineage = extended(
+        found.lineage, found.next_generation, guest.vmid, builder.source.cluster_now
+    )
+    mark = _in_use(replace(mark_of(guest), generation=found.next_generation, line=lineage))
     return _write(want.name, guest, mark, _onboot(guest, boots=mark_of(guest).boots), reason)
 
 
@@ -110,30 +114,30 @@ def _line_write(
     found, mark = builder.ownership.generations.get(want.replica), mark_of(guest)
     if found is None or needs_hardware_id(config_of(guest)):
         return None
-    line, previous = _dated(builder, want.replica), found.previous
-    if mark.line[-1:] == line[-1:] or not (mark.line or mark.next_build or line[1:]):
+    lineage, previous = _dated(builder, want.replica), found.previous
+    if mark.line[-1:] == lineage[-1:] or not (mark.line or mark.next_build or lineage[1:]):
         return None
     options: Mapping[str, str] = {}
-    if mark.generation != line[-1].generation or not mark.next_build:
-        is_new = bool(mark.line) or mark.generation != line[-1].generation
+    if mark.generation != lineage[-1].generation or not mark.next_build:
+        is_new = bool(mark.line) or mark.generation != lineage[-1].generation
         if is_new and previous is not None:
             boots = mark_of(previous).boots or _boots(previous)
             declared = want.options.get("onboot")
             options = _onboot(guest, boots=boots if declared is None else declared == "1")
-        mark = _in_use(replace(mark, generation=line[-1].generation))
-    return _write(want.name, guest, replace(mark, line=line), options, "the guest is in use")
+        mark = _in_use(replace(mark, generation=lineage[-1].generation))
+    return _write(want.name, guest, replace(mark, line=lineage), options, "the guest is in use")
 
 
 def update_predecessor(
     builder: PlanBuilder, name: GuestName, replica: ReplicaId, guest: ObservedGuest
 ) -> ProposedAction | None:
     """Return the write that keeps a guest out of use, None if its mark and options say so."""
-    mark, line = mark_of(guest), _dated(builder, replica)
+    mark, lineage = mark_of(guest), _dated(builder, replica)
     has_ended = bool(mark.line) and mark.line[-1].vmid != guest.vmid
     if has_ended and mark.next_build and not _boots(guest):
         return None
     return _retirement(
-        name, guest, mark.line if has_ended else line, f"guest {line[-1].vmid} is in use"
+        name, guest, mark.line if has_ended else lineage, f"guest {lineage[-1].vmid} is in use"
     )
 
 
@@ -144,21 +148,23 @@ def notes_with_mark(have: GuestConfig, mark: OwnerMark) -> dict[str, str]:
     return {"description": signed_description(strip_mark(text), mark)}
 
 
-def _dated(builder: PlanBuilder, replica: ReplicaId) -> Line:
-    """Return the line. A guest that has just taken over by its start gets the present time."""
+def _dated(builder: PlanBuilder, replica: ReplicaId) -> Lineage:
+    """Return the lineage. A guest that has just taken over by its start gets the present time."""
     found = builder.ownership.generations[replica]
-    last = found.line[-1]
+    last = found.lineage[-1]
     written = mark_of(found.active).line if found.active is not None else ()
     if last.since is None and written and written[-1].generation < last.generation:
-        return extended(found.line[:-1], last.generation, last.vmid, builder.source.cluster_now)
-    return found.line
+        return extended(found.lineage[:-1], last.generation, last.vmid, builder.source.cluster_now)
+    return found.lineage
 
 
-def _retirement(name: GuestName, guest: ObservedGuest, line: Line, reason: str) -> ProposedAction:
-    old, in_use = mark_of(guest), line[-1].vmid
+def _retirement(
+    name: GuestName, guest: ObservedGuest, lineage: Lineage, reason: str
+) -> ProposedAction:
+    old, in_use = mark_of(guest), lineage[-1].vmid
     mark = replace(
         old,
-        line=line,
+        line=lineage,
         next_build=old.next_build or guest_name(in_use),
         boots=old.boots or _boots(guest),
     )

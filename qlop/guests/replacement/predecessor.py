@@ -149,12 +149,12 @@ def _unhealthy_hold(
 
 def text(builder: PlanBuilder, replica: ReplicaId, guest: ObservedGuest) -> str:
     """Return the guest that has replaced this one, such as ``replaced by guest 10001``."""
-    line = builder.ownership.generations[replica].line
-    if not was_used(guest, line):
+    lineage = builder.ownership.generations[replica].lineage
+    if not was_used(guest, lineage):
         # While the guest in use can't be read, its replacement may still be under way.
         outcome = ", which was cancelled" if replica in builder.ownership.owned else ""
-        return f"created to replace guest {line[-1].vmid}{outcome}"
-    return f"replaced by guest {line[-1].vmid}"
+        return f"created to replace guest {lineage[-1].vmid}{outcome}"
+    return f"replaced by guest {lineage[-1].vmid}"
 
 
 def last_guest_hold(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> Held:

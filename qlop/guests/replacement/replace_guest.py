@@ -110,7 +110,7 @@ def begin_replacement(
     if mode not in {ChangeMode.WARN, ChangeMode.IGNORE} and (cut := _cut(builder, want, guest)):
         return Proposal.hold(Hold.REPLACEMENT, cut, "Correct the limit, or approve it.")
     marking = allowed_changes.apply_policy(builder, want, step, mode)
-    if why.only_follows and (waiting := following.wait(builder, newest, guest, marking)):
+    if why.only_follows and (waiting := following.reason_to_wait(builder, newest, guest, marking)):
         return waiting
     if not marking.steps:
         return marking
@@ -157,7 +157,7 @@ def _mark_for_replacement(
         mark_of(guest),
         next_build=replacement_reason.next_build(why, want),
         moved_disks=replacement_reason.moved_disks(want, guest, have),
-        line=generations(builder.ownership, want.replica, guest).line,
+        line=generations(builder.ownership, want.replica, guest).lineage,
     )
     impact = max(change.impact for change in why.changes)
     return replace(handover.marking(want.name, guest, mark, reason, impact), changes=why.changes)
@@ -283,7 +283,9 @@ def _successor_hold(
     if why is not None:
         return blockers.manifest_changed_hold(guest, successor, why)
     # After the first disk has moved, it is quicker to continue than to go back.
-    return bad_revision.hold(builder, want) if cancellation.has_all_disks(guest) else None
+    return (
+        bad_revision.why_not_applied(builder, want) if cancellation.has_all_disks(guest) else None
+    )
 
 
 def _half_moved_hold(builder: PlanBuilder, moves: Sequence[ProposedAction]) -> Held | None:

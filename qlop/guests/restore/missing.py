@@ -13,8 +13,8 @@ from qlop.guests.creation import choose_vmid, creation_actions, restored_options
 from qlop.guests.existence import interrupted_creation, last_seen, own_backups, possible_duplicate
 from qlop.guests.ownership import ownership
 from qlop.guests.placement import choose_node
-from qlop.model.action.action import Verb
 from qlop.model.action.action_id import does
+from qlop.model.action.verb import Verb
 from qlop.model.desired.state import BackupSource, DesiredGuest, ExistingSource, Identity
 from qlop.model.ids import NodeName, StorageId
 from qlop.model.local_time import utc_text
@@ -94,7 +94,7 @@ def _restore(
         else restored_options.kept_build(want, content),
     )
     found = builder.ownership.generations.get(want.replica)
-    line = found.line if found is not None else ()
+    line = found.lineage if found is not None else ()
     request = creation_actions.CreationRequest(
         cluster=builder.source.desired.cluster.name,
         guest=replace(want, source=source, kind=content.kind),
@@ -145,7 +145,7 @@ def _vmid_hold(builder: PlanBuilder, want: DesiredGuest, known: KnownGuest) -> H
     if is_own and interrupted_creation.is_empty_vm(other):
         return None
     builder.reread.add(known.vmid)  # Root may restore it, and write its owner mark last.
-    return possible_duplicate.hold(builder, want) or Held(
+    return possible_duplicate.why_it_may_exist(builder, want) or Held(
         reason=Hold.NOT_OURS,
         message=f"{want.name} can't be restored: its VMID {known.vmid} is used by"
         f" {choose_vmid.owner_text(builder, other)}.",
@@ -155,6 +155,6 @@ def _vmid_hold(builder: PlanBuilder, want: DesiredGuest, known: KnownGuest) -> H
 
 def _existence_hold(builder: PlanBuilder, want: DesiredGuest) -> Held | None:
     """Return why the guest may still exist with another VMID, None if it certainly does not."""
-    return possible_duplicate.hold(builder, want) or ownership.unread_hold(
+    return possible_duplicate.why_it_may_exist(builder, want) or ownership.unread_hold(
         builder.ownership, f"One of them may be {want.name}."
     )

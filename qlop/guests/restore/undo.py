@@ -37,7 +37,7 @@ def plan_returns(builder: PlanBuilder, missing: Iterable[DesiredGuest]) -> list[
         if previous is None or order is None:
             others.append(want)
             continue
-        held = create_guest.existence_hold(builder, want, 0) or availability.hold(
+        held = create_guest.existence_hold(builder, want, 0) or availability.why_unavailable(
             builder, want.name, previous
         )
         reason = f"{order.by} ordered to continue with guest {previous.vmid}"
@@ -64,7 +64,9 @@ def plan_undo(
             f" exists. Guest {guest.vmid} stays in use.",
             remedy=f"`qlop revoke {order.id}`",
         )
-    held = availability.hold(builder, want.name, previous) or blockers.ha_hold(builder, guest)
+    held = availability.why_unavailable(builder, want.name, previous) or blockers.ha_hold(
+        builder, guest
+    )
     lacking = DiskData(builder, want).undo_hold(previous)
     if not (held or lacking) and guest.power is want.power is Power.RUNNING:
         lead = f"Not shut down, because the start of the previous guest {previous.vmid}"

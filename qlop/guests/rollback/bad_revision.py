@@ -31,7 +31,7 @@ def is_bad(builder: PlanBuilder, service: ServiceName, fingerprint: str) -> bool
     return _judged(builder, service, fingerprint) is not None
 
 
-def hold(builder: PlanBuilder, want: DesiredGuest) -> Held | None:
+def why_not_applied(builder: PlanBuilder, want: DesiredGuest) -> Held | None:
     """Return why the present revision is not applied to a guest, None if it may be."""
     service = builder.source.desired.services[want.service]
     judged = _judged(builder, want.service, service.fingerprint)
@@ -48,7 +48,7 @@ def hold(builder: PlanBuilder, want: DesiredGuest) -> Held | None:
 
 def creation_hold(builder: PlanBuilder, want: DesiredGuest) -> Held | None:
     """Return why no guest is created from the present revision, None if it may be."""
-    held = hold(builder, want)
+    held = why_not_applied(builder, want)
     if held is None:
         return None
     return Held(
@@ -86,7 +86,7 @@ def withdraw_requests(
     """Remove the waits for actions that would apply a bad revision. Return the hold instead."""
     found = None
     for step, request in writes.waiting:
-        held = hold(builder, want)
+        held = why_not_applied(builder, want)
         if held is not None and without_bad_revision(builder, want, [step], guest, held)[1]:
             builder.awaiting_approval.pop(action_id(step.action), None)
             writes.holds.remove(request)

@@ -6,8 +6,8 @@ from datetime import datetime, timedelta
 from qlop.guests.builder.capacity import storage_on
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.changes import snapshot_support, snapshots
-from qlop.model.action.action import Verb
 from qlop.model.action.action_id import does
+from qlop.model.action.verb import Verb
 from qlop.model.desired.change_policy import RollbackMode
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import GuestKind, Power

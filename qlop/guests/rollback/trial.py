@@ -158,7 +158,7 @@ def as_trial(
     The trial adds a snapshot right before the change takes effect.
     """
     service = builder.source.desired.services[want.service]
-    held = bad_revision.hold(builder, want)
+    held = bad_revision.why_not_applied(builder, want)
     if held is not None:
         return bad_revision.without_bad_revision(builder, want, steps, guest, held)
     if service.rollback.mode is RollbackMode.NONE or guest.power is not Power.RUNNING:

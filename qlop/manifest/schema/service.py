@@ -6,8 +6,8 @@ from pydantic import Field
 
 from qlop.manifest.schema.base import ManifestModel, OptionsModel, keys
 from qlop.manifest.schema.features import backups
-from qlop.manifest.schema.features import files as guest_files
 from qlop.manifest.schema.features.balancer import Publish
+from qlop.manifest.schema.features.files import GuestFile
 from qlop.manifest.schema.features.firewall import AccessPart, AllowFrom
 from qlop.manifest.schema.features.load_tests import LoadTest
 from qlop.manifest.schema.features.software import OsUpdates, Provision
@@ -215,7 +215,7 @@ class GuestSpec(OptionsModel):
     replication: Replication | None = Field(
         None, description="[Copies](nodes.md#ha-and-replication) of the disks on other nodes."
     )
-    files: list[guest_files.GuestFile] | None = Field(
+    files: list[GuestFile] | None = Field(
         None, description="Configuration files in the VMs. See [files](software.md#files)."
     )
     provision: Provision | None = Field(

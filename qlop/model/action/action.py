@@ -8,7 +8,6 @@ of each action.
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from enum import Enum
-from typing import get_args
 
 from qlop.model.features.backups import BackupMode
 from qlop.model.features.balancer import Server
@@ -424,100 +423,3 @@ class RemoveObject(_OnObject):
 ObjectAction = AddObject | EditObject | RemoveObject
 Action = GuestAction | ObjectAction
 Creation = CreateGuest | CloneGuest | RestoreGuest
-
-
-class Verb(Enum):
-    """The name of each action, for ids, metrics, the journal and people."""
-
-    CREATE = "create"
-    CLONE = "clone"
-    RESTORE = "restore"
-    CONFIGURE = "configure"
-    REPLACE = "replace"
-    HAND_OVER = "hand-over"
-    RESIZE = "resize"
-    REGENERATE = "regenerate-cloud-init"
-    ASSIGN_POOL = "assign-pool"
-    START = "start"
-    RESUME = "resume"
-    SHUTDOWN = "shutdown"
-    REBOOT = "reboot"
-    RESTART_UNIT = "restart-unit"
-    WRITE_FILE = "write-file"
-    RESTART = "restart"
-    RESET = "reset"
-    SET_SERVERS = "set-servers"
-    PROVISION = "provision"
-    UPDATE_PACKAGES = "update-packages"
-    CHECK_SOFTWARE = "check-software"
-    MIGRATE = "migrate"
-    SNAPSHOT = "snapshot"
-    DELETE_SNAPSHOT = "delete-snapshot"
-    ROLLBACK = "rollback"
-    DESTROY = "destroy"
-    BACK_UP = "back-up"
-    DELETE_BACKUP = "delete-backup"
-    PROTECT_BACKUP = "protect-backup"
-    STOP_COPY = "stop-copy"
-    DELETE_COPY = "delete-copy"
-    CLEAN_IDENTITY = "clean-identity"
-    MAKE_TEMPLATE = "make-template"
-    ADD = "add"
-    EDIT = "edit"
-    REMOVE = "remove"
-
-
-_VERBS: Mapping[type, Verb] = {
-    CreateGuest: Verb.CREATE,
-    CloneGuest: Verb.CLONE,
-    RestoreGuest: Verb.RESTORE,
-    ConfigureGuest: Verb.CONFIGURE,
-    MarkForReplacement: Verb.REPLACE,
-    ReassignDisk: Verb.HAND_OVER,
-    ResizeDisk: Verb.RESIZE,
-    RegenerateCloudInit: Verb.REGENERATE,
-    AssignPool: Verb.ASSIGN_POOL,
-    StartGuest: Verb.START,
-    ResumeGuest: Verb.RESUME,
-    ShutdownGuest: Verb.SHUTDOWN,
-    RebootGuest: Verb.REBOOT,
-    RestartUnit: Verb.RESTART_UNIT,
-    WriteFile: Verb.WRITE_FILE,
-    ProvisionGuest: Verb.PROVISION,
-    UpdatePackages: Verb.UPDATE_PACKAGES,
-    CheckSoftware: Verb.CHECK_SOFTWARE,
-    RestartGuest: Verb.RESTART,
-    ResetGuest: Verb.RESET,
-    SetServers: Verb.SET_SERVERS,
-    MigrateGuest: Verb.MIGRATE,
-    CreateSnapshot: Verb.SNAPSHOT,
-    DeleteSnapshot: Verb.DELETE_SNAPSHOT,
-    RollbackSnapshot: Verb.ROLLBACK,
-    DestroyGuest: Verb.DESTROY,
-    BackUpGuest: Verb.BACK_UP,
-    DeleteBackup: Verb.DELETE_BACKUP,
-    ProtectBackup: Verb.PROTECT_BACKUP,
-    StopCopy: Verb.STOP_COPY,
-    DeleteCopy: Verb.DELETE_COPY,
-    CleanIdentity: Verb.CLEAN_IDENTITY,
-    MakeTemplate: Verb.MAKE_TEMPLATE,
-    AddObject: Verb.ADD,
-    EditObject: Verb.EDIT,
-    RemoveObject: Verb.REMOVE,
-}
-assert _VERBS.keys() == {*get_args(Action)}, "an action has no verb"
-
-
-def verb_of(action: Action) -> Verb:
-    """Return the name of an action."""
-    return _VERBS[type(action)]
-
-
-def destination(action: GuestAction) -> NodeName:
-    """Return the node on which the guest is after the action."""
-    return action.target if isinstance(action, CloneGuest | MigrateGuest) else action.node
-
-
-def nodes_of(action: GuestAction) -> frozenset[NodeName]:
-    """Return the nodes that an action uses."""
-    return frozenset({action.node, destination(action)})

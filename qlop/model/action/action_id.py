@@ -5,7 +5,8 @@ from collections.abc import Iterable, Mapping
 from dataclasses import fields
 from typing import NamedTuple
 
-from qlop.model.action.action import Action, Creation, Verb, verb_of
+from qlop.model.action.action import Action, Creation
+from qlop.model.action.verb import Verb, verb_of
 from qlop.model.guest.lineage import TIME
 from qlop.model.ids import ActionId
 from qlop.model.subject import SubjectKind, parse_subject

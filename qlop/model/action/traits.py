@@ -7,19 +7,12 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from enum import Enum
 
-from qlop.model.action.action import (
-    Action,
-    CloneGuest,
-    DeleteSnapshot,
-    GuestAction,
-    MigrateGuest,
-    Verb,
-    destination,
-    verb_of,
-)
+from qlop.model.action.action import Action, CloneGuest, DeleteSnapshot, GuestAction, MigrateGuest
+from qlop.model.action.verb import Verb, verb_of
 from qlop.model.desired.site_policy import Disruption
 from qlop.model.guest.guest import GuestKind, MigrationMode
 from qlop.model.guest.impact import Impact
+from qlop.model.ids import NodeName
 
 
 class Downtime(Enum):
@@ -470,3 +463,13 @@ RESTARTING_TASKS = frozenset(
 def verbs_for(aim: Aim) -> frozenset[Verb]:
     """Return the verbs of all actions with this aim."""
     return frozenset(verb for verb, traits in TRAITS.items() if traits.aim is aim)
+
+
+def destination(action: GuestAction) -> NodeName:
+    """Return the node on which the guest is after the action."""
+    return action.target if isinstance(action, CloneGuest | MigrateGuest) else action.node
+
+
+def nodes_of(action: GuestAction) -> frozenset[NodeName]:
+    """Return the nodes that an action uses."""
+    return frozenset({action.node, destination(action)})

@@ -1,7 +1,7 @@
-"""Describe the line of a replica: which of its guests was in use from when to when.
+"""Describe the lineage of a replica: which of its guests was in use from when to when.
 
-The owner marks contain the line, so it survives the loss of the journal. A guest is in use until
-its own mark names the next one. Before that one starts, its mark gets the same line.
+The owner marks contain the lineage, so it survives the loss of the journal. A guest is in use until
+its own mark names the next one. Before that one starts, its mark gets the same lineage.
 """
 
 import re
@@ -12,12 +12,12 @@ from qlop.model.ids import VmId
 from qlop.model.local_time import within_calendar
 
 TURNS_MAX = 16
-"""How many turns a line keeps: the first one, whose VMID may be in the manifest, and the newest."""
+"""How many turns a lineage keeps: the first one, whose VMID may be in the manifest, and the newest."""
 
 TIME = re.compile(r"@\d{8}T\d{6}Z")
 _TURN = rf"\d{{1,9}}:\d{{1,9}}(?:{TIME.pattern})?"
 PATTERN = rf"{_TURN}(?:,{_TURN})*"
-"""A line in an owner mark: ``0:10000,1:10001@20261125T080000Z``."""
+"""A lineage in an owner mark: ``0:10000,1:10001@20261125T080000Z``."""
 
 _TIME_FORMAT = "%Y%m%dT%H%M%SZ"
 
@@ -35,37 +35,37 @@ class Turn:
     since: datetime | None = None
 
 
-Line = tuple[Turn, ...]
+Lineage = tuple[Turn, ...]
 """The turns of a replica, oldest first. The guest of the last one is in use."""
 
 
-def extended(line: Line, generation: int, vmid: VmId, since: datetime | None) -> Line:
-    """Return a line in which another guest is in use."""
+def extended(lineage: Lineage, generation: int, vmid: VmId, since: datetime | None) -> Lineage:
+    """Return a lineage in which another guest is in use."""
     at = since.astimezone(UTC).replace(microsecond=0) if since is not None else None
-    kept = (*line[:1], *line[1:][2 - TURNS_MAX :])
+    kept = (*lineage[:1], *lineage[1:][2 - TURNS_MAX :])
     return (*kept, Turn(generation=generation, vmid=vmid, since=at))
 
 
-def in_use_at(line: Line, at: datetime) -> frozenset[VmId]:
+def in_use_at(lineage: Lineage, at: datetime) -> frozenset[VmId]:
     """Return the guest that was in use at a time. These are several if times are unknown."""
     found: set[VmId] = set()
-    for turn in line:
+    for turn in lineage:
         if turn.since is not None and turn.since > at:
             break
         found = {turn.vmid} if turn.since is not None else found | {turn.vmid}
     return frozenset(found)
 
 
-def line_text(line: Line) -> str:
-    """Return a line for the owner mark."""
+def lineage_text(lineage: Lineage) -> str:
+    """Return a lineage for the owner mark."""
     return ",".join(
         f"{turn.generation}:{turn.vmid}" + (f"@{turn.since:{_TIME_FORMAT}}" if turn.since else "")
-        for turn in line
+        for turn in lineage
     )
 
 
-def parse_line(text: str) -> Line:
-    """Return the line in a text that matches ``PATTERN``. Invalid times count as unknown."""
+def parse_lineage(text: str) -> Lineage:
+    """Return the lineage in a text that matches ``PATTERN``. Invalid times count as unknown."""
     return tuple(map(_turn, text.split(","))) if text else ()
 
 

@@ -14,7 +14,7 @@ from datetime import UTC, datetime
 from typing import TypeGuard
 from urllib.parse import quote, unquote
 
-from qlop.model.guest.lineage import PATTERN, Line, line_text, parse_line
+from qlop.model.guest.lineage import PATTERN, Lineage, lineage_text, parse_lineage
 from qlop.model.ids import ClusterName, ServiceName, VmId
 from qlop.model.local_time import within_calendar
 
@@ -60,7 +60,7 @@ class OwnerMark:
     next_build: str = ""
     moved_disks: tuple[str, ...] = ()
     boots: bool = False
-    line: Line = ()
+    line: Lineage = ()
     """Which guest of the replica was in use when. Empty until the first replacement begins."""
     until: datetime | None = None
     """When a copy of a guest is deleted (``model.guest.guest_copy``). None for all others."""
@@ -92,7 +92,7 @@ def mark_text(mark: OwnerMark) -> str:
         f"yields={quote(mark.next_build, safe=_SAFE)}" if mark.next_build else "",
         f"carries={','.join(mark.moved_disks)}" if mark.moved_disks else "",
         "boots" if mark.boots else "",
-        f"line={line_text(mark.line)}" if mark.line else "",
+        f"line={lineage_text(mark.line)}" if mark.line else "",
         f"until={mark.until:%Y-%m-%dT%H:%MZ}" if mark.until else "",
         f"login={mark.login}" if mark.login else "",
         f"witness={mark.hardware_id}",
@@ -117,7 +117,7 @@ def parse_mark(description: str) -> OwnerMark | None:
         next_build=unquote(found["yields"] or ""),
         moved_disks=tuple((found["carries"] or "").split(",")) if found["carries"] else (),
         boots=found["boots"] is not None,
-        line=parse_line(found["line"] or ""),
+        line=parse_lineage(found["line"] or ""),
         until=_instant(found["until"] or ""),
         login=found["login"] or "",
     )

@@ -5,8 +5,8 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from statistics import median_low
 
-from qlop.model.action.action import Verb
 from qlop.model.action.traits import TRAITS, Downtime
+from qlop.model.action.verb import Verb
 from qlop.model.guest.impact import Impact
 from qlop.model.history.records import Finished, Intended, JournalRecord, Outcome
 from qlop.model.ids import ActionId, GuestName

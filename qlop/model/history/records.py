@@ -12,7 +12,7 @@ from typing import Generic
 from typing_extensions import TypeVar
 
 from qlop.model.action import expect
-from qlop.model.action.action import Verb
+from qlop.model.action.verb import Verb
 from qlop.model.features.drain import DrainHistory, Home
 from qlop.model.features.firewall import AccessProbed
 from qlop.model.features.healing import HealingCase, Recovered, StepDue

@@ -9,8 +9,8 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from enum import Enum
 
-from qlop.model.action.action import Verb
 from qlop.model.action.traits import TRAITS
+from qlop.model.action.verb import Verb
 from qlop.model.guest.guest_run import RunKind
 from qlop.model.guest.impact import Impact
 from qlop.model.ids import GuestName, ReplicaId, ServiceName, VmId

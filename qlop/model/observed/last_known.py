@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from datetime import datetime
 
 from qlop.model.guest.guest import GuestKind
-from qlop.model.guest.lineage import Line
+from qlop.model.guest.lineage import Lineage
 from qlop.model.ids import NodeName, ReplicaId, VmId
 
 AddressClaim = tuple[str, str, str]
@@ -62,7 +62,7 @@ class KnownGuest:
     """The storage of a container's root disk, which is needed to restore the container."""
     generation: int = 0
     """How often the replica had been replaced when this guest was created."""
-    line: Line = ()
+    line: Lineage = ()
     """The line in its owner mark."""
     fingerprint: str = field(default="", repr=False)
     """The last revision of its service. A renamed service has the same one."""

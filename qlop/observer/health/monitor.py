@@ -12,8 +12,8 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 from typing import NoReturn
 
-from qlop.model.action.action import Verb
 from qlop.model.action.traits import TRAITS, Downtime
+from qlop.model.action.verb import Verb
 from qlop.model.desired.state import Desired
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import (

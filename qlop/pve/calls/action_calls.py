@@ -7,7 +7,8 @@ from typing import assert_never
 
 from qlop.model import backup_job
 from qlop.model.action import action as act
-from qlop.model.action.action import Action, GuestAction, verb_of
+from qlop.model.action.action import Action, GuestAction
+from qlop.model.action.verb import verb_of
 from qlop.model.guest import guest
 from qlop.model.guest.device import pve_size
 from qlop.model.guest.guest import GuestKind

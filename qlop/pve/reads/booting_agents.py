@@ -11,8 +11,8 @@ from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from typing import NoReturn
 
-from qlop.model.action.action import Verb
 from qlop.model.action.traits import TRAITS, Boot
+from qlop.model.action.verb import Verb
 from qlop.model.guest.guest import GuestKind
 from qlop.model.history.records import AnyIntended, History, Intended
 from qlop.model.ids import NodeName, VmId

@@ -13,7 +13,7 @@ from qlop.journal.orderbook import SqliteOrderBook
 from qlop.model import orders as kind
 from qlop.model.guest.guest import Power
 from qlop.model.guest.impact import Impact
-from tests.cli.support.test_order_options import (
+from tests.cli.test_order_options import (
     STATUS,
     _no_settings,  # noqa: F401 - a fixture
     active_orders,

@@ -19,8 +19,8 @@ from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import GuestName, NodeName, ServiceName, VmId
 from qlop.model.reading import Known
 from qlop.ports import CommandResult
-from qlop.pve.calls import balancer as balancer_socket
 from qlop.pve.calls import files
+from qlop.pve.calls.balancer import parse_balancer, read_command, write_command
 
 WEB = ServiceName("web")
 TIMEOUT_S = 60
@@ -58,19 +58,19 @@ class RealBalancer:
         action = SetServers(
             subject=_NAME, vmid=_VMID, kind=_VM, node=_NODE, servers=servers, removed=(*removed,)
         )
-        found = self._run(balancer_socket.write_command(action))
+        found = self._run(write_command(action))
         assert (found.servers, found.is_saved) == (servers, True)
 
     def read(self, *certificates: str) -> ObservedBalancer:
         """Return the state of HAProxy."""
-        return self._run(balancer_socket.read_command(certificates))
+        return self._run(read_command(certificates))
 
     def answers(self, desired: Desired) -> dict[str, tuple[str, int]]:
         """Send the test requests, and return the result and the status for each service."""
         balancer = desired.services[ServiceName("lb")].balancer
         assert balancer is not None
         requests = [one.request for one in balancer.routes if one.request]
-        found = self._run(balancer_socket.read_command((), requests), requests)
+        found = self._run(read_command((), requests), requests)
         return {name: (one.result.name, one.status) for name, one in found.answers.items()}
 
     def process(self) -> str:
@@ -82,7 +82,7 @@ class RealBalancer:
     ) -> ObservedBalancer:
         done = self.machine.run(command)
         result = CommandResult(status=done.status, output=done.out.decode(), errors="")
-        found = balancer_socket.parse_balancer(result, requests)
+        found = parse_balancer(result, requests)
         assert isinstance(found, Known), done
         return found.value
 

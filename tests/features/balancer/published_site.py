@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
-from qlop.model.action.action import Verb
+from qlop.model.action.verb import Verb
 from qlop.model.history.records import Finished, Intended, Outcome
 from tests.e2e.served import Daemon, run_daemon, wait_until
 from tests.features.balancer.machines import RealBalancer

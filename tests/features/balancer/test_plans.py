@@ -7,7 +7,8 @@ from functools import cache
 
 import pytest
 
-from qlop.model.action.action import SetServers, WriteFile, verb_of
+from qlop.model.action.action import SetServers, WriteFile
+from qlop.model.action.verb import verb_of
 from qlop.model.desired.state import DesiredNic
 from qlop.model.features.balancer import (
     CONFIG_FILE,

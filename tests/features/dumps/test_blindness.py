@@ -15,7 +15,7 @@ import pytest
 
 from qlop.cli import daemon_client
 from qlop.cli.commands.features import dumps
-from qlop.cli.recovery import verified_dumps
+from qlop.cli.recovery.dumps import verified_dumps
 from qlop.features.dumps.run import process, worker
 from qlop.features.dumps.run.archive import DumpFolder
 from qlop.features.dumps.run.directory import Directory

@@ -7,7 +7,7 @@ import pytest
 
 from qlop.controller.prediction.lookahead import look_ahead
 from qlop.features.firewall.plan import security_group
-from qlop.model.action.action import Verb
+from qlop.model.action.verb import Verb
 from qlop.model.cluster_object import COMMENT, ObservedObject, mark_text
 from qlop.model.desired.change_policy import REPLACE, ChangeMode
 from qlop.model.desired.source_name import source_name

@@ -11,7 +11,7 @@ from pvesim.guests import files
 from pvesim.qemu import agent
 from qlop.cli.doctor import guest_agents
 from qlop.guests.builder import backoff
-from qlop.model.action.action import Verb
+from qlop.model.action.verb import Verb
 from qlop.model.check_result import Outcome
 from qlop.model.desired.site_policy import Policy
 from qlop.model.features.files import DesiredFile
@@ -95,7 +95,7 @@ def test_failed_action_has_the_remedy_for_its_error(error: str, remedy: str) -> 
     action = ActionId(f"web/{Verb.RESTART_UNIT.value}/1")
     failure = Failure(count=1, at=b.NOW, error="invalid", message=f"Agent error: {error}")
 
-    found = backoff.hold(action, History(failures={action: failure}), Policy())
+    found = backoff.pause_of(action, History(failures={action: failure}), Policy())
 
     assert found is not None
     assert found[0].remedy.startswith(remedy)

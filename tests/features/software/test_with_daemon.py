@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from qlop.model.action.action import Verb
+from qlop.model.action.verb import Verb
 from qlop.model.history.records import Intended
 from tests.e2e.served import run_daemon, wait_until
 from tests.guides.guide import Guide

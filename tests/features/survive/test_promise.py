@@ -12,7 +12,8 @@ from qlop.features.survive.show import in_daemon, outlook
 from qlop.model.features.survive import Failover, SurviveState
 from qlop.model.reading import Unknown
 from qlop.render import history
-from qlop.render.explain import explain, explanation_document, explanation_lines
+from qlop.render.explain import explanation_document, explanation_lines
+from qlop.render.explanation import explanations_of
 from qlop.render.handbook import recovery
 from qlop.render.handbook.facts import Facts
 from qlop.render.status import status_document, status_lines
@@ -178,7 +179,9 @@ def test_database_and_claims_of_the_example_run_after_the_death_of_a_node(node, 
 def test_status_explanation_and_handbook_say_what_would_happen():
     last = healthy().cycles[-1]
     source, found, now = last.source, last.status.survive, last.status.at
-    (explained,) = explain("web", given=source, plan=last.plan, records=(), status=last.status)
+    (explained,) = explanations_of(
+        "web", given=source, plan=last.plan, records=(), status=last.status
+    )
     facts = Facts(
         desired=source.desired,
         observed=source.observed,

@@ -10,9 +10,9 @@ import pytest
 
 from qlop.cli.applying import plan_file
 from qlop.controller.prediction.lookahead import look_ahead
-from qlop.model.action.action import verb_of
+from qlop.model.action.verb import verb_of
 from qlop.render import status
-from qlop.render.explain import explain
+from qlop.render.explanation import explanations_of
 from qlop.render.page import attention, guests, overview
 from qlop.render.page.situation import situation_of
 from qlop.text.json_value import json_value
@@ -82,6 +82,8 @@ async def test_status_and_page_show_each_moment_of_a_build(site):
 async def test_explain_has_the_verdict_on_a_template(site):
     await site.green()
 
-    (found,) = explain("template/base", given=site.last.source, plan=site.last.plan, records=())
+    (found,) = explanations_of(
+        "template/base", given=site.last.source, plan=site.last.plan, records=()
+    )
 
     assert found.verdict.verdict.note.startswith("version 1 of ")

@@ -10,8 +10,9 @@ import pytest
 from qlop.cli.commands.recovery import recreate
 from qlop.guests.builder import approvals
 from qlop.guests.builder.proposal import in_sequence
-from qlop.model.action.action import ConfigureGuest, RebootGuest, Verb
+from qlop.model.action.action import ConfigureGuest, RebootGuest
 from qlop.model.action.action_id import approval_key
+from qlop.model.action.verb import Verb
 from qlop.model.desired.state import Desired
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.impact import Impact

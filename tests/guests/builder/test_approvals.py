@@ -5,8 +5,9 @@ from datetime import timedelta
 
 import pytest
 
-from qlop.model.action.action import RebootGuest, Verb
+from qlop.model.action.action import RebootGuest
 from qlop.model.action.action_id import approval_key
+from qlop.model.action.verb import Verb
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Power
 from qlop.model.history.records import Dispatched, Finished, JournalRecord, Outcome

@@ -7,7 +7,7 @@ from datetime import datetime, timedelta
 import pytest
 
 from qlop.guests.builder import backoff
-from qlop.model.action.action import Verb
+from qlop.model.action.verb import Verb
 from qlop.model.desired.site_policy import Policy
 from qlop.model.guest.guest import Power
 from qlop.model.history.folds.fold import fold
@@ -303,7 +303,7 @@ def test_action_that_ended_during_the_observation_was_not_undone() -> None:
     action = ActionId("image/pve1/a.qcow2/add/f00d")
     history = History(repetitions={action: Repetition(count=1, at=b.NOW)})
 
-    held, until = backoff.hold(action, history, Policy())
+    held, until = backoff.pause_of(action, history, Policy())
 
     assert (held.reason, until) == (Hold.IN_FLIGHT, b.NOW)
     assert held.message == "add has just ended. qlop is reading the result."

@@ -5,7 +5,8 @@ from dataclasses import replace
 import pytest
 
 from qlop.guests.config import root_only
-from qlop.model.action.action import CloneGuest, ConfigureGuest, CreateGuest, Verb
+from qlop.model.action.action import CloneGuest, ConfigureGuest, CreateGuest
+from qlop.model.action.verb import Verb
 from qlop.model.desired.change_policy import UNUSED_GUEST_POLICY, ChangeMode
 from qlop.model.desired.state import DesiredDisk, DesiredGuest, EmptySource
 from qlop.model.guest.guest import Disk, GuestKind, OptionValue, Power

@@ -4,7 +4,8 @@ from dataclasses import replace
 
 import pytest
 
-from qlop.model.action.action import CloneGuest, ConfigureGuest, CreateGuest, ResizeDisk, Verb
+from qlop.model.action.action import CloneGuest, ConfigureGuest, CreateGuest, ResizeDisk
+from qlop.model.action.verb import Verb
 from qlop.model.desired.state import (
     ArchiveSource,
     CloneSource,

@@ -6,7 +6,7 @@ from datetime import datetime, timedelta
 
 import pytest
 
-from qlop.model.action.action import Verb
+from qlop.model.action.verb import Verb
 from qlop.model.desired.state import DesiredGuest, ExistingSource, WhenMissing
 from qlop.model.guest.guest import Power
 from qlop.model.history.folds.fold import fold

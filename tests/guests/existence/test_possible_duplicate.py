@@ -5,7 +5,7 @@ from dataclasses import replace
 
 import pytest
 
-from qlop.model.action.action import Verb
+from qlop.model.action.verb import Verb
 from qlop.model.desired.state import DesiredDisk, DesiredGuest, DesiredNic
 from qlop.model.guest.device import CLOUD_INIT_VOLUME
 from qlop.model.guest.guest import GuestKind, Power

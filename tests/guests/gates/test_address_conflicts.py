@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from qlop.model.action.action import Verb
+from qlop.model.action.verb import Verb
 from qlop.model.desired.state import DesiredGuest, DesiredNic
 from qlop.model.guest.guest import Power
 from qlop.model.history.records import JournalRecord

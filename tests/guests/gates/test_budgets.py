@@ -5,7 +5,8 @@ from datetime import datetime, timedelta
 
 import pytest
 
-from qlop.model.action.action import RebootGuest, Verb
+from qlop.model.action.action import RebootGuest
+from qlop.model.action.verb import Verb
 from qlop.model.desired.change_policy import Update
 from qlop.model.desired.site_policy import Budget, Fuse, Policy, Prune, Pruning
 from qlop.model.desired.state import DesiredGuest, DesiredNic

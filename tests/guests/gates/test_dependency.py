@@ -5,7 +5,7 @@ from datetime import timedelta
 
 import pytest
 
-from qlop.model.action.action import Verb
+from qlop.model.action.verb import Verb
 from qlop.model.desired.change_policy import Update
 from qlop.model.desired.state import Desired, DesiredGuest
 from qlop.model.guest.guest import Power

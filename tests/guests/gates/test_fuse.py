@@ -6,7 +6,7 @@ from datetime import timedelta
 
 import pytest
 
-from qlop.model.action.action import Verb
+from qlop.model.action.verb import Verb
 from qlop.model.desired.change_policy import ChangePolicy
 from qlop.model.desired.site_policy import Disruption, Fuse, FuseLimit, Policy
 from qlop.model.desired.state import DesiredGuest, Placement

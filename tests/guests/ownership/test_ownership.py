@@ -7,7 +7,7 @@ import pytest
 from qlop.guests.ownership import ownership
 from qlop.guests.ownership.ownership import Ownership
 from qlop.model.action import expect
-from qlop.model.action.action import Verb
+from qlop.model.action.verb import Verb
 from qlop.model.guest.owner_mark import OPEN_HARDWARE_ID
 from qlop.model.history.folds.fold import fold
 from qlop.model.history.records import Dispatched, Finished, Intended, JournalRecord, Outcome

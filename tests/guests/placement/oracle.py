@@ -5,13 +5,13 @@ from collections.abc import Mapping, Sequence
 
 from ortools.sat.python import cp_model
 
-from qlop.guests.placement.search import Demand, Room
+from qlop.guests.placement.search import Demand, FreeCapacity
 from qlop.model.ids import NodeName, ServiceName, StorageId, VmId
 
 LOCAL = StorageId("local")
 
 
-def problem(nodes: int, guests: int, seed: int) -> tuple[list[Demand], Room]:
+def problem(nodes: int, guests: int, seed: int) -> tuple[list[Demand], FreeCapacity]:
     """Return the guests of a failed node, and other nodes with about as much room as they need."""
     draw = random.Random(f"{nodes} {guests} {seed}")
     names = [NodeName(f"pve{number}") for number in range(1, nodes)]
@@ -28,7 +28,7 @@ def problem(nodes: int, guests: int, seed: int) -> tuple[list[Demand], Room]:
     ]
     shares = {name: draw.uniform(0.3, 1.7) for name in names}
     unit = sum(one.memory_bytes for one in demands) * draw.uniform(0.9, 1.2) / sum(shares.values())
-    return demands, Room(
+    return demands, FreeCapacity(
         memory={name: round(unit * share) for name, share in shares.items()},
         space={(LOCAL, name): 50 + 20 * guests // len(names) for name in names},
     )
@@ -36,7 +36,7 @@ def problem(nodes: int, guests: int, seed: int) -> tuple[list[Demand], Room]:
 
 def most_placed(
     demands: Sequence[Demand],
-    room: Room,
+    room: FreeCapacity,
     fixed: Mapping[VmId, NodeName] | None = None,
     *,
     limit: float = 5,

@@ -6,7 +6,7 @@ import pytest
 
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.preconditions import locked
-from qlop.model.action.action import Verb
+from qlop.model.action.verb import Verb
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.health import Condition, Health
 from qlop.model.history.folds.fold import fold
@@ -83,7 +83,7 @@ def test_hold_names_the_cause_of_the_lock(
 ) -> None:
     source = b.plan_input(b.desired(WANT), b.observed(guest, tasks=tasks), fold(FAILED))
 
-    held = locked.hold(PlanBuilder(source), WANT.name, guest)
+    held = locked.why_locked(PlanBuilder(source), WANT.name, guest)
 
     assert held == Held(reason=Hold.LOCKED, message=message, remedy=remedy)
 
@@ -124,6 +124,8 @@ def test_queued_backup_prevents_no_start_and_no_healing(
         b.observed(guest, tasks=tuple(map(task, (*others, "vzdump")))), health=health
     )
 
-    held = locked.hold(PlanBuilder(b.plan_input(b.desired(WANT), observed)), WANT.name, guest)
+    held = locked.why_locked(
+        PlanBuilder(b.plan_input(b.desired(WANT), observed)), WANT.name, guest
+    )
 
     assert (held and held.reason) is reason

@@ -5,10 +5,10 @@ from datetime import timedelta
 
 import pytest
 
-from qlop.features.load_tests.plan import changes as load_tests
+from qlop.features.load_tests.plan import changes
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.creation.restored_options import kept_build
-from qlop.model.action.action import Verb
+from qlop.model.action.verb import Verb
 from qlop.model.desired.change_policy import REPLACE, ChangeMode, ChangePolicy
 from qlop.model.desired.site_policy import Fuse, Policy, Prune, Pruning
 from qlop.model.desired.source_name import with_user_data
@@ -22,7 +22,8 @@ from qlop.model.observed.state import BackupContent
 from qlop.model.reading import Unknown
 from qlop.model.verdict import Hold
 from qlop.model.windows import CalendarWindow
-from qlop.render.explain import explain, explanation_lines
+from qlop.render.explain import explanation_lines
+from qlop.render.explanation import explanations_of
 from tests import builders as b
 from tests.guests.replacement.followers import (
     AT_ONCE,
@@ -291,13 +292,13 @@ def test_each_version_needs_the_load_test_in_production():
             history=replace(source.history, reservations={("web", 1): created}),
         )
         assert planning.answer(planning.audited(source), "web-1") is Hold.LOAD_TEST
-        revisions.add(load_tests.with_version(PlanBuilder(source), service).tested_revision)
+        revisions.add(changes.with_version(PlanBuilder(source), service).tested_revision)
     assert len(revisions) == 2
 
 
 def test_explain_shows_the_version_and_the_newer_one():
     source = source_of([want(source=STAYS)], [guest(), version()])
-    (found,) = explain("web-1", given=source, plan=planning.audited(source), records=())
+    (found,) = explanations_of("web-1", given=source, plan=planning.audited(source), records=())
     text = "".join(span.text for line in explanation_lines(found, now=b.NOW) for span in line)
 
     assert "version 1 of template base; new guests get version 2 of template base" in text

@@ -4,7 +4,8 @@ from dataclasses import replace
 
 import pytest
 
-from qlop.model.action.action import ConfigureGuest, Verb
+from qlop.model.action.action import ConfigureGuest
+from qlop.model.action.verb import Verb
 from qlop.model.desired.change_policy import REPLACE, ChangeMode, ChangePolicy, ReplacementOrder
 from qlop.model.desired.state import (
     CloneSource,

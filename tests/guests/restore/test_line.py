@@ -9,7 +9,7 @@ from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.existence import own_backups
 from qlop.model.action.action import ConfigureGuest
 from qlop.model.guest.guest import Power
-from qlop.model.guest.lineage import TURNS_MAX, extended, in_use_at, line_text, parse_line
+from qlop.model.guest.lineage import TURNS_MAX, extended, in_use_at, lineage_text, parse_lineage
 from qlop.model.ids import VmId
 from qlop.model.observed.migration import HaRule, NodeLimits
 from qlop.model.observed.replication import ReplicationJob
@@ -114,7 +114,7 @@ def test_hold_has_the_commands_for_ha_and_replication() -> None:
         ({}, "", ""),
         ({}, "web [qlop/v1 former-name]", ""),
         ({"cluster": "other"}, "", "it is of cluster other"),
-        ({"line": parse_line(LINE)}, "", own_backups.NOT_IN_USE),
+        ({"line": parse_lineage(LINE)}, "", own_backups.NOT_IN_USE),
         ({"next_build": BACKUP}, "", own_backups.NOT_IN_USE),
         (
             {"service": "db", "hardware_id": "uuid:1"},
@@ -146,11 +146,11 @@ def test_backup_counts_by_the_mark_in_it(
 
 
 def test_long_line_keeps_its_first_and_its_newest_guests() -> None:
-    line = parse_line("0:100")
+    line = parse_lineage("0:100")
     for number in range(1, 40):
         line = extended(line, number, VmId(100 + number), b.NOW + timedelta(days=number))
 
-    assert parse_line(line_text(line)) == line
+    assert parse_lineage(lineage_text(line)) == line
     assert (len(line), line[0].vmid) == (TURNS_MAX, 100)
     assert in_use_at(line, b.NOW + timedelta(days=38, hours=1)) == {138}
 

@@ -5,7 +5,8 @@ from datetime import datetime, timedelta
 
 import pytest
 
-from qlop.model.action.action import RestoreGuest, Verb
+from qlop.model.action.action import RestoreGuest
+from qlop.model.action.verb import Verb
 from qlop.model.desired.state import ExistingSource
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.owner_mark import parse_mark

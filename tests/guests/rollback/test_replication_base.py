@@ -5,7 +5,7 @@ from datetime import datetime, timedelta
 
 import pytest
 
-from qlop.model.action.action import Verb
+from qlop.model.action.verb import Verb
 from qlop.model.history.trial import TrialResult, TrialRole
 from qlop.model.ids import NodeName
 from qlop.model.observed.replication import ReplicationJob, ReplicationJobs

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from qlop.model.action.action import Verb
+from qlop.model.action.verb import Verb
 from qlop.model.guest.guest import Power
 from qlop.model.history.records import Finished, JournalRecord
 from qlop.model.history.trial import TrialResult, TrialRole

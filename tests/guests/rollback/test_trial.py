@@ -11,8 +11,8 @@ from qlop.model.action.action import (
     CreateSnapshot,
     RollbackSnapshot,
     ShutdownGuest,
-    Verb,
 )
+from qlop.model.action.verb import Verb
 from qlop.model.desired.change_policy import Rollback, RollbackMode, Update
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition

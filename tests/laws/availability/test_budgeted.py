@@ -8,7 +8,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from qlop.model.action.action import Action, MigrateGuest, RebootGuest, ShutdownGuest, verb_of
+from qlop.model.action.action import Action, MigrateGuest, RebootGuest, ShutdownGuest
+from qlop.model.action.verb import verb_of
 from qlop.model.guest.guest import MigrationMode, Power
 from qlop.model.guest.health import Condition
 from qlop.model.guest.impact import Impact

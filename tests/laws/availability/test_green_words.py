@@ -17,7 +17,8 @@ from qlop.model.features.survive import SurviveState, SurviveStatus
 from qlop.model.green_words import proven
 from qlop.notify import problems
 from qlop.ports import port_error
-from qlop.render.explain import explain, explanation_document, explanation_lines
+from qlop.render.explain import explanation_document, explanation_lines
+from qlop.render.explanation import explanations_of
 from qlop.render.status import status_document, status_lines
 from qlop.text.line import Tone, plain
 from qlop.web.health import cluster_problems
@@ -108,7 +109,9 @@ def test_nothing_stays_green_while_a_cycle_hangs(site):
         lines = status_lines(status, now=now, stale_after=HOUR, is_whole=True)
         lines += backup_lines(status, now=now)
         for name in ("db", "backup-job/db"):
-            (found,) = explain(name, given=last.source, plan=last.plan, records=(), status=status)
+            (found,) = explanations_of(
+                name, given=last.source, plan=last.plan, records=(), status=status
+            )
             lines += explanation_lines(found, now=now)
         words = r'(guests?_(ready|healthy|running)|node_online|quorate)\b|"(good|healthy)"'
         series = scrape(site.metrics, now).items()
@@ -124,7 +127,7 @@ def test_nothing_stays_green_while_a_cycle_hangs(site):
 def test_explain_shows_each_fact_with_its_age(site):
     last, status = site.results[-1], with_age(all_green(site), Fact.BACKUPS, HOUR)
 
-    (found,) = explain(
+    (found,) = explanations_of(
         "db", given=last.source, plan=last.plan, records=(), status=proven(status, status.at)
     )
 

@@ -8,7 +8,7 @@ import hypothesis
 import pytest
 from hypothesis import given
 
-from qlop.model.action.action import Verb
+from qlop.model.action.verb import Verb
 from qlop.model.desired.change_policy import Rollback, RollbackMode, Update
 from qlop.model.history.folds.fold import fold
 from qlop.model.history.records import Finished, Intended, Outcome

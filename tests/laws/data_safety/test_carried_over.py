@@ -14,7 +14,7 @@ from pvesim.cluster_spec import VolumeSpec, hospital
 from pvesim.core.faults import Effect, Fault, Match
 from pvesim.core.state import Guest, Volume
 from pvesim.guests import drives
-from qlop.model.action.action import Verb
+from qlop.model.action.verb import Verb
 from qlop.model.desired.change_policy import REPLACE, ChangeMode, ChangePolicy
 from qlop.model.desired.state import (
     ArchiveSource,

@@ -6,7 +6,7 @@ from dataclasses import replace
 from hypothesis import given
 from hypothesis import strategies as st
 
-from qlop.model.action.action import Verb, verb_of
+from qlop.model.action.verb import Verb, verb_of
 from qlop.model.guest.guest import Power
 from qlop.model.ids import VmId
 from qlop.model.observed.state import Observed, ObservedGuest

@@ -2,7 +2,8 @@
 
 from hypothesis import given
 
-from qlop.model.action.action import ConfigureGuest, verb_of
+from qlop.model.action.action import ConfigureGuest
+from qlop.model.action.verb import verb_of
 from qlop.model.ids import ActionId
 from qlop.model.reading import Known
 from tests.laws.support.world import limit_of, run

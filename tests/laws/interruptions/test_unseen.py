@@ -8,7 +8,7 @@ import pytest
 from hypothesis import assume, given
 from hypothesis import strategies as st
 
-from qlop.model.action.action import Verb
+from qlop.model.action.verb import Verb
 from qlop.model.features.firewall import AccessProbed
 from qlop.model.history.observation_lag import as_of_observation
 from qlop.model.history.records import Dispatched, Finished, Intended, JournalRecord, Outcome

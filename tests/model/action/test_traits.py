@@ -4,8 +4,9 @@ from dataclasses import replace
 
 import pytest
 
-from qlop.model.action.action import MigrateGuest, Verb
+from qlop.model.action.action import MigrateGuest
 from qlop.model.action.traits import TRAITS, Downtime, Effect, disruption_of, queues_of, takes_down
+from qlop.model.action.verb import Verb
 from qlop.model.desired.site_policy import Disruption
 from qlop.model.guest.guest import MigrationMode
 from qlop.model.guest.impact import Impact

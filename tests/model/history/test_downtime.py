@@ -5,7 +5,7 @@ from datetime import timedelta
 
 import pytest
 
-from qlop.model.action.action import Verb
+from qlop.model.action.verb import Verb
 from qlop.model.guest.impact import Impact
 from qlop.model.history.downtime import interruptions, usual_downtimes
 from qlop.model.history.records import Finished, JournalRecord, Outcome

@@ -5,7 +5,7 @@ from datetime import datetime, timedelta
 
 import pytest
 
-from qlop.model.action.action import Verb
+from qlop.model.action.verb import Verb
 from qlop.model.history.folds.fold import fold
 from qlop.model.history.observation_lag import as_of_observation
 from qlop.model.history.records import OBSERVATION_TIME_MAX, Finished, JournalRecord, Outcome

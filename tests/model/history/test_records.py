@@ -7,7 +7,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from qlop.model.action.action import Verb
+from qlop.model.action.verb import Verb
 from qlop.model.guest.owner_mark import OPEN_HARDWARE_ID
 from qlop.model.history.folds.fold import HistoryFold, fold
 from qlop.model.history.records import (

@@ -6,7 +6,7 @@ from datetime import timedelta
 import pytest
 
 from qlop.model.action import expect
-from qlop.model.action.action import Verb
+from qlop.model.action.verb import Verb
 from qlop.model.guest.impact import Impact
 from qlop.model.history.folds.fold import fold
 from qlop.model.history.records import Intended, JournalRecord

@@ -9,7 +9,7 @@ from datetime import timedelta
 import pytest
 from typing_extensions import override
 
-from qlop.model.action.action import Verb
+from qlop.model.action.verb import Verb
 from qlop.model.desired.state import Desired, DesiredNic
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import (

@@ -10,7 +10,7 @@ import typer
 
 from qlop.cli import daemon_client, options, order_options, terminal
 from qlop.cli.order_options import OrderOptions
-from qlop.cli.recovery import dump_tasks
+from qlop.cli.recovery.dumps import dump_tasks
 from qlop.cli.terminal import CommandError
 from qlop.model.features.dumps import RestoreRequest, TakeRequest
 from qlop.model.ids import GuestName

@@ -12,7 +12,8 @@ from qlop.cli import daemon_client, options, order_options, terminal
 from qlop.cli.commands.manifests import plan
 from qlop.cli.daemon_client import DaemonReply
 from qlop.cli.order_options import EndOptions, OrderOptions
-from qlop.cli.recovery import chosen_backup, dump_tasks, follow_order
+from qlop.cli.recovery import chosen_backup, follow_order
+from qlop.cli.recovery.dumps import dump_tasks
 from qlop.cli.terminal import CommandError
 from qlop.controller import restore_orders
 from qlop.features.restore_tests.plan import try_commit

@@ -16,7 +16,6 @@ from qlop.cli.terminal import CommandError
 from qlop.model import secret
 from qlop.model.units import counted
 from qlop.secrets import secret_file, store
-from qlop.secrets import store as local
 from qlop.secrets.secret_file import FoundSecret, SecretFile
 from qlop.system import age, atomic_file, paths
 from qlop.text.json_value import Document
@@ -106,7 +105,7 @@ def reload(*, config: options.Config = None, overrides: options.Overrides = None
     directory = options.path_of("secrets.directory", config, overrides) or paths.SECRETS
     values: Document = {
         "settings": {one.name: _text(secret_file.read(one)) for one in files if one.path.exists()},
-        "local": {name: _text(one) for name, one in local.read_directory(directory).items()},
+        "local": {name: _text(one) for name, one in store.read_directory(directory).items()},
     }
     match daemon_client.send(options.socket_of(config, overrides), values, "secrets"):
         case None:

@@ -244,7 +244,7 @@ def waiting(result: CycleResult, guests: HardwareIds) -> Mapping[VmId, str]:
     suspended = suspensions(result.source, guests)
     return {
         vmid: held.message
-        if (held := mark_write.hold(builder, guest))
+        if (held := mark_write.why_not_writable(builder, guest))
         else suspended.get(vmid, "")
         for vmid in sorted(left & guests.keys())
         if (guest := result.source.observed.guests.get(vmid)) is not None

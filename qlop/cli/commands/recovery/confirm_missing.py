@@ -157,7 +157,7 @@ def list_lines(
             text = f"may have {doubt}. {result_text}."
         elif backup is None and (hint := deleted_guests.rename_hint(builder, want)):
             text = f"{text}. {hint}"
-        if backup is None and (held := possible_duplicate.hold(builder, want)):
+        if backup is None and (held := possible_duplicate.why_it_may_exist(builder, want)):
             text = f"{held.message} {held.remedy}"
         rows.append((Span(want.name, Tone.STRONG), Span(text)))
     return [

@@ -9,7 +9,8 @@ import typer
 
 from qlop.cli import arguments, options, read_cluster, terminal
 from qlop.cli.order_options import OrderOptions
-from qlop.cli.recovery import chosen_backup, follow_site, verified_dumps
+from qlop.cli.recovery import chosen_backup, follow_site
+from qlop.cli.recovery.dumps import verified_dumps
 from qlop.cli.recovery.follow_order import INTERRUPTED
 from qlop.cli.terminal import CommandError
 from qlop.controller.cycle import CycleResult

@@ -11,7 +11,6 @@ import typer
 from qlop.cli import daemon_client, options, terminal
 from qlop.cli.daemon_client import DaemonReply
 from qlop.cli.demo import demo_setup
-from qlop.cli.demo import demo_setup as demo_administrator
 from qlop.cli.demo.demo_setup import DemoSetup
 from qlop.cli.demo.demo_view import DemoStatus, View, event_key, is_detail, parse_status, view_for
 from qlop.settings.values import DEFAULT_LISTEN_PORT
@@ -152,7 +151,7 @@ def _approve_first_rules(setup: DemoSetup, view: View, progress: _Progress) -> N
         return
     progress.was_converged = progress.status.is_converged
     ids = sorted({*progress.status.waiting_rules} - progress.approved)
-    if ids and demo_administrator.approve(ids, setup.settings, workers.environment()):
+    if ids and demo_setup.approve(ids, setup.settings, workers.environment()):
         progress.approved.update(ids)
         view.event(
             line(f"The demo approves firewall rules or PVE HA: qlop approve {' '.join(ids)}")

@@ -34,13 +34,14 @@ def _explain_now(
     from qlop.cli import read_cluster
     from qlop.cli.terminal import CommandError
     from qlop.render import explain as rendering
+    from qlop.render.explanation import explanations_of
     from qlop.text import subject_names
 
     result, records = read_cluster.read_with_journal(options.settings_of(config, overrides))
     if result.plan is None or result.source is None:
         raise CommandError(result.status.stalled or "no plan could be made")
     name = arguments.found_in(result, name).name
-    found = rendering.explain(
+    found = explanations_of(
         name, given=result.source, plan=result.plan, records=records, status=result.status
     )
     if not found:

@@ -87,7 +87,7 @@ def _job(listing: ObservedObjects | None, name: ObjectId) -> ObservedObject | No
     return listing.found.value.get(name)
 
 
-def hold(builder: PlanBuilder, service: DesiredService) -> Held | None:
+def why_not_as_declared(builder: PlanBuilder, service: DesiredService) -> Held | None:
     """Return why the backups of a service can't be made as declared, None if they can."""
     policy = service.backup
     assert policy is not None, "only services with backups have a job"
@@ -144,7 +144,7 @@ def prune_hold(builder: PlanBuilder, policy: BackupPolicy) -> Held | None:
     answer = builder.source.observed.pruned.get(asked, Unknown("not read yet"))
     if not isinstance(answer, Unknown):
         return None
-    refusal = prune_right.hold(policy.storage, answer)
+    refusal = prune_right.refusal_in(policy.storage, answer)
     return refusal or job_retention.unread_hold(policy.storage, answer.reason)
 
 

@@ -47,7 +47,7 @@ def plan_backups(
         if policy is None or policy.mode is not BackupMode.STOP:
             return Proposal()
         return Proposal(warnings=backup_mode.stop_warnings(guest, builder.capacity.for_failures))
-    held = backup_jobs.hold(builder, service)
+    held = backup_jobs.why_not_as_declared(builder, service)
     listed = job_retention.archives_of(builder.source.observed, guest.vmid, policy.storage)
     if held is not None or not isinstance(listed, Known):
         return Proposal(held=held)  # `qlop backups` shows storages that do not answer.

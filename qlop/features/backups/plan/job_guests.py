@@ -26,7 +26,7 @@ def is_out_of_use(builder: PlanBuilder, vmid: VmId, job: ObservedObject | None =
         return False
     guest = builder.ownership.owned.get(replica)
     line = builder.ownership.generations.get(replica)
-    if guest is None and line is not None and line.line[-1].vmid == vmid:
+    if guest is None and line is not None and line.lineage[-1].vmid == vmid:
         guest = builder.source.observed.guests[vmid]  # It may have been replaced, or not.
     elif guest is None or guest.vmid != vmid:
         return True

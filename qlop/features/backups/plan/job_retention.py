@@ -7,7 +7,7 @@ from qlop.features.backups.plan.retention import compare
 from qlop.features.backups.plan.retention.consent import Affected
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.data.backup_jobs import jobs_by_guest
-from qlop.model import archives as archive
+from qlop.model import archives
 from qlop.model.archives import Archive
 from qlop.model.backup_job import policy_of_job
 from qlop.model.ids import StorageId, VmId
@@ -56,7 +56,7 @@ def _affected(builder: PlanBuilder, vmid: VmId, wanted: RetentionPolicy) -> Affe
         return unread_hold(storage, listed.reason if isinstance(listed, Unknown) else "not known")
     backups = [backup for backup in listed.value if not backup.is_protected]
     names = {backup.taken_at: backup.volume.partition("/")[2] for backup in backups}
-    foreign = sum(not archive.is_made_by_qlop(one, builder.cluster_names) for one in backups)
+    foreign = sum(not archives.is_made_by_qlop(one, builder.cluster_names) for one in backups)
     zone, now = source.desired.cluster.policy.timezone, source.cluster_now
     if not compare.shortens(names.keys(), before, wanted, zone, now):
         # Going back to the approved retention needs no approval, unless backups were added since.

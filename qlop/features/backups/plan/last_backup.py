@@ -16,8 +16,7 @@ from qlop.guests.data.backup_jobs import own_jobs
 from qlop.guests.lost_answers import SKEW
 from qlop.guests.ownership.lineage import was_used
 from qlop.guests.ownership.marks import config_of
-from qlop.model import archives as archive
-from qlop.model import backup_job
+from qlop.model import archives, backup_job
 from qlop.model.action.action import BackUpGuest
 from qlop.model.backup_job import policy_of_job
 from qlop.model.desired.site_policy import Prune
@@ -75,8 +74,8 @@ def _last_backup(
     is_kept_for_now = builder.orders.undeleted.get(replica) or _is_protected(guest)
     if not isinstance(listed, Known) or (awaits_tombstone and not is_kept_for_now):
         return Proposal()
-    line = builder.ownership.generations.get(replica)
-    if tombstone is None and line is not None and not was_used(guest, line.line):
+    generations = builder.ownership.generations.get(replica)
+    if tombstone is None and generations is not None and not was_used(guest, generations.lineage):
         return Proposal()  # The guest of a cancelled replacement has no data of its own.
     ends = [tombstone.at + SKEW] if tombstone is not None else []
     ends += [*_power_changes(builder, guest), *_turn_ends(builder, replica, guest)]
@@ -99,7 +98,7 @@ def _last_backup(
         **on_guest(name, guest),
         storage=storage,
         mode=BackupMode.SNAPSHOT,
-        notes=NOTE + archive.notes_template(source.desired.cluster.name),
+        notes=NOTE + archives.notes_template(source.desired.cluster.name),
         due=f"{due:%Y-%m-%dT%H:%MZ}",
         older=backups.keeping_older(builder),
     )
@@ -119,7 +118,7 @@ def _is_protected(guest: ObservedGuest) -> bool:
 def _turn_ends(builder: PlanBuilder, replica: ReplicaId, guest: ObservedGuest) -> list[datetime]:
     """Return when other guests took over from this one."""
     found = builder.ownership.generations.get(replica)
-    turns = pairwise(found.line if found is not None else ())
+    turns = pairwise(found.lineage if found is not None else ())
     return [after.since for turn, after in turns if turn.vmid == guest.vmid and after.since]
 
 
@@ -138,7 +137,9 @@ def _policy(
     """Return when and where a guest is backed up: by its manifest, its job or the journal."""
     service = builder.source.desired.services.get(replica[0])
     if service is not None and service.backup is not None:
-        return None if backup_jobs.hold(builder, service) else service.backup.retention
+        return (
+            None if backup_jobs.why_not_as_declared(builder, service) else service.backup.retention
+        )
     job = own_jobs(builder).get(backup_job.job_of(replica[0]).object_id)
     if job is not None:
         return policy_of_job(job)

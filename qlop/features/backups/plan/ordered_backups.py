@@ -34,7 +34,7 @@ def first(
         or order.vmid != guest.vmid
         or order.id in builder.source.history.restarted
         or guest.template
-        or availability.hold(builder, want.name, guest) is not None
+        or availability.why_unavailable(builder, want.name, guest) is not None
         or _is_urgent(builder, want, guest, changes)
     ):
         return changes

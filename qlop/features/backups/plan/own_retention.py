@@ -151,7 +151,7 @@ def _plan(
     before = next(iter(affected.values())).before
     request = _request(about, before, wanted)
     planned = consent.as_data_loss(builder, request, kind, wanted, [*affected.values()])
-    if held := consent.hold(builder, planned, kind, before.effect(kind.value)):
+    if held := consent.ask_for_approval(builder, planned, kind, before.effect(kind.value)):
         builder.set_object_verdict(about.object_id, held)
     else:
         yield planned

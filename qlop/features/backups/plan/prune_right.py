@@ -37,7 +37,7 @@ def previews(facts: PlanFacts) -> Mapping[StorageId, PruneRequest]:
     return found
 
 
-def hold(storage: StorageId, answer: Reading[tuple[str, ...]] | None) -> Held | None:
+def refusal_in(storage: StorageId, answer: Reading[tuple[str, ...]] | None) -> Held | None:
     """Return the hold if the answer to a preview is a refusal."""
     if not isinstance(answer, Unknown) or _REFUSED not in answer.reason:
         return None

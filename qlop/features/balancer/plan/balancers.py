@@ -17,7 +17,8 @@ from qlop.guests.builder.proposal import in_sequence, on_guest, precondition_of
 from qlop.guests.ownership.marks import config_of
 from qlop.guests.preconditions import availability, suspend
 from qlop.model.action import expect
-from qlop.model.action.action import SetServers, Verb, verb_of
+from qlop.model.action.action import SetServers
+from qlop.model.action.verb import Verb, verb_of
 from qlop.model.features.balancer import BalancerQuestion, Server, digest_of
 from qlop.model.guest.guest import Power
 from qlop.model.guest.impact import Impact
@@ -55,7 +56,10 @@ def plan_servers(builder: PlanBuilder) -> None:
         balancer_verdicts.set_verdicts(builder, balancer, change)
         pending.append((balancer, change))
     for first in leaving.values():
-        holds = (drain_wait.hold(builder, balancer, change, first) for balancer, change in pending)
+        holds = (
+            drain_wait.why_action_waits(builder, balancer, change, first)
+            for balancer, change in pending
+        )
         if held := next(filter(None, holds), None):
             builder.hold_from(first.action.subject, first.id, held)
 
@@ -74,7 +78,9 @@ def _plan_change(
     if is_done:
         return None
     planned, history = _action(builder, balancer, wanted, leaving), builder.source.history
-    held = suspend.hold_of(builder, [planned]) or availability.hold(builder, name, balancer.guest)
+    held = suspend.hold_of(builder, [planned]) or availability.why_unavailable(
+        builder, name, balancer.guest
+    )
     # Each rollout repeats the same drains. So only failures lead to a backoff.
     if planned.id in history.failures or planned.id in history.unsent:
         held = held or builder.backoff_hold(planned.id)

@@ -10,8 +10,7 @@ from qlop.guests.builder.approvals import approval_hold
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.model.action.action import WriteFile
 from qlop.model.features import balancer as balancer_endpoints
-from qlop.model.features import balancer as balancer_settings
-from qlop.model.features.balancer import CONFIG_FILE, OFF, ON, Key, Setting
+from qlop.model.features.balancer import CONFIG_FILE, OFF, ON, Key, Setting, parse_file
 from qlop.model.features.files import DesiredFile
 from qlop.model.features.gateways import DEFAULT_BODY_BYTES, SERVICE_FILE
 from qlop.model.guest.guest import FileLocation
@@ -139,7 +138,7 @@ def _risky_changes(
 
 
 def _settings_in(file: DesiredFile) -> tuple[Setting, ...]:
-    return balancer_settings.parse_file(file.path, file.content.encode())
+    return parse_file(file.path, file.content.encode())
 
 
 def _new_port_works(builder: PlanBuilder, balancer: BalancerGuest, service: ServiceName) -> bool:

@@ -6,7 +6,8 @@ from qlop.features.balancer.plan import renamed_routes
 from qlop.features.balancer.plan.balancer_guest import BalancerGuest, has_check_on, name_of
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.preconditions.readiness import condition_of
-from qlop.model.action.action import Verb, nodes_of, verb_of
+from qlop.model.action.traits import nodes_of
+from qlop.model.action.verb import Verb, verb_of
 from qlop.model.guest.health import Condition
 from qlop.model.ids import ReplicaId
 from qlop.model.plan.plan import PlannedAction
@@ -17,7 +18,7 @@ REPLAN_AFTER = timedelta(seconds=1)
 """How often the requests of a drained guest are counted."""
 
 
-def hold(
+def why_action_waits(
     builder: PlanBuilder, balancer: BalancerGuest, change: Act | Held | None, first: PlannedAction
 ) -> Held | None:
     """Return why ``first`` must wait. ``change`` is the pending change of the servers."""

@@ -11,8 +11,9 @@ from dataclasses import replace
 from qlop.features.balancer.plan.balancer_guest import BalancerGuest, passes_check_on
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.preconditions.readiness import readiness_of
-from qlop.model.action.action import ConfigureGuest, MigrateGuest, Verb
+from qlop.model.action.action import ConfigureGuest, MigrateGuest
 from qlop.model.action.traits import takes_down, traits_of
+from qlop.model.action.verb import Verb
 from qlop.model.desired.contact_address import static_address
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.features.balancer import Server

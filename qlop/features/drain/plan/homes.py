@@ -9,7 +9,7 @@ from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.changes import power
 from qlop.guests.ownership import ha
 from qlop.guests.placement import choose_node
-from qlop.model.action.action import Verb
+from qlop.model.action.verb import Verb
 from qlop.model.features.drain import NO_SERVICE, Home
 from qlop.model.ids import NodeName, VmId
 from qlop.model.observed.state import ObservedGuest

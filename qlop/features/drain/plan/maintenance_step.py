@@ -4,10 +4,14 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from itertools import combinations, islice, product
 
-from qlop.features.drain.plan import node_failures as ha_replicas
 from qlop.features.drain.plan import plan_moves, progress, targets
 from qlop.features.drain.plan.move import Move, how_to_end
-from qlop.features.drain.plan.node_failures import after_moves, node_failures, unplaced_count
+from qlop.features.drain.plan.node_failures import (
+    after_moves,
+    node_failures,
+    replicas_at_risk,
+    unplaced_count,
+)
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.placement import search
 from qlop.guests.placement.search import Demand
@@ -44,7 +48,7 @@ def step_of(source: PlanInput, plan: Plan, node: NodeName) -> MaintenanceStep:
         targets=planned,
         warnings=tuple(
             f"{one.message} {one.remedy}"
-            for one in ha_replicas.replicas_at_risk(
+            for one in replicas_at_risk(
                 (move for move in moves if move.is_moved_by_ha), source.observed
             )
         ),
@@ -111,7 +115,7 @@ def best_targets(source: PlanInput, moves: Sequence[Move]) -> Targets:
     """Return the targets of ``moves``, or others with which fewer guests would have no place."""
     best: Targets = {move.guest.vmid: move.target for move in moves if move.target}
     builder = PlanBuilder(source)
-    room = targets.room_of(builder)
+    room = targets.free_capacity(builder)
     if len(room.memory) < 3:  # After a failure, one node must run all guests in any case.
         return best
     demands = [  # PVE HA chooses the nodes of its guests.

@@ -59,7 +59,7 @@ def _order(builder: PlanBuilder, node: NodeName, moves: Sequence[Move]) -> None:
             move.held = switch
     if _is_ha_busy(builder, node, of_ha):
         running = [move for move in others if move.guest.power is not Power.STOPPED]
-        _hold(builder, running, "The guests of PVE HA move first.")
+        _postpone_moves(builder, running, "The guests of PVE HA move first.")
     if any(_will_move(move) for move in moves if not move.runs_qlop):
         _hold_last(
             builder,
@@ -68,7 +68,7 @@ def _order(builder: PlanBuilder, node: NodeName, moves: Sequence[Move]) -> None:
         )
     stopping = [move for move in others if move.not_live and move.held is None]
     is_busy = any(move.in_flight or (move.held is None and not move.not_live) for move in others)
-    _hold(
+    _postpone_moves(
         builder,
         stopping if is_busy else stopping[1:],
         "The guest is shut down when the other migrations have ended.",
@@ -100,10 +100,10 @@ def _is_ha_busy(builder: PlanBuilder, node: NodeName, moves: Sequence[Move]) -> 
 def _hold_last(builder: PlanBuilder, moves: Sequence[Move], message: str) -> None:
     for move in moves:
         move.is_last = move.held is None
-    _hold(builder, moves, message)
+    _postpone_moves(builder, moves, message)
 
 
-def _hold(builder: PlanBuilder, moves: Iterable[Move], message: str) -> None:
+def _postpone_moves(builder: PlanBuilder, moves: Iterable[Move], message: str) -> None:
     for move in moves:
         if move.held is None:
             move.held = waiting(message)
@@ -138,9 +138,9 @@ def _hold_dependents(builder: PlanBuilder, moves: Sequence[Move]) -> None:
             if move.want.service in services[name].depends_on
         }
         if first := sorted((needed & down) | users):
-            _hold(builder, [move], f"Service {first[0]} is restarted first (dependsOn).")
+            _postpone_moves(builder, [move], f"Service {first[0]} is restarted first (dependsOn).")
         elif _follows_ha(builder, move.want):
-            _hold(
+            _postpone_moves(
                 builder,
                 [move],
                 "PVE HA has just restarted a related guest, which may not be ready yet.",

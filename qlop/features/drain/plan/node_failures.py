@@ -15,7 +15,7 @@ from qlop.guests.changes import migration, power, replication_targets
 from qlop.guests.config import can_start
 from qlop.guests.ownership.marks import config_of
 from qlop.guests.placement import search
-from qlop.guests.placement.search import Demand, Placed, Room
+from qlop.guests.placement.search import Demand, FreeCapacity, Placed
 from qlop.model.features.drain import NodeFailure, UnplacedGuest
 from qlop.model.ids import NodeName, StorageId, VmId
 from qlop.model.observed.migration import MigrationCheck
@@ -58,7 +58,7 @@ def node_failures(source: PlanInput) -> tuple[NodeFailure, ...]:
                 move.check = _ha_rules_of(move.guest.vmid, observed)
             running[move.guest.node].append(move)
     room, effort = (
-        targets.room_of(builder),
+        targets.free_capacity(builder),
         FULL_EFFORT_NODES / max(FULL_EFFORT_NODES, len(online)),
     )
     free = ha_recovery.free_memory(builder)
@@ -85,7 +85,7 @@ def after_moves(source: PlanInput, nodes: Mapping[VmId, NodeName]) -> PlanInput:
 
 
 def _failure(
-    builder: PlanBuilder, node: NodeName, moves: Sequence[Move], room: Room, effort: float
+    builder: PlanBuilder, node: NodeName, moves: Sequence[Move], room: FreeCapacity, effort: float
 ) -> NodeFailure:
     room = replace(room, memory={name: free for name, free in room.memory.items() if name != node})
     tied = _without_device(builder, moves, room)
@@ -126,7 +126,7 @@ def _failure(
 
 
 def _without_device(
-    builder: PlanBuilder, moves: Sequence[Move], room: Room
+    builder: PlanBuilder, moves: Sequence[Move], room: FreeCapacity
 ) -> dict[Move, tuple[str, str]]:
     """Return the guests with devices of their node, or whose mapped ones the others would take."""
     found, choices = {}, {}
@@ -161,7 +161,10 @@ def _ha_rules_of(vmid: VmId, observed: Observed) -> MigrationCheck:
 
 
 def _placed(
-    demands: Iterable[Demand], groups: Mapping[str, frozenset[VmId]], room: Room, effort: float
+    demands: Iterable[Demand],
+    groups: Mapping[str, frozenset[VmId]],
+    room: FreeCapacity,
+    effort: float,
 ) -> Placed:
     """Return nodes for the guests. Those of a group are placed as one large guest."""
     merged = {one.vmid: one for one in demands}
@@ -188,7 +191,7 @@ def _placed(
     return replace(placed, nodes=nodes)
 
 
-def _emptiest(builder: PlanBuilder, room: Room, moves: Sequence[Move]) -> list[NodeName]:
+def _emptiest(builder: PlanBuilder, room: FreeCapacity, moves: Sequence[Move]) -> list[NodeName]:
     """Return a few nodes with twice the needed memory and space. They are usually enough."""
     memory, nodes = 2 * sum(move.guest.memory_bytes for move in moves), []
     space: Counter[StorageId] = Counter()

@@ -6,14 +6,13 @@ from dataclasses import replace
 from qlop.features.drain.plan.move import Move, blocked, waiting
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.changes import migration, power, replication_targets
-from qlop.guests.changes import migration as unmovable_disks
 from qlop.guests.config import device_check
 from qlop.guests.ownership import marks, ownership
 from qlop.guests.ownership.marks import config_of
 from qlop.guests.preconditions import availability
-from qlop.guests.preconditions import availability as ha_state
-from qlop.model.action.action import StartGuest, Verb
+from qlop.model.action.action import StartGuest
 from qlop.model.action.action_id import action_name, does
+from qlop.model.action.verb import Verb
 from qlop.model.guest.guest import MigrationMode, Power
 from qlop.model.guest.owner_mark import is_ours
 from qlop.model.ids import StorageId
@@ -89,7 +88,7 @@ def _state_hold(builder: PlanBuilder, move: Move) -> Held | None:
     guest = move.guest
     if move.in_flight is not None and builder.source.observed.is_online(guest.node):
         return waiting(sentence(f"Running: {move.in_flight.summary}"))
-    if held := availability.hold(builder, move.name, guest):
+    if held := availability.why_unavailable(builder, move.name, guest):
         return held
     if not isinstance(guest.config, Known):
         return ownership.unread_hold(builder.ownership, "The guest is not moved until then.")
@@ -98,7 +97,7 @@ def _state_hold(builder: PlanBuilder, move: Move) -> Held | None:
     if guest.power is Power.SUSPENDED:
         return blocked("The guest is hibernated, so PVE can't move it.", "Start it in PVE.")
     if guest.ha_state in {"error", "freeze"}:
-        return ha_state.stuck_hold(builder, guest) or blocked(
+        return availability.stuck_hold(builder, guest) or blocked(
             f"PVE HA does not move a guest in the state {guest.ha_state}.",
             "Find the cause with `ha-manager status`.",
         )
@@ -166,7 +165,7 @@ def _hardware_hold(builder: PlanBuilder, move: Move) -> Held | None:
         )
     if held := device_check.tie_hold(move.want, guest, have):
         return replace(held, reason=Hold.DRAIN)
-    if held := unmovable_disks.unmovable_disks_hold(guest, observed, move.check.in_snapshots):
+    if held := migration.unmovable_disks_hold(guest, observed, move.check.in_snapshots):
         return replace(held, reason=Hold.DRAIN)
     if move.check.companions and not move.is_moved_by_ha:
         return blocked(

@@ -17,8 +17,9 @@ from qlop.guests.ownership.marks import config_of
 from qlop.guests.placement import search
 from qlop.guests.preconditions import suspend
 from qlop.model.action import expect
-from qlop.model.action.action import MigrateGuest, Verb
+from qlop.model.action.action import MigrateGuest
 from qlop.model.action.action_id import action_id
+from qlop.model.action.verb import Verb
 from qlop.model.desired.change_policy import PLACEMENT, POWER, ChangeMode
 from qlop.model.guest.guest import GuestKind, MigrationMode, Power
 from qlop.model.guest.impact import Impact
@@ -62,7 +63,7 @@ def _needs_target(builder: PlanBuilder, move: Move) -> bool:
 
 def _choose_targets(builder: PlanBuilder, moves: Sequence[Move]) -> None:
     """Give each guest a node. Guests that PVE HA or a person will move need room too."""
-    room, demands = targets.room_of(builder), []
+    room, demands = targets.free_capacity(builder), []
     for move in moves:
         nodes = [node for node in room.memory if node == move.drain or not move.is_return]
         demand = targets.demand_of(builder, move, nodes)

@@ -4,7 +4,6 @@ from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
 from qlop.features.drain.plan import homes, move_order
-from qlop.features.drain.plan import homes as runner
 from qlop.features.drain.plan.move import Move, is_starting, waiting
 from qlop.guests.builder.plan_builder import REPLAN_AFTER, PlanBuilder
 from qlop.model.features.drain import BY_MANIFEST, DrainState, GuestMove, MoveState, NodeDrain
@@ -83,7 +82,7 @@ def _drain(builder: PlanBuilder, node: NodeName, moves: Sequence[Move]) -> NodeD
         state, warning = _state(builder, node, moves, guests)
     if state is DrainState.DRAINED:
         ceph = "Ceph must be healthy before a reboot: `ceph status`." * has_ceph_storage(source)
-        warning = " ".join(filter(None, (runner.runner_note(builder, node), warning, ceph)))
+        warning = " ".join(filter(None, (homes.runner_note(builder, node), warning, ceph)))
     return NodeDrain(
         node=node,
         state=state,

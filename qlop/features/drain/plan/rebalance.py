@@ -15,7 +15,7 @@ from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal
 from qlop.guests.changes import power, replication_targets
 from qlop.guests.placement import search
-from qlop.guests.placement.search import Room
+from qlop.guests.placement.search import FreeCapacity
 from qlop.guests.preconditions.readiness import condition_of
 from qlop.model.desired.change_policy import PLACEMENT, ChangeMode
 from qlop.model.guest.guest import GuestKind
@@ -88,7 +88,7 @@ def _reason_to_wait(builder: PlanBuilder) -> str:
 
 def _best_first(builder: PlanBuilder, moves: Iterable[Move]) -> list[Move]:
     """Return the moves that gain enough, each with its best target. Failed moves come last."""
-    room, found = targets.room_of(builder), []
+    room, found = targets.free_capacity(builder), []
     for move in moves:
         if best := _best_target(builder, move, room):
             rank, move.target = best
@@ -97,7 +97,7 @@ def _best_first(builder: PlanBuilder, moves: Iterable[Move]) -> list[Move]:
 
 
 def _best_target(
-    builder: PlanBuilder, move: Move, room: Room
+    builder: PlanBuilder, move: Move, room: FreeCapacity
 ) -> tuple[tuple[int, float], NodeName] | None:
     """Return a rank and the node with the highest gain minus the cost. None if none is enough."""
     policy, observed = builder.source.desired.cluster.policy.rebalance, builder.source.observed

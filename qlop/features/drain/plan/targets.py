@@ -11,7 +11,7 @@ from qlop.guests.config import can_start
 from qlop.guests.ownership import ha
 from qlop.guests.ownership.marks import config_of
 from qlop.guests.placement import choose_node
-from qlop.guests.placement.search import Demand, Room
+from qlop.guests.placement.search import Demand, FreeCapacity
 from qlop.model.guest.guest import MigrationMode
 from qlop.model.guest.start_needs import StartNeeds
 from qlop.model.ids import NodeName
@@ -25,7 +25,7 @@ FAILED = 2 * WITHOUT_JOB
 """The best rank of a node to which the migration has failed."""
 
 
-def room_of(builder: PlanBuilder) -> Room:
+def free_capacity(builder: PlanBuilder) -> FreeCapacity:
     """Return the free memory and space of the nodes that can get guests."""
     observed, capacity = builder.source.observed, builder.capacity
     memory = {
@@ -34,7 +34,7 @@ def room_of(builder: PlanBuilder) -> Room:
         if not choose_node.unavailable(node, observed, capacity)
     }
     space = {key: capacity.storage_free(storage) for key, storage in observed.storages.items()}
-    return Room(memory=memory, space=space)
+    return FreeCapacity(memory=memory, space=space)
 
 
 def demand_of(builder: PlanBuilder, move: Move, nodes: Iterable[NodeName]) -> Demand:
@@ -76,7 +76,9 @@ def reserve(builder: PlanBuilder, move: Move, node: NodeName) -> None:
                 builder.capacity.reserve_space(storage, size)
 
 
-def no_place(builder: PlanBuilder, move: Move, nodes: Iterable[NodeName], left: Room) -> Held:
+def no_place(
+    builder: PlanBuilder, move: Move, nodes: Iterable[NodeName], left: FreeCapacity
+) -> Held:
     """Return why none of ``nodes`` can run a guest, in the room that the other guests have left."""
     observed, capacity = builder.source.observed, builder.capacity
     refusals, lacking, remedies, needs = {}, [], [], needs_of(builder, move)
@@ -139,7 +141,7 @@ def _own_ha_remedy(builder: PlanBuilder, move: Move, stale: Sequence[NodeName]) 
     )
 
 
-def _lack(builder: PlanBuilder, move: Move, node: NodeName, left: Room) -> tuple[int, str]:
+def _lack(builder: PlanBuilder, move: Move, node: NodeName, left: FreeCapacity) -> tuple[int, str]:
     guest, observed = move.guest, builder.source.observed
     copied = migration.bytes_copied(guest, config_of(guest), observed, node)
     for name, size in sorted(copied.items()):

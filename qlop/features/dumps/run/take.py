@@ -56,7 +56,7 @@ async def take(request: Request, server: DatabaseServer, folder: DumpFolder) -> 
         PortError: if the guest or the storage does not respond.
     """
     archive = await folder.read()
-    _check_room(archive, folder)
+    _check_free_space(archive, folder)
     survey, databases = await readable_databases(request, server)
     began_at = folder.now()
     async with folder.new_dump() as path:
@@ -109,7 +109,7 @@ def missing_bytes(archive: Archive) -> int:
     return max(0, archive.dumps[-1].size - archive.free_bytes)
 
 
-def _check_room(archive: Archive, folder: DumpFolder) -> None:
+def _check_free_space(archive: Archive, folder: DumpFolder) -> None:
     if missing := missing_bytes(archive):
         raise DumpError(
             f"{folder.storage.title} is too full: {rounded_size(missing)} are missing for a dump as"

@@ -6,7 +6,8 @@ guest from a backup waits, if its rule names a group that was removed after a re
 
 from qlop.features.firewall.plan import former_groups, security_group
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.model.action.action import ReassignDisk, ShutdownGuest, StartGuest, Verb
+from qlop.model.action.action import ReassignDisk, ShutdownGuest, StartGuest
+from qlop.model.action.verb import Verb
 from qlop.model.features.firewall import AccessMode, GuestFirewall, group_name, includes
 from qlop.model.guest.guest import Power
 from qlop.model.plan.plan import PlanInput, PlannedAction

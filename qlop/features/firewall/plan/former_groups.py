@@ -54,7 +54,7 @@ def owner_of(builder: PlanBuilder, name: ServiceName) -> ServiceName:
     return next((one for one in known if name in former_names(renames, one)), name)
 
 
-def hold(
+def why_group_stays(
     builder: PlanBuilder, name: ServiceName, old: ServiceFirewall, service: DesiredService
 ) -> Held | None:
     """Return why the former group ``name`` stays, None if the new group filters all its guests."""

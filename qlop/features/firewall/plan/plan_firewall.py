@@ -353,7 +353,7 @@ def _removal(builder: PlanBuilder, known: _Known) -> PlannedObject | Held:
     service = builder.source.desired.services.get(owner)
     if service is not None and service.access is not None:
         reason = f"security group {group_name(owner)} has replaced it"
-        held = former_groups.hold(builder, known.name, known.found, service)
+        held = former_groups.why_group_stays(builder, known.name, known.found, service)
         return held or _approved(builder, replace(planned, reason=reason), "")
     risk = f"{owner} no longer has allowFrom. Without security group {known.group}, only the guests' own rules protect them"
     return _approved(builder, planned, risk)

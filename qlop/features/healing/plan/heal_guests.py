@@ -69,7 +69,7 @@ def heal_guests(builder: PlanBuilder) -> None:
     being_healed = _being_healed(builder, found)
     for unhealthy in found:
         assert failures is not None, "there is an unhealthy guest"
-        held = _hold(builder, unhealthy, failures, being_healed)
+        held = _step_or_reason(builder, unhealthy, failures, being_healed)
         if isinstance(held, Held):
             _hold_guest(builder, unhealthy, held)
         elif unhealthy.mode is HealingMode.OBSERVE:
@@ -171,7 +171,7 @@ def _being_healed(builder: PlanBuilder, found: Sequence[UnhealthyGuest]) -> Gues
     return None
 
 
-def _hold(
+def _step_or_reason(
     builder: PlanBuilder,
     unhealthy: UnhealthyGuest,
     failures: SharedFailures,

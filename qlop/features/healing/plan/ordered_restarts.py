@@ -23,7 +23,7 @@ def plan_restarts(builder: PlanBuilder) -> None:
             or order.id in builder.source.history.restarted
             or want.name in builder.actions
             or replica in builder.in_flight
-            or availability.hold(builder, want.name, guest) is not None
+            or availability.why_unavailable(builder, want.name, guest) is not None
         ):
             continue
         if order.reset and guest.kind is GuestKind.CONTAINER:

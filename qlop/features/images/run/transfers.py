@@ -18,7 +18,7 @@ from qlop.features.images.run.unpack import (
     read_head,
     stored_as,
 )
-from qlop.model.action.action import Verb
+from qlop.model.action.verb import Verb
 from qlop.model.desired.state import Desired, FileSource
 from qlop.model.guest import source_file
 from qlop.model.guest.source_file import OCI, DesiredImage, planned_id, public
@@ -26,8 +26,7 @@ from qlop.model.history.records import AnyIntended, ObjectIntended
 from qlop.model.ids import NodeName, StorageId, SubjectId, Upid
 from qlop.model.plan.plan import PlannedObject
 from qlop.ports import Clock, ErrorKind, Method, PortError, PveApi, PveCall, Upload
-from qlop.pve.calls import images as image_calls
-from qlop.pve.calls import read_calls
+from qlop.pve.calls import images, read_calls
 from qlop.pve.parsers.parse_images import (
     parse_appliances,
     parse_architecture,
@@ -63,25 +62,25 @@ class Transfers:
         options, image = planned.action.options, planned.image
         node, volume = NodeName(options[source_file.NODE]), options[source_file.VOLUME]
         if image is None:
-            yield image_calls.delete(node, volume)
+            yield images.delete(node, volume)
         elif image.cd_files:
-            servers = parse_name_servers(await self._api.call(image_calls.node_dns(node)))
+            servers = parse_name_servers(await self._api.call(images.node_dns(node)))
             data = cd_bytes(with_name_servers(image.cd_files, value_of(servers)))
-            yield image_calls.upload(node, volume, Upload(size=len(data), parts=lambda: [data]))
+            yield images.upload(node, volume, Upload(size=len(data), parts=lambda: [data]))
         elif image.url.startswith(OCI):
-            yield image_calls.pull(node, volume, image.url.removeprefix(OCI))
+            yield images.pull(node, volume, image.url.removeprefix(OCI))
         elif image.compression:
             async with self._unpacked(planned.action.subject, image, node, volume, report) as file:
                 stored = stored_as(image, volume, await self._unpacker.head(file))
                 async with self._uploading:
                     await self._check_space(node, volume, file.size, "no space left")
-                    yield image_calls.upload(node, stored, file)
+                    yield images.upload(node, stored, file)
         else:
             url, checksum = await self._origin(image, node)
             head = await read_head(self._unpacker.mirrors, image, self._clock, report)
             stored = stored_as(image, volume, head)
             await self._check_space(node, volume, await self._size(node, url), "no space")
-            yield image_calls.download(node, stored, url, checksum)
+            yield images.download(node, stored, url, checksum)
 
     def keep_only(self, desired: Desired, running: Iterable[AnyIntended]) -> None:
         """End the downloads whose address no manifest has. The query of a URL does not count."""
@@ -201,10 +200,10 @@ class Transfers:
         if image.url:
             mirrors = self._unpacker.mirrors
             return image.url, await read_checksum(mirrors, image.checksum, image.url)
-        status = await self._api.call(image_calls.node_status(node))
+        status = await self._api.call(images.node_status(node))
         wanted = image.appliance, value_of(parse_architecture(status))
         ending = image.name.removeprefix(image.appliance)
-        for one in value_of(parse_appliances(await self._api.call(image_calls.appliances(node)))):
+        for one in value_of(parse_appliances(await self._api.call(images.appliances(node)))):
             if (one.package, one.architecture) == wanted and one.url.endswith(ending):
                 return one.url, f"sha512:{one.sha512}"
         message = f"the index of container archives on {node} has no {image.name} for {wanted[1]}"
@@ -213,7 +212,7 @@ class Transfers:
     async def _size(self, node: NodeName, url: str) -> int:
         """Return the size of a download, 0 if it is unknown. Some servers refuse to tell it."""
         with suppress(PortError):
-            return value_of(parse_bytes(await self._api.call(image_calls.head(node, url)), "size"))
+            return value_of(parse_bytes(await self._api.call(images.head(node, url)), "size"))
         return 0
 
     async def _check_space(self, node: NodeName, volume: str, size: int, error: str) -> None:
@@ -230,7 +229,7 @@ class Transfers:
 
     async def _free(self, node: NodeName, volume: str) -> int:
         """Return the free space on the storage of a file. Some storages report no size."""
-        status = await self._api.call(image_calls.storage_status(node, volume))
+        status = await self._api.call(images.storage_status(node, volume))
         has_size = value_of(parse_bytes(status, "total"))
         return value_of(parse_bytes(status, "avail")) if has_size else BYTES_MAX
 

@@ -22,9 +22,8 @@ from qlop.model.action.action import (
     StartGuest,
     UpdatePackages,
     WriteFile,
-    nodes_of,
 )
-from qlop.model.action.traits import traits_of
+from qlop.model.action.traits import nodes_of, traits_of
 from qlop.model.desired.source_name import has_version, is_restored
 from qlop.model.desired.state import DesiredGuest, DesiredService
 from qlop.model.guest.guest import Power

@@ -52,7 +52,9 @@ def plan_tests(builder: PlanBuilder) -> Gate:
         _plan_one(builder, gate)
     for service, found in held_changes.items():
         for name, text in found.items():
-            gate.holds[name] = _hold(builder, services[service], text, gate.states.get(service))
+            gate.holds[name] = _waiting_for_test(
+                builder, services[service], text, gate.states.get(service)
+            )
     return gate
 
 
@@ -136,7 +138,9 @@ def _plan_one(builder: PlanBuilder, gate: Gate) -> None:
         plan_copies.plan_wanted(builder, (), {Purpose.LOAD_TEST})
 
 
-def _hold(builder: PlanBuilder, service: DesiredService, change: str, state: Held | None) -> Held:
+def _waiting_for_test(
+    builder: PlanBuilder, service: DesiredService, change: str, state: Held | None
+) -> Held:
     skip = f"To skip the test: `qlop approve {service.name} --emergency --for 1h -r REASON`."
     if state is not None:
         message = f"The change ({change}) waits for its load test. {state.message}"

@@ -147,7 +147,7 @@ def _plan_job(
         want.subject.object_id,
         builder.source.desired.services[ServiceName(want.subject.name)],
     )
-    held = backup_jobs.hold(builder, service)
+    held = backup_jobs.why_not_as_declared(builder, service)
     step = held or backup_jobs.next_step(builder, service, options, have)
     lacking = builder.source.observed.objects[want.subject.kind].lacking
     if isinstance(step, Held):
@@ -163,7 +163,7 @@ def _plan_job(
         edit = _planned(builder, EditObject(about=want.subject, options=step.options), "", have)
         wanted = service.backup.retention
         planned = consent.as_data_loss(builder, edit, Kept.BACKUP, wanted, step.affected)
-        if held := consent.hold(builder, planned, Kept.BACKUP, step.until_then):
+        if held := consent.ask_for_approval(builder, planned, Kept.BACKUP, step.until_then):
             builder.set_object_verdict(name, held)
         else:
             builder.add_object_action(planned)

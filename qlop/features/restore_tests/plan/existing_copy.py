@@ -62,7 +62,7 @@ class ExistingCopy:
 def next_step(builder: PlanBuilder, copy: ExistingCopy) -> Proposal:
     """Return the next step of a copy that exists."""
     guest, network = copy.guest, builder.source.desired.cluster.test_network
-    held = availability.hold(builder, copy.name, guest)
+    held = availability.why_unavailable(builder, copy.name, guest)
     if held is not None:
         return Proposal(held=held)
     pending = _rename_hold(builder, copy)

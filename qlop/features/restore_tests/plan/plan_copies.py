@@ -44,7 +44,7 @@ def plan_wanted(
         if purpose_of(replica[0]) not in purposes:
             continue
         name = _name(builder, replica)
-        if in_flight.hold(builder, name, replica):
+        if in_flight.hold_if_busy(builder, name, replica):
             continue
         guest = builder.ownership.copies.get(replica)
         if guest is None and replica in unread:

@@ -140,7 +140,7 @@ def _capacity_hold(
         return held
     layout = restored_disks.layout(content, network.storage)
     needed = restored_disks.bytes_needed(observed, layout, runner.node)
-    return room_hold(builder, runner.node, network, sum(needed.values()), _memory(content))
+    return why_no_capacity(builder, runner.node, network, sum(needed.values()), _memory(content))
 
 
 def content_hold(observed: Observed, network: TestNetwork, kind: GuestKind) -> Held | None:
@@ -157,7 +157,7 @@ def content_hold(observed: Observed, network: TestNetwork, kind: GuestKind) -> H
     )
 
 
-def room_hold(
+def why_no_capacity(
     builder: PlanBuilder, node: NodeName, network: TestNetwork, needed: int, memory: int
 ) -> Held | None:
     """Reserve ``needed`` bytes for disks of a copy, or return why they or its memory do not fit."""

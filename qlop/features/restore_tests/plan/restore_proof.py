@@ -7,7 +7,8 @@ from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import on_guest
 from qlop.guests.creation import restored_disks, root_restore
 from qlop.guests.ownership.marks import config_of, mark_of
-from qlop.model.action.action import MarkForReplacement, RestoreGuest, nodes_of
+from qlop.model.action.action import MarkForReplacement, RestoreGuest
+from qlop.model.action.traits import nodes_of
 from qlop.model.desired.site_policy import ProofMode
 from qlop.model.desired.source_name import is_restored
 from qlop.model.desired.state import DesiredGuest

@@ -81,7 +81,7 @@ def next_step(
     diff = config_diff.ConfigDiff()
     config_diff.compare(diff, want, have, ())
     root_only.hold_back(diff, want, guest, have)
-    held = next(iter(diff.holds), None) or restore_copy.room_hold(
+    held = next(iter(diff.holds), None) or restore_copy.why_no_capacity(
         builder, guest.node, network, _added_bytes(want, have), commit.memory_bytes
     )
     if held is not None:

@@ -12,7 +12,8 @@ from qlop.features.software.plan.run_steps import RunGuest, run_step, with_snaps
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal
 from qlop.guests.gates.rollout import not_ready_reason
-from qlop.model.action.action import UpdatePackages, Verb
+from qlop.model.action.action import UpdatePackages
+from qlop.model.action.verb import Verb
 from qlop.model.features.software import OsUpdates
 from qlop.model.guest.guest_run import GuestRun, RunKind, RunState
 from qlop.model.history.trial import TrialRole

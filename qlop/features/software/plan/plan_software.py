@@ -13,7 +13,8 @@ from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal
 from qlop.guests.ownership.marks import config_of, is_pending
 from qlop.model.action import expect
-from qlop.model.action.action import CloneGuest, CreateGuest, Verb
+from qlop.model.action.action import CloneGuest, CreateGuest
+from qlop.model.action.verb import Verb
 from qlop.model.desired.state import DesiredService
 from qlop.model.features.software import DesiredProvision
 from qlop.model.guest import agent_limits

@@ -42,7 +42,7 @@ def kept_free(builder: PlanBuilder) -> Iterator[None]:
         builder.capacity.for_failover = {}
 
 
-def without_room(builder: PlanBuilder) -> dict[GuestName, Held]:
+def without_memory(builder: PlanBuilder) -> dict[GuestName, Held]:
     """Return the guests that would fit on no other node. Guests of this plan count."""
     capacity, found = builder.capacity, {}
     for failed, demands in _demands(builder).items():

@@ -84,20 +84,20 @@ def _plan_declared(
     found: Mapping[VmId, writes.Protection],
     in_flight: Mapping[VmId | None, Held],
 ) -> None:
-    without_room = failover_memory.without_room(builder)
+    without_memory = failover_memory.without_memory(builder)
     for name, want in sorted(declared.items()):
         guest = builder.ownership.owned.get(want.replica)
         if guest is None:
             verdict = (
                 obstacles.why_not(builder, want, None)
-                or without_room.get(name)
+                or without_memory.get(name)
                 or _later(builder, want)
             )
         else:
             have = found.get(guest.vmid, writes.Protection())
             verdict = in_flight.get(guest.vmid) or _plan_guest(builder, want, guest, have)
             if isinstance(verdict, Converged) or verdict.reason in _WAITS:
-                verdict = without_room.get(name, verdict)
+                verdict = without_memory.get(name, verdict)
         builder.set_object_verdict(Subject(SubjectKind.SURVIVE, name).object_id, verdict)
 
 

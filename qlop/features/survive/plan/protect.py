@@ -20,8 +20,8 @@ from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.changes import power, replication_targets
 from qlop.guests.config.can_start import Weight
 from qlop.guests.gates.ha_manager import RELEASED
-from qlop.model.action.action import Verb
 from qlop.model.action.action_id import does
+from qlop.model.action.verb import Verb
 from qlop.model.cluster_object import COMMENT, ObservedObject, without_mark
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.features.survive import MINUTE, Ha, Survival
@@ -138,7 +138,7 @@ class GuestProtection:
         """Plan the next step."""
         wanted = self._wanted
         held = (
-            self._narrow()
+            self._remove_unfit_nodes()
             or (None if wanted.ha else removal.undeclared_ha(self._builder, self._have))
             or obstacles.why_not(self._builder, self._want, self._guest)
             or self._keep_jobs()
@@ -157,13 +157,13 @@ class GuestProtection:
 
     def plan_locked(self) -> Held:
         """Plan only the first step. A lock without a task may stay, and does not cover the rule."""
-        return self._narrow() or Held(
+        return self._remove_unfit_nodes() or Held(
             reason=Hold.TASK_RUNNING,
             message=f"The guest is locked ({self._guest.lock}), so only its HA rule is updated.",
             remedy=f"If the lock stays, see `qlop explain {self._want.name}`.",
         )
 
-    def _narrow(self) -> Held | None:
+    def _remove_unfit_nodes(self) -> Held | None:
         if self._rule is None or self._wanted.ha is None or self._have.resource is None:
             return None
         listed = ha_objects.nodes_in(self._rule.options)
@@ -238,13 +238,13 @@ class GuestProtection:
         if rules.has_groups(self._builder) and self._have.rules == [self._rule] and self._rule:
             options["group"] = self._rule.subject.name
         if notes.endswith(RELEASED):
-            if held := self._unsettled():
+            if held := self._why_power_may_change():
                 return held
             options[COMMENT], reason = notes.removesuffix(RELEASED).strip(), "the change has ended"
             if state == ha_objects.IGNORED:
                 options["state"] = "stopped" if self._guest.power is Power.STOPPED else "started"
         if notes == WAITS:
-            if held := self._first_copy() or self._unsettled():
+            if held := self._first_copy() or self._why_power_may_change():
                 return held
             options[COMMENT], reason = "", "the rule is in force"
             if state == ha_objects.IGNORED:
@@ -259,7 +259,7 @@ class GuestProtection:
             remedy=f"Run on a node: `ha-manager set {resource.subject.name} --state {state_wanted}`.",
         )
 
-    def _unsettled(self) -> Held | None:
+    def _why_power_may_change(self) -> Held | None:
         """Return a hold while the power of the guest may be about to change."""
         builder, guest = self._builder, self._guest
         is_changed = self._want.name in builder.actions or self._want.replica in builder.in_flight

@@ -25,7 +25,7 @@ def next_step(
     vms: tuple[TemplateVm, ...],
 ) -> Proposal:
     """Return what one of ``vms`` needs. The result of a test is an action on its template."""
-    if (step := _renaming(builder, vm) or _hold(builder, vm)) is not None:
+    if (step := _renaming(builder, vm) or _why_untouched(builder, vm)) is not None:
         return step
     if why := removal.reason_to_delete(builder, template, vm, vms):
         return _hardware_id(vm) or removal.removal(builder, vm, why)
@@ -58,7 +58,7 @@ def _renaming(builder: PlanBuilder, vm: TemplateVm) -> Proposal | None:
     )
 
 
-def _hold(builder: PlanBuilder, vm: TemplateVm) -> Proposal | None:
+def _why_untouched(builder: PlanBuilder, vm: TemplateVm) -> Proposal | None:
     """Return why qlop does nothing with a VM, None if it may."""
     guest = vm.guest
     has_base = any(f"base-{guest.vmid}-" in volume for volume in config_of(guest).volumes)

@@ -214,7 +214,7 @@ def _leftover_hold(builder: PlanBuilder, service: ServiceName) -> Held | None:
         if creation.service != service or guest is None or vmid in own:
             continue
         if (leftover := interrupted_creation.find_at(builder, guest)) is not None:
-            return interrupted_creation.hold(leftover)
+            return interrupted_creation.why_not_created(leftover)
     return None
 
 
@@ -227,7 +227,7 @@ def _request(
 ) -> CreationRequest | Held:
     vmid = (
         _leftover_hold(builder, want.service)
-        or unrecorded_creation.hold(builder, want)
+        or unrecorded_creation.why_it_may_appear(builder, want)
         or ownership.unread_hold(builder.ownership, "One of them may be this template.")
         or choose_vmid.choose(builder, want)
     )

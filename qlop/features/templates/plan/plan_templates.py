@@ -129,7 +129,7 @@ class TemplatePlan:
         builder = self.builder
         running = [one for key, one in builder.in_flight.items() if key[0] == self._service]
         for intended in (one.intended for one in running):
-            in_flight.hold(builder, intended.subject, intended.replica)
+            in_flight.hold_if_busy(builder, intended.subject, intended.replica)
             self._work.append(intended.subject)
             if not builder.source.observed.is_online(intended.node):
                 message = f"Node {intended.node} went offline during '{intended.summary}'."
@@ -146,7 +146,7 @@ class TemplatePlan:
         if target.name in self._work or not (proposal.steps or proposal.held):
             return
         for one in (vm, target):
-            if held := availability.hold(builder, one.name, one.guest):
+            if held := availability.why_unavailable(builder, one.name, one.guest):
                 message = f"VM {one.guest.vmid} ({one.name}): {held.message}"
                 proposal = Proposal(held=replace(held, message=message))
         builder.add_actions(target.name, target.guest.vmid, target.replica, proposal)
@@ -185,7 +185,9 @@ class TemplatePlan:
                 continue
             if want.replica in builder.ownership.owned:
                 return None
-            held = missing_guest.hold(builder, want) or suspend.left_missing(builder.orders, want)
+            held = missing_guest.why_not_recreated(builder, want) or suspend.left_missing(
+                builder.orders, want
+            )
             if held is None:
                 return None
             message = f"It is not built while its guests stay missing. {want.name}: {held.message}"

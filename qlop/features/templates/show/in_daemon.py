@@ -15,7 +15,7 @@ def _templates(status: Status) -> Iterator[tuple[tuple[str, ...], ObjectStatus]]
             yield (name,), found
 
 
-def _held(status: Status) -> Series:
+def _held_series(status: Status) -> Series:
     for name, found in _templates(status):
         if held := held_in(found.verdict):
             yield (*name, held.reason.value), 1
@@ -31,6 +31,6 @@ GAUGES = (
         "template_held",
         "1 while a template is being built or is held, with the reason.",
         ("template", "reason"),
-        _held,
+        _held_series,
     ),
 )

@@ -4,7 +4,7 @@ from collections import deque
 from datetime import datetime
 
 from qlop.model.action import expect
-from qlop.model.action.action import Verb
+from qlop.model.action.verb import Verb
 from qlop.model.cluster_object import DISABLE, ENABLE, HA_MODE
 from qlop.model.features.drain import DrainHistory, Home
 from qlop.model.guest.impact import Impact

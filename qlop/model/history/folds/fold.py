@@ -11,8 +11,8 @@ from datetime import UTC, datetime
 from typing import assert_never
 
 from qlop.model.action import expect
-from qlop.model.action.action import Verb
 from qlop.model.action.traits import TRAITS
+from qlop.model.action.verb import Verb
 from qlop.model.features.drain import NO_SERVICE, Home
 from qlop.model.features.firewall import AccessProbed
 from qlop.model.features.healing import Recovered, StepDue

@@ -2,7 +2,7 @@
 
 from dataclasses import replace
 
-from qlop.model.action.action import Verb
+from qlop.model.action.verb import Verb
 from qlop.model.features.firewall import AccessProbed
 from qlop.model.guest.source_file import VOLUME
 from qlop.model.history.records import (

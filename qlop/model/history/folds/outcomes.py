@@ -2,7 +2,7 @@
 
 from datetime import datetime
 
-from qlop.model.action.action import Verb
+from qlop.model.action.verb import Verb
 from qlop.model.history.records import (
     REPETITION_GAP_MAX,
     AnyIntended,

@@ -3,8 +3,8 @@
 from dataclasses import replace
 
 from qlop.model.action import expect
-from qlop.model.action.action import Verb
 from qlop.model.action.traits import TRAITS
+from qlop.model.action.verb import Verb
 from qlop.model.features.load_tests import RECORDS_MAX, LoadTested
 from qlop.model.features.restore_tests import (
     RESULTS_MAX,

@@ -4,8 +4,8 @@ from datetime import datetime
 from hashlib import sha256
 
 from qlop.model.action import expect
-from qlop.model.action.action import Verb
 from qlop.model.action.traits import TRAITS
+from qlop.model.action.verb import Verb
 from qlop.model.guest.guest_run import RunKind, RunPlace, run_fingerprint
 from qlop.model.history.records import Intended
 from qlop.model.ids import ReplicaId, VmId

@@ -4,8 +4,8 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 
 from qlop.model.action import expect
-from qlop.model.action.action import Verb
 from qlop.model.action.traits import TRAITS
+from qlop.model.action.verb import Verb
 from qlop.model.guest.guest_run import RunKind
 from qlop.model.history.folds import software
 from qlop.model.history.records import Finished, Inflight, Intended, Outcome

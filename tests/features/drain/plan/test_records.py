@@ -8,7 +8,7 @@ import pytest
 from qlop.controller.features import settle_object
 from qlop.journal.compact import forgettable
 from qlop.manifest.load import load
-from qlop.model.action.action import Verb
+from qlop.model.action.verb import Verb
 from qlop.model.cluster_object import ENABLE, HA_MODE
 from qlop.model.desired.manifest_files import SourceFile, SourceTree
 from qlop.model.history.records import Dispatched, Inflight, JournalRecord, ObjectIntended, Outcome

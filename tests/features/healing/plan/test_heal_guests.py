@@ -8,7 +8,8 @@ import pytest
 
 from qlop.guests.ownership.marks import config_of
 from qlop.model.action import expect
-from qlop.model.action.action import ResetGuest, RestartGuest, RestartUnit, Verb
+from qlop.model.action.action import ResetGuest, RestartGuest, RestartUnit
+from qlop.model.action.verb import Verb
 from qlop.model.features.healing import HealingMode, Recovered, StepDue
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition, health_of

@@ -6,7 +6,8 @@ from datetime import timedelta
 import pytest
 
 from qlop.model.action import expect
-from qlop.model.action.action import ResetGuest, RestartGuest, Verb
+from qlop.model.action.action import ResetGuest, RestartGuest
+from qlop.model.action.verb import Verb
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.history.records import Finished, JournalRecord, Outcome
 from qlop.model.ids import GuestName, OrderId, VmId

@@ -6,7 +6,8 @@ from dataclasses import replace
 import pytest
 
 from qlop.features.healing.run.restart_unit import restart_unit
-from qlop.model.action.action import RestartUnit, Verb
+from qlop.model.action.action import RestartUnit
+from qlop.model.action.verb import Verb
 from qlop.model.guest.guest import GuestKind
 from qlop.model.history.records import Outcome
 from qlop.model.ids import GuestName, VmId

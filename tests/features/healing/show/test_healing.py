@@ -4,7 +4,7 @@ import pytest
 
 from qlop.features.healing.show.healing import Result, judged_cases, report_lines, reports
 from qlop.model.action import expect
-from qlop.model.action.action import Verb
+from qlop.model.action.verb import Verb
 from qlop.model.features.healing import Recovered, StepDue
 from qlop.model.history.records import JournalRecord, Outcome
 from qlop.model.ids import GuestName, ServiceName

@@ -6,8 +6,9 @@ from datetime import timedelta
 
 import pytest
 
-from qlop.model.action.action import AddObject, EditObject, ObjectAction, RemoveObject, Verb
+from qlop.model.action.action import AddObject, EditObject, ObjectAction, RemoveObject
 from qlop.model.action.action_id import action_id
+from qlop.model.action.verb import Verb
 from qlop.model.cluster_object import (
     DesiredObject,
     ObservedObject,

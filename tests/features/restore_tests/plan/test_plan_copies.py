@@ -6,7 +6,8 @@ from datetime import timedelta
 import pytest
 
 from qlop.model.action import expect
-from qlop.model.action.action import DeleteCopy, RestoreGuest, StartGuest, Verb
+from qlop.model.action.action import DeleteCopy, RestoreGuest, StartGuest
+from qlop.model.action.verb import Verb
 from qlop.model.desired.state import Desired
 from qlop.model.features.restore_tests import TestNetwork
 from qlop.model.guest.guest import Power

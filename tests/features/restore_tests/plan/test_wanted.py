@@ -5,7 +5,7 @@ from datetime import timedelta
 
 import pytest
 
-from qlop.model.action.action import Verb
+from qlop.model.action.verb import Verb
 from qlop.model.features.backups import BackupPolicy
 from qlop.model.features.restore_tests import RestoreTested, TestResult
 from qlop.model.observed.state import ObservedBackup

@@ -9,7 +9,7 @@ from qlop.features.restore_tests.show.restore_report import (
     report_lines,
     report_svg,
 )
-from qlop.model.action.action import Verb
+from qlop.model.action.verb import Verb
 from qlop.model.features.restore_tests import CopyChecked, RestoreTested, TestResult
 from qlop.model.guest.purpose import Recovery
 from qlop.model.history.trial import TrialJudged, TrialResult

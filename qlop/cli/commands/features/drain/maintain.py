@@ -10,7 +10,7 @@ import typer
 
 from qlop.cli import options, order_options, terminal
 from qlop.cli.commands.features.drain import drain
-from qlop.cli.commands.features.drain import progress as drain_progress
+from qlop.cli.commands.features.drain.progress import daemon_status
 from qlop.cli.order_options import OrderOptions
 from qlop.cli.terminal import CommandError
 from qlop.features.drain.plan.progress import has_ceph_storage
@@ -183,7 +183,7 @@ class _Site:
         return await drain.ceph_of(node, asked, self.given)
 
     def view(self) -> DaemonView:
-        status = drain_progress.daemon_status(self.given)
+        status = daemon_status(self.given)
         return DaemonView(
             orders=frozenset(order.id for order in status.orders),
             drains=status.drains,

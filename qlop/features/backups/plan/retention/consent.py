@@ -5,7 +5,6 @@ from dataclasses import dataclass, replace
 from datetime import datetime
 
 from qlop.features.backups.plan.retention import compare
-from qlop.features.backups.plan.retention import compare as forecast
 from qlop.guests.builder import approvals
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.model.action.action_id import action_name, approval_key
@@ -77,7 +76,7 @@ def _displaced(wanted: RetentionPolicy, affected: Sequence[Affected], now: datet
     return [
         one.names[at]
         for one in affected
-        for at in sorted(forecast.deleted_sooner(one.names, one.before, wanted, one.zone, now))
+        for at in sorted(compare.deleted_sooner(one.names, one.before, wanted, one.zone, now))
     ]
 
 
@@ -110,7 +109,9 @@ def _change(
     return f"{new} at '{wanted.cron}' {verb} {old} at '{before.cron}'"
 
 
-def hold(builder: PlanBuilder, planned: PlannedObject, kind: Kept, until_then: str) -> Held | None:
+def ask_for_approval(
+    builder: PlanBuilder, planned: PlannedObject, kind: Kept, until_then: str
+) -> Held | None:
     """Return None if a person has approved a shorter retention, otherwise ask for that."""
     request = Held(
         reason=Hold.APPROVAL,

@@ -6,7 +6,7 @@ from pathlib import Path
 
 from qlop.cli import daemon_client, terminal
 from qlop.cli.daemon_client import DaemonReply
-from qlop.cli.recovery import dump_tasks
+from qlop.cli.recovery.dumps import dump_tasks
 from qlop.features.dumps.plan.choose import former_folders, offered_dumps
 from qlop.features.dumps.run import process
 from qlop.features.dumps.run.job import Job

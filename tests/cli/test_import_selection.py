@@ -8,7 +8,7 @@ import pytest
 from qlop.cli.ownership import import_selection
 from qlop.cli.ownership.import_selection import Choice
 from qlop.manifest.load import load
-from qlop.model.action.action import Verb
+from qlop.model.action.verb import Verb
 from qlop.model.active_orders import Orders
 from qlop.model.history.folds.fold import fold
 from qlop.model.history.observation_lag import as_of_observation

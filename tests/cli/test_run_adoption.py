@@ -10,7 +10,7 @@ from qlop.cli.ownership import run_adoption
 from qlop.cli.ownership.run_adoption import TIMEOUT_S, MarkOrder
 from qlop.controller.cycle import CycleResult
 from qlop.model.action import expect
-from qlop.model.action.action import Verb
+from qlop.model.action.verb import Verb
 from qlop.model.history.records import OURS, UNMANAGED, JournalRecord, Outcome
 from qlop.model.ids import VmId
 from qlop.observer.cluster.change_log import ChangeLog

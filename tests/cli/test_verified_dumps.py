@@ -8,13 +8,13 @@ from types import SimpleNamespace
 
 import pytest
 
-from qlop.cli.recovery import verified_dumps
+from qlop.cli.recovery.dumps import verified_dumps
 from qlop.model.command_error import CommandError
 from qlop.model.features.dumps import LocalFolder
 from tests import builders as b
 from tests.features.dumps.run.test_runner import ACCESS, DUMP
 
-WRITTEN = Path(__file__).parents[2] / "features/dumps/written_by_0_2/mariadb"
+WRITTEN = Path(__file__).parents[1] / "features/dumps/written_by_0_2/mariadb"
 
 
 @pytest.mark.slow  # starts a process

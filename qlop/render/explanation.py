@@ -1,0 +1,215 @@
+"""Find what a name means, and collect what `qlop explain` shows of it."""
+
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass, replace
+from datetime import datetime
+
+from qlop.model.cluster_object import DesiredObject
+from qlop.model.desired.state import (
+    DesiredGuest,
+    DesiredService,
+    DesiredTemplate,
+    ImageSource,
+    declared_job,
+)
+from qlop.model.evidence import Evidence
+from qlop.model.features.backups import BackupStatus
+from qlop.model.features.survive import SurviveStatus
+from qlop.model.green_words import evidence_of
+from qlop.model.guest.build_mark import template_in_name
+from qlop.model.guest.health import Health
+from qlop.model.history.records import JournalRecord
+from qlop.model.ids import GuestName, ObjectId, ServiceName, SubjectId
+from qlop.model.observed.state import ObservedGuest
+from qlop.model.plan.plan import Plan, PlanInput, Planned
+from qlop.model.status import Status, SubjectStatus
+from qlop.model.subject import (
+    IN_GUEST_KINDS,
+    OBJECT_KINDS,
+    Subject,
+    SubjectKind,
+    access_of,
+    parse_subject,
+)
+from qlop.model.verdict import Converged, SubjectVerdict
+from qlop.render.explain_manifest import built_from_text
+from qlop.render.history import Entry, entries
+
+ENTRIES_SHOWN = 10
+"""The newest entries of the history. ``qlop history NAME`` shows all of them."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Explanation:
+    """Everything that is known about a guest, or about an object of the cluster."""
+
+    name: SubjectId
+    verdict: SubjectVerdict | None
+    actions: tuple[Planned, ...]
+    entries: tuple[Entry, ...]
+    want: DesiredGuest | None = None
+    service: DesiredService | None = None
+    have: ObservedGuest | None = None
+    health: Health | None = None
+    declared: DesiredObject | None = None
+    """The declaration of an object of the cluster."""
+    built_from: str = ""
+    """The version of the guest's template, if qlop builds that."""
+    survive: tuple[SurviveStatus, ...] = ()
+    backup: BackupStatus | None = None
+    evidence: tuple[Evidence, ...] = ()
+    judged_at: datetime | None = None
+
+
+def explanations_of(
+    name: str,
+    *,
+    given: PlanInput,
+    plan: Plan,
+    records: Iterable[JournalRecord],
+    status: Status | None = None,
+) -> tuple[Explanation, ...]:
+    """Return an explanation for each subject that ``name`` matches.
+
+    ``name`` is a guest, a service, a VMID, or any subject with its kind (``pool/hospital``).
+    """
+    journal, subject = tuple(records), parse_subject(name)
+    of_cluster = {*OBJECT_KINDS, SubjectKind.ACCESS, SubjectKind.IMAGE, SubjectKind.TEMPLATE}
+    if subject is not None and subject.kind in {*of_cluster, SubjectKind.SURVIVE}:
+        found = _explain_object(subject.object_id, given=given, plan=plan, records=journal)
+    elif subject is not None and subject.kind in IN_GUEST_KINDS:
+        found = _explain_in_guest(subject, given=given, plan=plan)
+    else:
+        found = tuple(
+            _explain_guest(GuestName(guest), given=given, plan=plan, records=journal)
+            for guest in _matching_guests(subject.name if subject else name, given, plan)
+        )
+    return found if status is None else tuple(_as_in(status, one) for one in found)
+
+
+def _as_in(status: Status, found: Explanation) -> Explanation:
+    """Return an explanation with only those green words that the status has, and their facts."""
+    shown = next((one for one in status.everything if one.name == found.name), None)
+    if shown is None or found.verdict is None:
+        return found
+    if isinstance(found.verdict.verdict, Converged):
+        found = replace(found, verdict=replace(found.verdict, verdict=shown.verdict))
+    if not isinstance(shown, SubjectStatus):
+        return found
+    return replace(
+        found,
+        health=shown.health or found.health,
+        survive=tuple(one for one in status.survive if one.guest == found.name),
+        backup=next((one for one in status.backups if one.guest == found.name), None),
+        evidence=tuple(evidence_of(status, shown)),
+        judged_at=status.at,
+    )
+
+
+def _explain_object(
+    name: ObjectId, *, given: PlanInput, plan: Plan, records: Sequence[JournalRecord]
+) -> tuple[Explanation, ...]:
+    verdict = plan.object_verdicts.get(name)
+    if verdict is None:
+        return ()
+    cluster = given.desired.cluster
+    jobs = (declared_job(service, cluster.name) for service in given.desired.services.values())
+    rules = (
+        DesiredObject(
+            subject=access_of(service.name),
+            options={
+                "mode": service.access.mode.value,
+                "allowFrom": ", ".join(one.title for one in service.access.allowed),
+            },
+            origin=service.origin,
+        )
+        for service in given.desired.services.values()
+        if service.access is not None
+    )
+    templates = map(_declared_template, given.desired.templates.values())
+    objects = (*cluster.objects, *rules, *templates, *(job for job in jobs if job is not None))
+    declared = {item.subject.object_id: item for item in objects}
+    return (
+        Explanation(
+            name=name,
+            verdict=verdict,
+            actions=tuple(planned for planned in plan.actions if _object_of(planned) == name),
+            entries=entries(records, name),
+            declared=declared.get(name),
+        ),
+    )
+
+
+def _object_of(planned: Planned) -> SubjectId:
+    """Return the subject of an action. For a VM of a template, return the template."""
+    template = template_in_name(planned.action.subject)
+    return (
+        Subject(SubjectKind.TEMPLATE, template).object_id if template else planned.action.subject
+    )
+
+
+def _declared_template(template: DesiredTemplate) -> DesiredObject:
+    source = template.guest.source
+    assert isinstance(source, ImageSource), "a template has an image"
+    options = {
+        "image": source.image.url.partition("?")[0] if source.image else source.volume,
+        "packages": ", ".join(template.packages),
+    }
+    subject = Subject(SubjectKind.TEMPLATE, template.name)
+    return DesiredObject(subject=subject, options=options, origin=template.guest.origin)
+
+
+def _explain_in_guest(
+    subject: Subject, *, given: PlanInput, plan: Plan
+) -> tuple[Explanation, ...]:
+    """Return the verdict on a file or on software. The actions are those of its guest."""
+    verdict = plan.object_verdicts.get(subject.object_id)
+    if verdict is None:
+        return ()
+    want = given.desired.guests[GuestName(subject.name.partition("/")[0])]
+    declared = DesiredObject(subject=subject, options={"guest": want.name}, origin=want.origin)
+    actions = tuple(planned for planned in plan.on_guests if planned.action.subject == want.name)
+    return (
+        Explanation(
+            name=verdict.subject, verdict=verdict, actions=actions, entries=(), declared=declared
+        ),
+    )
+
+
+def _matching_guests(name: str, given: PlanInput, plan: Plan) -> list[str]:
+    """Return the names of guests that ``name`` matches; for unmanaged ones also a VMID."""
+    if name in plan.verdicts or name in given.desired.guests:
+        return [name]
+    service = given.desired.services.get(ServiceName(name))
+    if service is not None:
+        return [*service.guests]
+    managed = [guest for guest, verdict in plan.verdicts.items() if str(verdict.vmid) == name]
+    if name.isdigit() and managed:
+        return sorted(managed)
+    guests = given.observed.guests.values()
+    return [name] if any(name in {guest.name, str(guest.vmid)} for guest in guests) else []
+
+
+def _explain_guest(
+    name: GuestName, *, given: PlanInput, plan: Plan, records: Sequence[JournalRecord]
+) -> Explanation:
+    verdict = plan.verdicts.get(name)
+    want = given.desired.guests.get(name)
+    guests = given.observed.guests
+    if verdict is not None:
+        have = guests.get(verdict.vmid) if verdict.vmid is not None else None
+    else:
+        have = next(
+            (guest for guest in guests.values() if name in {guest.name, str(guest.vmid)}), None
+        )
+    return Explanation(
+        name=name,
+        verdict=verdict,
+        want=want,
+        service=given.desired.services.get(want.service) if want else None,
+        have=have,
+        built_from=built_from_text(given, have),
+        health=given.observed.health.get(have.vmid) if have is not None else None,
+        actions=tuple(planned for planned in plan.on_guests if planned.action.subject == name),
+        entries=entries(records, name),
+    )
