@@ -1,0 +1,68 @@
+"""Each feature has the same places, and its files have its name."""
+
+import re
+from pathlib import Path
+
+import pytest
+
+from qlop.cli.help.command_table import COMMANDS
+
+QLOP = Path(__file__).parents[2] / "qlop"
+PAGE = (QLOP.parent / "docs" / "architecture.md").read_text()
+FEATURES = sorted(path.parent.name for path in QLOP.glob("features/*/__init__.py"))
+MODULES = sorted(
+    path.relative_to(QLOP).with_suffix("").as_posix()
+    for path in QLOP.rglob("*.py")
+    if path.stem != "__init__"
+)
+FILES = """
+    model/features/NAME model/history/folds/NAME manifest/schema/features/NAME manifest/features/NAME
+    pve/calls/NAME pve/parsers/parse_NAME safety/NAME cli/doctor/NAME
+"""
+FILES_OR_FOLDERS = """
+    features/NAME/plan features/NAME/run features/NAME/show manifest/generated/NAME
+    cli/commands/features/NAME cli/recovery/NAME
+"""
+OF_THE_CORE = {
+    # Backups prove that a guest existed, and bring it back, whoever has made them.
+    "model/backup_job",
+    "guests/data/backup_jobs",
+    "guests/data/disk_backups",
+    "guests/existence/own_backups",
+    "guests/removal/backup_check",
+    "observer/plan_questions/backup_contents",
+    "observer/plan_questions/backup_search",
+    "cli/recovery/chosen_backup",
+    # Each new guest has a source.
+    "guests/creation/source_images",
+    "guests/ownership/built_templates",
+    "guests/placement/find_template",
+}
+
+
+def has_a_place(module):
+    places = [*FILES.split(), *(f"{one}(/.*)?" for one in FILES_OR_FOLDERS.split())]
+    return bool(re.fullmatch("|".join(places).replace("NAME", f"({'|'.join(FEATURES)})"), module))
+
+
+def test_folders_of_features_have_only_their_places():
+    assert [one for one in MODULES if "features/" in one and not has_a_place(one)] == []
+
+
+def test_no_other_file_is_named_after_a_feature():
+    words = {name.removesuffix("s") for name in FEATURES} - {"file", "object"}  # Too common.
+    named = {one for one in MODULES if any(word in one for word in words)}
+
+    assert {one for one in named if not has_a_place(one)} == OF_THE_CORE
+
+
+@pytest.mark.parametrize("feature", FEATURES)
+def test_commands_of_a_feature_are_in_its_place(feature):
+    cells = re.search(rf"^\| `{feature}` \|.*", PAGE, re.MULTILINE)[0].split("|")
+    found = {name for name, (path, _) in COMMANDS.items() if f"features.{feature}." in path}
+
+    assert found == {*re.findall("`(.+?)`", cells[3])}
+
+
+def test_architecture_page_names_each_place():
+    assert [one for one in (FILES + FILES_OR_FOLDERS).split() if one not in PAGE] == []
