@@ -5,6 +5,7 @@ parser of the command line is imported.
 """
 
 import gc
+import os
 import sys
 
 DAEMON_GC_THRESHOLD = 10_000
@@ -20,19 +21,11 @@ def main() -> None:
         _run(arguments)
     except SystemExit as end:
         if arguments and arguments[0] in {*_ONLY_READ, "import"} and isinstance(end.code, int):
-            _end_at_once(end.code)
+            # These commands have no open file, so Python need not take a thousand modules apart.
+            sys.stdout.flush()
+            sys.stderr.flush()
+            os._exit(end.code)
         raise
-
-
-def _end_at_once(code: int) -> None:
-    """Exit without taking a thousand modules apart. The command has no open file to write."""
-    import atexit
-    import os
-
-    atexit._run_exitfuncs()  # noqa: SLF001 - the public way is to end Python
-    sys.stdout.flush()
-    sys.stderr.flush()
-    os._exit(code)
 
 
 def _run(arguments: list[str]) -> None:
@@ -50,10 +43,6 @@ def _run(arguments: list[str]) -> None:
 
         if (code := thin_client.answer(arguments)) is not None:
             sys.exit(code)
-    if "run" not in arguments[:2]:  # The daemon runs no code from a directory that it can write.
-        from qlop.cli import fast_imports
-
-        fast_imports.enable()
     from qlop.cli import main as command_line
 
     command_line.main()

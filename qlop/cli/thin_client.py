@@ -61,9 +61,6 @@ def _knows_zone(socket: Path) -> bool:
 
 
 def _plan(socket: Path, directory: Path | None, config: Path | None) -> int | None:
-    from qlop.cli import fast_imports
-
-    fast_imports.enable()
     from qlop.sources import tree_process
 
     if directory is None and setting_text.find("git.url", config, {}) is None:

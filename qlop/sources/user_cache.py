@@ -1,6 +1,6 @@
 """Keep results of commands in ``~/.cache/qlop``. Without it, they are only slower.
 
-The files contain code. So they are used only if nobody else could have written them. This matters
+A pickle can run code. So files are used only if nobody else could have written them. This matters
 with sudo, which can keep the home directory of another user.
 """
 

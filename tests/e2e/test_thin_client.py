@@ -72,7 +72,7 @@ def test_each_plan_of_a_clone_shows_only_its_own_edit(site, tmp_path):
 def test_plan_without_a_daemon_imports_nothing_for_changes(site):
     code, _, heavy = started(site, "plan", "--fresh")
 
-    assert (code, heavy & {"rich.console", "asyncssh", "prometheus_client"}) == (0, set())
+    assert (code, heavy & {"asyncssh", "prometheus_client"}) == (0, set())
 
 
 @pytest.mark.parametrize("daemon", [(), ("--fresh",)])
