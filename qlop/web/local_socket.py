@@ -11,12 +11,14 @@ import fcntl
 import grp
 import os
 import pwd
-import re
 import socket
 import stat
 import struct
 from collections.abc import Iterator
 from pathlib import Path
+from types import SimpleNamespace
+
+from httptools import HttpParserError, HttpParserUpgrade, HttpResponseParser
 
 GROUP_MODE = 0o660
 OWNER_MODE = 0o600
@@ -25,7 +27,6 @@ PATH_BYTES_MAX = 107
 """The maximum length of an address, see unix(7)."""
 BACKLOG = 16
 
-_LENGTH = re.compile(rb"(?i)\r\nContent-Length: *(\d+)")
 _CREDENTIALS = struct.Struct("3i")
 """The process, the user and the group at the other end."""
 
@@ -66,23 +67,26 @@ def connect(path: Path, timeout_s: float) -> socket.socket:
 def request(path: Path, line: str, body: bytes, timeout_s: float) -> tuple[int, bytes]:
     """Return the status and body of the answer to an HTTP request, such as ``GET /status``.
 
-    It uses HTTP/1.0, where the end of the connection ends the answer. The HTTP module of the
-    standard library would take as long to import as the daemon takes to answer.
+    It uses HTTP/1.0, so the daemon closes the connection after the answer.
 
     Raises:
         OSError: if the answer is incomplete.
     """
-    with connect(path, timeout_s) as connection:
+    content, answers = bytearray(), list[tuple[int, bytes]]()
+    parser: HttpResponseParser = HttpResponseParser(
+        SimpleNamespace(
+            on_body=content.extend,
+            on_message_complete=lambda: answers.append((parser.get_status_code(), bytes(content))),
+        )
+    )
+    with connect(path, timeout_s) as connection, connection.makefile("rb") as stream:
         head = f"{line} HTTP/1.0\r\nHost: localhost\r\nContent-Length: {len(body)}\r\n\r\n"
         connection.sendall(head.encode("ascii") + body)
-        with connection.makefile("rb") as stream:
-            answer = stream.read()
-    headers, _, content = answer.partition(b"\r\n\r\n")
-    status = headers.split(maxsplit=2)[1:2]
-    length = _LENGTH.search(headers)
-    if not status or not status[0].isdigit() or length is None or int(length[1]) != len(content):
+        with contextlib.suppress(HttpParserError, HttpParserUpgrade):
+            parser.feed_data(stream.read())
+    if not answers:
         raise ConnectionAbortedError(errno.ECONNABORTED, "incomplete")
-    return int(status[0]), content
+    return answers[0]
 
 
 def check_owner(uid: int, path: Path) -> None:

@@ -83,6 +83,7 @@ def test_reply_is_none_without_a_daemon(tmp_path: Path) -> None:
             b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n[]", "version", id="another-version"
         ),
         pytest.param(b"", "is incomplete", id="empty"),
+        pytest.param(b"SSH-2.0-OpenSSH\r\n", "is incomplete", id="not-http"),
         pytest.param(
             b"HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\n[", "is incomplete", id="cut-short"
         ),

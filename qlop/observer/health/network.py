@@ -1,7 +1,8 @@
 """Check guests over the network.
 
 An HTTP check sends one request and reads only the status. A full HTTP client needed much more
-processor time for this, which matters with thousands of guests.
+processor time for this, which matters with thousands of guests. httptools would refuse sloppy
+headers, and qlop would then restart a guest that works.
 """
 
 import asyncio

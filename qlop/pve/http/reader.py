@@ -7,14 +7,15 @@ proxies of the environment are not used.
 
 import asyncio
 import contextlib
-import re
 import socket
 import ssl
 from collections import defaultdict
 from collections.abc import Callable
 from concurrent.futures import Executor, Future
-from http.client import BadStatusLine, HTTPException, IncompleteRead, RemoteDisconnected
+from http.client import HTTPException, IncompleteRead, RemoteDisconnected
 from urllib.parse import urlencode
+
+from httptools import HttpParserError, HttpParserUpgrade, HttpResponseParser
 
 from qlop.ports import PveCall
 from qlop.pve.http import no_answer, tls, wire
@@ -24,9 +25,6 @@ from qlop.settings.connections import ApiSettings
 _RECORD_BYTES = 16 * 1024
 """The largest record of TLS."""
 _HEAD_BYTES_MAX = 64 * 1024
-_STATUS_LINE = re.compile(r"HTTP/1\.([01]) ([1-9]\d\d)(?: (.*))?")
-_LENGTH = re.compile(r"[0-9]{1,18}")
-_CHUNK_SIZE = re.compile(rb"([0-9A-Fa-f]{1,16})[ \t]*(?:;.*)?")
 _HEADERS = "".join(f"{name}: {value}\r\n" for name, value in wire.HEADERS.items())
 
 
@@ -54,14 +52,14 @@ class Reader:
         try:
             async with asyncio.timeout_at(deadline):
                 return await connection.exchange(request)
-        except (OSError, HTTPException) as error:
+        except (OSError, HTTPException, HttpParserError, HttpParserUpgrade) as error:
             return no_answer.lost(call, authority, error)
         finally:
             self._busy.remove(connection)
             if connection.is_reusable and not self._is_closed:
                 self._idle[authority].append(connection)
             else:
-                connection.sock.close()
+                connection.close()
 
     def close(self) -> None:
         """End all reads, and close all connections."""
@@ -71,7 +69,7 @@ class Reader:
                 socket.socket.shutdown(connection.sock, socket.SHUT_RDWR)
         for connections in self._idle.values():
             while connections:
-                connections.pop().sock.close()
+                connections.pop().close()
 
     def _request(self, authority: str, call: PveCall) -> bytes:
         token = f"{self._settings.token_id}={self._settings.token_secret.get_secret_value()}"
@@ -91,7 +89,7 @@ class Reader:
             connection = idle.pop()
             if connection.is_silent():
                 return connection
-            connection.sock.close()
+            connection.close()
         return None
 
     async def _connect(self, authority: str, timeout_s: float) -> "_Connection":
@@ -127,13 +125,28 @@ def _close_unused(opening: Future[ssl.SSLSocket]) -> None:
 
 
 class _Connection:
-    """A connection that speaks HTTP/1.1. It belongs to no event loop."""
+    """A connection that speaks HTTP/1.1. It belongs to no event loop.
+
+    httptools parses the answers, and calls the methods whose names begin with ``on_``.
+    """
 
     def __init__(self, sock: ssl.SSLSocket) -> None:
         self.sock = sock
         self.is_reusable = False
         """True only after a complete answer, so that no request gets the answer of another."""
-        self._received = bytearray()
+        self._parser = HttpResponseParser(self)
+        self._answer: HttpAnswer | None = None
+        self._forget_message()
+
+    def _forget_message(self) -> None:
+        self._status = self._length = self._head_bytes = 0
+        self._reason, self._body = "", bytearray()
+        self._headers: dict[str, str] = {}
+
+    def close(self) -> None:
+        """Close the socket, and free a partial answer. The parser keeps this object alive."""
+        self.sock.close()
+        self._forget_message()
 
     def is_silent(self) -> bool:
         """Return whether the server has neither closed the connection nor sent anything."""
@@ -147,77 +160,66 @@ class _Connection:
         """Send a request, and return its answer."""
         self.is_reusable = False
         await self._send(request)
-        while True:
-            first, *lines = (await self._until(b"\r\n\r\n")).decode("latin-1").split("\r\n")
-            if (found := _STATUS_LINE.fullmatch(first)) is None:
-                raise BadStatusLine(first[:60])
-            if (status := int(found[2])) >= 200:
-                break
-        headers: dict[str, str] = {}
-        for line in lines:
-            name, _, value = line.partition(":")
-            name, value = name.lower(), value.strip()
-            headers[name] = f"{headers[name]}, {value}" if name in headers else value
-        body = b"" if status in {204, 304} else await self._body(headers)
-        # pveproxy adds its own header to that of pvedaemon, so there may be two.
-        is_last = found[1] == "0" or "close" in headers.get("connection", "").lower()
-        self.is_reusable = not is_last and not self._received
-        return HttpAnswer(
-            status=status,
-            reason=utf8_reason(found[3]).strip(" "),
-            content_type=headers.get("content-type", "").lower(),
-            body=body,
-            date=date_of(headers.get("date")),
-            headers=headers,
-        )
-
-    async def _body(self, headers: dict[str, str]) -> bytes:
-        if "chunked" in headers.get("transfer-encoding", "").lower():
-            return await self._chunks()
-        if "content-length" not in headers:
-            while await self._receive():
-                wire.check_length(len(self._received))
-            return await self._exactly(len(self._received))
-        length, *others = {*headers["content-length"].split(", ")}
-        if others or not _LENGTH.fullmatch(length):
-            raise HTTPException("invalid Content-Length")
-        return await self._exactly(int(length))
-
-    async def _chunks(self) -> bytes:
-        """Return a body in chunks. PVE sends none, but a proxy in front of it may."""
-        body = bytearray()
-        while found := _CHUNK_SIZE.fullmatch(await self._until(b"\r\n")):
-            size = int(found[1], 16)
-            if size == 0:
-                while await self._until(b"\r\n"):
-                    pass  # Headers after the body.
-                return bytes(body)
-            wire.check_length(len(body) + size)
-            body += await self._exactly(size)
-            if await self._exactly(2) != b"\r\n":
-                break
-        raise HTTPException("invalid chunk")
-
-    async def _until(self, end: bytes) -> bytes:
-        """Return the bytes before the next ``end``, and drop ``end``."""
-        while (length := self._received.find(end)) < 0:
-            if len(self._received) > _HEAD_BYTES_MAX:
-                raise HTTPException("the headers are too long")
-            if not await self._receive():
+        while self._answer is None:
+            missing = self._length - len(self._body)
+            if data := await self._receive(at_once=missing > _RECORD_BYTES):
+                self._parse(data)
+            elif missing > 0:
+                raise IncompleteRead(bytes(self._body), missing)
+            elif not self._status or "transfer-encoding" in self._headers:
                 raise RemoteDisconnected("Remote end closed connection without response")
-        return self._take(length + len(end))[:length]
+            else:
+                self.on_message_complete()  # A body without a length ends with the connection.
+        answer, self._answer = self._answer, None
+        wire.check_length(len(answer.body))
+        return answer
 
-    async def _exactly(self, length: int) -> bytes:
-        wire.check_length(length)
-        while (missing := length - len(self._received)) > 0:
-            if not await self._receive(at_once=missing > _RECORD_BYTES):
-                raise IncompleteRead(bytes(self._received), missing)
-        return self._take(length)
+    def _parse(self, data: bytes) -> None:
+        if not self._status and not self._head_bytes and (end := data.find(b"\r\n")) > 0:
+            # PVE copies the first line of an error into the status line, even with a CR in it.
+            data = data[:end].replace(b"\r", b" ") + data[end:]
+        self._head_bytes += len(data)
+        try:
+            self._parser.feed_data(data)
+        except HttpParserError:
+            self.is_reusable = False
+            if self._answer is None:
+                raise
+        wire.check_length(max(self._length, len(self._body)))
+        if self._head_bytes > _HEAD_BYTES_MAX:
+            raise HTTPException("the headers are too long")
 
-    def _take(self, length: int) -> bytes:
-        taken = bytes(memoryview(self._received)[:length])
-        del self._received[:length]
-        return taken
+    def on_message_begin(self) -> None:
+        if self._answer is not None:
+            raise HTTPException("more than one answer")
+
+    def on_status(self, part: bytes) -> None:
+        self._reason += part.decode("latin-1")
+
+    def on_header(self, name: bytes, value: bytes) -> None:
+        key, text = name.decode("latin-1").lower(), value.decode("latin-1").strip()
+        self._headers[key] = f"{self._headers[key]}, {text}" if key in self._headers else text
+
+    def on_headers_complete(self) -> None:
+        self._status = self._parser.get_status_code()
+        self._length = int(self._headers.get("content-length", 0))
+
+    def on_body(self, part: bytes) -> None:
+        self._body += part
+        self._head_bytes = 0
+
+    def on_message_complete(self) -> None:
+        if self._status >= 200:
+            self.is_reusable = self._parser.should_keep_alive()
+            self._answer = HttpAnswer(
+                status=self._status,
+                reason=utf8_reason(self._reason).strip(" "),
+                content_type=self._headers.get("content-type", "").lower(),
+                body=bytes(self._body),
+                date=date_of(self._headers.get("date")),
+                headers=self._headers,
+            )
+        self._forget_message()
 
     async def _send(self, data: bytes) -> None:
         while data:
@@ -226,8 +228,8 @@ class _Connection:
             except (ssl.SSLWantReadError, ssl.SSLWantWriteError) as error:
                 await self._wait(to_write=isinstance(error, ssl.SSLWantWriteError))
 
-    async def _receive(self, *, at_once: bool = False) -> bool:
-        """Receive more bytes. Return False if the server has closed the connection.
+    async def _receive(self, *, at_once: bool) -> bytes:
+        """Return the next bytes, or none if the server has closed the connection.
 
         Except for a long body of known length, this waits for the loop first. So an endless answer
         can't block the loop. One call takes a whole record, so no bytes stay in the buffer of TLS,
@@ -238,24 +240,16 @@ class _Connection:
             if not at_once:
                 await self._wait(to_write=to_write)
             try:
-                more = self.sock.recv(_RECORD_BYTES)
+                return self.sock.recv(_RECORD_BYTES)
             except (ssl.SSLWantReadError, ssl.SSLWantWriteError) as error:
                 at_once, to_write = False, isinstance(error, ssl.SSLWantWriteError)
-            else:
-                self._received += more
-                return bool(more)
 
     async def _wait(self, *, to_write: bool) -> None:
         loop, number = asyncio.get_running_loop(), self.sock.fileno()
-        ready: asyncio.Future[None] = loop.create_future()
+        ready = asyncio.Event()
         add: Callable[..., None] = loop.add_writer if to_write else loop.add_reader
-        add(number, _wake, ready)
+        add(number, ready.set)
         try:
-            await ready
+            await ready.wait()
         finally:
             (loop.remove_writer if to_write else loop.remove_reader)(number)
-
-
-def _wake(ready: asyncio.Future[None]) -> None:
-    if not ready.done():
-        ready.set_result(None)

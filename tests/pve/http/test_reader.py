@@ -52,7 +52,6 @@ def sending(answer: bytes, step: int = 1 << 20) -> Callable[[ssl.SSLSocket], Non
     "answer",
     [
         pytest.param(HEAD + LENGTH + GOOD, id="length"),
-        pytest.param(HEAD + b"content-length:10\r\n" + LENGTH + GOOD, id="length-twice"),
         pytest.param(b"HTTP/1.0 200\r\n\r\n" + GOOD, id="until-closed"),
         pytest.param(b"HTTP/1.1 103 Early Hints\r\n\r\n" + HEAD + LENGTH + GOOD, id="after-hints"),
         pytest.param(CHUNKED + b'4;x=y\r\n{"da\r\n6\r\nta":1}\r\n0\r\nA: b\r\n\r\n', id="chunks"),
@@ -65,15 +64,19 @@ def test_every_form_of_an_answer_is_read(certificate: Certificate, answer: bytes
 @pytest.mark.parametrize(
     ("answer", "message"),
     [
-        (b"SSH-2.0-OpenSSH\r\n\r\n", "BadStatusLine: SSH-2.0-OpenSSH"),
-        (HEAD + b"Content-Length: -1\r\n\r\n" + GOOD, "invalid Content-Length"),
-        (HEAD + b"Content-Length: 11\r\n" + LENGTH + GOOD, "invalid Content-Length"),
+        (b"SSH-2.0-OpenSSH\r\n\r\n", "Expected HTTP/"),
+        (HEAD + b"Content-Length: -1\r\n\r\n" + GOOD, "Invalid character in Content-Length"),
+        (HEAD + b"Content-Length: 11\r\n" + LENGTH + GOOD, "Duplicate Content-Length"),
+        (HEAD + b"Content-Length: 10\r\n" + LENGTH + GOOD, "Duplicate Content-Length"),
+        (b"HTTP/1.1 101 X\r\nConnection: upgrade\r\nUpgrade: a\r\n\r\n", "Upgrade"),
+        (HEAD + b"Content-Length: 1001\r\n\r\n" + b"1" * 1001, "message too long"),
+        (HEAD + b"A: " + b"b" * 100_000, "the headers are too long"),
         (HEAD + b"Content-Length: 1001\r\n\r\n", "message too long"),
         (HEAD + b"\r\n" + b"1" * 1001, "message too long"),
         (CHUNKED + (b"200\r\n" + b"1" * 512 + b"\r\n") * 2, "message too long"),
         (CHUNKED + b"a\r\n" + GOOD + b"\r\n", "Remote end closed connection"),
-        (CHUNKED + b"-1\r\n", "invalid chunk"),
-        (CHUNKED + b"1\r\n" + GOOD, "invalid chunk"),
+        (CHUNKED + b"-1\r\n", "chunk size"),
+        (CHUNKED + b"1\r\n" + GOOD, "after chunk data"),
         (HEAD + b"A: b\r\n" * 20_000, "the headers are too long"),
     ],
     ids=lambda value: value if isinstance(value, str) else "",
@@ -87,6 +90,23 @@ def test_invalid_answer_is_no_data(
 
     assert error.kind is ErrorKind.TRANSIENT
     assert message in str(error)
+
+
+@pytest.mark.parametrize("extra", [b"x", HEAD, HEAD + LENGTH + b'{"data":2}'])
+def test_connection_with_bytes_after_the_answer_is_closed(certificate: Certificate, extra: bytes):
+    closed = threading.Event()
+
+    def serve(line: ssl.SSLSocket) -> None:
+        sending(HEAD + LENGTH + GOOD + extra)(line)
+        if not line.recv(1):
+            closed.set()
+
+    with (
+        raw(certificate, serve) as authority,
+        client(settings(authority, ca_file=certificate.ca_file)) as api,
+    ):
+        assert asyncio.run(api.call(READ)) == 1
+        assert closed.wait(4)
 
 
 def test_endless_answer_ends_at_the_deadline(certificate: Certificate):
@@ -117,6 +137,12 @@ def test_large_answer_and_query_are_complete(certificate: Certificate):
 def test_error_in_the_status_line_is_utf8(certificate: Certificate):
     with serving(certificate, always(Answer(status=500, reason="à ü à", body=b""))) as server:
         assert str(refusal(server, READ)) == "à ü à"
+
+
+def test_error_with_a_carriage_return_is_an_answer(certificate: Certificate):
+    error = read(certificate, sending(b"HTTP/1.1 500 ssh:\rfailed\r\r\n\r\n"))
+
+    assert (error.status, str(error)) == (500, "ssh: failed")
 
 
 def test_many_reads_share_few_connections(certificate: Certificate):
