@@ -100,7 +100,7 @@ def with_grouped_options(command: Callable[..., int]) -> Callable[..., int]:
             values[name] = group(**{field: values.pop(field) for field in fields})
         return command(**values)
 
-    vars(call)["__signature__"] = inspect.Signature(parameters)
+    vars(call)["__signature__"] = inspect.Signature(parameters)  # typer reads only this.
     return call
 
 

@@ -137,11 +137,11 @@ class _File(FileReader, FileWriter):
 
     @override
     async def read(self) -> bytes:
-        return await self._folder._call(self._file.read(PART_BYTES))  # noqa: SLF001
+        return await self._folder._call(self._file.read(PART_BYTES))  # noqa: SLF001 - ours
 
     @override
     async def write(self, data: bytes) -> None:
-        await self._folder._call(self._file.write(data))  # noqa: SLF001
+        await self._folder._call(self._file.write(data))  # noqa: SLF001 - ours
 
 
 def _kind_of(error: Exception) -> ErrorKind:

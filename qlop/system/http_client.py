@@ -101,7 +101,7 @@ class Stream:
 async def stream(url: str, *, uses_proxy: bool, may_downgrade: bool) -> AsyncIterator[Stream]:
     """Yield the answer to a GET. Only if it ``may_downgrade``, https may redirect to http."""
     import aiohttp  # noqa: PLC0415 - its import would delay every command
-    from aiohttp.client import URL  # type: ignore[attr-defined] # noqa: PLC0415
+    from yarl import URL  # noqa: PLC0415
 
     async with aiohttp.ClientSession(
         headers={"Accept-Encoding": "identity", "User-Agent": "qlop"},

@@ -134,6 +134,7 @@ async def listening(place: Place, application: web.Application) -> AsyncIterator
     server = runner.server
     assert server is not None, "setup creates it"
     connections = Connections(server, loop.time)
+    # This is no middleware, because aiohttp freezes those before the server exists.
     server.request_handler = partial(connections.answered, answer=server.request_handler)
     listener = Listener(name=place.name)
     keeping = loop.create_task(_keep(place, connections, listener), name=place.name)

@@ -70,6 +70,7 @@ def described(name: str, found: Any) -> Command:
 
 
 def _parameter(found: Any) -> Parameter:
+    """Return a parameter from typer's own object, so that help and parser always agree."""
     text = " ".join((found.help or "").split())
     if found.param_type_name == "argument":
         usage = (found.metavar or found.name.upper()) + ("..." if found.nargs < 0 else "")

@@ -85,7 +85,7 @@ class TrustingAdapter(HTTPAdapter):
         cert: object = None,
     ) -> Any:
         pool: Any = super().get_connection_with_tls_context(request, True)
-        pool.ConnectionCls = self._connection_class
+        pool.ConnectionCls = self._connection_class  # urllib3 has no parameter for it.
         return pool
 
 
@@ -96,7 +96,7 @@ class _FinalResponse(HTTPResponse):
     def begin(self) -> None:
         super().begin()
         while self.status < 200:
-            self.headers = None  # type: ignore[assignment] # as before the first answer
+            self.headers = None  # type: ignore[assignment] # or begin() reads nothing
             super().begin()
 
 

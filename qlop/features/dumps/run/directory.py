@@ -116,11 +116,11 @@ class _File(FileReader, FileWriter):
 
     @override
     async def read(self) -> bytes:
-        return await self._directory._call(self._file.read, PART_BYTES)  # noqa: SLF001
+        return await self._directory._call(self._file.read, PART_BYTES)  # noqa: SLF001 - ours
 
     @override
     async def write(self, data: bytes) -> None:
-        await self._directory._call(_write, self._file, data)  # noqa: SLF001
+        await self._directory._call(_write, self._file, data)  # noqa: SLF001 - ours
 
 
 def _write(file: BinaryIO, data: bytes) -> None:
