@@ -1,0 +1,158 @@
+"""Each question of the planner changes what the observer reads, and each answer is observed."""
+
+import asyncio
+from collections import Counter
+from dataclasses import MISSING, fields, replace
+
+import pytest
+
+from pvesim import cluster_spec
+from pvesim.cluster import Cluster
+from qlop.controller.prediction.preview import UnreadError, check_read
+from qlop.model.archives import PruneRequest
+from qlop.model.features.balancer import BalancerQuestion
+from qlop.model.features.firewall import FirewallQuestion
+from qlop.model.guest.guest import FileLocation, GuestKind, Power
+from qlop.model.guest.guest_run import RunPlace
+from qlop.model.observed.migration import MigrationQuestion
+from qlop.model.observed.state import Observed
+from qlop.model.plan.questions import NONE, Questions
+from qlop.model.reading import Known
+from qlop.model.subject import OBJECT_KINDS
+from qlop.observer.observer import Observer
+from qlop.ports import ErrorKind, PortError
+from tests.architecture.forgotten import assert_only
+from tests.observer.fake_cluster import EPOCH, NO_EXTRAS, VirtualClock
+from tests.simulated.api import InProcessApi
+
+VMID, VM = 9000, GuestKind.VM
+RUNNING = range(10000, 10003)
+PLACE = {"vmid": VMID, "node": "pve1"}
+RUN = RunPlace(name="web", kind=VM, **PLACE)
+MEMBERS = {
+    "missing": VMID,
+    "deleted": VMID,
+    "vmids": 20000,
+    "files": "local:iso/debian.iso",
+    "backup_contents": "nas:backup/vzdump-qemu-9000-2026_11_23-01_00_00.vma.zst",
+    "configurations": VMID,
+    "firewalls": FirewallQuestion(service="web"),
+    "boots": RUN,
+    "guest_files": FileLocation(path="/etc/motd", **PLACE),
+    "guest_runs": RUN,
+    "migrations": MigrationQuestion(kind=VM, power=Power.STOPPED, digest="", is_ha=False, **PLACE),
+    "load_balancers": BalancerQuestion(**PLACE),
+    "previews": PruneRequest(storage="nas", vmid=VMID, kind=VM, keep="keep-last=1"),
+    "mappings": "pci",
+}
+EXAMPLES = {
+    **{one.name: True for one in fields(Questions) if one.default is False},
+    **{name: frozenset({member}) for name, member in MEMBERS.items()},
+    "past_of": "qlop@pve",
+    "objects": OBJECT_KINDS,
+    "images": "local",
+}
+ONLY_WITH = {
+    "vmids": "vmid_uses",
+    "archived": "vmid_uses",
+    "awaits_images": "images",
+    "previews": "archives",
+    "fresh_offers": "node_limits",
+    "cpus": "site",
+}
+"""Questions that only change how another question is answered."""
+
+
+def asking(*names):
+    return Questions(**{name: EXAMPLES[name] for name in names})
+
+
+class Api:
+    """A simulated cluster that counts its calls. Routes that end with ``broken`` fail."""
+
+    def __init__(self, broken=()):
+        cluster = Cluster(cluster_spec.fleet(nodes=3, guests=len(RUNNING)), now=EPOCH.timestamp())
+        self._api, self._broken = InProcessApi(cluster, VirtualClock()), broken
+        self.calls = Counter()
+
+    async def call(self, call):
+        self.calls[repr(call)] += 1
+        if call.route.endswith(self._broken):
+            raise PortError(ErrorKind.TRANSIENT, "no answer")
+        return await self._api.call(call)
+
+
+async def observe(api, questions):
+    """Return the second of two observations, a minute apart."""
+    observer = Observer(api, VirtualClock())
+    wanted = replace(NO_EXTRAS, questions=questions, silence_of=frozenset(RUNNING))
+    await observer.observe(wanted)
+    await asyncio.sleep(61)
+    found = await observer.observe(wanted)
+    await observer.close()
+    return found
+
+
+def test_every_question_has_an_example():
+    assert_only([one.name for one in fields(Questions)], EXAMPLES, "add it to EXAMPLES")
+
+
+@pytest.mark.parametrize("name", EXAMPLES)
+async def test_every_question_causes_a_call(name):
+    others = ONLY_WITH.get(name, "").split()
+    unasked, asked = Api(), Api()
+
+    await asyncio.gather(observe(unasked, asking(*others)), observe(asked, asking(name, *others)))
+
+    assert asked.calls - unasked.calls, (
+        f"{name}: read its answer in observer/plan_questions/answer.py"
+    )
+
+
+FILLED_IN_OTHER_TESTS = {
+    "health": "the cycle adds it",
+    "tasks": "it needs a task",
+    "skipped": "it needs an invalid answer",
+    "ceph": "it needs a guest of PVE HA on Ceph",
+}
+
+
+async def test_every_field_of_an_observation_is_filled():
+    apis = Api(), Api(broken=("/tasks", "/content"))
+    seen = [await observe(api, asking(*EXAMPLES)) for api in apis]
+    defaults = {
+        one.name: one.default if one.default_factory is MISSING else one.default_factory()
+        for one in fields(Observed)
+    }
+
+    assert_only(
+        {name for name in defaults if all(getattr(one, name) == defaults[name] for one in seen)},
+        FILLED_IN_OTHER_TESTS,
+        "fill it in `added_to` of observer/plan_questions/answer.py",
+    )
+
+
+NOT_AWAITED_BY_PREVIEWS = """
+    missing deleted vmid_uses vmids past_of archived site files backup_contents configurations
+    migrations node_limits ha_rules balancer replication token_rights mappings awaits_images
+    fresh_offers cpus
+"""
+
+
+def is_awaited(name):
+    unread = Observed(
+        taken_at=EPOCH, quorate=Known(True), complete=True, nodes={}, guests={}, storages={}
+    )
+    try:
+        check_read(asking(name), NONE, unread)
+    except UnreadError as error:
+        return asking(name).is_answered_by(error.questions)
+    return False
+
+
+def test_every_question_says_whether_the_plan_of_a_pull_request_waits_for_it():
+    assert_only(
+        {name for name in EXAMPLES if not is_awaited(name)},
+        NOT_AWAITED_BY_PREVIEWS.split(),
+        "add it to controller/prediction/preview.py, or to NOT_AWAITED_BY_PREVIEWS in this test",
+    )
