@@ -47,19 +47,6 @@ def test_every_hold_has_an_end_and_a_remedy() -> None:
         assert row[4].endswith("."), row[1]
 
 
-@pytest.fixture(scope="module")
-def sources() -> list[str]:
-    folders = [
-        ROOT / "qlop" / one for one in ("guests", "features", "planner", "safety", "controller")
-    ]
-    return [path.read_text() for folder in folders for path in folder.rglob("*.py")]
-
-
-@pytest.mark.parametrize("hold", Hold)
-def test_every_hold_is_used_in_the_code(hold: Hold, sources: list[str]) -> None:
-    assert any(f"Hold.{hold.name}" in text for text in sources)
-
-
 def test_tests_of_laws_exist() -> None:
     named = set(re.findall(r"`(test_[a-z_]+)`", LAWS))
 

@@ -13,7 +13,8 @@ import pytest
 from qlop.model.action.action import Action
 from qlop.model.history.records import JournalRecord
 from qlop.model.orders import Order
-from tests.architecture.source_text import assert_only, files
+from tests.architecture.forgotten import assert_only
+from tests.architecture.syntax import paths, source_of
 
 KINDS = "|".join(one.__name__ for kind in (Action, Order, JournalRecord) for one in get_args(kind))
 PATTERN = re.compile(rf"\b({KINDS})\(|\bVerb\.")
@@ -21,7 +22,7 @@ LAST_CASE = re.compile(r"assert_never\(|traits_of\(|TRAITS\[")
 
 FITS_EVERY_NEW_ONE = {
     "predicted_effect._after": "it calls `_changed`, which has a case for each action",
-    "guest_running_qlop._held": "a general remedy",
+    "guest_running_qlop._left_to_a_person": "a general remedy",
     "orders._mode": "the change policy applies to the changes of any action",
     "history.entries": "it shows the record, and mypy asks for its text",
     "renames._renamed": "tests/model/test_renames.py finds each name",
@@ -62,8 +63,8 @@ def test_wildcard_is_recognised(cases, found):
 def test_no_wildcard_hides_a_new_action_order_or_record():
     found = {
         f"{path.rpartition('/')[2].removesuffix('.py')}.{name}"
-        for path, source in files("**/*.py").items()
-        if " case " in source and PATTERN.search(source)
+        for path in paths()
+        if " case " in (source := source_of(path)) and PATTERN.search(source)
         for name in silent_wildcards(source)
     }
 

@@ -1,5 +1,6 @@
 """The texts of the page exist in Indonesian, and have the times of the site."""
 
+import ast
 import inspect
 import re
 from dataclasses import replace
@@ -20,10 +21,18 @@ SCRIPTS = {path.name: path.read_text(encoding="utf-8") for path in STATIC.glob("
 INDONESIAN = dict(re.findall(r'"(.+)": "(.+)",', SCRIPTS["indonesian.js"]))
 
 
+def fixed_remedies():
+    """Yield the remedies of outages that contain no value. Only the syntax tree has all of them."""
+    for node in ast.walk(ast.parse(inspect.getsource(outage))):
+        match node:
+            case ast.keyword("remedy", ast.Constant(text)):
+                yield text
+
+
 def test_each_text_is_in_indonesian_js() -> None:
     english = {
         *re.findall(r'\bt\("([^"]+)"', "".join(SCRIPTS.values())),
-        *re.findall(r'remedy="(.+)"', inspect.getsource(outage)),
+        *fixed_remedies(),
         *(hold.value for hold in Hold),
         *IMPACT_WORDS.values(),
         *(event_document(replace(worlds.EVENTS[0], kind=kind))["title"] for kind in EventKind),

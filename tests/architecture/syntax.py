@@ -1,0 +1,79 @@
+"""Parse qlop for lints. Comments, docstrings and imports do not count as uses of a name."""
+
+import ast
+import functools
+from dataclasses import dataclass, field
+from pathlib import Path
+
+QLOP = Path(__file__).parents[2] / "qlop"
+
+
+@dataclass
+class Module:
+    """What the lints need of a file. The whole trees would take too much memory."""
+
+    functions: list[str]
+    names: set[str] = field(default_factory=set)
+    """The names that it uses. ``a.b`` counts as ``a``, ``b`` and ``a.b``."""
+    idioms: set[str] = field(default_factory=set)
+
+
+def paths():
+    """Return the paths of all modules, below ``qlop/``."""
+    return sorted(path.relative_to(QLOP).as_posix() for path in QLOP.rglob("*.py"))
+
+
+def source_of(path):
+    return (QLOP / path).read_text(encoding="utf-8")
+
+
+@functools.cache
+def modules():
+    """Return all modules by their paths."""
+    return {path: parsed(source_of(path)) for path in paths()}
+
+
+def parsed(source):
+    due = ast.parse(source).body
+    found = Module([one.name for one in due if isinstance(one, ast.FunctionDef)])
+    while due:
+        match node := due.pop():
+            case ast.Name(name):
+                found.names.add(name)
+                continue
+            case ast.Constant() | ast.match_case(body=[ast.Pass()]):  # This case does nothing.
+                continue
+            case ast.Attribute(owner, name):
+                found.names |= {name, f"{_name_of(owner)}.{name}"}
+            case ast.alias(name, str()):  # It is used by its other name.
+                found.names.add(name)
+            case ast.Call() | ast.FormattedValue() if idiom := _time_idiom(node):
+                found.idioms.add(idiom)
+            case ast.BinOp(a, ast.Mult(), b) | ast.AugAssign(a, ast.Mult(), b):
+                if {_name_of(one).lstrip("_") for one in (a, b)} & {"pause", "pause_s"}:
+                    found.idioms.add("growing pause")
+        due += ast.iter_child_nodes(node)
+    return found
+
+
+def _name_of(node):
+    return getattr(node, "id", "") or getattr(node, "attr", "")
+
+
+def _time_idiom(node):
+    if isinstance(node, ast.FormattedValue):
+        spec = ast.unparse(node.format_spec)[:-1] if node.format_spec else ""
+        has_zone = spec.endswith("Z")  # ISO 8601 for programs, or %Z.
+        return "time format" if ("%d" in spec or "%H" in spec) and not has_zone else None
+    match _name_of(node.func), getattr(node.func, "value", None), node.args + node.keywords:
+        case "strftime", _, _:
+            return "time format"
+        case "strptime", _, _:
+            return "time parser"
+        case "astimezone", ast.Call(ast.Attribute(attr="fromisoformat")), [_]:
+            return "time parser"
+        case ("astimezone" | "today", _, []) | ("localtime", _, _):
+            return "machine zone"
+        case "now", owner, [] if _name_of(owner) == "datetime":
+            return "machine zone"
+    return None

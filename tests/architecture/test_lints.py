@@ -1,0 +1,149 @@
+"""Lints of the import graph and the syntax tree: no unused rule, and no second copy of a job.
+
+No run can show that code is unused or exists twice, and ruff and mypy have no rules for these.
+"""
+
+from typing import get_args
+
+import grimp
+import pytest
+
+from qlop.model.action.action import Action
+from qlop.model.verdict import Hold
+from tests.architecture.forgotten import assert_only
+from tests.architecture.syntax import modules, parsed
+
+CALL_IT = "call it in planner/existing_guest.py, planner/planner.py or safety/audit.py"
+
+
+def names_in(*folders):
+    return {
+        name for path, one in modules().items() if path.startswith(folders) for name in one.names
+    }
+
+
+def files_with(idiom):
+    return {path for path, module in modules().items() if idiom in module.idioms}
+
+
+def rules():
+    return {
+        path: module
+        for path, module in modules().items()
+        if (
+            path.startswith(("guests/", "safety/"))
+            or path.split("/")[:3:2] == ["features", "plan"]
+        )
+        and not path.endswith("__init__.py")
+    }
+
+
+def test_name_that_is_only_mentioned_is_not_used():
+    source = 'from a import B\n"B"  # B\nmatch x:\n case B(): pass\n case C(): y.z'
+
+    assert parsed(source).names == {"x", "C", "y", "z", "y.z"}
+
+
+@pytest.mark.parametrize(
+    ("source", "idioms"),
+    [
+        ("at.strftime(x)", {"time format"}),
+        ("f'{at:%H:%M}'", {"time format"}),
+        ("f'{at:%H:%M %Z}'", set()),
+        ("datetime.strptime(x, y)", {"time parser"}),
+        ("datetime.fromisoformat(x).astimezone(UTC)", {"time parser"}),
+        ("datetime.now()", {"machine zone"}),
+        ("at.astimezone()", {"machine zone"}),
+        ("datetime.now(tz=UTC), clock.now()", set()),
+        ("min(2 * pause, 9)", {"growing pause"}),
+        ("self._pause_s *= 2", {"growing pause"}),
+    ],
+)
+def test_idiom_is_recognised(source, idioms):
+    assert parsed(source).idioms == idioms
+
+
+def test_every_module_with_rules_is_reached_from_a_command():
+    graph = grimp.build_graph("qlop", cache_dir=None)
+    reached = graph.find_upstream_modules("qlop.cli", as_package=True)
+    names = {f"qlop.{path.removesuffix('.py').replace('/', '.')}" for path in rules()}
+
+    assert_only(names - reached, (), CALL_IT)
+
+
+def test_every_rule_is_called():
+    used = names_in("")
+    found = {
+        f"{name} in {path}" for path, one in rules().items() for name in {*one.functions} - used
+    }
+
+    assert_only(found, (), CALL_IT)
+
+
+def test_every_hold_is_used():
+    used = names_in("guests/", "features/", "planner/", "safety/", "controller/")
+
+    assert_only({f"Hold.{one.name}" for one in Hold} - used, (), "use it in a rule, or remove it")
+
+
+ONLY_GENERAL_RULES = {
+    "RegenerateCloudInit": "it only applies options that were checked before",
+    "CreateSnapshot": "it loses nothing",
+    "ProtectBackup": "the deletion of a backup has its own rule",
+}
+
+
+def test_every_action_has_a_safety_rule_or_needs_none():
+    assert_only(
+        {kind.__name__ for kind in get_args(Action)} - names_in("safety/"),
+        ONLY_GENERAL_RULES,
+        "add a rule to safety/, or add it to ONLY_GENERAL_RULES in this test",
+    )
+
+
+@pytest.mark.parametrize(
+    ("name", "file"),
+    [
+        ("action_calls.agent_exec", "pve/reads/guest_agent.py"),
+        ("agent_exec_status", "pve/reads/guest_agent.py"),
+        ("ClientSession", "system/http_client.py"),
+    ],
+)
+def test_low_level_call_has_one_user(name, file):
+    users = {path for path, module in modules().items() if name in module.names}
+
+    assert_only(users, {file}, f"use {file} instead of {name}")
+
+
+def test_pauses_grow_in_one_place():
+    assert_only(files_with("growing pause"), {"model/pauses.py"}, "use model/pauses.py")
+
+
+FOR_PROGRAMS = {
+    "model/local_time.py",
+    "model/retention.py",
+    "journal/run_output.py",
+    "features/load_tests/run/k6_script.py",
+    "cli/setup/files.py",
+    "features/dumps/run/swap.py",
+    "render/change_policy.py",
+}
+"""Files with a format of their own: for names of files, databases and snapshots, marks, and windows."""
+
+
+def test_messages_have_no_time_format_of_their_own():
+    assert_only(files_with("time format"), FOR_PROGRAMS, "use utc_text of model/local_time.py")
+
+
+def test_zone_of_the_machine_is_used_only_where_the_site_is_unknown():
+    assert_only(
+        files_with("machine zone"),
+        {"cli/arguments.py", "cli/commands/installation/setup.py"},
+        "use the zone of the site",
+    )
+
+
+def test_commands_have_no_parser_for_times_of_their_own():
+    found = {path for path in files_with("time parser") if path.startswith("cli/")}
+
+    assert_only(found, (), "use cli/arguments.py")
