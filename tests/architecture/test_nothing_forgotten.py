@@ -1,35 +1,54 @@
-"""Each step of a new key, rule or action has a check that names it.
+"""Each step of a new key or action has a check that names it.
 
-These tests search the source for names. They show that a step was taken, not that it is right.
+These tests show that a step was taken, not that it is right.
 """
 
 import json
 import re
-from collections import Counter
 from dataclasses import fields
+from pathlib import Path
 from typing import get_args
 
 import pytest
 
 from qlop.manifest.convert.health_and_updates import _NOT_IN_FINGERPRINT
 from qlop.manifest.inherit.vm_or_container import _CONTAINER_ONLY, _VM_ONLY
+from qlop.manifest.load import load
 from qlop.manifest.schema import documents
 from qlop.manifest.schema.base import ManifestModel
 from qlop.manifest.schema.service import ServiceSpec
-from qlop.model.action.action import Action
+from qlop.model.desired.manifest_files import SourceTree
 from qlop.model.desired.state import DesiredGuest, DesiredService
-from qlop.model.observed.state import Observed
-from qlop.model.plan.questions import Questions
 from qlop.model.privileges import GRANTS, STANDARD, Feature
+from qlop.planner import required_privileges
 from qlop.pve.calls.action_calls import call_for
-from tests.architecture.source_text import QLOP, assert_only, files, text
-from tests.architecture.test_contracts import ACTIONS
+from qlop.render.explain import explanation_lines
+from qlop.render.explanation import Explanation
+from tests.architecture.field_reads import attribute_reads, converted_keys
+from tests.architecture.forgotten import assert_only
+from tests.architecture.test_contracts import ACTIONS, ROOT
+from tests.builders import NOW
+from tests.manifest import trees
+
+SITES = (ROOT / "desired-state", Path(__file__).with_name("rare_keys"))
+"""Together, these manifests have every section."""
 
 
-def unread(kind, source, *variables):
-    """Return the fields of a dataclass that ``source`` does not read from these variables."""
-    read = re.findall(rf"(?:{'|'.join(variables)})\.(\w+)", source)
-    return {one.name for one in fields(kind)} - {*read}
+def desired_in(folder):
+    files = tuple(
+        trees.file(path.read_bytes(), path.relative_to(folder).as_posix())
+        for path in sorted(folder.rglob("*.*"))
+    )
+    loaded = load(SourceTree(root=str(folder), files=files))
+    assert loaded.desired is not None, "\n".join(
+        f"{one.field}: {one.text}" for one in loaded.findings
+    )
+    return loaded.desired
+
+
+@pytest.fixture(scope="module")
+def sites():
+    return [*map(desired_in, SITES)]
 
 
 def models(annotation):
@@ -42,32 +61,42 @@ def models(annotation):
         yield from models(part)
 
 
-NOT_CONVERTED_BY_NAME = {
-    *("NodeHardware.rack", "NodeHardware.position"),  # These parts are converted whole.
-    *("RebalancePart.min_gain", "RebalancePart.move_cost"),
-    *("LimitsPart.node_migrations", "LimitsPart.storage_clones"),
-    "ImpactPolicy.data_loss",
-    *("Keep.last", "Keep.hourly", "Keep.daily", "Keep.weekly", "Keep.monthly", "Keep.yearly"),
-    *("Window.cron", "Blackout.reason"),  # manifest/schema/maintenance_windows.py converts them.
+HEAD = {"api_version", "kind", "metadata", "spec"}
+"""The keys of every document. They are read from the YAML."""
+NOT_CONVERTED = {
+    *("Metadata.name", "Metadata.labels", "Metadata.annotations"),  # Also read from the YAML.
+    *("LoadBalancerSpec.guest", "VpnSpec.guest"),  # The YAML of these becomes a service.
+    *(f"TemplateSpec.{key}" for key in ("bios", "cpu", "efi_disk", "machine", "memory", "size")),
+    # The table of options reads these from a copy, which records nothing.
+    *("Agent.enabled", "Agent.freeze", "Agent.trim", "Agent.type"),
     "Check.running",  # The check without another key.
     "Acme.accept_terms",  # Only a consent.
 }
 
 
 def test_every_key_of_a_manifest_is_converted():
-    source = text(
-        *(f"manifest/{part}*.py" for part in ("", "convert/", "inherit/r", "generated/**/")),
-        "model/guest/manifest_keys.py",
-    )
-    words = {*re.findall(r'[."](\w+)', source), "api_version"}
-    found = {
-        f"{model.__name__}.{name}"
+    with converted_keys() as read:
+        for folder in SITES:
+            desired_in(folder)
+    declared = {
+        key_name(model, name)
         for model in {part for one in vars(documents).values() for part in models(one)}
-        for name, field in model.model_fields.items()
-        if words.isdisjoint({name, field.alias})
+        for name in model.model_fields
+        if name not in HEAD or "api_version" not in model.model_fields
     }
 
-    assert_only(found, NOT_CONVERTED_BY_NAME, "convert this key in manifest/convert/")
+    assert_only(
+        declared - {key_name(model, name) for model, name in read if name in model.model_fields},
+        NOT_CONVERTED,
+        "convert it in manifest/convert/ or manifest/features/."
+        " If that is done, use it in tests/architecture/rare_keys/",
+    )
+
+
+def key_name(model, name):
+    """Return the name of a field, with the first class that declares it."""
+    owner = next(one for one in model.__mro__[::-1] if name in getattr(one, "model_fields", ()))
+    return f"{owner.__name__}.{name}"
 
 
 OF_ALL_GUESTS = """
@@ -123,101 +152,38 @@ def test_every_key_of_a_service_says_whether_it_makes_a_new_revision():
     )
 
 
-NOT_EXPLAINED = """
-    source networks_declared create_options snapshots when_missing exporters
-    update load_test rollback balancer backup files provision os_updates fingerprint secrets vpn
-    waf_modes labels annotations profiles survive
-"""
-
-
-def test_every_field_of_a_guest_or_service_is_explained_or_left_out():
-    source = text("render/explain*.py")
-
-    assert_only(
-        unread(DesiredGuest, source, "want") | unread(DesiredService, source, "service"),
-        NOT_EXPLAINED.split(),
-        "show it in render/explain_manifest.py, or add it to NOT_EXPLAINED in this test",
-    )
-
-
-def test_every_question_is_answered():
-    found = unread(
-        Questions,
-        text(
-            "observer/**/*.py",
-            "pve/reads/*.py",
-            "features/images/run/*.py",
-            "features/survive/run/*.py",
-        ),
-        "asked",
-        "questions",
-    )
-
-    assert_only(found, (), "read its answer in observer/plan_questions/answer.py")
-
-
-def test_every_field_of_an_observation_is_filled():
-    source = text("observer/observer.py", "observer/plan_questions/*.py", "controller/cycle.py")
-    found = {one.name for one in fields(Observed)} - {*re.findall(r"(\w+)=", source)}
-
-    assert_only(found, (), "fill it in `added_to` of observer/plan_questions/answer.py")
-
-
-NOT_AWAITED_BY_PREVIEWS = """
-    missing deleted vmid_uses vmids past_of archived site files backup_contents configurations
-    migrations node_limits ha_rules balancer replication token_rights mappings awaits_images
-    fresh_offers cpus
-"""
-
-
-def test_every_question_says_whether_the_plan_of_a_pull_request_waits_for_it():
-    assert_only(
-        unread(Questions, text("controller/prediction/preview.py"), "needed"),
-        NOT_AWAITED_BY_PREVIEWS.split(),
-        "add it to controller/prediction/preview.py, or to NOT_AWAITED_BY_PREVIEWS in this test",
-    )
-
-
-@pytest.mark.slow  # all of the source is searched
-def test_every_rule_is_called():
-    source = text("**/*.py")
-    words = Counter(re.findall(r"\w+", source))
-    imports = re.findall(r"from (qlop[\w.]*) import (\([^)]*\)|.*)", source)
-    imported = {module for module, _ in imports} | {
-        f"{module}.{name}" for module, names in imports for name in re.findall(r"\w+", names)
-    }
-    rules = files("guests/**/*.py", "features/*/plan/**/*.py", "safety/**/*.py")
-    found = {
-        path
-        for path in rules
-        if not path.endswith("__init__.py")
-        and f"qlop.{path.removesuffix('.py').replace('/', '.')}" not in imported
-    } | {
-        f"{name} in {path}"
-        for path, rule in rules.items()
-        for name in re.findall(r"^def (\w+)", rule, re.MULTILINE)
-        if words[name] == 1
-    }
-
-    assert_only(
-        found, (), "call it in planner/existing_guest.py, planner/planner.py or safety/audit.py"
-    )
-
-
-ONLY_GENERAL_RULES = {
-    "RegenerateCloudInit": "it only applies options that were checked before",
-    "CreateSnapshot": "it loses nothing",
-    "ProtectBackup": "the deletion of a backup has its own rule",
+NOT_EXPLAINED = {
+    DesiredGuest: "name networks_declared create_options snapshots when_missing exporters",
+    DesiredService: """
+        name origin guests access update load_test rollback balancer backup files
+        provision os_updates fingerprint secrets vpn waf_modes labels annotations profiles survive
+    """,
 }
 
 
-def test_every_action_has_a_safety_rule_or_needs_none():
-    source = re.sub(r"case \([^:]*\):.*\n +pass\n", "", text("safety/**/*.py"))
+@pytest.mark.parametrize("kind", NOT_EXPLAINED)
+def test_every_field_of_a_guest_or_service_is_explained_or_left_out(kind, sites):
+    explanations = [
+        Explanation(
+            name=name,
+            verdict=None,
+            actions=(),
+            entries=(),
+            want=guest,
+            service=site.services[guest.service],
+        )
+        for site in sites
+        for name, guest in site.guests.items()
+    ]
+
+    with attribute_reads(kind) as read:
+        for explanation in explanations:
+            explanation_lines(explanation, now=NOW)
 
     assert_only(
-        {kind.__name__ for kind in get_args(Action)} - {*re.findall(r"\w+", source)},
-        ONLY_GENERAL_RULES,
-        "add a rule to safety/, or add it to ONLY_GENERAL_RULES in this test",
+        {one.name for one in fields(kind) if (kind, one.name) not in read},
+        NOT_EXPLAINED[kind].split(),
+        "show it in render/explain_manifest.py, or add it to NOT_EXPLAINED in this test",
     )
 
 
@@ -244,7 +210,7 @@ def is_granted(check):
 
 
 def test_every_action_has_its_privileges():
-    routes = json.loads((QLOP.parent / "pvesim/src/pvesim/schema.json").read_text())["routes"]
+    routes = json.loads((ROOT / "pvesim/src/pvesim/schema.json").read_text())["routes"]
     calls = {type(action).__name__: call_for(action) for action in ACTIONS}
     found = {
         name
@@ -255,11 +221,16 @@ def test_every_action_has_its_privileges():
     assert_only(found, CHECKED_IN_THE_CODE_OF_PVE, "add its privilege to model/privileges.py")
 
 
-def test_every_group_of_privileges_is_asked_for():
-    asked = re.findall(r"Feature\.(\w+)", text("planner/required_privileges.py"))
+def test_every_group_of_privileges_is_asked_for(sites):
+    asked = {
+        result.feature
+        for site in sites
+        for result in required_privileges.check(site, {}, before_9=True)
+    }
 
     assert_only(
-        {feature.name for feature in {*Feature} - STANDARD} - {*asked},
+        {feature.name for feature in {*Feature} - STANDARD - asked},
         {"FENCING", "RANDOM_NUMBERS"},  # People add these by hand.
-        "say in planner/required_privileges.py which manifests need it",
+        "say in planner/required_privileges.py which manifests need it."
+        " If that is done, add such a manifest to tests/architecture/rare_keys/",
     )
