@@ -2,10 +2,12 @@
 
 import inspect
 from contextlib import contextmanager
+from typing import get_args
 
 import pytest
 
 from qlop.manifest.schema.base import ManifestModel
+from qlop.model.finding import Finding
 
 
 @contextmanager
@@ -64,11 +66,16 @@ class _Values(dict):
 
 
 def _is_converting():
-    """Return whether no caller is pydantic, or a function whose name begins with ``check``."""
+    """Return whether no caller is pydantic, or a function that returns findings."""
     frame = inspect.currentframe()
     while frame is not None and frame.f_globals.get("__name__") != "qlop.manifest.load":
         module, function = frame.f_globals.get("__name__", ""), frame.f_code.co_name
-        if module.startswith("pydantic") or function.lstrip("_").startswith("check_"):
+        if module.startswith("pydantic") or _returns_findings(frame.f_globals.get(function)):
             return False
         frame = frame.f_back
     return True
+
+
+def _returns_findings(function):
+    result = getattr(function, "__annotations__", {}).get("return")
+    return Finding in (result, *get_args(result))

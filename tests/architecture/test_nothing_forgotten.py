@@ -67,6 +67,7 @@ NOT_CONVERTED = {
     *("Metadata.name", "Metadata.labels", "Metadata.annotations"),  # Also read from the YAML.
     *("LoadBalancerSpec.guest", "VpnSpec.guest"),  # The YAML of these becomes a service.
     *(f"TemplateSpec.{key}" for key in ("bios", "cpu", "efi_disk", "machine", "memory", "size")),
+    *("TemplateSpec.health", "TemplateSpec.provision"),
     # The table of options reads these from a copy, which records nothing.
     *("Agent.enabled", "Agent.freeze", "Agent.trim", "Agent.type"),
     "Check.running",  # The check without another key.
