@@ -1,6 +1,6 @@
 """Remember the time zone of the site while a command runs.
 
-The terminal shows all times in this zone, and ``typed_time`` reads them in it. The zone is looked
+The terminal shows all times in this zone, and ``arguments`` reads them in it. The zone is looked
 up only if a command has a time, because this may need the manifests.
 """
 

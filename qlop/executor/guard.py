@@ -1,4 +1,4 @@
-"""Check right before a change that the guest is still as planned.
+"""Check right before a change that the guest is as planned, and that its node has a quorum.
 
 A plan is some seconds old when an action is sent. In this time a person may have locked,
 stopped, migrated or replaced the guest. PVE's ``digest`` protects configuration writes; this

@@ -9,7 +9,7 @@ from zoneinfo import ZoneInfo
 
 # Describe maintenance windows and black-out dates.
 #
-# All times are local times of a time zone. ``model.desired.maintenance_times`` converts them.
+# All times are local times of a time zone.
 
 WEEKDAYS = ("mon", "tue", "wed", "thu", "fri", "sat", "sun")
 MONTHS = ("jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec")

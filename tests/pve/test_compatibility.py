@@ -1,5 +1,6 @@
 """Each call is valid in PVE 8.2 and later. For other versions, qlop shows a warning."""
 
+import cProfile
 import inspect
 from pathlib import Path
 
@@ -84,18 +85,19 @@ def test_invalid_parameters_of_a_call_are_found() -> None:
 
 
 def test_every_call_is_checked() -> None:
-    routes = {call.route for call in compatibility.every_call()}
+    with cProfile.Profile() as profile:
+        routes = {call.route for call in compatibility.every_call()}
+        routes |= {call.route for call in compatibility.optional_calls()}
     reads = {
-        name
+        function.__code__
         for module in (action_calls, read_calls)
         for name, function in inspect.getmembers(module, inspect.isfunction)
         if not name.startswith("_")
         and function.__module__ == module.__name__
         and name != action_calls.call_for.__name__
     }
-    source = inspect.getsource(compatibility)
 
-    assert {name for name in reads if f"calls.{name}(" not in source} == set()
+    assert reads - {entry.code for entry in profile.getstats()} == set()
     assert len(routes) > 30
 
 

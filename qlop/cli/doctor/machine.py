@@ -1,4 +1,4 @@
-"""Check this machine: the service, disk space, SSH keys, and the git repository of the manifests."""
+"""Check this machine: the service, disk space, SSH keys, secrets and the git repository."""
 
 import asyncio
 import os

@@ -1,4 +1,4 @@
-"""Update the owner marks of guests whose service or cluster was renamed.
+"""Hold the guests of a renamed cluster, and update owner marks after each confirmed rename.
 
 A guest is not changed otherwise until its mark has the new name.
 """

@@ -26,7 +26,7 @@ def hold_reboots(builder: PlanBuilder) -> None:
     """Hold the reboots, restarts, replacements and moves with a restart that have an obstacle."""
     for subject, chain in [*builder.actions.items()]:
         for position, planned in enumerate(chain):
-            if held := _hold(builder, subject, planned, chain[position:]):
+            if held := _why_start_fails(builder, subject, planned, chain[position:]):
                 builder.hold_from(subject, planned.id, held)
                 break
 
@@ -71,7 +71,7 @@ def move_hold(
     return can_start.unless_emergency(builder, name, service, guest, held)
 
 
-def _hold(
+def _why_start_fails(
     builder: PlanBuilder, name: GuestName, planned: PlannedAction, rest: Sequence[PlannedAction]
 ) -> Held | None:
     action, lead = planned.action, "Not rebooted, because the start"

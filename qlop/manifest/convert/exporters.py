@@ -1,4 +1,4 @@
-"""Find the addresses of the exporters in each guest."""
+"""Find and check the addresses of the exporters in each guest."""
 
 from collections.abc import Iterator, Sequence
 from dataclasses import replace

@@ -1,4 +1,4 @@
-"""Find the text of ``cloudInit.userData``."""
+"""Find the text of ``cloudInit.userData``, and its digest."""
 
 import re
 from collections.abc import Mapping

@@ -2,7 +2,7 @@
 
 In YAML 1.1, ``no`` is false, ``010`` is eight and ``12:30:45`` is a number of seconds. In YAML 1.2
 they are not. qlop refuses such numbers, so that a manifest means the same to every tool and person.
-The schema decides what a word like ``no`` means (``schema.spellings``).
+The schema decides what a word like ``no`` means (``schema.validate``).
 """
 
 import re

@@ -1,4 +1,4 @@
-"""Describe which changes of a guest are made at once, and which need a window or an approval."""
+"""Describe when the changes of a guest are made: at once, in a window, after an approval, in turn."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace

@@ -1,4 +1,4 @@
-"""Describe manifest files and their directory."""
+"""Describe manifest files, their digests, and when they were read."""
 
 import codecs
 from collections.abc import Mapping

@@ -172,7 +172,7 @@ class Server:
 # Read from the generated files of a load balancer the settings on which its users depend.
 #
 # The files in the guest are the only record of what is in use. So a lost journal, or a guest from a
-# backup, hides no change. ``balancer_endpoints`` reads where clients connect.
+# backup, hides no change.
 
 
 ON, OFF = "on", "off"

@@ -19,7 +19,7 @@ class Purpose(Enum):
     LOAD_TEST = "load-test"
     """To measure it with k6, or because the measured copy depends on it."""
     TEMPLATE = "template"
-    """A VM of a template that qlop builds (``template_mark``). It is not on the test network."""
+    """A VM of a template that qlop builds (``build_mark``). It is not on the test network."""
 
 
 class Recovery(Enum):

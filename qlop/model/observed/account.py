@@ -1,4 +1,4 @@
-"""Describe a user or an API token of PVE."""
+"""Describe the users and API tokens of PVE, and what the token of qlop may do."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass

@@ -1,4 +1,4 @@
-"""Describe the bridges, files and pools that guests can use on a node."""
+"""Describe the bridges, files, pools and devices that guests can use on a node."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field

@@ -1,4 +1,4 @@
-"""Read the tasks of deleted guests from the task lists of all nodes.
+"""Read the tasks of deleted guests, and of an earlier qlop, from the task lists of all nodes.
 
 The task list of the cluster has only the last 25 tasks of each node.
 """

@@ -1,4 +1,4 @@
-"""Read tasks, log lines, versions, permissions and backups.
+"""Read tasks, log lines, versions, accounts, permissions and backups.
 
 Pure. ``parse_config`` reads the configurations of guests, ``parse_resources`` the lists of the
 cluster.

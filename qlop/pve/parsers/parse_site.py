@@ -1,4 +1,4 @@
-"""Read the bridges of nodes, the volumes on storages, the pools, and the guests of backup jobs."""
+"""Read bridges, volumes, pools, resource mappings, and the guests of backup jobs."""
 
 import re
 from collections import Counter

@@ -1,4 +1,4 @@
-"""Read the output of ``template_scripts.REPORT``."""
+"""Read the output of ``calls.templates.REPORT``."""
 
 import json
 import re

@@ -1,4 +1,4 @@
-"""Describe the changes that wait for approval, with all that a person must know to decide."""
+"""Describe the orders in force, and the changes that wait for an approval."""
 
 import re
 from collections.abc import Iterator, Sequence

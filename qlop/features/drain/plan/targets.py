@@ -67,7 +67,9 @@ def demand_of(builder: PlanBuilder, move: Move, nodes: Iterable[NodeName]) -> De
 def reserve(builder: PlanBuilder, move: Move, node: NodeName) -> None:
     """Reserve the memory and the space of a guest on the node to which it moves."""
     guest, observed = move.guest, builder.source.observed
-    if move.want is None or move.in_flight is None:  # ``in_flight.hold`` has counted the others.
+    if (
+        move.want is None or move.in_flight is None
+    ):  # ``in_flight.hold_if_busy`` has counted the others.
         builder.capacity.add_guest(node, move.replica[0], promised_bytes(guest, move.want))
     if isinstance(guest.config, Known):
         copied = migration.bytes_copied(guest, guest.config.value, observed, node)

@@ -1,4 +1,4 @@
-"""Show the progress of drains, and why guests can't move."""
+"""Show the progress of drains, and which guests can't move or would have no place."""
 
 from collections.abc import Iterable, Iterator, Sequence
 from datetime import timedelta

@@ -1,4 +1,4 @@
-"""Return errors of database programs without data from the database.
+"""Return errors of database programs without data from the database, and limit their output.
 
 These programs print the statement or the row that failed. It can contain data of patients.
 """

@@ -1,4 +1,4 @@
-"""Read the reports of VPN gateways and web application firewalls. Nothing is changed here."""
+"""Read the reports of gateways, and copy their events to the audit trail."""
 
 import asyncio
 import json
