@@ -57,6 +57,8 @@ def main() -> None:
             rows = importlib.import_module(f"bench.{name}").measure(*map(int, sizes))
             Console(width=WIDTH).print(_rows(PARTS[name], rows))
             _print_json(rows)
+        case ["against", checkout]:
+            _print_json(importlib.import_module("bench.against").measure(Path(checkout)))
         case ["idle", guests]:
             _print_json(idle.measure(int(guests)))
         case ["images", mib]:
@@ -66,7 +68,7 @@ def main() -> None:
         case []:
             _all()
         case _:
-            sized = "commands GUESTS ROUNDS | first_cycle GUESTS | peers GUESTS... | idle GUESTS | images MIB"
+            sized = "commands GUESTS ROUNDS | first_cycle GUESTS | peers GUESTS... | idle GUESTS | images MIB | against CHECKOUT"
             raise SystemExit(f"usage: scripts/bench [{' | '.join(PARTS)} | {sized}]")
 
 

@@ -1,0 +1,69 @@
+"""Compare this checkout with another one in one run: everyday commands, and the idle cycle.
+
+Both use the libraries of this checkout. Each has its own cluster and its own daemon.
+"""
+
+import compileall
+import json
+import os
+import subprocess
+import sys
+from contextlib import ExitStack
+from pathlib import Path
+from statistics import median
+from typing import Any
+
+from bench import daemon, serve, turns
+from bench.turns import Job, Programs
+
+GUESTS, ROUNDS, IDLE_ROUNDS = 300, 25, 5
+
+
+def measure(other: Path) -> list[dict[str, Any]]:
+    """Return the seconds of both checkouts, and their ratio."""
+    if not (other / "qlop" / "__init__.py").is_file():
+        raise SystemExit(
+            f"{other} is no checkout of qlop. To make one: git worktree add DIR COMMIT"
+        )
+    compileall.compile_dir(other / "qlop", quiet=1)
+    roots = (turns.ROOT, other.resolve())
+    with ExitStack() as stack:
+        sites = [(Programs(stack.enter_context(serve.vms(GUESTS))), _using(one)) for one in roots]
+        for programs, variables in sites:
+            out = programs.served.directory / "desired-state"
+            programs.qlop("import", "--all", "--out", out, **variables)
+            programs.qlop("adopt", "--all", **variables)
+        rows = [_command(sites, "plan without a daemon", "nothing to do")]
+        for programs, variables in sites:
+            stack.enter_context(daemon.running(programs.served, GUESTS, variables))
+            daemon.await_ready(programs.served, GUESTS)
+        rows.append(_command(sites, "plan beside a daemon", "nothing to do"))
+        rows.append(_command(sites, "status", str(GUESTS)))
+    idle = [[_idle_cpu_s(root) for root in roots] for _ in range(IDLE_ROUNDS)]
+    return [*rows, _row("CPU of an idle cycle", *map(median, zip(*idle, strict=True)))]
+
+
+def _using(root: Path) -> dict[str, str]:
+    return {"PYTHONPATH": str(root), "PYTHONSAFEPATH": "1"}
+
+
+def _command(sites: list[tuple[Programs, dict[str, str]]], name: str, text: str) -> dict[str, Any]:
+    def job(programs: Programs, variables: dict[str, str]) -> Job:
+        return Job(
+            name=name,
+            run=lambda: programs.qlop(name.partition(" ")[0], **variables),
+            is_done=lambda said: text in said,
+        )
+
+    ours, theirs = turns.in_turns(sites[0][0].served, ROUNDS, *(job(*site) for site in sites))
+    return _row(name, ours.seconds, theirs.seconds)
+
+
+def _idle_cpu_s(root: Path) -> float:
+    command, variables = [sys.executable, "-m", "bench", "idle", str(GUESTS)], _using(root)
+    output = subprocess.check_output(command, env=os.environ | variables)  # noqa: S603 - ours
+    return float(json.loads(output.splitlines()[-1])["cycle_cpu_s"])
+
+
+def _row(name: str, ours: float, theirs: float) -> dict[str, Any]:
+    return {"job": name, "seconds": ours, "its_seconds": theirs, "ratio": ours / theirs}
