@@ -10,7 +10,7 @@
    guest: configuration, migration, power, snapshots, and the approvals that its manifest requires.
 5. *Missing guests*: first guests that a person has identified, and guests to adopt. Then new
    guests, the largest first, because small ones fit where large ones do not.
-6. *Removed guests*: they come last, so that nothing is removed before its successor has a node.
+6. *Removed guests*: they come after these, so that nothing is removed before its successor has a node.
    If a guest looks renamed, a person is asked.
 7. *Copies* on the test network: they only use resources that no other guest needs. Then
    *images*: the files that the steps before need.
@@ -18,9 +18,9 @@
    other changes may repair them. Changes that wait for a *load test* do not delay healing.
    *Playbooks* come before files, their checks and *updates of packages* after healing.
 9. *Gates*: suspensions and freezes, then address conflicts, dependencies and the order of
-   rollouts, then budgets. The fuse comes last, because it counts the remaining actions.
+   rollouts, then budgets. The fuse ends them, because it counts the remaining actions.
 10. *Drains* are planned just before the budgets. So a guest whose changes have to wait can still
-    leave its node. *Rebalancing* comes last, and only if nothing else is being changed.
+    leave its node. *Rebalancing* follows the fuse, if nothing else is being changed.
 11. *Load balancers*: a guest leaves its balancer only for a change that has passed all gates.
 12. *Replication and PVE HA* come last, because PVE HA gets a guest only between two changes.
 """

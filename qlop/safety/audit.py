@@ -1,6 +1,6 @@
 """Check a finished plan against the safety rules.
 
-The checks use only the plan and the observation, not the decisions of the planner. If an action
+The checks use only the plan and its input, not the rules of the planner. If an action
 violates a rule, its guest is not changed. If the plan as a whole is unsafe (wrong guests, no
 quorum, too many changes), the whole plan is dropped.
 """

@@ -113,7 +113,7 @@ CASES = {
     "creation/source_images: pvesm set": Case(
         "files-by-url", ((60, "hand", "PUT /storage/local content=iso,backup"), SHORT_NAME)
     ),
-    "builder/image_failures: pveam update": Case(
+    "builder/backoff: pveam update": Case(
         "files-by-url", ((60, "sim", "mirror aplinfo missing"), SHORT_NAME)
     ),
     "firewall/evidence: pvesh set": Case(
@@ -132,11 +132,11 @@ CASES = {
     ),
     "adopt_guest: qlop not-ours": web(*ADOPTS_THE_MISSING),
     "adopt_guest: qlop release": web(FIXED, (80, "order", "adopt portal 1h")),
-    "adoption/cluster_rename: qlop not-ours": Case(
+    "adoption/renaming: qlop not-ours": Case(
         "cluster-renamed", fill={"--cluster clinic": "10000 10001 10002"}
     ),
-    "adoption/cluster_rename: qlop rename-cluster": Case("cluster-renamed"),
-    "adoption_hint: commands": Case("vmid-used-by-an-unmanaged-guest"),
+    "adoption/renaming: qlop rename-cluster": Case("cluster-renamed"),
+    "adopt_guest: commands": Case("vmid-used-by-an-unmanaged-guest"),
     "builder/approvals: qlop approve": Case("drain-vm-cannot-move-live"),
     "builder/approvals: qlop revoke": web(
         (10, "replace", {"web.yaml": ["2GiB", "4GiB"]}),
@@ -182,7 +182,7 @@ CASES = {
     "restore_tests/plan_copies: qlop test-copy": Case(
         "test-copy-for-an-hour", (COPY, (300, "sim", "guest 9900 delete"))
     ),
-    "creation/restored_content: qlop restore": replace(
+    "creation/restored_options: qlop restore": replace(
         web(
             BACKUP,
             (60, *BACKUP[1:]),
@@ -263,7 +263,9 @@ CASES = {
         add("snapshots: {schedule: '1,2 8 * * *', retain: {last: 5}, prune: true}"),
         (300, "replace", {"web.yaml": ["schedule: '1,2 8 * * *', retain: {last: 5}, ", ""]}),
     ),
-    "preconditions/ha_state: ha-manager set": Case("own-ha-power", first=("sim", "faults clear")),
+    "preconditions/availability: ha-manager set": Case(
+        "own-ha-power", first=("sim", "faults clear")
+    ),
     "changes/ha_move: pvesm free": Case(
         "survive-a-dead-node",
         (
@@ -344,16 +346,16 @@ CASES = {
     "removal/rename_check: qlop not-ours": web(RENAMED),
     "removal/waiting_for_deletion: qlop keep": Case("removed-guest-undeleted"),
     "replacement/blockers: ha-manager set": Case("swap-of-a-guest-in-ha"),
-    "replacement/duties: commands": Case("purged-guest-in-ha-restored"),
-    "replacement/duties: ha-manager remove": Case("swap-of-a-guest-in-ha"),
-    "replacement/duties: ha-manager set": Case(
+    "replacement/ha_and_replication: commands": Case("purged-guest-in-ha-restored"),
+    "replacement/ha_and_replication: ha-manager remove": Case("swap-of-a-guest-in-ha"),
+    "replacement/ha_and_replication: ha-manager set": Case(
         "swap-of-a-guest-in-ha",
         first=("sim", "root pve1 ha-manager add vm:10001 --state started"),
         fill={"ha-manager set": "ha-manager set vm:10001 --max_restart 2"},
         last=("sim", "root pve1 ha-manager remove vm:10000"),
     ),
-    "replacement/duties: qlop revoke": Case("purged-guest-in-ha-restored"),
-    "replacement/failed_start: qlop restore": Case("swapped-guest-does-not-start"),
+    "replacement/ha_and_replication: qlop revoke": Case("purged-guest-in-ha-restored"),
+    "restore/undo: qlop restore": Case("swapped-guest-does-not-start"),
     "replacement/predecessor: qlop restore": web(
         add("health: [{http: {port: 80}, interval: 5s, startPeriod: 10s}]", 1),
         BACKUP,
@@ -405,16 +407,17 @@ IN_FAULT_TRIALS = ("placement/find_template: pct unlock",)
 NOT_HOLDS = (
     "changes/power: ha-manager crm-command",  # tests/features/survive/test_ready.py runs it.
     "existence/deleted_guests: qlop rename",
+    "dumps/choose: commands",
     "dumps/ordered_dump: qlop restore-dump",
     "dumps/ordered_dump: qlop revoke",
     "images/plan_images: pvesm free",
-    "restore_tests/restore_warnings: commands",
-    "restore_tests/restore_warnings: qlop restore",
+    "restore_tests/restore_proof: commands",
+    "restore_tests/restore_proof: qlop restore",
     "existing_guest: qm set",
     "backups/scheduled_snapshots: qm delsnapshot",
     "changes/snapshots: qm delsnapshot",
-    "drain/ha_replicas: ha-manager groupadd",
-    "drain/ha_replicas: ha-manager rules",
+    "drain/node_failures: ha-manager groupadd",
+    "drain/node_failures: ha-manager rules",
     "drain/maintenance_step: qlop drain",
     "drain/move: qlop revoke",
     "unmanaged_guests: qlop not-ours",

@@ -1,10 +1,10 @@
 """Find the guests that qlop manages, and guests that only look like them.
 
 A guest is managed if its notes have an owner mark of this cluster, and the VMID and the
-hardware id in the mark are those of the guest. All other guests are unmanaged: a clone has
+hardware id in the mark are those of the guest. Other guests are not changed: a clone has
 another VMID, and a new guest with a reused VMID has another hardware id.
 
-A replica that was replaced has several guests. Its line says which one is in use (``line``).
+A replica that was replaced has several guests. Its lineage says which one is in use.
 """
 
 from collections import defaultdict

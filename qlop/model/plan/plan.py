@@ -286,6 +286,7 @@ class Plan:
     """Guests that wait for a manual change in a shell on their node. PVE's task list does not show
     such changes, so every cycle reads their configurations."""
     questions: Questions = questions.NONE
+    """What the observer must read for this plan, beyond its usual reads."""
     access: tuple[AccessStatus, ...] = ()
     load_tests: LoadTests = field(default_factory=LoadTests)
     drains: tuple[NodeDrain, ...] = ()
