@@ -29,6 +29,10 @@ from qlop.text.json_value import Plain, documents_in
 from qlop.text.line import Line, Span, Tone, line
 from qlop.web import local_socket
 
+Confirm = Annotated[str | None, typer.Option("--confirm", hidden=True)]
+"""The old form of ``--yes``: the text that the command asks for."""
+
+
 NOTICED_WITHIN = timedelta(seconds=30)
 """A status may lack an order that was given so shortly before it."""
 

@@ -1,11 +1,12 @@
 """Write an explanation: the manifest, the present state, and the changes that follow."""
 
-from collections.abc import Mapping
-from datetime import datetime
+from collections.abc import Iterable, Mapping
+from datetime import datetime, timedelta
 from typing import assert_never
 
 from qlop.features.backups.show.backups import backup_row
 from qlop.features.survive.show.outlook import outlook_document, outlook_lines
+from qlop.model.evidence import Evidence
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition, Health
 from qlop.model.observed.state import GuestConfig, ObservedGuest
@@ -15,10 +16,9 @@ from qlop.model.subject import (
     parse_subject,
 )
 from qlop.model.text import after_colon
-from qlop.model.units import format_size
+from qlop.model.units import format_size, format_span
 from qlop.model.verdict import Act, Converged, Held
 from qlop.render.action import action_text
-from qlop.render.evidence import evidence_document, evidence_lines
 from qlop.render.explain_manifest import manifest_fields
 from qlop.render.explanation import ENTRIES_SHOWN, Explanation
 from qlop.render.history import entry_lines, history_document
@@ -233,4 +233,35 @@ def explanation_document(found: Explanation) -> Document:
             for planned in found.actions
         ],
         "history": [*history_document(found.entries)],
+    }
+
+
+# Show the facts that green words need, with their ages.
+
+
+def evidence_lines(facts: Iterable[Evidence], now: datetime) -> list[Line]:
+    """Return a row for each fact of each word."""
+    rows = (
+        (
+            Span(f'"{one.word.value}"', Tone.DIM),
+            Span(one.fact.value),
+            Span(_age(one, now), Tone.WARN if one.doubt(now) else Tone.PLAIN),
+            Span(f"limit {format_span(one.age_max)}", Tone.DIM),
+        )
+        for one in facts
+    )
+    return table(rows, indent="    ")
+
+
+def _age(one: Evidence, now: datetime) -> str:
+    return f"{age_text(max(now - one.read_at, timedelta()))} old" if one.read_at else "not read"
+
+
+def evidence_document(one: Evidence) -> Document:
+    """Return one fact for JSON."""
+    return {
+        "word": one.word.value,
+        "fact": one.fact.name.lower(),
+        "read_at": json_value(one.read_at),
+        "age_max": json_value(one.age_max),
     }

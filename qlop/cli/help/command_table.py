@@ -14,7 +14,7 @@ DAILY = {
     "suspend": ("orders.suspend.suspend", "Stop changes to a guest, a service, a node or all"),
     "revoke": ("orders.revoke.revoke", "End an order: an approval, a suspension, a drain"),
     "drain": ("features.drain.drain.drain", "Move all guests away from a node"),
-    "backup": ("features.backups.backup", "Back up a guest or service now"),
+    "backup": ("features.backups.backup.backup", "Back up a guest or service now"),
     "restore": ("recovery.restore.restore", "Restore a guest from its backup"),
 }
 GROUPS = {
@@ -39,9 +39,9 @@ GROUPS = {
     "inspect": {
         "report": ("manifests.report.report", "Show what a commit has changed"),
         "output": ("features.software.output", "Show the output of a playbook or update"),
-        "backups": ("features.backups.backups", "List the backups of guests"),
-        "dumps": ("features.dumps.dumps", "List the dumps of databases"),
-        "healing": ("features.healing.report", "Show whether the steps of healing were needed"),
+        "backups": ("features.backups.backups.backups", "List the backups of guests"),
+        "dumps": ("features.dumps.dumps.dumps", "List the dumps of databases"),
+        "healing": ("features.healing.healing.report", "Show whether the steps of healing were needed"),
         "handbook": ("state.handbook.handbook", "Write the handbook of the site"),
         "mcp": ("state.mcp.mcp", "Let an AI assistant read the status"),
     },
@@ -66,12 +66,12 @@ GROUPS = {
         "waf": ("features.gateways.waf", "Show what the web application firewall blocks"),
     },
     "recovery": {
-        "restart": ("features.healing.restart", "Restart a guest or service"),
+        "restart": ("features.healing.restart.restart", "Restart a guest or service"),
         "keep": ("orders.keep.keep", "Cancel the removal of guests"),
         "recreate": ("recovery.recreate.recreate", "Create an empty guest for a missing one"),
         "confirm-missing": ("recovery.confirm_missing.confirm_missing", "Confirm the list of missing guests"),
-        "dump": ("features.dumps.dump", "Take a dump of databases now"),
-        "restore-dump": ("features.dumps.restore_dump", "Restore databases from a dump"),
+        "dump": ("features.dumps.dumps.dump", "Take a dump of databases now"),
+        "restore-dump": ("features.dumps.restore_dump.restore_dump", "Restore databases from a dump"),
         "take-over": ("recovery.take_over.take_over", "Make an incomplete standby active"),
     },
 }  # fmt: skip
@@ -86,6 +86,6 @@ OLD_COMMANDS = {
     "undrain": ("features.drain.drain.undrain", "qlop revoke NODE"),
     "undelete": ("orders.keep.keep", "qlop keep"),
     "docs": ("state.handbook.handbook", "qlop handbook"),
-    "heal": ("features.healing.application", "qlop healing"),
+    "heal": ("features.healing.healing.application", "qlop healing"),
 }
 """Commands that still work and that the help leaves out, each with its successor."""

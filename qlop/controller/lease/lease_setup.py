@@ -4,15 +4,16 @@ import asyncio
 import os
 import socket
 from collections.abc import AsyncIterator, Iterator
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
+from dataclasses import dataclass
 from datetime import timedelta
 
 from qlop.audit_trail.recorded_api import RecordedApi
 from qlop.audit_trail.writer import Trail
 from qlop.controller.lease.cluster_lease import RETRY_S, TAKEOVER_S, ClusterLease, LeaseState
 from qlop.controller.lease.fence import Fence
-from qlop.controller.lease.mapping_store import MappingStore
-from qlop.ports import ErrorKind, LeaseStore, PortError, PveApi
+from qlop.ports import ErrorKind, LeaseEntry, LeaseStore, PortError, PveApi
+from qlop.pve.calls import lease_calls, read_calls
 from qlop.settings.settings import Settings
 
 CALL_TIMEOUT = timedelta(seconds=5)
@@ -88,3 +89,37 @@ async def for_command(lease: ClusterLease) -> AsyncIterator[None]:
         )
     async with lease.kept():
         yield
+
+
+# Keep the lease in the comment of a directory mapping of PVE.
+
+
+@dataclass(frozen=True, slots=True)
+class MappingStore:
+    """A ``LeaseStore`` in the cluster that the lease protects."""
+
+    api: PveApi
+    mapping: str
+
+    async def read(self) -> LeaseEntry:
+        """Return the lease. A node without quorum answers with an old one."""
+        return lease_calls.parse_entry(await self.api.call(lease_calls.read(self.mapping)))
+
+    async def write(self, text: str, digest: str) -> bool:
+        """Write a text. Return False if the digest is not the current one."""
+        try:
+            await self.api.call(lease_calls.write(self.mapping, text, digest))
+        except PortError as error:
+            if error.kind is not ErrorKind.CONFLICT:
+                raise
+            return False
+        return True
+
+    def why_unavailable(self, error: PortError) -> str:
+        """Return why this installation has no lease, empty if the error does not show that."""
+        return lease_calls.why_unavailable(error, self.mapping)
+
+    async def choose_server(self) -> None:
+        """Ask for the quorum. With this answer the client leaves an endpoint that has none."""
+        with suppress(PortError):
+            await self.api.call(read_calls.cluster_status())

@@ -9,20 +9,20 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 
-from qlop.controller.prediction import new_guest_files, predicted_effect
+from qlop.controller.prediction import predicted_effect
 from qlop.executor.intent import intended_for
 from qlop.guests.creation.first_boot import START_TASK
 from qlop.guests.ownership.marks import cd_slot
-from qlop.model.action.action import SetServers, StartGuest
+from qlop.model.action.action import CloneGuest, CreateGuest, SetServers, StartGuest
 from qlop.model.desired.state import Desired
 from qlop.model.guest.build_mark import template_of
-from qlop.model.guest.guest import Power
+from qlop.model.guest.guest import FileLocation, Power
 from qlop.model.history.folds.fold import HistoryFold
 from qlop.model.history.records import Finished, JournalRecord, Outcome
 from qlop.model.ids import ActionId, CycleId, Upid
 from qlop.model.observed.state import Observed, ObservedGuest, ObservedTask
-from qlop.model.plan.plan import Plan, PlanInput, Planned
-from qlop.model.reading import Known
+from qlop.model.plan.plan import Plan, PlanInput, Planned, PlannedAction
+from qlop.model.reading import Absent, Known
 from qlop.model.verdict import Act, Held, Hold, held_in
 from qlop.planner import planner
 from qlop.safety.audit import audit
@@ -68,7 +68,7 @@ class _Prediction:
             Finished(at=self.now, action=planned.id, attempt=attempt, outcome=Outcome.SUCCEEDED)
         )
         self.observed = predicted_effect.after(self.observed, planned, self.now)
-        self.observed = new_guest_files.after(self.observed, self.desired, planned)
+        self.observed = with_files_of_new_guest(self.observed, self.desired, planned)
         self.observed = after_first_boots(self.observed, planned, self.now + self.cluster_ahead)
         self.done.pop(planned.id, None)  # A repeated action is shown at its last place.
         self.done[planned.id] = planned
@@ -186,3 +186,26 @@ def after_first_boots(observed: Observed, planned: Planned, at: datetime) -> Obs
     )
     guests = {**observed.guests, guest.vmid: replace(guest, power=Power.STOPPED)}
     return replace(observed, guests=guests, tasks=(task, *observed.tasks))
+
+
+# Predict that a new VM has none of its files yet, and no HAProxy.
+
+
+def with_files_of_new_guest(observed: Observed, desired: Desired, planned: Planned) -> Observed:
+    """Return the cluster in which the files of a guest that ``planned`` has made can be written."""
+    action = planned.action
+    if not isinstance(planned, PlannedAction) or not isinstance(action, CloneGuest | CreateGuest):
+        return observed
+    service, guest = desired.services.get(planned.service), observed.guests.get(action.vmid)
+    if service is None or guest is None:
+        return observed
+    files = {
+        FileLocation(vmid=guest.vmid, node=guest.node, path=file.path): Absent()
+        for file in service.files
+    }
+    balancers = {guest.vmid: Absent()} if service.balancer else {}
+    return replace(
+        observed,
+        guest_files={**observed.guest_files, **files},
+        load_balancers={**observed.load_balancers, **balancers},
+    )

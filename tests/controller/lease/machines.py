@@ -10,7 +10,7 @@ from pvesim.cluster_spec import DEFAULT_TOKEN, ClusterSpec, GuestSpec, NodeSpec,
 from pvesim.core.access import Token
 from qlop.controller.lease.cluster_lease import ClusterLease
 from qlop.controller.lease.fence import Fence
-from qlop.controller.lease.mapping_store import MappingStore
+from qlop.controller.lease.lease_setup import MappingStore
 from qlop.controller.lease.quorate_api import QuorateApi
 from qlop.model.privileges import LEASE_FREE, LEASE_MAP, LEASE_MAPPING
 from qlop.ports import ErrorKind, Json, Method, PortError, PveApi, PveCall

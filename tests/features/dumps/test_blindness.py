@@ -14,7 +14,7 @@ from types import SimpleNamespace
 import pytest
 
 from qlop.cli import daemon_client
-from qlop.cli.commands.features import dumps
+from qlop.cli.commands.features.dumps import restore_dump
 from qlop.cli.recovery.dumps import verified_dumps
 from qlop.features.dumps.run import process, worker
 from qlop.features.dumps.run.archive import DumpFolder
@@ -105,7 +105,7 @@ def listed(nas: Nas) -> object:
 
 
 def restored(nas: Nas, at: str | None = None) -> object:
-    return dumps.chosen_dump(DUMP.name, nas.root, at)[0]["began_at"]
+    return restore_dump.chosen_dump(DUMP.name, nas.root, at)[0]["began_at"]
 
 
 def offered(nas: Nas) -> object:

@@ -163,7 +163,7 @@ def _copy(world: World, job: Replication, guest: Guest) -> Worker:
         _say(world, job, what)
         yield _VOLUME_S + _seconds(world, job, _changed_bytes(job, guest, volume, copy))
         _check_target(world, job, guest)
-        _check_free_space(world, sent, copy)
+        _check_room(world, sent, copy)
         copies.receive(world, sent)
     for volume in wanted:
         volume.syncs = volume.syncs - {(job.id, job.last_sync)} | {(job.id, began)}
@@ -174,7 +174,7 @@ def _copy(world: World, job: Replication, guest: Guest) -> Worker:
     job.last_sync = began
 
 
-def _check_free_space(world: World, sent: Volume, older: Volume | None) -> None:
+def _check_room(world: World, sent: Volume, older: Volume | None) -> None:
     storage = volumes.on_node(world, sent.storage, sent.node)
     more = sent.used_bytes - (older.used_bytes if older else 0)
     if volumes.free_bytes(storage, sent.node) <= max(0, more):

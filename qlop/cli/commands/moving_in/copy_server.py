@@ -14,9 +14,8 @@ import typer
 from qlop.audit_trail.writer import Trail
 from qlop.cli import options, order_options, read_cluster, terminal
 from qlop.cli.commands.features.drain import drain
-from qlop.cli.commands.features.dumps import Confirm
 from qlop.cli.commands.moving_in import permission, records
-from qlop.cli.order_options import OrderOptions
+from qlop.cli.order_options import Confirm, OrderOptions
 from qlop.cli.terminal import CommandError
 from qlop.model import units
 from qlop.model.guest.guest import Power

@@ -14,10 +14,9 @@ from pydantic import ValidationError
 from qlop.audit_trail.recorded_api import RecordedApi
 from qlop.audit_trail.writer import Trail
 from qlop.cli import options, read_cluster
-from qlop.cli.commands.features.dumps import Confirm
 from qlop.cli.commands.moving_in import permission, records
 from qlop.cli.commands.moving_in.copy_server import say
-from qlop.cli.order_options import OrderOptions
+from qlop.cli.order_options import Confirm, OrderOptions
 from qlop.cli.terminal import CommandError
 from qlop.controller.cycle import CycleResult
 from qlop.controller.prediction.preview import problem_of

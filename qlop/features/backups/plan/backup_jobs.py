@@ -9,20 +9,20 @@ from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
-from qlop.features.backups.plan import job_guests, job_retention, prune_right
+from qlop.features.backups.plan import job_guests, job_retention
 from qlop.features.backups.plan.retention.consent import Affected
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.plan_facts import PlanFacts, once_per_plan
 from qlop.guests.data.backup_jobs import jobs_by_guest, own_jobs
 from qlop.guests.data.disk_data import DiskData
 from qlop.model import backup_job
-from qlop.model.archives import Archives
+from qlop.model.archives import Archives, PruneRequest, is_made_by_qlop
 from qlop.model.cluster_object import DesiredObject, ObservedObject, ObservedObjects
 from qlop.model.desired.state import DesiredService, declared_job
 from qlop.model.features.backups import BackupPolicy
-from qlop.model.ids import ObjectId, VmId
+from qlop.model.ids import ObjectId, StorageId, VmId
 from qlop.model.plan.questions import Questions
-from qlop.model.reading import Known, Unknown
+from qlop.model.reading import Known, Reading, Unknown
 from qlop.model.retention import Kept, Retention, RetentionApproved, RetentionPolicy
 from qlop.model.schedule import pve_calendar_event
 from qlop.model.subject import SubjectKind
@@ -135,16 +135,14 @@ def _encryption_hold(policy: BackupPolicy, archives: Archives | None) -> Held | 
 
 def prune_hold(builder: PlanBuilder, policy: BackupPolicy) -> Held | None:
     """Return why old backups can't be deleted: the storage refuses it, or that is not known yet."""
-    asked = (
-        None if policy.keep.keeps_everything else prune_right.previews(builder).get(policy.storage)
-    )
+    asked = None if policy.keep.keeps_everything else prune_previews(builder).get(policy.storage)
     if asked is None:
         return None
     builder.ask(Questions(archives=True, previews=frozenset({asked})))
     answer = builder.source.observed.pruned.get(asked, Unknown("not read yet"))
     if not isinstance(answer, Unknown):
         return None
-    refusal = prune_right.refusal_in(policy.storage, answer)
+    refusal = refusal_to_prune(policy.storage, answer)
     return refusal or job_retention.unread_hold(policy.storage, answer.reason)
 
 
@@ -294,4 +292,47 @@ def _other_jobs(facts: PlanFacts) -> tuple[ObservedObject, ...]:
         for job in (jobs.value.values() if isinstance(jobs, Known) else ())
         if job.subject.name.startswith(backup_job.OTHER)
         and job.options.get(backup_job.ENABLED) == "1"
+    )
+
+
+# Find out whether a Proxmox Backup Server lets PVE delete backups.
+#
+# Its manual recommends to deny that. Only a preview of the pruning shows it, and only for a guest
+# with a backup (``prune_backups`` in PVE/Storage/PBSPlugin.pm).
+
+_REFUSED = "error pruning backups"
+
+
+@once_per_plan
+def prune_previews(facts: PlanFacts) -> Mapping[StorageId, PruneRequest]:
+    """Return one preview for each backup server with a backup of a managed guest."""
+    observed, managed, names = facts.source.observed, facts.replicas, facts.cluster_names
+    servers = {store.storage for store in observed.storages.values() if store.plugin == "pbs"}
+    lists = observed.archives.on_storage if observed.archives is not None else {}
+    found = {}
+    for storage in servers:
+        listed = lists.get(storage)
+        own = listed.value.items() if isinstance(listed, Known) else ()
+        backup = min(
+            (backups[-1] for vmid, backups in own if backups and vmid in managed),
+            key=lambda backup: (not is_made_by_qlop(backup, names), backup.vmid),
+            default=None,
+        )
+        if backup is not None:
+            found[storage] = PruneRequest(
+                storage=storage, vmid=backup.vmid, kind=backup.kind, keep="keep-last=1"
+            )
+    return found
+
+
+def refusal_to_prune(storage: StorageId, answer: Reading[tuple[str, ...]] | None) -> Held | None:
+    """Return the hold if the answer to a preview is a refusal."""
+    if not isinstance(answer, Unknown) or _REFUSED not in answer.reason:
+        return None
+    return Held(
+        reason=Hold.DENIED,
+        message=f"The Proxmox Backup Server of storage {storage} refuses to delete backups. Its"
+        " user probably lacks Datastore.Prune. Backups continue, and backup.keep is not applied.",
+        remedy="Remove backup.keep from the manifest, and add a prune job on the backup server. Or"
+        " give the user of the storage the role DatastorePowerUser there.",
     )

@@ -1,4 +1,4 @@
-"""The commands that take, list and restore dumps."""
+"""``qlop restore-dump NAME``: restore databases from a dump into a guest."""
 
 from collections.abc import Mapping, Sequence
 from datetime import datetime, timedelta
@@ -8,60 +8,17 @@ from zoneinfo import ZoneInfo
 
 import typer
 
-from qlop.cli import daemon_client, options, order_options, terminal
-from qlop.cli.order_options import OrderOptions
+from qlop.cli import options, order_options, terminal
+from qlop.cli.order_options import Confirm, OrderOptions
 from qlop.cli.recovery.dumps import dump_tasks
 from qlop.cli.terminal import CommandError
-from qlop.model.features.dumps import RestoreRequest, TakeRequest
+from qlop.model.features.dumps import RestoreRequest
 from qlop.model.ids import GuestName
 from qlop.model.local_time import local_text, parse_typed
 from qlop.text.json_value import Plain, texts_in
 from qlop.text.line import Span, Tone, line
 
-# ``qlop dump NAME``: take a dump now, and test it.
-
 Name = Annotated[str, typer.Argument(help="Name of a DatabaseDump.")]
-
-
-def dump(name: Name, *, config: options.Config = None, overrides: options.Overrides = None) -> int:
-    """Take a dump of databases now, and restore it in the test guest.
-
-    Ctrl-C ends only this command. The dump continues.
-    """
-    socket = options.socket_of(config, overrides)
-    dump_tasks.do(TakeRequest(dump=name), socket)
-    warnings = dump_tasks.dumps_of(name, socket)[0][-1].get("warnings")
-    terminal.say(Span("verified", Tone.GOOD), f": all rows of the dump {name} were restored")
-    for warning in warnings if isinstance(warnings, list) else ():
-        terminal.say(Span(str(warning), Tone.WARN))
-    return options.CONVERGED
-
-
-# ``qlop dumps``: which dumps exist, and whether they were verified.
-
-ListedName = Annotated[
-    str | None, typer.Argument(help="Name of a DatabaseDump. [default: all]", show_default=False)
-]
-
-
-def dumps(
-    name: ListedName = None,
-    *,
-    config: options.Config = None,
-    overrides: options.Overrides = None,
-    as_json: options.Json = False,
-) -> int:
-    """List the dumps of databases: time, size, rows, and whether they were restored in a test."""
-    path = ("dumps", name) if name else ("dumps",)
-    answer = daemon_client.ask(options.socket_of(config, overrides), *path)
-    if answer is None:
-        raise CommandError(dump_tasks.NO_DAEMON, dump_tasks.NO_DAEMON_REMEDY)
-    return daemon_client.show(answer, as_json=as_json)
-
-
-# ``qlop restore-dump NAME``: restore databases from a dump into a guest.
-
-RestoredName = Annotated[str, typer.Argument(help="Name of a DatabaseDump.")]
 At = Annotated[
     str | None,
     typer.Option(
@@ -104,12 +61,10 @@ Accounts = Annotated[
         help="First create the accounts of the dump. Existing accounts get the passwords from the dump.",
     ),
 ]
-Confirm = Annotated[str | None, typer.Option("--confirm", hidden=True)]
-"""The old form of ``--yes``: the text that the command asks for."""
 
 
 def restore_dump(
-    name: RestoredName,
+    name: Name,
     into: Into,
     *,
     at: At = None,

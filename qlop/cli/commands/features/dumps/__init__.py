@@ -1,0 +1,1 @@
+"""The commands that take, list and restore dumps."""

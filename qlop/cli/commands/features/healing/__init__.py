@@ -1,0 +1,1 @@
+"""The commands that report on healing, and restart a guest."""

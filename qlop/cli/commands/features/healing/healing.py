@@ -1,0 +1,37 @@
+"""``qlop healing``: show how reliable the healing rules are."""
+
+import typer
+
+from qlop.cli import daemon_client, options, terminal
+
+
+def application() -> typer.Typer:
+    """Return the old form, ``qlop heal report``."""
+    app = typer.Typer(help="Show how qlop heals guests.", no_args_is_help=True)
+    app.command("report")(report)
+    return app
+
+
+def report(
+    *,
+    config: options.Config = None,
+    overrides: options.Overrides = None,
+    as_json: options.Json = False,
+) -> int:
+    """Show for each healing rule whether its steps were needed.
+
+    With `heal: {mode: report}` qlop only records which step was due. This shows whether the guest
+    recovered by itself, which would have made the step a mistake.
+    """
+    reply = daemon_client.ask(options.socket_of(config, overrides), "healing")
+    if reply is not None:
+        return daemon_client.show(reply, as_json=as_json)
+    from qlop.cli import stored_history
+    from qlop.features.healing.show import healing
+
+    found = healing.reports(stored_history.records(config, overrides))
+    if as_json:
+        terminal.show_json([*healing.report_document(found)])
+    else:
+        terminal.show(healing.report_lines(found))
+    return 0
