@@ -13,7 +13,7 @@ import typer
 from qlop.cli import options, terminal
 from qlop.cli.find_zone import with_site_zone
 from qlop.cli.help import overview
-from qlop.cli.help.command_table import COMMANDS, GROUPS, OLD_COMMANDS
+from qlop.cli.help.command_table import COMMANDS, GROUPS, OLD_COMMANDS, RECOVERY
 from qlop.cli.help.command_text import PlainCommand, PlainGroup
 from qlop.cli.recovery.unread import with_failed_reads
 from qlop.cli.site_zone import SITE_ZONE
@@ -38,7 +38,7 @@ def application(names: Collection[str] = (*COMMANDS, *OLD_COMMANDS)) -> typer.Ty
                 inner.callback, inner.cls = with_site_zone(inner.callback), PlainCommand
             app.add_typer(group, name=name, cls=PlainGroup, hidden=bool(successor))
         else:
-            if module.startswith("recovery."):
+            if name in RECOVERY:
                 command = with_failed_reads(command)
             text = f"The old form of `{successor}`.\n\n{inspect.getdoc(command)}"
             app.command(

@@ -77,6 +77,10 @@ GROUPS = {
 }  # fmt: skip
 COMMANDS = DAILY | {name: one for group in GROUPS.values() for name, one in group.items()}
 
+_OF_RECOVERY = ("recovery.", "features.backups.", "features.dumps.", "features.restore_tests.")
+RECOVERY = frozenset(name for name, (path, _) in COMMANDS.items() if path.startswith(_OF_RECOVERY))
+"""The commands that end with a list of their failed reads."""
+
 OLD_COMMANDS = {
     "acknowledge": ("orders.approve.acknowledge", "qlop approve FINGERPRINT"),
     "break-glass": ("orders.approve.break_glass", "qlop approve --emergency"),

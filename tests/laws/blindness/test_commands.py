@@ -4,7 +4,7 @@ from functools import cache, partial
 
 import pytest
 
-from qlop.cli.help.command_table import COMMANDS
+from qlop.cli.help.command_table import RECOVERY
 from tests.laws.blindness import bad_days, law
 from tests.sampling import Sample
 
@@ -62,7 +62,7 @@ def test_failed_read_changes_nothing_or_is_named(
 
 
 def test_each_recovery_command_is_tried() -> None:
-    recovery = {name for name, (path, _) in COMMANDS.items() if path.startswith("recovery.")}
+    recovery = {*RECOVERY}
     tried = {command.split()[0] for command in (*(one[1] for one in CASES), *NEED_THE_DAEMON)}
 
     assert recovery - tried == set(), "add a case for these commands"
