@@ -219,7 +219,7 @@ class CycleRunner:
         questions: Questions,
         executor: "Executor | None",
     ) -> PlanInput:
-        """Return all data for a plan, also for ``questions``. Record what became of lost answers."""
+        """Return all data for a plan, also for ``questions``. Settle lost answers with it."""
         self.observer.note_named(self.order_watch.newly_named())
         asked = questions.joined(self.also_read).joined(self.for_previews)
         wanted = replace(self._wanted_reads(desired, now), questions=asked)

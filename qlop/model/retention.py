@@ -14,8 +14,8 @@ from qlop.model.schedule import Schedule, parse_schedule
 
 # Choose which copies to keep, by the same rules as PVE's ``prune-backups``.
 #
-# Each rule keeps the newest copy of each of its periods, and looks only at periods in which no copy
-# is kept already. Periods are those of the local time zone; weeks begin on Monday.
+# Each rule keeps the newest copy of each of its periods, and looks only at periods in which no
+# copy is kept already. Periods are those of the local time zone; weeks begin on Monday.
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -10,7 +10,7 @@
    guest: configuration, migration, power, snapshots, and the approvals that its manifest requires.
 5. *Missing guests*: first guests that a person has identified, and guests to adopt. Then new
    guests, the largest first, because small ones fit where large ones do not.
-6. *Removed guests*: they come after these, so that nothing is removed before its successor has a node.
+6. *Removed guests*: they follow, so that nothing is removed before its successor has a node.
    If a guest looks renamed, a person is asked.
 7. *Copies* on the test network: they only use resources that no other guest needs. Then
    *images*: the files that the steps before need.

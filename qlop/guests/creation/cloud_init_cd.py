@@ -90,8 +90,8 @@ def _subnets(found: Properties) -> Iterator[dict[str, str]]:
 # So that part uses no ``runcmd``, ``bootcmd`` or ``write_files``.
 #
 # The VM switches itself off if cloud-init has ended without errors in the boot in which it began,
-# and at each later boot with this CD. After an interruption, cloud-init skips the unfinished module
-# and reports no error. Then the VM keeps running, as after a failure.
+# and at each later boot with this CD. After an interruption, cloud-init skips the unfinished
+# module and reports no error. Then the VM keeps running, as after a failure.
 
 _BEGUN, _DONE = "/var/lib/cloud/instance/qlop-begun", "/var/lib/cloud/instance/qlop-done"
 _FIRST_BOOT = "/run/qlop-first-boot"

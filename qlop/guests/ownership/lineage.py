@@ -90,7 +90,7 @@ def _generation(guest: ObservedGuest) -> int:
 
 
 def _newest(lineages: Sequence[Lineage], guests: Sequence[ObservedGuest]) -> Lineage | None:
-    """Return the newest of the lineages in the marks, None if another guest claims to be in use."""
+    """Return the newest lineage in the marks, None if another guest claims to be in use."""
     lineage = max(
         lineages, key=lambda lineage: (lineage[-1].generation, lineage[-1].since is not None)
     )
@@ -123,7 +123,7 @@ def _derived(guests: Sequence[ObservedGuest]) -> Lineage | None:
 def _with_journal(
     lineage: Lineage, guests: Sequence[ObservedGuest], known: Sequence[KnownGuest]
 ) -> Lineage:
-    """Return the lineage with later turns that only the journal knows, because their guest is gone."""
+    """Return the lineage with later turns of deleted guests, which only the journal knows."""
     existing = {guest.vmid for guest in guests}
     for one in sorted(known, key=lambda one: (one.generation, one.vmid)):
         newest = lineage[-1].generation if lineage else -1

@@ -26,8 +26,8 @@ def disks_to_move(guest: ObservedGuest) -> tuple[str, ...]:
 
 # Recognise a VM whose user data has not run to its end.
 #
-# Such a VM gets no password yet. So ``login`` of its owner mark has this stage, and versions of qlop
-# without user data can read the mark.
+# Such a VM gets no password yet. So ``login`` of its owner mark has this stage, and versions of
+# qlop without user data can read the mark.
 
 STAGE = "after-user-data"
 

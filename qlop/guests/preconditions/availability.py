@@ -44,7 +44,8 @@ def new_clone_hold(builder: PlanBuilder, guest: ObservedGuest, who: str) -> Held
 
 # Do not change a guest while PVE HA works on it, or has given it up.
 #
-# This applies to the HA resources that qlop manages. The states are those of ``PVE/HA/Manager.pm``.
+# This applies to the HA resources that qlop manages. The states are those of
+# ``PVE/HA/Manager.pm``.
 
 _RESTING = frozenset({"started", "stopped", "disabled", "error", "freeze"})
 

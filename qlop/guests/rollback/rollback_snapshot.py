@@ -170,8 +170,8 @@ def _no_snapshot(
 # Keep the snapshot that PVE can't delete while the VM runs.
 #
 # This is the newest snapshot of a VM whose TPM state is a chain of qcow2 volumes
-# (``assert_tpm_snapshot_delete_possible`` in PVE/API2/Qemu.pm). On LVM, qcow2 is always a chain. For
-# other storages it is an option that qlop does not read, so the first refusal shows it.
+# (``assert_tpm_snapshot_delete_possible`` in PVE/API2/Qemu.pm). On LVM, qcow2 is always a chain.
+# For other storages it is an option that qlop does not read, so the first refusal shows it.
 
 
 def undeletable_with_tpm(
@@ -201,8 +201,8 @@ def undeletable_with_tpm(
 
 # Keep the snapshot of a rollback until the replication of the guest works without it.
 #
-# A rollback deletes the newer snapshots of replication jobs. The next run of each job then begins at
-# the snapshot of the rollback. Without it, the job fails until a person deletes the replica
+# A rollback deletes the newer snapshots of replication jobs. The next run of each job then begins
+# at the snapshot of the rollback. Without it, the job fails until a person deletes the replica
 # (``find_common_replication_snapshot`` in PVE/Replication.pm).
 
 

@@ -20,8 +20,8 @@ from qlop.model.finding import Finding, Origin
 
 # Let the schema decide what ``yes`` and ``"2"`` mean.
 #
-# If the schema accepts only one meaning of such a value, that one counts. If it accepts both, quoted
-# text stays text, and an unquoted ``yes`` is refused.
+# If the schema accepts only one meaning of such a value, that one counts. If it accepts both,
+# quoted text stays text, and an unquoted ``yes`` is refused.
 
 Errors = list[tuple[Path, ErrorDetails]]
 """The errors of the schema, each with the path of its value."""

@@ -83,7 +83,7 @@ MACS = Key[Sequence[str]]("macs", str.split, " ".join)
 TIMEOUT = Key("timeout-s", int)
 
 COPY_REASON = Key("run", str)
-"""Why a temporary guest was made: an order, a scheduled time or a build. It has no ``RUN_KIND``."""
+"""Why a temporary guest was made: an order, a schedule or a build. It has no ``RUN_KIND``."""
 BACKUP = Key("backup", str)
 TAKEN_AT = Key[datetime]("taken-at", datetime.fromisoformat, datetime.isoformat)
 """When the ``BACKUP`` of a copy was made."""

@@ -1,4 +1,4 @@
-"""Describe when the changes of a guest are made: at once, in a window, after an approval, in turn."""
+"""Describe when a guest is changed: at once, in a window, after an approval, in turn."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace

@@ -171,8 +171,8 @@ class Server:
 
 # Read from the generated files of a load balancer the settings on which its users depend.
 #
-# The files in the guest are the only record of what is in use. So a lost journal, or a guest from a
-# backup, hides no change.
+# The files in the guest are the only record of what is in use. So a lost journal, or a guest from
+# a backup, hides no change.
 
 
 ON, OFF = "on", "off"

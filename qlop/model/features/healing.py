@@ -62,8 +62,8 @@ class HealingRule:
 
 # Remember the steps of healing, and whether they helped.
 #
-# A *case* begins with the first step for an unhealthy guest. It ends when the guest has been healthy
-# for an hour. So a guest that fails again and again is one case, and not healed for ever.
+# A *case* begins with the first step for an unhealthy guest. It ends when the guest has been
+# healthy for an hour. So a guest that fails again and again is one case, and not healed for ever.
 
 CASE_END = timedelta(hours=1)
 """After so much time in good health, the next failure is a new case."""

@@ -91,7 +91,8 @@ class Failover:
     """0 on shared storage. None if qlop has seen no copy on ``target``."""
 
 
-# Describe what would happen to a guest with ``survive``, ``ha`` or ``replication`` if its node died.
+# Describe what would happen to a guest with ``survive``, ``ha`` or ``replication`` if its node
+# died.
 
 
 class SurviveState(Enum):

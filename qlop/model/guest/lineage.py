@@ -1,6 +1,6 @@
 """Describe the lineage of a replica: which of its guests was in use from when to when.
 
-The owner marks contain the lineage, so it survives the loss of the journal. A guest is in use until
+The owner marks contain the lineage, so it survives a lost journal. A guest is in use until
 its own mark names the next one. Before that one starts, its mark gets the same lineage.
 """
 
@@ -12,7 +12,7 @@ from qlop.model.ids import VmId
 from qlop.model.local_time import within_calendar
 
 TURNS_MAX = 16
-"""How many turns a lineage keeps: the first one, whose VMID may be in the manifest, and the newest."""
+"""How many turns a lineage keeps: the first, whose VMID may be in the manifest, and the newest."""
 
 TIME = re.compile(r"@\d{8}T\d{6}Z")
 _TURN = rf"\d{{1,9}}:\d{{1,9}}(?:{TIME.pattern})?"

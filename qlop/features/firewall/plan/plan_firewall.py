@@ -68,7 +68,7 @@ class _Known:
 
 
 def plan_access(builder: PlanBuilder) -> tuple[AccessStatus, ...]:
-    """Plan the rules of all services that declare some, or had some. Return what is known of them."""
+    """Plan the rules of all services that declare some, or had some. Return their status."""
     source = builder.source
     declared = {name for name, one in source.desired.services.items() if one.access is not None}
     questions, statuses = [], list[AccessStatus]()

@@ -57,7 +57,7 @@ def with_new_guest(observed: Observed, service: ServiceName, vmid: VmId) -> Obse
 
 
 def has_agreed_rules(agreed: Collection[str], planned: PlannedObject) -> bool:
-    """Return whether ``planned`` only gives existing rules, or those of ``agreed`` options, to guests.
+    """Return whether ``planned`` only gives ``agreed`` or existing firewall rules to guests.
 
     Each new guest gets the rules of its service as soon as it exists.
     """

@@ -146,7 +146,8 @@ def _member(row: Mapping[str, str]) -> str:
         return f"!{row.get('cidr')}"
 
 
-# Read the firewall rules that a plan asks for. PVE does not log changes, so they are read regularly.
+# Read the firewall rules that a plan asks for. PVE does not log changes, so they are read
+# regularly.
 
 PERIOD = timedelta(minutes=2)
 """After this time a change by hand is noticed."""

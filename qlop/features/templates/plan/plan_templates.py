@@ -73,7 +73,7 @@ class TemplatePlan:
             self._plan_copy(self.template)
 
     def why_guests_wait(self) -> Held | None:
-        """Return why new guests wait. With a good version, they wait only for work that goes on."""
+        """Return why new guests wait. With a good version, only for work that goes on."""
         if self.template is None:
             return None
         builder, current = self.builder, self._current

@@ -105,8 +105,8 @@ def _steps(line: str) -> tuple[float, ...]:
 
 # Run two retentions into the future, and find the existing backups that one deletes sooner.
 #
-# Higher numbers are no proof. Weeks cross the ends of months: a weekly backup can take the place of
-# the last backup of its month, which is then deleted.
+# Higher numbers are no proof. Weeks cross the ends of months: a weekly backup can take the place
+# of the last backup of its month, which is then deleted.
 
 RUNS_MAX = 20_000
 """The end of a forecast: 54 years of daily backups, or 2 years of hourly ones."""
