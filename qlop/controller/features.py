@@ -64,10 +64,13 @@ class CycleFeatures:
             rereads_objects=wanted.rereads_objects or self.outlook.needs_new_jobs(now),
         )
 
-    def findings(self, source: PlanInput) -> Iterator[Finding]:
-        """Yield the warnings about failed tests and an interrupted maintenance."""
+    def failed_tests(self, source: PlanInput) -> Iterator[Finding]:
+        """Yield the warnings about failed tests."""
         yield from failed_restore_tests(source)
         yield from failed_tests(source)
+
+    def interrupted_work(self, source: PlanInput) -> Iterator[Finding]:
+        """Yield the warning about an interrupted maintenance."""
         if self.maintenance is not None:
             yield from self.maintenance.findings(source)
 

@@ -42,7 +42,9 @@ class ActionName(NamedTuple):
 
 def action_name(action: ActionId) -> ActionName:
     """Return what an id stands for. No other code takes an id apart."""
-    return ActionName(*action.rsplit("/", 2))
+    rest, _, fingerprint = action.rpartition("/")
+    subject, _, word = rest.rpartition("/")
+    return ActionName(subject, word, fingerprint)
 
 
 def does(action: ActionId, verb: Verb, subject: str | SubjectKind) -> bool:
