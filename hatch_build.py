@@ -12,20 +12,22 @@ from hatchling.builders.hooks.plugin.interface import BuildHookInterface
 
 
 def build_version() -> str:
-    """Return the release, the time of the build in UTC, and the commit if it is known.
+    """Return the release, a time in UTC, and the commit if it is known.
 
-    pip and dpkg sort by the time. The time of the commit or the number of commits would not do:
-    a copy without git has neither, and changed files have those of their commit.
+    pip and dpkg sort by the time. An unchanged checkout has the time of its commit, so that two
+    builds are equal. Any other source has the time of the build, so that it is an upgrade.
     """
     source = Path(__file__).parent
     sys.path.insert(0, str(source))  # qlop is not installed yet, or another version is.
     from qlop import __version__, version
 
-    built = time.gmtime(int(os.environ.get("SOURCE_DATE_EPOCH") or time.time()))
+    changed = _git(source, "status", "--porcelain", "--untracked-files=normal")
+    committed = "" if changed else _git(source, "log", "-1", "--no-show-signature", "--format=%ct")
+    built = time.gmtime(int(os.environ.get("SOURCE_DATE_EPOCH") or committed or time.time()))
     parts = [time.strftime("%Y%m%d%H%M%S", built)]
     if commit := version.source_commit(str(source)) or _git(source, "rev-parse", "HEAD")[:8]:
         parts.append(f"g{commit}")
-    if _git(source, "status", "--porcelain"):
+    if changed:
         parts.append("changed")
     return f"{__version__}+{'.'.join(parts)}"
 
@@ -34,7 +36,7 @@ def _git(source: Path, *arguments: str) -> str:
     """Return the output of git, or ``""`` if git is missing or ``source`` is not a checkout."""
     if not (source / ".git").exists():
         return ""
-    command = ["git", "--no-optional-locks", *arguments]
+    command = ["git", "--no-optional-locks", "--work-tree=.", *arguments]
     try:
         return subprocess.check_output(command, cwd=source, text=True, errors="replace")
     except (OSError, subprocess.CalledProcessError):

@@ -3,6 +3,7 @@
 import json
 import re
 import shutil
+import subprocess
 import zipfile
 from collections.abc import Callable
 from pathlib import Path
@@ -16,6 +17,7 @@ from tests.e2e import served
 from tests.guides import blocks
 from tests.guides.guide import Guide
 from tests.packaging.machine import HAS_SYSTEMD, Machine
+from tests.packaging.test_requirements import pins
 
 pytestmark = [
     pytest.mark.real,
@@ -47,6 +49,23 @@ def test_wheel_has_all_files_of_the_program(package: Path) -> None:
 
     with zipfile.ZipFile(next(package.parent.glob("*.whl"))) as wheel:
         assert wanted - set(wheel.namelist()) == set()
+
+
+def test_checksums_cover_all_files_of_a_release(package: Path) -> None:
+    (sums,) = package.parent.glob("*.sha256")
+
+    output = subprocess.check_output(["sha256sum", "-c", sums], cwd=sums.parent, text=True)
+
+    others = set(package.parent.iterdir()) - {sums}
+    assert set(output.splitlines()) == {f"{file.name}: OK" for file in others}
+
+
+def test_release_lists_the_pinned_libraries(package: Path) -> None:
+    (file,) = package.parent.glob("*.libraries.txt")
+    rows = [line.split() for line in file.read_text().splitlines()]
+
+    assert {row[1]: row[2] for row in rows if row[0] == "PyPI"} == pins("base.txt")
+    assert [row[1] for row in rows if row[0] == "npm"] == ["htm", "preact", "uplot"]
 
 
 @pytest.mark.guide("install.md", "1. Install the program")

@@ -1,4 +1,4 @@
-"""The version names the commit, and a later build sorts higher, wherever the source came from."""
+"""The version names the commit, and a later time sorts higher, wherever the source came from."""
 
 import itertools
 import re
@@ -71,7 +71,7 @@ def test_source_without_a_commit_has_only_the_release(source: Path, script: str)
     assert run(source, f"{script}; {RUNNING}") == __version__
 
 
-def test_later_build_sorts_higher_for_pip_and_dpkg(source: Path) -> None:
+def test_later_time_sorts_higher_for_pip_and_dpkg(source: Path) -> None:
     commit = f".g{source_commit(str(source))}"
     builds = [
         ("true", commit),
