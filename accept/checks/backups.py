@@ -1,0 +1,189 @@
+"""Check backups and restores."""
+
+import time
+from functools import partial
+
+from accept import inventory
+from accept.api import Row
+from accept.checks.health import web_check
+from accept.errors import require, require_equal
+from accept.ground import Kind
+from accept.site import Guest, Site, require_data
+
+
+def _backup(site: Site, schedule: str = "") -> Row:
+    """Return the key `backup`. By default, no backup is due during the run."""
+    day = time.gmtime(time.time() + 3 * 86400).tm_wday + 1
+    return {"storage": site.options.backup_storage, "schedule": schedule or f"0 3 * * {day % 7}"}
+
+
+def _archives(site: Site, guest: Guest) -> list[Row]:
+    """Return the backups of a guest, the newest one last."""
+    path = f"/nodes/{site.cluster.home}/storage/{site.options.backup_storage}/content"
+    rows = site.api.rows(path, content="backup", vmid=site.place(guest).vmid)
+    return sorted(rows, key=lambda row: row["ctime"])
+
+
+def backed_up(site: Site, **keys: object) -> list[Guest]:
+    """Return guests whose data is in their newest backups."""
+    guests = site.guests(backup=_backup(site), **keys)
+    site.is_managed(guests)
+    site.step("qlop makes backups")
+    for guest in guests:
+        site.qlop.run("backup", guest.name, "--wait")
+    return guests
+
+
+def _read_newest(site: Site, guest: Guest) -> None:
+    """Restore the newest backup without qlop, with another address, and read its data."""
+    archives, ground = _archives(site, guest), site.ground
+    require(archives, f"{guest.name} has no backup")
+    volume, address = archives[-1]["volid"], ground.address(6)
+    source = {"archive": volume} if guest.kind is Kind.VM else {"ostemplate": volume, "restore": 1}
+    options = {"storage": site.storage, "unique": 1, **source, **ground.card(guest.kind, address)}
+    copy = ground.create(guest.kind, 1, f"{site.run}-restored", options)
+    site.api.do("POST", f"{copy.path}/status/start")
+    site.until(lambda: require_data(guest, ground.fetch(address)))
+    site.until(lambda: ground.cleanup.destroy(copy))
+
+
+def backup(site: Site) -> None:
+    """A backup has the data of both disks."""
+    guests = backed_up(site)
+    site.each(guests, site.is_untouched)
+    site.step("a restore by PVE has the data")
+    for guest in guests:
+        _read_newest(site, guest)
+
+
+def _await_scheduled(site: Site, guests: list[Guest]) -> None:
+    """Write data, wait for a backup that begins after that, and read it."""
+    site.write(guests)
+    written = site.api.get(f"/nodes/{site.cluster.home}/time")["time"]
+
+    def is_made(guest: Guest) -> None:
+        require(
+            any(row["ctime"] > written for row in _archives(site, guest)),
+            f"{guest.name} has no new backup",
+        )
+
+    site.each(guests, is_made, 8)
+    site.step("a restore by PVE has the data")
+    site.change(guests, backup=_backup(site))
+    site.is_managed(guests)
+    for guest in guests:
+        _read_newest(site, guest)
+
+
+def scheduled_backup(site: Site) -> None:
+    """A backup is made at its time."""
+    guests = site.guests()
+    site.step("a backup is made at its time")
+    site.change(guests, backup=_backup(site, "*/2 * * * *"))
+    _await_scheduled(site, guests)
+
+
+def backup_job(site: Site) -> None:
+    """The scheduler of PVE makes the backups while qlop is off."""
+    guests = site.guests()
+    site.step("qlop sets up a backup job in PVE")
+    site.change(guests, backup=_backup(site, "*/2 * * * *"))
+
+    def is_due_soon(guest: Guest) -> None:
+        jobs = [
+            row for row in site.api.rows("/cluster/backup") if row["id"] == f"qlop-{guest.name}"
+        ]
+        require(jobs, f"{guest.name} has no job")
+        require_equal(
+            "the list of its guests", str(jobs[0].get("vmid")), str(site.running(guest).vmid)
+        )
+        require(jobs[0].get("next-run", 0) < time.time() + 3600, "the job has the old schedule")
+
+    site.each(guests, is_due_soon)
+    site.step("PVE makes a backup while qlop is off")
+    site.qlop.stop()
+    _await_scheduled(site, guests)
+
+
+def restore_test(site: Site) -> None:
+    """A copy on the closed network has the data of the backup, and the guest in use goes on."""
+    bridge, vmids, ground = site.options.test_bridge or "", site.options.vmids, site.ground
+    site.step("a runner starts on the closed network")
+    runner = ground.start_witness(1, bridge)
+    site.settings["testNetwork"] = {
+        "bridge": bridge,
+        "storage": site.storage,
+        "vmids": f"{vmids[2]}-{vmids[3]}",
+        "runner": runner.vmid,
+    }
+    guests = backed_up(site, health=[web_check(site)])
+    later = site.overwrite(guests)
+
+    def no_copy_is_left() -> None:
+        require(not inventory.guests(site.api, vmids[2:4]), "a copy still exists")
+
+    site.step("a restore test passes, protects its backup, and leaves no copy")
+    for guest in guests:
+        site.qlop.run("restore-test", guest.name, "--wait")
+    site.each(
+        guests,
+        lambda one: require(
+            _archives(site, one)[-1].get("protected"), "the backup is not protected"
+        ),
+    )
+    site.until(no_copy_is_left)
+    site.step("a copy on the closed network has the data of the backup")
+    for guest in guests:
+        site.qlop.run("test-copy", guest.name, "--for", "2h", "--wait")
+    site.each(guests, lambda one: require_data(one, ground.fetch(one.address, witness=runner)))
+    site.each(later, site.is_untouched)
+
+
+def swap(site: Site) -> None:
+    """A swap brings the data of the backup back, and its undo the newer data."""
+    guests = backed_up(site)
+    later = site.overwrite(guests)
+    site.step("after a swap, the guest has the data of the newest backup")
+    for guest in guests:
+        site.qlop.run("restore", guest.name, "--swap", "--yes", "--wait")
+    site.each(guests, site.has_rebooted)
+    site.step("after the undo, the guest has the newer data again")
+    for guest in guests:
+        site.qlop.run("restore", guest.name, "--undo", "--yes", "--wait")
+    site.each(later, site.has_rebooted)
+
+
+def delete(site: Site, guests: list[Guest]) -> dict[str, int]:
+    """Stop qlop, delete guests, and return their VMIDs."""
+    site.qlop.stop()
+    found = [site.place(one) for one in guests]
+    for one in found:
+        site.until(partial(site.ground.cleanup.destroy, one))
+    return {one.name: one.vmid for one in found}
+
+
+def require_missing(site: Site, guests: list[Guest]) -> None:
+    """Check that a running qlop creates no empty guests in the place of deleted ones."""
+    site.step("qlop creates no empty guest in the place of a deleted one")
+    site.qlop.start()
+    site.pause(90)
+    for guest in guests:
+        require(not site.named(guest), f"{guest.name} was created again")
+
+
+def require_back(site: Site, guests: list[Guest], vmids: dict[str, int]) -> None:
+    """Check that guests run with their data and their old VMIDs, and that qlop manages them."""
+    site.each(guests, site.has_rebooted)
+    require_equal("the list of VMIDs", {one.name: site.place(one).vmid for one in guests}, vmids)
+    site.is_managed(guests)
+
+
+def restore(site: Site) -> None:
+    """A deleted guest stays missing until it is restored."""
+    guests = backed_up(site)
+    vmids = delete(site, guests)
+    require_missing(site, guests)
+    site.step("the restored guest has its data and its VMID")
+    for guest in guests:
+        site.qlop.run("restore", guest.name, "--yes", "--wait")
+    require_back(site, guests, vmids)

@@ -1,0 +1,181 @@
+"""Check what disturbs a node: drain, maintenance, HA, a power cut, and the firewall."""
+
+import shlex
+import subprocess
+import time
+
+from accept import inventory, survey
+from accept.checks import moves
+from accept.errors import CheckError, HarmError, require, require_equal
+from accept.options import Options
+from accept.record import Record
+from accept.site import Guest, Site
+
+
+def _on_other_node(site: Site) -> tuple[list[Guest], str]:
+    """Return guests that may run anywhere, and their node. It is not that of the endpoint."""
+    guests, others = site.guests(), site.cluster.others(site.storage)
+    if any(site.place(one).node != others[0] for one in guests):
+        site.step("the guests move to another node")
+        site.change(guests, placement={"nodes": others[:1]})
+        moves.require_on(site, guests, others[0])
+    site.change(guests, placement={"nodes": [site.cluster.home, *others]})
+    site.is_managed(guests)
+    site.write(guests)
+    return guests, others[0]
+
+
+def _require_empty(site: Site, node: str) -> None:
+    require(all(row["node"] != node for row in inventory.listed(site.api)), f"{node} has guests")
+
+
+def drain(site: Site) -> None:
+    """A drain empties a node, and its end brings the guests back."""
+    guests, node = _on_other_node(site)
+    site.step("a drain empties the node")
+    site.qlop.run("drain", node, "--yes", "--no-wait")
+    site.until(lambda: _require_empty(site, node), 8, approves=True)
+    site.each(guests, lambda one: moves.has_moved(site, one))
+    site.write(guests)
+    site.step("after the drain, the guests return")
+    site.qlop.run("revoke", node, "--no-wait")
+    moves.require_on(site, guests, node)
+    site.each(guests, lambda one: moves.has_moved(site, one))
+
+
+def maintain(site: Site) -> None:
+    """`qlop maintain` hands an empty node over for its reboot, and brings the guests back."""
+    guests, node = _on_other_node(site)
+    site.step("`qlop maintain` hands over an empty node")
+    process, output = site.qlop.begin("maintain", node, "--yes", "--no-spare")
+
+    def hands_over() -> None:
+        if process.poll() is not None:
+            raise HarmError(f"`qlop maintain` has ended: {output.read_text()[-600:]}")
+        require("over to you" in output.read_text(), "the node is not handed over")
+
+    site.until(hands_over, 10)
+    _require_empty(site, node)
+    site.each(guests, lambda one: moves.has_moved(site, one))
+    site.write(guests)
+    site.step("the node reboots")
+    survey.require_no_other_guests(site.api, site.options, site.run)
+    path, ordered = f"/nodes/{node}/status", time.monotonic()
+    site.api.call("POST", path, command="reboot")
+    site.until(
+        lambda: require(
+            site.api.get(path)["uptime"] < time.monotonic() - ordered, "the node has not rebooted"
+        ),
+        20,
+    )
+    site.step("the guests return")
+    assert process.stdin
+    process.stdin.write(f"{node}\n".encode())
+    process.stdin.flush()
+    site.until(lambda: require(process.poll() is not None, "`qlop maintain` does not end"), 25)
+    require(process.returncode == 0, f"`qlop maintain` has failed: {output.read_text()[-600:]}")
+    for guest in guests:
+        require_equal("the node", site.place(guest).node, node)
+    site.each(guests, lambda one: moves.has_moved(site, one))
+
+
+def _protected(site: Site) -> tuple[list[Guest], str]:
+    """Return guests in PVE HA, and their node. qlop is off, so only PVE can bring them back."""
+    guests, node = _on_other_node(site)
+    site.step("qlop puts the guests into PVE HA")
+    site.change(guests, survive={"maxDataLoss": "5m"})
+
+    def is_started(guest: Guest) -> None:
+        vmid, rows = site.running(guest).vmid, site.api.rows("/cluster/ha/status/current")
+        states = [row.get("state") for row in rows if row.get("sid", "").endswith(f":{vmid}")]
+        require_equal("the state in PVE HA", states, ["started"])
+
+    site.each(guests, is_started, 10, approves=True)
+    if not site.cluster.storage(site.storage).get("shared"):
+        moves.await_copies(site, guests)
+    site.pause()
+    site.each(guests, site.is_untouched)
+    site.qlop.stop()
+    return guests, node
+
+
+def ha(site: Site) -> None:
+    """PVE HA starts a crashed guest."""
+    guests, _ = _protected(site)
+    site.step("PVE HA starts crashed guests while qlop is off")
+    site.each(guests, lambda one: site.state(one, "crash"))
+    site.each(guests, site.has_rebooted)
+
+
+def _switch(command: str) -> None:
+    try:
+        subprocess.run(
+            ["/bin/sh", "-c", command], stdin=subprocess.DEVNULL, check=True, timeout=300
+        )
+    except subprocess.SubprocessError:  # Its text has the command, which may have a password.
+        raise CheckError("the command of --power-off or --power-on has failed") from None
+
+
+def power_on(record: Record, options: Options) -> None:
+    """Switch on the node whose power the run has cut, if there is one."""
+    if record.dark_node:
+        require(
+            options.power_on,
+            f"the power of {record.dark_node} was cut. Add --power-off and --power-on",
+        )
+        _switch((options.power_on or "").replace("{node}", shlex.quote(record.dark_node)))
+        record.dark_node = ""
+        record.save(options.directory)
+
+
+def power_cut(site: Site) -> None:
+    """The guests of a dead node start on another one, with their data."""
+    guests, node = _protected(site)
+    site.step("after a power cut, the guests run on another node with their data")
+    survey.require_no_other_guests(site.api, site.options, site.run)
+    record = site.ground.record
+    record.dark_node = node
+    record.save(site.options.directory)
+    try:
+        _switch((site.options.power_off or "").replace("{node}", shlex.quote(node)))
+        site.each(
+            guests,
+            lambda one: require(site.running(one).node != node, "the guest has not moved"),
+            10,
+        )
+        site.each(guests, site.has_rebooted)
+        site.write(guests)
+    finally:
+        power_on(record, site.options)
+    site.step("the node returns, and the guests run on")
+    site.until(lambda: (inventory.nodes(site.api), site.api.get(f"/nodes/{node}/status")), 20)
+    site.is_managed(guests)
+    site.pause()
+    site.each(guests, site.is_untouched)
+
+
+def firewall(site: Site) -> None:
+    """The declared port stays open, and another one is shut."""
+    for kind in site.kinds:
+        site.add(kind).spec["networks"][0]["firewall"] = True
+    guests, ground = site.guests(), site.ground
+    site.each(
+        guests,
+        lambda one: require(ground.fetch(one.address, port=81), "port 81 is shut without rules"),
+    )
+    site.step("the declared port stays open, and another one is shut")
+    site.settings["networks"] = [
+        {"name": "qlop", "addresses": [site.api.own_address]},
+        {"name": "witness", "addresses": [str(ground.address(0).ip)]},
+    ]
+    site.change(
+        guests, allowFrom=[{"source": "witness", "ports": [80]}], access={"mode": "enforce"}
+    )
+
+    def is_filtered(guest: Guest) -> None:
+        require(ground.fetch(guest.address, port=81) is None, "port 81 is open")
+        site.is_untouched(guest)
+
+    site.each(guests, is_filtered, 6, approves=True)
+    site.pause(45)  # qlop undoes rules that fail its trial.
+    site.each(guests, is_filtered, 1)
