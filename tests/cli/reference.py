@@ -4,6 +4,7 @@ import ast
 import functools
 import inspect
 import itertools
+import re
 from datetime import timedelta
 from enum import Enum
 from pathlib import Path
@@ -58,13 +59,17 @@ qlop reads settings from these places. A later one overrides an earlier one:
 2. environment variables
 3. `--set SETTING=VALUE`
 
-In the file, `api.timeout` is the key `timeout:` below `api:`. Durations look like `30s`, `15m` or
-`1h30m`. Lists in a variable are separated by spaces or commas.
+In the file, `api.timeout` is the key `timeout:` below `api:`. Its variable is `QLOP_API_TIMEOUT`, and all
+variables are named in this way. Lists in a variable are separated by spaces or commas. Durations look like
+`30s` or `1h30m`.
+
+A **secret** is not allowed in the settings file. Use its variable, its setting with the ending `_file`, or
+the place that its row names. Other users must not be able to read the file of a secret.
 
 This page is generated: `scripts/reference`.
 
-| Setting | Variable | Default | Meaning |
-| --- | --- | --- | --- |
+| Setting | Default | Meaning |
+| --- | --- | --- |
 """
 _COMMANDS_HEAD = """# Commands
 
@@ -129,7 +134,15 @@ def _docstrings(model: type[BaseModel]) -> dict[str, str]:
 
 def _setting_row(path: str, field: FieldInfo, docstring: str) -> str:
     text = " ".join(docstring.split())
-    return f"| `{path}` | `{variable_of(path)}` | {_default_text(field)} | {text} |\n"
+    assert variable_of(path) == f"QLOP_{path.upper().replace('.', '_')}", "the page has this rule"
+    text = re.sub(
+        r"Not allowed in the settings file: use the variable, `\w+_file`, (or )?the ",
+        "**Secret:** ",
+        text,
+    )
+    if path.endswith("_file") and path.removesuffix("_file") in LEAF_PATHS:
+        text = text.removesuffix(" Other users must not be able to read it.")
+    return f"| `{path}` | {_default_text(field)} | {text} |\n"
 
 
 def _default_text(field: FieldInfo) -> str:

@@ -7,12 +7,10 @@ viewer, one file for each version, in ``schema/`` of the directory in ``QLOP_PVE
 
 import functools
 import inspect
-import itertools
 import json
 import os
 import re
 import sys
-import textwrap
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace
 from datetime import UTC, datetime
@@ -40,7 +38,6 @@ from qlop.model.subject import Subject, SubjectKind
 from qlop.ports import PveCall, Scalar, Upload
 from qlop.pve.calls import action_calls, firewall, images, lease_calls, objects, read_calls
 from qlop.pve.reads import migration
-from qlop.pve.versions import remark_on
 from tests.pve.test_calls import ACTIONS
 
 REFERENCE = Path(
@@ -175,7 +172,10 @@ def _object_calls(
 def listed() -> frozenset[str]:
     """Return the methods and routes on the page. Every story checks its calls with them."""
     text = (Path(__file__).parents[2] / "docs" / "compatibility.md").read_text(encoding="utf-8")
-    return frozenset(re.findall(r"^\| `([A-Z]+ /\S+)` ", text, re.MULTILINE))
+    rows = re.findall(r"^- `(/\S+)`: (.+)", text, re.MULTILINE)
+    return frozenset(
+        f"{method} {route}" for route, rest in rows for method in re.findall("[A-Z]+", rest)
+    )
 
 
 def _firewall_calls() -> Iterator[PveCall]:
@@ -218,7 +218,7 @@ def errors_in(call: PveCall, schema: Schema) -> list[str]:
     method = schema.get(call.route, {}).get(call.method.value)
     if method is None:
         return ["no such method"]
-    known = _parameters(schema, call.route, call.method.value)
+    known = _parameters(method.get("parameters", {}), call)
     given: dict[str, Scalar | tuple[str, ...]] = {**call.at, **call.params, **call.arrays}
     found = [
         f"{name} is missing"
@@ -277,113 +277,65 @@ def refused(version: str, more: Iterable[PveCall] = ()) -> dict[tuple[str, str],
 
 def page() -> str:
     """Return ``docs/compatibility.md``."""
-    schemas = {version: load(version) for version in VERSIONS}
     refusals = {version: refused(version, optional_calls()) for version in VERSIONS}
-    rows: dict[tuple[str, str], set[str]] = {}
-    for call in (*every_call(), *optional_calls()):
-        rows.setdefault((call.route, call.method.value), set()).update(call.params, call.arrays)
-    lines = [_introduction(), _row(["Call", "Parameters", *VERSIONS])]
-    lines.append(_row(["---"] * (2 + len(VERSIONS))))
-    for (route, method), names in sorted(rows.items()):
-        marks = [
-            "**no**" if (route, method) in refusals[version] else "yes" for version in VERSIONS
-        ]
-        lines.append(_row([f"`{method} {route}`", _named(names), *marks]))
-    lines += [_REFUSED, *_refusals(refusals)]
-    lines += [_CHANGES, *_changes(schemas, sorted(rows)), _OPTIONS, *_unknown_options(schemas)]
-    return "\n".join(lines) + "\n"
-
-
-def _refusals(refusals: Mapping[str, Mapping[tuple[str, str], list[str]]]) -> Iterator[str]:
-    for version, found in refusals.items():
-        for (route, method), errors in sorted(found.items()):
-            yield f"- {version}: `{method} {route}`: {', '.join(errors)}"
-
-
-def _parameters(schema: Schema, route: str, method: str) -> Mapping[str, Any]:
-    found: Mapping[str, Any] = (
-        schema.get(route, {}).get(method, {}).get("parameters", {}).get("properties", {})
+    calls = {(call.route, call.method.value) for call in (*every_call(), *optional_calls())}
+    methods: dict[str, list[str]] = {}
+    for route, method in sorted(calls):
+        valid = tuple(one for one in VERSIONS if (route, method) not in refusals[one])
+        assert valid == VERSIONS[-len(valid) :], f"a newer version refuses {method} {route}"
+        methods.setdefault(route, []).append(
+            method if valid == VERSIONS else f"{method} (from {valid[0]})"
+        )
+    return _PAGE.format(
+        versions=", ".join(VERSIONS),
+        options="\n".join(_unknown_options()),
+        calls="\n".join(f"- `{route}`: {', '.join(names)}" for route, names in methods.items()),
     )
+
+
+def _parameters(described: Mapping[str, Any], call: PveCall) -> dict[str, Any]:
+    """Return the parameters of a method. From PVE 9.2, they can depend on a type in the call."""
+    found = dict(described.get("properties", {}))
+    parts = list(described.get("allOf", ()))
+    if key := described.get("type-property"):
+        found[key] = described["type-property-schema"]
+        parts += [
+            one for one in described["oneOf"] if one["instance-type"] == call.params.get(key)
+        ]
+    for part in parts:
+        found |= _parameters(part, call)
     return found
 
 
-def _changes(schemas: Mapping[str, Schema], routes: list[tuple[str, str]]) -> Iterator[str]:
-    """Yield the parameters that versions have added to or removed from each method."""
-    for route, method in routes:
-        changes = []
-        for older, newer in itertools.pairwise(VERSIONS):
-            before = _parameters(schemas[older], route, method).keys()
-            after = _parameters(schemas[newer], route, method).keys()
-            if method not in schemas[older].get(route, {}):
-                changes += [f"new in {newer}"] if method in schemas[newer].get(route, {}) else []
-                continue
-            words = [
-                f"{verb} {', '.join(f'`{name}`' for name in sorted(names))}"
-                for verb, names in (("adds", after - before), ("removes", before - after))
-                if names
-            ]
-            if words:
-                changes.append(f"{newer} {' and '.join(words)}")
-        if changes:
-            yield f"- `{method} {route}`: {'; '.join(changes)}"
-
-
-def _unknown_options(schemas: Mapping[str, Schema]) -> Iterator[str]:
+def _unknown_options() -> Iterator[str]:
     for kind in GuestKind:
-        for version, schema in schemas.items():
-            absent = missing_options(kind, schema)
-            names = ", ".join(f"`{name}`" for name in sorted(absent)) or "none"
-            noun = "VMs" if kind is GuestKind.VM else "containers"
-            yield f"- {noun}, {version}: {names}"
+        noun = "VMs" if kind is GuestKind.VM else "containers"
+        for version in VERSIONS:
+            if absent := missing_options(kind, load(version)):
+                yield f"- {noun}, {version}: {', '.join(f'`{name}`' for name in sorted(absent))}"
 
 
-def _named(names: set[str]) -> str:
-    options = {name for name in names if len(names) > 1}
-    return ", ".join(f"`{name}`" for name in sorted(options or names))
-
-
-def _row(cells: list[str]) -> str:
-    return "| " + " | ".join(cells) + " |"
-
-
-def _introduction() -> str:
-    remark = "\n".join(f"> {line}" for line in textwrap.wrap(remark_on((7, 4, 0)), 90))
-    return f"""\
+_PAGE = """\
 # PVE versions
 
-qlop works with Proxmox VE 8.2 and later, including 9.x. The table lists every API call of qlop. For
-each checked version it shows whether the path, the method and the parameters are valid. This is
-compared with the API description of that version. Calls that create or configure a guest can have
-more parameters: the configuration options. The table has only those of an example.
+qlop works with Proxmox VE 8.2 and later, including 9.x. With an older or newer version, it shows a warning, and
+continues. PVE may then refuse calls.
 
-With an older or newer version, the daemon, `qlop plan` and `qlop status` show a warning, and still
-work. For example with 7.4:
+This page is generated: `python -m tests.pve.compatibility > docs/compatibility.md`.
 
-{remark}
-
-This page is generated: `python -m tests.pve.compatibility > docs/compatibility.md`. A story of
-the tests fails if qlop makes a call that is not in the table.
-"""
-
-
-_REFUSED = """
-## Invalid calls
-
-In a supported version, qlop works without such a call: without the lease, or without PVE's answer about a migration.
-"""
-
-_CHANGES = """
-## Changed parameters
-
-These are the differences between the checked versions, for the methods that qlop calls. qlop uses a
-parameter that a supported version does not have only if a manifest contains the option:
-"""
-
-_OPTIONS = """
 ## Options that a version does not have
 
-qlop supports these options, but the version does not. If a manifest contains one, PVE refuses the
-write with status 400, and qlop shows this:
+The API of these versions refuses these options with status 400:
+
+{options}
+
+## API calls
+
+Each call of qlop, with its parameters, is compared with the API descriptions of PVE {versions}.
+If not all accept a call, the list names the first that does. In a supported version, qlop works without such a call:
+for example without the lease, or without PVE's answer about a migration.
+
+{calls}
 """
 
 if __name__ == "__main__":

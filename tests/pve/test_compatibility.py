@@ -2,6 +2,7 @@
 
 import cProfile
 import inspect
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -82,6 +83,15 @@ def test_invalid_parameters_of_a_call_are_found() -> None:
         "lines has the wrong type",
         "colour is unknown",
     ]
+
+
+def test_parameters_of_an_ha_rule_depend_on_its_type() -> None:
+    schema = compatibility.load("9.2.11")
+    call = next(one for one in compatibility.optional_calls() if "strict" in one.params)
+    other = replace(call, params={**call.params, "type": "resource-affinity"})
+
+    assert compatibility.errors_in(call, schema) == []
+    assert "strict is unknown" in compatibility.errors_in(other, schema)
 
 
 def test_every_call_is_checked() -> None:

@@ -38,7 +38,8 @@ Count = Annotated[int, Field(ge=0, le=1000)]
 class Keep(ManifestModel):
     """How many copies are kept, by the rules of PVE's retention.
 
-    Each rule keeps the newest copy of each of its last periods. Without a rule everything is kept.
+    Each rule keeps the newest copy of each of its last periods. Without a rule, all backups
+    and dumps are kept. For snapshots, at least one rule is required.
     """
 
     last: Count | None = Field(None, description="The newest copies.")
