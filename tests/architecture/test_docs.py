@@ -98,7 +98,7 @@ def test_architecture_page_lists_every_feature() -> None:
 
 
 def test_manual_is_short() -> None:
-    assert len(PAGES) <= 28
+    assert len(PAGES) <= 29
     assert len((ROOT / "README.md").read_text().splitlines()) <= 160
     assert len((ROOT / "CHANGELOG.md").read_text().split()) < 800
 

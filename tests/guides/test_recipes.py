@@ -1,0 +1,184 @@
+"""Each recipe of ``docs/recipes.md`` works on a simulated cluster, with the token of ``qlop setup``."""
+
+import re
+from pathlib import Path
+from typing import Any
+
+import pytest
+import yaml
+from pyrage import x25519
+
+from pvesim import cluster_spec
+from pvesim.guests import power
+from pvesim.shell import packages
+from qlop.model.verdict import Converged
+from tests.e2e import served
+from tests.guides import blocks
+from tests.guides.shell import Shell
+from tests.scenarios import setup_token, stage
+from tests.scenarios.stage import Played
+from tests.scenarios.story import Expectation, Step, Story
+from tests.sources import git_server
+
+pytestmark = pytest.mark.slow  # plays stories
+
+CLUSTER = """
+base: hospital
+more_storages: [{name: tank, type: zfspool, content: [images, rootdir], options: {pool: tank}}]
+"""
+SSH_KEY = "AAAAC3NzaC1lZDI1NTE5AAAAIOUQSN2lFGLYMcyV0Z/6r1oSGt4RLTyxfXh1hKckkCQ8"
+FILE = "recipe.yaml"
+WEB, WIKI = "a-web-server-with-packages", "a-container-with-snapshots"
+
+
+def recipe(section: str) -> str:
+    """Return the YAML of a section, with keys in the place of the examples."""
+    text = "---\n".join(block.text for block in blocks.of_page(f"recipes.md#{section}"))
+    text = re.sub("age1…", lambda _: str(x25519.Identity.generate().to_public()), text)
+    return text.replace("AAAA…", SSH_KEY)
+
+
+def play(text: str, *steps: tuple[float, str, Any], until: float | None = None) -> Played:
+    manifests = {"cluster.yaml": recipe("the-cluster"), FILE: text}
+    played = stage.play(
+        Story(
+            name="recipe",
+            manifests=manifests,
+            spec=setup_token.set_up(cluster_spec.load(CLUSTER), manifests, ()),
+            converged=False,
+            ssh=False,
+            script=tuple(Step(at=at, verb=verb, what=what) for at, verb, what in steps),
+            until=until,
+            limit=1800,
+            expect=Expectation(),
+            seed=1,
+            token=setup_token.TOKEN,
+            runs_in=None,
+        )
+    )
+    assert not played.broken, played.transcript[-1500:]
+    assert played.last.status.findings == ()
+    return played
+
+
+def named(played: Played, name: str) -> list[Any]:
+    guests = played.world.guests.values()
+    return [one for one in guests if one.config.get("name", one.config.get("hostname")) == name]
+
+
+def running(played: Played, name: str) -> Any:
+    (guest,) = (one for one in named(played, name) if one.is_running)
+    assert guest.config["onboot"] == "1"
+    return guest
+
+
+def written(key: str) -> dict[str, list[str]]:
+    """Return the edit that adds the line of the page with this key."""
+    (line,) = re.findall(f"Write `({key}: .+?)`", (blocks.DOCS / "recipes.md").read_text())
+    return {FILE: ["spec:\n", f"spec:\n  {line}\n"]}
+
+
+def test_each_recipe_has_at_most_25_lines() -> None:
+    found = blocks.of_page("recipes.md")
+
+    assert len(found) == 9, "a new recipe needs a test in this file"
+    assert [one.place for one in found if one.text.count("\n") > 25] == []
+
+
+def test_web_server_has_its_packages_and_moves_to_another_node() -> None:
+    played = play(recipe(WEB), (900, "replace", written("placement")), until=1300)
+    web = running(played, "web")
+
+    assert {"nginx", "git"} <= {*packages.installed(power.installed(played.world, web))}
+    assert (web.node, web.config["ciuser"], played.last.status.ready) == ("pve2", "debian", 1)
+    assert f"/{web.vmid}/migrate" in played.transcript
+
+
+def test_database_is_backed_up_and_its_dump_is_declared() -> None:
+    """Simulated guests have no database server. ``tests/e2e/test_dumps.py`` takes real dumps."""
+    text = recipe("a-database-with-backups-and-dumps").replace("[postgresql]", "[jq]")
+    played = play(text.replace("02:30", "15:15"), until=1300)  # Stories begin at 15:00 WIB.
+    db = running(played, "db")
+    backups = [one for one in played.world.volumes.values() if one.content == "backup"]
+
+    for guest in (db, running(played, "db-test")):
+        assert "jq" in packages.installed(power.installed(played.world, guest))
+    assert db.config["protection"] == "1"
+    assert {(one.volid[:4], one.vmid) for one in backups} == {("nas:", db.vmid)}
+    assert [one.name for one in played.last.source.desired.dumps] == ["db"]
+
+
+def test_replicas_are_on_three_nodes_and_both_balancers_reach_them() -> None:
+    played = play(recipe("three-replicas-behind-a-balancer"), until=400)
+    routes = [one for one in played.last.status.objects if str(one.name).startswith("route/")]
+
+    assert len({running(played, f"shop-{index}").node for index in (1, 2, 3)}) == 3
+    assert [type(one.verdict) for one in routes] == [Converged, Converged]
+
+
+def test_container_goes_back_to_its_snapshot_and_runs_again() -> None:
+    rollback = "POST /nodes/pve1/lxc/10000/snapshot/qlop-auto-20260302-1500/rollback"
+    played = play(
+        recipe(WIKI),
+        (300, "order", "suspend wiki 2h"),
+        (310, "hand", rollback),
+        (400, "order", "resume wiki 1m"),
+    )
+
+    assert [one.type for one in played.world.tasks.values()][-2:] == ["vzrollback", "vzstart"]
+    assert running(played, "wiki").config["features"] == "nesting=1"
+
+
+def test_container_stops_after_an_approval() -> None:
+    steps = (200, "replace", written("power")), (260, "order", "approve wiki 1h")
+
+    assert [one.is_running for one in named(play(recipe(WIKI), *steps), "wiki")] == [False]
+
+
+def test_container_starts_with_its_node_without_qlop() -> None:
+    steps = (200, "qlop", "stop"), (210, "sim", "node pve1 down"), (300, "sim", "node pve1 up")
+    played = play(recipe(WIKI), *steps, (700, "hand", "GET /version"), until=700)
+
+    assert running(played, "wiki").node == "pve1"
+
+
+def test_new_tag_of_an_oci_image_keeps_the_data() -> None:
+    steps = (200, "replace", {FILE: [":8.0", ":8.2"]}), (300, "order", "approve cache 1h")
+    played = play(recipe("an-oci-container"), *steps, until=700)
+    new = running(played, "cache")
+
+    assert new.vmid == 10001
+    assert "mp=/data" in new.config["mp0"]
+    assert "/lxc/10000/move_volume" in played.transcript
+
+
+def test_guest_survives_its_node() -> None:
+    steps = (800, "order", "approve ha/vm:10001 1h"), (1000, "sim", "node pve1 down")
+    played = play(recipe("a-guest-that-survives-its-node"), *steps, until=1300)
+    (failover,) = played.world.truth.failovers
+
+    assert running(played, "billing").node == failover.target
+    assert failover.lost_s < 300
+
+
+@pytest.mark.real
+@pytest.mark.timeout(180)
+def test_pipeline_passes_a_change_and_fails_an_error_or_a_refusal(tmp_path: Path) -> None:
+    (script,) = yaml.safe_load(recipe("a-pipeline"))["plan"]["script"]
+    clone = git_server.clone(tmp_path / "people")
+    clone.push({FILE: served.PREAMBLE + served.service("app")})
+    clone.git("switch", "--quiet", "-c", "request")
+    with served.serve_site(tmp_path, served.spec(served.managed_vm("app", 10_010))) as site:
+        site.confirm_missing()
+        site.environment |= {"QLOP_GIT_URL": str(clone.origin)}
+        with served.run_daemon(site) as daemon:
+            served.wait_until(daemon.is_converged, why=daemon.log)
+            for keys, code, shown in (
+                ({"memory": "768MiB"}, 0, "memory"),
+                ({"memory": "much"}, 1, "much"),
+                ({"disks": "[{slot: scsi0, storage: nas, size: 512MiB}]"}, 1, "shrink"),
+            ):
+                commit = clone.push({FILE: served.PREAMBLE + served.service("app", **keys)})
+                variables = {**site.environment, "CI_COMMIT_SHA": commit}
+                Shell(directory=tmp_path, environment=variables).run(script, code=code)
+                assert shown in (tmp_path / "impact.md").read_text()
