@@ -76,6 +76,8 @@ class Site:
 
         def attempt() -> T:
             self.qlop.require_alive()
+            if self.services:
+                self.qlop.confirm_first_guests()
             for one in self.questions() - approved if approves else ():
                 self.qlop.run("approve", one)
                 approved.add(one)

@@ -142,14 +142,10 @@ def require_no_hidden_volumes(api: Api, cluster: Cluster, run: str) -> None:
     of a VMID only while this is in its pool. So each VMID gets an empty VM for a moment.
     """
     path, vmids = f"/nodes/{cluster.home}/qemu", cluster.options.vmids
-    made = [
-        api.call(
+    for vmid in vmids:
+        api.do(
             "POST", path, vmid=vmid, name=run, pool=NAME, description=inventory.notes(run, vmid)
         )
-        for vmid in vmids
-    ]
-    for task in made:
-        api.finish(task)
     names: list[str | None] = [
         name
         for present in cluster.storages.values()
@@ -157,8 +153,8 @@ def require_no_hidden_volumes(api: Api, cluster: Cluster, run: str) -> None:
         if {"images", "rootdir"} & set(row["content"].split(","))
     ]
     _require_no_volumes(api, cluster.options, names)
-    for task in [api.call("DELETE", f"{path}/{vmid}") for vmid in vmids]:
-        api.finish(task)
+    for vmid in vmids:
+        api.do("DELETE", f"{path}/{vmid}")
 
 
 def require_no_other_guests(api: Api, options: Options, run: str) -> None:

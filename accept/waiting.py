@@ -19,4 +19,4 @@ def until(look: Callable[[], T], seconds: float) -> T:
             waited = time.monotonic() - began
             if waited >= seconds:
                 raise CheckError(f"{error} (after {waited:.0f} seconds)") from None
-        time.sleep(min(0.5 + waited / 5, 5))
+        time.sleep(min(0.2 + waited / 3, 5))
