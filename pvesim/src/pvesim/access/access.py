@@ -254,6 +254,7 @@ def permissions(call: Call) -> Json:
             call.demand("/access", "Sys.Audit")
     path = call.get("path")
     standard = ["/", "/vms", "/nodes", "/storage", "/pool", "/sdn", "/access", "/access/groups"]
+    standard += [f"/vms/{vmid}" for vmid in access.vm_pool]
     paths = [path] if path is not None else [*standard, *(entry.path for entry in access.acl)]
     rows: Row = {}
     for each in paths:

@@ -155,7 +155,7 @@ class Access:
     ) -> frozenset[str]:
         granted = self._along(path, subjects, groups)
         segments = path.split("/")
-        if len(segments) >= 3 and segments[1] == "vms" and segments[2].isdigit():
+        if len(segments) == 3 and segments[1] == "vms" and segments[2].isdigit():
             pool = self.vm_pool.get(int(segments[2]))
             if pool is not None:
                 granted |= self._along(f"/pool/{pool}", subjects, groups)

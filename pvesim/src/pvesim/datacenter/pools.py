@@ -78,7 +78,7 @@ def update(call: Call) -> None:
         pool.comment = call.params["comment"]
     vmids = [int(item) for item in split_list(call.text("vms"))]
     for vmid in vmids:
-        if not call.may(f"/pool/{pool.poolid}", "Pool.Allocate"):
+        if not call.may(f"/vms/{vmid}", "VM.Allocate"):
             call.demand(f"/vms/{vmid}", "Permissions.Modify")
     if call.flag("delete"):
         for vmid in vmids:
@@ -113,6 +113,7 @@ def _add(call: Call, pool: Pool, vmid: int, prefix: str) -> None:
             raise ApiError(
                 f"{prefix}VM {vmid} belongs already to pool '{other}' and 'allow-move' is not set"
             )
+        call.demand(f"/pool/{other}", "Pool.Allocate")
         world.pools[other].guests.discard(vmid)
     pool.guests.add(vmid)
     world.access.vm_pool[vmid] = pool.poolid

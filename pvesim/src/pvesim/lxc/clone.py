@@ -25,7 +25,7 @@ def clone(call: Call) -> Json:
         target = ""
     if target and target not in world.nodes:
         raise ApiError(f"no such cluster node '{target}'")
-    call.demand(f"/vms/{newid}", "VM.Allocate")
+    qemu_clone.check_rights(call, newid)
     world.need_quorum()
     call.enter()
     guest = call.guest()

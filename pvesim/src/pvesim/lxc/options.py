@@ -104,22 +104,20 @@ def check_permissions(
     for option in sorted(options):
         if option == "tags":
             continue  # ``tags.check`` checks each tag.
-        if pool and call.may(f"/pool/{pool}", *_privilege(option)):
-            continue
         if option.startswith("dev") and option[3:].isdigit():
             raise denied("configuring device passthrough is only allowed for root@pam")
         if option == "hookscript":
             raise denied("changing the hookscript is only allowed for root@pam")
         if option == "features":
             old, new = (one.get(option, "") for one in (before or {}, config))
-            _check_features(call, old, new, unprivileged=unprivileged)
-            continue
+            _check_features(old, new, unprivileged=unprivileged)
         if drives.is_mount(option) and option in config:
             volume = drives.parse(config[option]).get("file", "")
             if volume.startswith("/"):
                 kind = "device" if volume.startswith("/dev/") else "bind"
                 raise denied(f"mount point type {kind} is only allowed for root@pam")
-        call.demand(path, *_privilege(option))
+        if not (pool and call.may(f"/pool/{pool}", *_privilege(option))):
+            call.demand(path, *_privilege(option))
 
 
 def _privilege(option: str) -> tuple[str, ...]:
@@ -131,10 +129,10 @@ def _privilege(option: str) -> tuple[str, ...]:
         return ("VM.Config.Memory",)
     if re.fullmatch(r"net\d+", option) or option in {"nameserver", "searchdomain", "hostname"}:
         return ("VM.Config.Network",)
-    return ("VM.Config.Options",)
+    return ("VM.Allocate" if option == "features" else "VM.Config.Options",)
 
 
-def _check_features(call: Call, old: str, new: str, *, unprivileged: bool) -> None:
+def _check_features(old: str, new: str, *, unprivileged: bool) -> None:
     if not unprivileged:
         raise denied(
             "changing feature flags for privileged container is only allowed for root@pam"
@@ -145,4 +143,3 @@ def _check_features(call: Call, old: str, new: str, *, unprivileged: bool) -> No
     )
     if {name for name, _ in before ^ after} - {"nesting"}:
         raise denied("changing feature flags (except nesting) is only allowed for root@pam")
-    call.demand(f"/vms/{call.vmid}", "VM.Allocate")

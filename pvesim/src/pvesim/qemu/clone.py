@@ -44,7 +44,7 @@ def clone(call: Call) -> Json:
     target = call.text("target")
     if target in {call.node, "localhost"}:
         target = ""
-    _check_rights(call, newid)
+    check_rights(call, newid)
     running = guest.is_running
     _plan(call, newid, target)
     return call.fork(
@@ -52,7 +52,8 @@ def clone(call: Call) -> Json:
     )
 
 
-def _check_rights(call: Call, newid: int) -> None:
+def check_rights(call: Call, newid: int) -> None:
+    """Refuse a clone unless the caller may allocate its VMID, or guests in its pool."""
     pool = call.text("pool")
     if pool and pool not in call.world.pools:
         raise denied(f"pool '{pool}' does not exist")

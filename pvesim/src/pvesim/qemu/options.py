@@ -111,13 +111,13 @@ def check_permissions(call: Call, vmid: int, options: Iterable[str], pool: str =
         is_too_new = option == "rng0" and call.world.spec.nodes[0].version.startswith(_ROOT_RNG)
         if (privileges := _privileges(option)) is None or is_too_new:
             raise ApiError(f"only root can set '{option}' config")
-        if pool and call.may(f"/pool/{pool}", *privileges):
-            continue
+        in_pool = pool and call.may(f"/pool/{pool}", *privileges)
         if option in CLOUDINIT or re.fullmatch(r"ipconfig\d+", option):
-            if not any(call.may(path, name) for name in privileges):
+            if not in_pool and not any(call.may(path, name) for name in privileges):
                 call.demand(path, privileges[0])
             continue
-        call.demand(path, *privileges)
+        if not in_pool:
+            call.demand(path, *privileges)
         if option == "startup":  # It changes what the node does when it boots.
             call.demand("/", "Sys.Modify")
 
