@@ -378,7 +378,9 @@ def _restored(observed: Observed, action: act.RestoreGuest) -> ObservedGuest | N
             raw[slot] = disk_text(volume, disk.size_bytes, disk.properties)
     raw.pop("lxc", None)
     given = _allocated(action.kind, action.vmid, action.params, None)
-    return _new_guest(action, action.node, None, raw | given)
+    pool = action.params.get("pool")
+    given.pop("pool", None)
+    return _new_guest(action, action.node, PoolId(pool) if pool else None, raw | given)
 
 
 def _new_guest(

@@ -110,6 +110,20 @@ class Capacity:
         self._needs_rights = True
         return self.observed.token_rights
 
+    def needs_pool(self, pool: str | None) -> bool:
+        """Return whether the token can create a guest only by naming its pool."""
+        rights = self.token_rights() if pool is not None else None
+        return rights is not None and rights.only_in(pool)
+
+    def permitted(self, params: Mapping[str, str], pool: str | None) -> Mapping[str, str]:
+        """Return the parameters of a creation or restore as the token may send them.
+
+        For tags, PVE ignores the pool of a new guest (``assert_tag_permissions``).
+        """
+        if pool is None or not self.needs_pool(pool):
+            return params
+        return {key: value for key, value in params.items() if key != "tags"} | {"pool": pool}
+
     def mapping(self, device: node_device.Device) -> Reading[ResourceMapping] | None:
         """Return a resource mapping, None if it was not read. It is then read."""
         self._mapping_kinds |= {device.kind}

@@ -92,7 +92,7 @@ def plan_writes(
         for mode in sorted(delayed, key=lambda mode: mode.value, reverse=True):
             _plan_delayed(builder, writes, want, guest, have, modes=modes, mode=mode)
     pool = config_actions.pool_step(want, guest, have)
-    pool_hold = node_check.pool_hold(want, builder.capacity) if pool is not None else None
+    pool_hold = node_check.pool_hold(want, builder.capacity, guest.pool) if pool else None
     if pool_hold is not None:
         writes.holds.append(pool_hold)
     elif pool is not None:

@@ -147,13 +147,15 @@ def hold_back_disks(
             diff.hold_back({disk.slot}, held)
 
 
-def pool_hold(want: DesiredGuest, capacity: Capacity) -> Held | None:
+def pool_hold(want: DesiredGuest, capacity: Capacity, present: str | None = None) -> Held | None:
     """Return the hold of a guest whose pool does not exist, or that can't leave its pool."""
     rights = capacity.token_rights() if want.leaves_pool else None
-    if want.leaves_pool and (rights is None or rights.lacks("VM.Audit", "/vms")):
+    if want.leaves_pool and (
+        rights is None or rights.lacks("VM.Audit", "/vms") or rights.only_in(present)
+    ):
         return Held(
             reason=Hold.NO_POOL,
-            message="The guest stays in its pool, because qlop's token may not see it outside.",
+            message="The guest stays in its pool, because qlop's token may not manage it outside.",
             remedy="Give the token its role on /vms (docs/install.md), or name a pool in the manifest.",
         )
     if want.pool is None:

@@ -260,10 +260,11 @@ def _restore(request: CreationRequest, node: NodeName, source: BackupSource) -> 
     restored = _restored(request, source)
     layout = restored_disks.layout(restored.content, source.storage, request.guest.disks)
     description = {"description": _description(request)}
+    params = {**restored_options.options(restored), **layout.mounts, **description}
     action = RestoreGuest(
         **on_vmid(request.guest, request.vmid, node),
         volume=source.volume,
-        params={**restored_options.options(restored), **layout.mounts, **description},
+        params=request.capacity.permitted(params, request.guest.pool),
         storage=layout.storage,
         over_remains=request.over_remains,
     )
@@ -369,7 +370,7 @@ def _create_params(request: CreationRequest) -> Mapping[str, str]:
     too_new = root_only.by_version(params, request.capacity)
     for key in (*root_only.refused_at_creation(guest), *too_new, PASSWORD_OPTION):
         params.pop(key, None)
-    return params
+    return request.capacity.permitted(params, guest.pool)
 
 
 def _disk_param(disk: DesiredDisk, guest: DesiredGuest) -> str:

@@ -234,8 +234,8 @@ def _errors(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> s
     rights = builder.capacity.token_rights()
     if not config_of(guest).has_agent or rights is None:
         return ""
-    if rights.lacks(
-        "VM.GuestAgent.Unrestricted" if rights.version >= (9,) else "VM.Monitor", "/vms"
+    if rights.lacks_for_guest(
+        "VM.GuestAgent.Unrestricted" if rights.version >= (9,) else "VM.Monitor", guest.pool
     ):
         return ""
     place = RunPlace(name=want.name, vmid=guest.vmid, kind=guest.kind, node=guest.node)

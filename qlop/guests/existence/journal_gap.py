@@ -91,7 +91,24 @@ def _storage_hold(builder: PlanBuilder) -> Held | None:
                 message=f"qlop must first check that {want.name} has no backup: {absent[0]}.",
                 remedy=ADD_STORAGE,
             )
+        if want.has_data and (path := _hiding_storage(builder, want)):
+            return Held(
+                reason=Hold.DENIED,
+                message=f"qlop must first check that {want.name} has no backup. PVE hides the"
+                " backups of deleted guests from a token that is limited to a pool.",
+                remedy=f"Add Datastore.Allocate on {path} to the roles of the user and the token.",
+            )
     return None
+
+
+def _hiding_storage(builder: PlanBuilder, want: DesiredGuest) -> str:
+    """Return the path of a guest's backup storage, if it lists only backups of pool members."""
+    backup = builder.source.desired.services[want.service].backup
+    rights = builder.capacity.token_rights() if backup and want.pool else None
+    if backup is None or rights is None or not rights.only_in(want.pool, "VM.Backup"):
+        return ""
+    path = f"/storage/{backup.storage}"
+    return path if rights.lacks("Datastore.Allocate", path) else ""
 
 
 def may_be_old(builder: PlanBuilder) -> bool:
@@ -143,6 +160,8 @@ def doubt(builder: PlanBuilder, want: DesiredGuest) -> str:
         return ""
     texts = [text for _, text in builder.catalogue.doubts(want)]
     texts += [f"a backup, but {why}" for why in builder.catalogue.absent(want)]
+    if path := _hiding_storage(builder, want):
+        texts.append(f"a backup, but the token lacks Datastore.Allocate on {path} to see it")
     return summary(texts) if texts else ""
 
 

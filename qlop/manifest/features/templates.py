@@ -28,6 +28,7 @@ from qlop.model.finding import Finding, Severity
 from qlop.model.guest.device import CLOUD_INIT_VOLUME
 from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.source_file import CLOUD_CPU, CLOUD_HARDWARE, Content
+from qlop.model.ids import PoolId
 from qlop.model.schedule import parse_schedule
 
 # Convert the Template documents, and the short names that services use without one.
@@ -73,6 +74,7 @@ def convert_templates(
     found: dict[str, DesiredTemplate] = {}
     findings = [*_check_users(site, sources)]
     digest = b""
+    defaults = site.cluster.defaults if site.cluster is not None else None
     for entry, lender in _declarations(site, sources, users):
         spec = TemplateSpec.model_validate(entry.spec)
         checked = [
@@ -90,9 +92,12 @@ def convert_templates(
         findings += () if lender is not None else built.findings
         if built.guests:
             template = _template(spec, built, zone_of(site.cluster), is_implied=bool(lender))
+            own = tuple(users.get(entry.name, {}).values())
+            pools = (defaults.pool if defaults else None, *(user.pool for user in own))
             found[entry.name] = replace(
                 template,
-                users=tuple(users.get(entry.name, {}).values()),
+                users=own,
+                pool=next((PoolId(pool) for pool in pools if pool), None),
                 lender=lender.replica if lender is not None else None,
             )
             digest += built.digest + f"{template.digest}{spec.renew}".encode()

@@ -409,6 +409,8 @@ class DesiredTemplate:
     """For a short name without a Template document: the guest whose network the build uses."""
     meaning: str = field(default="", repr=False)
     """Like ``digest``, but without the address of its image and the spelling of its user data."""
+    pool: PoolId | None = field(default=None, repr=False)
+    """The pool for its VMs, if the API token can't create them outside."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -45,6 +45,15 @@ class TokenRights:
             listed = {at: names for at, names in listed.items() if at not in skipped}
         return self.version >= since and privilege not in privileges_at(path, listed)
 
+    def only_in(self, pool: str | None, privilege: str = "VM.Allocate") -> bool:
+        """Return whether the token has a privilege on a pool, but not on all guests."""
+        is_given = pool is not None and not self.lacks(privilege, f"/pool/{pool}")
+        return is_given and self.lacks(privilege, "/vms")
+
+    def lacks_for_guest(self, privilege: str, pool: str | None) -> bool:
+        """Return whether the token lacks a privilege for a guest in this pool, or in none."""
+        return self.lacks(privilege, "/vms") and not self.only_in(pool, privilege)
+
     def sees_disks(self, vmid: int, storage: str) -> bool:
         """Return whether PVE lists a guest's disks (``check_volume_access``, PVE/Storage.pm)."""
         return not (

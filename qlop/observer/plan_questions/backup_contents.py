@@ -6,8 +6,8 @@ from datetime import datetime, timedelta
 from functools import partial
 
 from qlop.model.archives import kind_of
-from qlop.model.ids import StorageId
-from qlop.model.observed.state import BackupContent
+from qlop.model.ids import NodeName, StorageId
+from qlop.model.observed.state import BackupContent, GuestConfig
 from qlop.model.reading import Known, Reading, Unknown
 from qlop.ports import PveApi
 from qlop.pve.calls import read_calls
@@ -25,6 +25,18 @@ CONCURRENCY = 6
 
 RETRY = timedelta(minutes=1)
 """How long qlop waits before it reads an unreadable backup again."""
+
+
+async def read_config(api: PveApi, node: NodeName, volume: str) -> Known[GuestConfig] | Unknown:
+    """Return the configuration in a backup. PVE requires VM.Backup on its VMID for this."""
+    parse = partial(parse_archives.parse_backup_config, kind_of(volume))
+    found = await api_reads.ask(api, read_calls.backup_config(node, volume), parse, TIMEOUT_S)
+    if isinstance(found, Unknown) and found.reason.endswith(", VM.Backup)"):
+        return Unknown(
+            f"{found.reason}. A deleted guest is in no pool, so give the token its role for guests"
+            " on this path (docs/install.md#fewer-privileges)"
+        )
+    return found
 
 
 class BackupContentReader:
@@ -67,9 +79,7 @@ class BackupContentReader:
         for store in overview.stores(frozenset({"backup"})):
             if store.storage != storage:
                 continue
-            call = read_calls.backup_config(store.node, volume)
-            parse = partial(parse_archives.parse_backup_config, kind)
-            reading = await api_reads.ask(self._api, call, parse, TIMEOUT_S)
+            reading = await read_config(self._api, store.node, volume)
             if isinstance(reading, Known):
                 call = read_calls.backup_size(store.node, volume)
                 size = await api_reads.ask(

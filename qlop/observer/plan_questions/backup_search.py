@@ -7,18 +7,14 @@ backup is left unread if another one of its series proves that it can't change t
 import asyncio
 from collections.abc import Iterable, Iterator, Sequence
 from datetime import datetime
-from functools import partial
 
 from qlop.model.archives import cluster_in, guest_name_in, kind_of
 from qlop.model.ids import ClusterName
 from qlop.model.observed.state import BackupSearch, GuestConfig, Observed, ObservedGuest
 from qlop.model.observed.vmid_uses import StoredVolume, VmidUses
 from qlop.model.reading import Known, Unknown
-from qlop.observer.plan_questions.backup_contents import CONCURRENCY, RETRY, TIMEOUT_S
+from qlop.observer.plan_questions.backup_contents import CONCURRENCY, RETRY, read_config
 from qlop.ports import PveApi
-from qlop.pve.calls import read_calls
-from qlop.pve.parsers import parse_archives
-from qlop.pve.reads import api_reads
 
 WAIT_S = 30.0
 """After this time, the remaining backups are left to the next observation."""
@@ -107,13 +103,10 @@ class BackupSearcher:
                 return
 
     async def _read(self, backup: StoredVolume, now: datetime) -> None:
-        call = read_calls.backup_config(backup.node, backup.volume)
-        kind = kind_of(backup.volume)
-        parse = partial(parse_archives.parse_backup_config, kind)
-        found = await api_reads.ask(self._api, call, parse, TIMEOUT_S)
+        found = await read_config(self._api, backup.node, backup.volume)
         if isinstance(found, Unknown) and backup.volume not in self._configs:
             # A person must confirm a new journal after a failure, so one accident is not enough.
-            found = await api_reads.ask(self._api, call, parse, TIMEOUT_S)
+            found = await read_config(self._api, backup.node, backup.volume)
         self._configs[backup.volume] = found
         self._failed_at.pop(backup.volume, None)
         if isinstance(found, Unknown):

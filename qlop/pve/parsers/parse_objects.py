@@ -79,12 +79,14 @@ def missing_to_change(kind: SubjectKind, rights: Mapping[str, frozenset[str]]) -
     """Return the missing privilege to change objects of a kind, empty if the token has it.
 
     A privilege on a path below is enough, because a token may be limited to some storages.
+    For guests, a pool is enough.
     """
     for privilege, path in _LISTINGS[kind].to_change:
+        below = (f"{path}/", "/pool/") if path == "/vms" else f"{path}/"
         if not any(
             privilege in given
             for place, given in rights.items()
-            if place in {path, "/"} or (path != "/" and place.startswith(f"{path}/"))
+            if place in {path, "/"} or (path != "/" and place.startswith(below))
         ):
             return f"{privilege} on {path}"
     return ""

@@ -11,7 +11,7 @@ from pvesim.cluster import Cluster
 from pvesim.messages import SimRequest
 from tests.laws.blindness.virtual_machine import Machine
 from tests.laws.support.data_record import name_in, volume_of, with_name
-from tests.scenarios import setup_token
+from tests.scenarios import pool_token, setup_token
 from tests.virtual_time import BEGAN
 
 DAY_S = 86400
@@ -59,9 +59,11 @@ def vm(name="db", more=BACKUP, storage="local-lvm"):
 class Clinic:
     """The guests of ``manifests`` run, and PVE has their backup jobs."""
 
-    def __init__(self, root: Path, manifests: str = vm()) -> None:
+    def __init__(self, root: Path, manifests: str = vm(), *, in_pool: bool = False) -> None:
         text, self._state = _CLUSTER + manifests, root / "state"
         spec = setup_token.set_up(cluster_spec.load(_PVE), {"all.yaml": text}, ["BACKUP_JOBS"])
+        if in_pool:
+            spec, text = pool_token.limited(spec), pool_token.with_pool(text)
         self._cluster = Cluster(spec, seed=1, now=BEGAN.timestamp() - 60)
         self.world, self.machine = self._cluster.world, Machine(self._cluster, root)
         self._file = root / "desired" / "all.yaml"
@@ -92,7 +94,7 @@ class Clinic:
             commands.do(self._cluster, one, self.machine.now().timestamp())
             self.wait(30)
 
-    def call(self, method: str, path: str, **params: str) -> None:
+    def call(self, method: str, path: str, /, **params: str) -> None:
         """Use the API as root does."""
         token = f"PVEAPIToken={cluster_spec.DEFAULT_TOKEN}"
         request = SimRequest(method=method, path=path, params=params, authorization=token)

@@ -1,6 +1,6 @@
 """Plan the next step of a copy that exists: close, start, check, stop, delete."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 
 from qlop.features.restore_tests.plan import closed, recoveries, restore_copy, result, try_commit
@@ -80,6 +80,9 @@ def next_step(builder: PlanBuilder, copy: ExistingCopy) -> Proposal:
         return Proposal(held=pending)
     if change.refusal:
         return _judged(builder, copy, TestResult.NOT_VERIFIED, change.refusal, change.remedy)
+    is_untagged = guest.power is Power.STOPPED and have.options.get("tags") != restore_copy.TAG
+    if is_untagged and builder.capacity.needs_pool(guest.pool):
+        change = replace(change, set={**change.set, "tags": restore_copy.TAG})
     if change.set or change.delete:
         return Proposal(steps=(_closing(copy, change),))
     runner = restore_copy.runner_of(builder, network)

@@ -265,7 +265,7 @@ def _action(
             kind=content.kind,
             node=place.runner.node,
             volume=wanted.backup,
-            params=params,
+            params=builder.capacity.permitted(params, wanted.original.pool),
             storage=network.storage,
             over_remains=place.over_remains,
         ),

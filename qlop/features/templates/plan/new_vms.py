@@ -50,6 +50,7 @@ def named(
         want,
         name=name_for(template.name, build),
         service=service,
+        pool=template.pool if builder.capacity.needs_pool(template.pool) else None,
         index=next(index for index in count(1) if (service, index) not in used),
         options={**want.options, "description": vm_steps.NOTES},
     )
@@ -88,7 +89,7 @@ def for_build(
         want = replace(
             want, source=ImageSource(volume=source_images.volume_of(builder, image), image=image)
         )
-    request = _agent_hold(builder) or _request(builder, want, build, reason)
+    request = _agent_hold(builder, want) or _request(builder, want, build, reason)
     if isinstance(request, Held):
         return Proposal(held=request)
     node = choose_node.choose(
@@ -194,10 +195,10 @@ def _placement(builder: PlanBuilder, template: DesiredTemplate, want: DesiredGue
     return Placement(allowed=nodes, preferred=source_images.nodes_with(builder, volumes))
 
 
-def _agent_hold(builder: PlanBuilder) -> Held | None:
+def _agent_hold(builder: PlanBuilder, want: DesiredGuest) -> Held | None:
     rights = builder.capacity.token_rights()
     privilege = _COMMANDS if rights is None or rights.version >= (9,) else BEFORE_9[_COMMANDS]
-    if rights is None or not rights.lacks(privilege, "/vms"):
+    if rights is None or not rights.lacks_for_guest(privilege, want.pool):
         return None
     return Held(
         reason=Hold.DENIED,
