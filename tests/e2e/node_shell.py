@@ -28,6 +28,10 @@ def run(server: "SimServer", directory: Path, commands: list[str]) -> str:
     program.chmod(0o755)
     for other in ("pvesh", "pvesm"):
         shutil.copy(program, program.with_name(other))
+    version = shutil.copy(program, program.with_name("pveversion"))
+    version.write_text(
+        f"#!/bin/sh\necho pve-manager/{server.cluster.world.spec.nodes[0].version}\n"
+    )
     own = directory / "pve" / "nodes" / "pve1"
     own.mkdir(parents=True, exist_ok=True)
     (own / "pve-ssl.pem").write_bytes(server.ca_file.read_bytes())
@@ -55,8 +59,10 @@ def request_of(words: list[str]) -> tuple[str, str] | None:
             return "POST", f"/access/users/{quote(user)}/token/{name}"
         case ["user" | "group" | "role" as kind, "add", _]:
             return "POST", f"/access/{kind}s"
-        case ["user" | "role" as kind, "modify", name]:
-            return "PUT", f"/access/{kind}s/{quote(name)}"
+        case ["pool", "add", _] | ["add", _, _]:
+            return "POST", "/pools" if words[0] == "pool" else "/storage"
+        case ["user" | "role" as kind, "modify" | "delete" as verb, name]:
+            return "PUT" if verb == "modify" else "DELETE", f"/access/{kind}s/{quote(name)}"
         case ["acl", "modify", _]:
             return "PUT", "/access/acl"
         case ["create" | "get" | "set" as verb, name]:  # Only pvesm has no path.
@@ -72,6 +78,8 @@ def parsed(arguments: list[str]) -> tuple[str, str, dict[str, str]] | None:
     request = request_of(words)
     if words[1:2] == ["add"] or words[0] == "acl":
         options["path" if words[0] == "acl" else f"{words[0]}id"] = words[2]
+    elif request == ("POST", "/storage") and words[0] == "add":
+        options |= {"type": words[1], "storage": words[2]}
     return None if request is None else (*request, options)
 
 

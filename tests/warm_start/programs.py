@@ -14,11 +14,11 @@ import pytest
 
 from tests.warm_start import client
 
-_READER = "qlop.controller.manifests.reader_worker"
+READER = "qlop.controller.manifests.reader_worker"
 _WORKERS = ("qlop.features.dumps.run.worker", "qlop.notify.worker")
 IMPORTS = {
     "qlop": ("qlop.cli.start", "qlop.cli.main", "qlop.daemon", "qlop.wiring.for_commands"),
-    _READER: (_READER, "anyio._backends._asyncio"),
+    READER: (READER, "anyio._backends._asyncio"),
     **{name: (name,) for name in _WORKERS},
 }
 """For each argument of ``python -m``: the module with its ``main``, then others to import."""
@@ -32,7 +32,7 @@ def python() -> str:
 
 
 @contextlib.contextmanager
-def serving(imports: Mapping[str, Sequence[str]]) -> Iterator[Path]:
+def serving(imports: Mapping[str, Sequence[str]], **variables: str) -> Iterator[Path]:
     """Run a server for each module, and yield the ``python`` that uses them."""
     with tempfile.TemporaryDirectory() as directory, contextlib.ExitStack() as servers:
         start = shlex.join([sys.executable, "-IS", client.__file__, directory])
@@ -40,11 +40,13 @@ def serving(imports: Mapping[str, Sequence[str]]) -> Iterator[Path]:
             Path(directory, name).write_text(f'#!/bin/sh\nexec {command} "$@"\n')
             Path(directory, name).chmod(0o755)
         for module, names in imports.items():
-            servers.enter_context(_server(directory, module, names))
+            servers.enter_context(_server(directory, module, names, variables))
         yield Path(directory, "python")
 
 
-def _server(directory: str, module: str, names: Sequence[str]) -> subprocess.Popen[bytes]:
+def _server(
+    directory: str, module: str, names: Sequence[str], variables: Mapping[str, str]
+) -> subprocess.Popen[bytes]:
     with socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET) as listener:
         listener.bind(client.address(directory, module))
         listener.listen()
@@ -52,6 +54,7 @@ def _server(directory: str, module: str, names: Sequence[str]) -> subprocess.Pop
         return subprocess.Popen(
             [sys.executable, "-m", "tests.warm_start.server", *arguments],
             cwd=Path(__file__).parents[2],
+            env={**os.environ, **variables},
             stdin=subprocess.PIPE,
             pass_fds=[listener.fileno()],
             start_new_session=True,

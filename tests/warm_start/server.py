@@ -1,6 +1,8 @@
 """Import a program once, and fork it for each client. End when the standard input is closed.
 
-server.py DIRECTORY LISTENING_DESCRIPTOR MODULE_WITH_MAIN OTHER_MODULES...
+server.py DIRECTORY LISTENING_DESCRIPTOR MODULES...
+
+The first module with a ``main`` is the program.
 """
 
 import contextlib
@@ -25,7 +27,8 @@ def main() -> None:
     if sys.stdin in select.select([int(descriptor), sys.stdin], [], [])[0]:
         os._exit(0)  # No test has needed this program.
     gc.disable()
-    program, *_ = [importlib.import_module(name) for name in modules]
+    imported = [importlib.import_module(name) for name in modules]
+    program = next(one for one in imported if hasattr(one, "main"))
     sys.executable = f"{directory}/python"
     signal.signal(signal.SIGINT, signal.default_int_handler)  # A background job ignores it.
     gc.freeze()

@@ -13,6 +13,8 @@ import time
 
 OFFSET = "SANDBOX_CLOCK_OFFSET"
 """The variable with the seconds that are added to the machine's time."""
+PACED = "SANDBOX_PACED_CLOCK"
+"""The variable with the file of a paced clock. A new Python takes it for the machine's clock."""
 NETWORK = "SANDBOX_NETWORK"
 """The variable with the id of the guarded network. Networks that tests create have other ids."""
 REPORT = "SANDBOX_REPORT"

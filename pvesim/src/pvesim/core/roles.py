@@ -1,5 +1,6 @@
 """List the privileges and the built-in roles of PVE 9 (``PVE/AccessControl.pm``)."""
 
+import functools
 from collections.abc import Mapping
 
 ALL: frozenset[str] = frozenset(
@@ -85,6 +86,7 @@ def _starting(*prefixes: str) -> frozenset[str]:
     return frozenset(name for name in ALL if name.startswith(prefixes))
 
 
+@functools.cache
 def builtin() -> Mapping[str, frozenset[str]]:
     """Return the roles that can't be changed, with their privileges."""
     return {

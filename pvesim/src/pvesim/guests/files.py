@@ -2,11 +2,17 @@
 
 import errno
 import os
+import uuid
 from dataclasses import replace
 
 from pvesim.core.engine import World
-from pvesim.core.state import Guest
+from pvesim.core.state import Guest, Volume
 from pvesim.guests import drives, power, status
+from pvesim.storage import volumes
+
+_BY_SERIAL = "/dev/disk/by-id/virtio-"
+_RAW = "/dev/raw"
+"""The name under which a volume keeps what was written to its device."""
 
 _DIRECTORIES = frozenset(
     f"/{name}"
@@ -29,6 +35,10 @@ def read(world: World, guest: Guest, path: str) -> bytes:
         return system.read(path)
     if path == "/dev/null":
         return b""
+    if path == "/proc/sys/kernel/random/uuid":
+        return f"{uuid.UUID(int=world.random.getrandbits(128), version=4)}\n".encode()
+    if disk := _disk_at(world, guest, path):
+        return disk.software.files.get(_RAW, b"")
     made_up = _made_up(world, guest).get(path)
     if made_up is not None:
         return made_up.encode()
@@ -46,6 +56,8 @@ def check_writable(world: World, guest: Guest, path: str) -> None:
     Raises:
         OSError: the path is a directory, or its directory is missing.
     """
+    if _disk_at(world, guest, path):
+        return
     if is_directory(world, guest, path):
         raise _error(errno.EISDIR, path)
     if not is_directory(world, guest, path.rpartition("/")[0] or "/"):
@@ -62,7 +74,19 @@ def write(world: World, guest: Guest, path: str, content: bytes) -> None:
         system.write(path, content)
         return
     check_writable(world, guest, path)
-    _change(world, guest, {path: content})
+    if disk := _disk_at(world, guest, path):
+        disk.software = replace(disk.software, files={_RAW: content})
+    else:
+        _change(world, guest, {path: content})
+
+
+def _disk_at(world: World, guest: Guest, path: str) -> Volume | None:
+    """Return the VirtIO disk that a path names by its serial number."""
+    for key in drives.numbered(guest.config, "virtio"):
+        drive = drives.parse(guest.config[key])
+        if "serial" in drive and path == _BY_SERIAL + drive["serial"]:
+            return volumes.find(world, drive["file"], guest.node)
+    return None
 
 
 def remove(world: World, guest: Guest, path: str) -> None:

@@ -2,6 +2,7 @@
 
 import hashlib
 
+from pvesim.accidents import failures
 from pvesim.core.call import Call, Handlers, constant
 from pvesim.core.state import Kind, Task, Worker
 from pvesim.datacenter import resources
@@ -11,6 +12,8 @@ from pvesim.nodes import guests, startall
 from pvesim.outside import Json
 from pvesim.qemu.config import split_list
 from pvesim.storage import volumes
+
+_SHUTDOWN_S, _REBOOT_S = 5.0, 60.0
 
 
 def nodes(call: Call) -> Json:
@@ -193,6 +196,21 @@ def _stop_all(call: Call, task: Task) -> Worker:
         power.stopped(call.world, guest)
 
 
+def shut_down(call: Call) -> None:
+    """Answer ``POST /nodes/{node}/status``. The node stops its guests, and may boot again."""
+    world = call.world
+
+    def power_off() -> None:
+        for guest in world.guests.values():
+            if guest.node == call.node and guest.is_running:
+                power.stopped(world, guest)
+        failures.power_off(world, call.node)
+
+    world.schedule(_SHUTDOWN_S, power_off)
+    if call.params["command"] == "reboot":
+        world.schedule(_REBOOT_S, lambda: failures.power_on(world, call.node))
+
+
 def disks(call: Call) -> Json:
     """Answer ``GET /nodes/{node}/disks/list``."""
     total = sum(
@@ -262,6 +280,7 @@ HANDLERS: Handlers = {
     "GET /nodes/{node}/subscription": subscription,
     "GET /nodes": nodes,
     "GET /nodes/{node}/status": node_status,
+    "POST /nodes/{node}/status": shut_down,
     "GET /nodes/{node}/network": network,
     "GET /nodes/{node}/capabilities/qemu/machines": machines,
     "GET /nodes/{node}/time": time,

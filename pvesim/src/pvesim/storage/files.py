@@ -77,10 +77,11 @@ def put(
         volumes.drop(call.world, old)
     last = volid.rpartition(".")[2]
     formats = {"gz": "tgz", "xz": "txz", "zst": "tzst", "bz2": "tbz2"}
+    is_whole_disk = last == "raw" and len(data) >= _KEPT_BYTES  # Less is only a placeholder.
     volume = Volume(
         volid=volid,
         node=place,
-        size_bytes=max(size, DISK_BYTES) if kind == "import" else size,
+        size_bytes=max(size, DISK_BYTES) if kind == "import" and not is_whole_disk else size,
         used_bytes=size,
         format="iso" if kind == "iso" else formats.get(last, last),
         content=kind,

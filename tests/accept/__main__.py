@@ -1,0 +1,35 @@
+"""Run scripts/accept on a new simulated cluster. Other options than these go to the script.
+
+    python -m tests.accept --storage tank --backup-storage vault --only backup
+
+The storages are local-lvm, tank (ZFS), nas (NFS) and vault (backup server). The test bridge is vmbr9.
+"""
+
+import argparse
+import shlex
+import sys
+import tempfile
+from pathlib import Path
+
+from tests.accept.bench import PVE_9, serving, three_nodes
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(
+        description=__doc__, formatter_class=argparse.RawTextHelpFormatter, allow_abbrev=False
+    )
+    parser.add_argument("--pve", default=PVE_9, help="the version of the nodes")
+    parser.add_argument("--broken", default="", help="a rule in broken_qlop.py")
+    own, words = parser.parse_known_args()
+    directory, options = Path(tempfile.mkdtemp(prefix="accept-bench-")), shlex.join(words)
+    sys.stderr.write(f"To see the progress: tail -F {directory}/output\n")
+    with serving(directory, three_nodes(own.pve), own.broken) as bench:
+        bench.as_root("PUT", "/cluster/firewall/options", enable=1)
+        bench.grant(options)
+        run = bench.accept(f"--yes {bench.power_switch} {options}")
+    sys.stdout.write(run.output)
+    return run.code
+
+
+if __name__ == "__main__":
+    sys.exit(main())
