@@ -1,5 +1,6 @@
 """Say what a run will do, and refuse it if the cluster lacks the room."""
 
+from accept import token
 from accept.catalog import NOT_POSSIBLE, Trial
 from accept.errors import RefusedError
 from accept.options import ADDRESSES, NAME
@@ -49,7 +50,7 @@ def announcement(cluster: Cluster, trials: list[Trial]) -> str:
         )
     if any("backups" in one.check.needs for one in due):
         lines.append(
-            f"Backups   on {options.backup_storage}{', with backup jobs' if options.jobs or options.disturb_nodes else ''}"
+            f"Backups   on {options.backup_storage}{', with backup jobs' if options.jobs else ''}"
         )
     harms = {
         "replication": "gets replicated disks",
@@ -65,6 +66,7 @@ def announcement(cluster: Cluster, trials: list[Trial]) -> str:
     )
     if "firewall" in names:
         lines.append("Firewall  security groups and IP sets for these guests")
+    lines += [f"Token     {line}" for line in token.warnings(options)]
     if options.trust_token:
         lines.append("Token     NOT LIMITED to the things of this run (--trust-token)")
     return "\n".join([*lines, "", "Everything that the run creates is removed at its end."])

@@ -4,6 +4,7 @@ import http.client
 import json
 import secrets
 import ssl
+import time
 from hashlib import sha256
 from pathlib import Path
 from typing import Any
@@ -42,6 +43,8 @@ class Api:
         self.secret = secret
         self.own_address = ""
         self._options = options
+        self._kept: http.client.HTTPSConnection | None = None
+        self._kept_until = 0.0
         self._pins = {one.replace(":", "").lower() for one in options.fingerprints}
         self._context = ssl.create_default_context(cafile=options.ca_file)
         self._context.verify_flags &= ~ssl.VERIFY_X509_STRICT  # PVE's own CA has no key usage.
@@ -105,10 +108,16 @@ class Api:
 
     def _send(self, method: str, path: str, body: bytes | None, headers: dict[str, str]) -> Any:
         url = urlsplit(self._options.endpoints[0])
-        connection = http.client.HTTPSConnection(url.netloc, timeout=90, context=self._context)
+        connection = self._kept or http.client.HTTPSConnection(
+            url.netloc, timeout=90, context=self._context
+        )
+        self._kept = None
+        if method != "GET" or time.monotonic() > self._kept_until:
+            connection.close()  # PVE may close an old connection, and a write can't be repeated.
         login = {"Authorization": f"PVEAPIToken={self._options.token_id}={self.secret}"}
         try:
-            connection.connect()
+            if connection.sock is None:
+                connection.connect()
             assert isinstance(connection.sock, ssl.SSLSocket)
             certificate = connection.sock.getpeercert(binary_form=True) or b""
             if self._pins and sha256(certificate).hexdigest() not in self._pins:
@@ -122,10 +131,12 @@ class Api:
                 raise ApiError(
                     f"{method} {path}: {response.status} {reason}".strip(), response.status
                 )
+            self._kept, self._kept_until = connection, time.monotonic() + 4
             return json.loads(text)["data"]
         except (OSError, http.client.HTTPException, ValueError, LookupError, TypeError) as error:
             raise ApiError(
                 f"{method} {path}: no valid answer from {url.netloc}: {error}"
             ) from None
         finally:
-            connection.close()
+            if self._kept is None:
+                connection.close()

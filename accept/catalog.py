@@ -51,13 +51,13 @@ CHECKS = (
     Check(backups.backup, "backups", 2, "backups"),
     Check(backups.scheduled_backup, "backups", 3, "backups", on_each_storage=False),
     Check(backups.backup_job, "backups", 3, "backups jobs", on_each_storage=False),
-    Check(backups.restore, "backups", 3, "backups"),
+    Check(backups.restore, "backups", 3, "backups deleted"),
     Check(backups.swap, "backups", 2, "backups"),
     Check(backups.restore_test, "copies", 4, "backups address test-bridge", on_each_storage=False),
     Check(moves.replication, "replication", 5, "zfs two-nodes replication-jobs"),
     Check(accidents.killed_daemon, "accidents", 2, on_each_storage=False),
     Check(accidents.lost_journal, "accidents", 1, on_each_storage=False),
-    Check(accidents.lost_site, "accidents", 17, "backups", on_each_storage=False),
+    Check(accidents.lost_site, "accidents", 17, "backups deleted", on_each_storage=False),
     Check(images.image_url, "image", 5, on_each_storage=False),
     Check(images.user_data, "image", 0, on_each_storage=False),
     Check(images.template, "template", 8, on_each_storage=False),
@@ -74,7 +74,6 @@ def _lacks(cluster: Cluster, storage: str, kind: Kind) -> dict[str, str]:
     """Return the reason for each need that is not met. The result shows it, so it has no names."""
     options, row = cluster.options, cluster.storage(storage)
     others, is_zfs = len(cluster.others(storage)), row["type"] == "zfspool"
-    has_jobs = options.jobs or options.disturb_nodes
     snapshots = _SNAPSHOTS | FILE_STORAGES if kind is Kind.VM else _SNAPSHOTS
     content = "images" if kind is Kind.VM else "rootdir"
     needs = {
@@ -83,9 +82,10 @@ def _lacks(cluster: Cluster, storage: str, kind: Kind) -> dict[str, str]:
         "address": (options.address, "qlop's own checks of guests need --address"),
         "backups": (options.backup_storage, "no --backup-storage is named"),
         "test-bridge": (options.test_bridge, "no --test-bridge is named"),
-        "jobs": (has_jobs, "it needs --jobs"),
+        "deleted": (options.restore_deleted, "it needs --restore-deleted"),
+        "jobs": (options.jobs, "it needs --jobs"),
         "replication-jobs": (
-            has_jobs or not cluster.version.startswith("8."),
+            options.jobs or not cluster.version.startswith("8."),
             "on PVE 8 it needs --jobs",
         ),
         "disturb": (options.disturb_nodes, "it needs --disturb-nodes"),

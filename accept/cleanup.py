@@ -99,6 +99,10 @@ class Cleanup:
         own = [one for one in found if one.belongs_to(self.run)]
         self.unproven = {one for one in self.unproven if not one.startswith("guest ")}
         self.unproven |= {f"guest {one.vmid}" for one in found if one not in own}
+        for row in inventory.volumes(self.api, self.options.backup_storage):
+            # This comes first, because the token may not see the backups of a destroyed guest.
+            if row["content"] == "backup" and int(row.get("vmid") or 0) in self.options.vmids:
+                self._remove_backup(row)
         if own:
             self._note_loose_disks(own)
         own.sort(key=lambda one: int(one.config.get("template", 0)))  # Linked clones go first.
@@ -130,17 +134,14 @@ class Cleanup:
     def _remove_files(self, *, keeps_tiny: bool) -> None:
         starts = [f"qlop-{sha256(self.run.encode()).hexdigest()[:6]}-"]  # as qlop names its files
         starts += [] if keeps_tiny else [f"{self.run}-"]
-        for row in inventory.volumes(self.api, NAME, self.options.backup_storage):
-            if row["content"] == "backup":
-                if int(row.get("vmid") or 0) in self.options.vmids:
-                    self._remove_backup(row)
-            elif row["volid"].startswith(
-                tuple(f"{NAME}:{row['content']}/{one}" for one in starts)
-            ):
+        for row in inventory.volumes(self.api, NAME):
+            if row["volid"].startswith(tuple(f"{NAME}:{row['content']}/{one}" for one in starts)):
                 self._delete(row["path"])
 
     def _remove_backup(self, row: Row) -> None:
-        text = self.api.get(f"/nodes/{row['node']}/vzdump/extractconfig", volume=row["volid"])
+        text = ""
+        if "VM.Backup" in inventory.rights(self.api, f"/vms/{row['vmid']}"):
+            text = self.api.get(f"/nodes/{row['node']}/vzdump/extractconfig", volume=row["volid"])
         if not inventory.is_marked(unquote(text), self.run, int(row["vmid"])):
             self.unproven.add(f"backup {row['volid']}")
             return

@@ -15,7 +15,7 @@ from accept.checks import nodes
 from accept.cleanup import Cleanup
 from accept.errors import CheckError, RefusedError
 from accept.ground import Ground
-from accept.options import NAME, Options, parse
+from accept.options import Options, parse
 from accept.record import Record
 from accept.runner import Runner, say
 from accept.tiny import build
@@ -128,8 +128,7 @@ def _clean_up(cleanup: Cleanup, run: Record) -> bool:
     say(f"Removing the things of run {run.run}.")
     try:
         nodes.power_on(run, options)
-        files = [(f"/storage/{name}", "Files") for name in (NAME, run.backup_storage) if name]
-        survey.require_rights(cleanup.api, files)
+        survey.require_rights(cleanup.api, token.for_cleanup(options))
         time.sleep(5)  # The last request of a killed process may not have its task yet.
         cleanup.remove()
     except (CheckError, RefusedError) as error:

@@ -4,7 +4,7 @@ import argparse
 import os
 import re
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from ipaddress import IPv4Address, IPv4Interface
 from pathlib import Path
 from urllib.parse import urlsplit
@@ -38,6 +38,7 @@ class Options:
     image: str
     checksum: str
     jobs: bool
+    restore_deleted: bool
     trust_token: bool
     disturb_nodes: bool
     power_off: str | None
@@ -63,8 +64,6 @@ def parse(words: Sequence[str], checks: Sequence[str]) -> Options:
         parser.error("--power-off and --power-on need each other")
     if any(one and "{node}" not in one for one in (given.power_off, given.power_on)):
         parser.error("--power-off and --power-on need {node}, for the name of the node")
-    if given.backup_storage in given.storages and not given.trust_token:
-        parser.error("--backup-storage needs a storage that is not also a --storage")
     if len(set(given.storages)) < len(given.storages):
         parser.error("name each --storage only once")
     if given.gateway and not (given.address and given.gateway in given.address.network):
@@ -74,7 +73,7 @@ def parse(words: Sequence[str], checks: Sequence[str]) -> Options:
         taken = (network.network_address, network.broadcast_address, given.gateway)
         if any(one and first <= int(one) < first + ADDRESSES for one in taken):
             parser.error(f"--address is the first of {ADDRESSES} free ones, as in 10.0.0.200/24")
-    return given
+    return replace(given, jobs=True, restore_deleted=True) if given.disturb_nodes else given
 
 
 def _endpoint(text: str) -> str:
@@ -126,7 +125,7 @@ def _parser(checks: Sequence[str]) -> argparse.ArgumentParser:
     add("--ca-file", metavar="FILE", type=_path, help="a copy of /etc/pve/pve-root-ca.pem")
     add("--fingerprint", metavar="SHA256", dest="fingerprints", action="append", default=[], type=_like(r"([0-9A-Fa-f]{2}:?){32}", "AB:CD:…, with 32 pairs"), help="instead of --ca-file; one for each NODE")
     add("--storage", metavar="NAME", dest="storages", action="append", required=True, type=name, help="a storage for disks; repeat it to test several")
-    add("--backup-storage", metavar="NAME", type=name, help="a storage for backups that has no other data")
+    add("--backup-storage", metavar="NAME", type=name, help="a storage for backups")
     add("--first-vmid", metavar="N", type=_between(100, 999_999_900), default=900_000, help=f"the first of {VMIDS} unused VMIDs; default: %(default)s")
     add = parser.add_argument_group("network").add_argument
     add("--bridge", metavar="NAME", required=True, type=name, help="a bridge that connects the nodes")
@@ -139,8 +138,9 @@ def _parser(checks: Sequence[str]) -> argparse.ArgumentParser:
     add("--skip-images", action="store_true", help="leave out the slow boots of a real cloud image")
     add("--image", metavar="URL", default=f"{_DEBIAN}/debian-13-generic-amd64.qcow2", help="the cloud image; default: Debian 13")
     add("--checksum", metavar="URL", default=f"{_DEBIAN}/SHA512SUMS", help="its checksum, or the file that has it")
-    add("--jobs", action="store_true", help="let the token manage the jobs of PVE; it can then change all jobs, and the firewall")
-    add("--disturb-nodes", action="store_true", help="also drain and reboot a node, and use HA and the firewall; only without other guests")
+    add("--jobs", action="store_true", help="let the token manage the jobs of PVE; it can then change all jobs and the firewall, and delete everything on the backup storage")
+    add("--restore-deleted", action="store_true", help="also restore deleted guests; the token can then back up and restore all guests")
+    add("--disturb-nodes", action="store_true", help="also drain and reboot a node, and use HA and the firewall; includes the last two; only without other guests")
     add("--power-off", metavar="COMMAND", help="cuts the power of {node}")
     add("--power-on", metavar="COMMAND", help="switches {node} on; must do no harm if it is on")
     add = parser.add_argument_group("other").add_argument

@@ -23,13 +23,21 @@ class Record:
     first_vmid: int
     storages: list[str]
     backup_storage: str | None
+    restore_deleted: bool
     dark_node: str = ""
     """The node whose power the run has cut."""
 
     @classmethod
     def of(cls, run: str, given: Options) -> "Record":
         """Return the record of a run with these options."""
-        return cls(run, given.endpoints, given.first_vmid, given.storages, given.backup_storage)
+        return cls(
+            run,
+            given.endpoints,
+            given.first_vmid,
+            given.storages,
+            given.backup_storage,
+            given.restore_deleted,
+        )
 
     def options(self, given: Options) -> Options:
         """Return the options for the clean-up of this run."""
@@ -43,6 +51,7 @@ class Record:
             first_vmid=self.first_vmid,
             storages=self.storages,
             backup_storage=self.backup_storage,
+            restore_deleted=self.restore_deleted,
         )
 
     def save(self, directory: Path) -> None:

@@ -136,7 +136,7 @@ def _require_no_volumes(api: Api, options: Options, names: list[str | None]) -> 
 
 
 def require_no_hidden_volumes(api: Api, cluster: Cluster, run: str) -> None:
-    """Refuse a range that has disks without a guest, as of another cluster on the same storage.
+    """Refuse a range that has disks or backups without a guest, as of another cluster on the same storage.
 
     A restore would attach such a disk, and the clean-up would destroy it. The token sees the disks
     of a VMID only while this is in its pool. So each VMID gets an empty VM for a moment.
@@ -152,7 +152,7 @@ def require_no_hidden_volumes(api: Api, cluster: Cluster, run: str) -> None:
         for name, row in present.items()
         if {"images", "rootdir"} & set(row["content"].split(","))
     ]
-    _require_no_volumes(api, cluster.options, names)
+    _require_no_volumes(api, cluster.options, [*names, cluster.options.backup_storage])
     for vmid in vmids:
         api.do("DELETE", f"{path}/{vmid}")
 
@@ -174,16 +174,18 @@ def _reach(api: Api, cluster: Cluster) -> str:
         if row.get("pool") == NAME:
             return f"guest {row['vmid']}. Take it out of the pool {NAME}."
         held = inventory.rights(api, f"/vms/{row['vmid']}") - reading
+        held -= {"VM.Backup"} if options.restore_deleted else set()
         if any(one.startswith("VM.") for one in held):
             return f"guest {row['vmid']}. {_GRANT}"
     allowed = {"Sys.AccessNetwork", *(["Sys.Modify"] if options.jobs else [])}
     if others and (wide := inventory.rights(api, "/") - reading - allowed):
         return f"the whole cluster, with {min(wide)}. {_GRANT}"
     names = {name for present in cluster.storages.values() for name in present}
+    names -= {options.backup_storage} if options.jobs else set()
     names = {
         one for one in names if "Datastore.Allocate" in inventory.rights(api, f"/storage/{one}")
     }
     for row in inventory.volumes(api, *names):
         if row.get("vmid") or not row["volid"].startswith(f"{NAME}:"):
-            return f"{row['volid']}. Add a --backup-storage with its own folder or namespace. {_GRANT}"
+            return f"{row['volid']}. {_GRANT}"
     return ""

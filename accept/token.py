@@ -15,6 +15,7 @@ _ROLES = {
     "Disks": "Datastore.AllocateSpace",
     "Files": "Datastore.AllocateSpace Datastore.AllocateTemplate Datastore.Allocate",
     "Network": "SDN.Use",
+    "Backups": "VM.Backup",
     "Jobs": "Sys.Modify",
     "Ha": "Sys.Console",
     "Reboot": "Sys.PowerMgmt",
@@ -22,16 +23,30 @@ _ROLES = {
 _USER = f"{NAME}@pve"
 
 
+def for_cleanup(options: Options) -> list[tuple[str, str]]:
+    """Return the grants without which PVE would hide things of a run."""
+    return [
+        (f"/pool/{NAME}", "Guests"),
+        (f"/storage/{NAME}", "Files"),
+        *([(f"/storage/{options.backup_storage}", "Disks")] if options.backup_storage else []),
+        *([("/vms", "Backups")] if options.restore_deleted else []),
+    ]
+
+
 def grants(options: Options) -> list[tuple[str, str]]:
     """Return each path with the role that the token needs there, besides reading."""
     bridges = filter(None, (options.bridge, options.test_bridge))
     return [
-        (f"/pool/{NAME}", "Guests"),
         *((f"/storage/{name}", "Disks") for name in options.storages),
-        *((f"/storage/{name}", "Files") for name in (NAME, options.backup_storage) if name),
+        *for_cleanup(options),
+        *(
+            [(f"/storage/{options.backup_storage}", "Files")]
+            if options.jobs and options.backup_storage
+            else []
+        ),
         *((f"/sdn/zones/localnetwork/{name}", "Network") for name in bridges),
         *([] if options.skip_images else [("/nodes", "Downloads")]),
-        *([("/", "Jobs")] if options.jobs or options.disturb_nodes else []),
+        *([("/", "Jobs")] if options.jobs else []),
         *([("/", "Ha"), ("/nodes", "Reboot")] if options.disturb_nodes else []),
     ]
 
@@ -47,7 +62,7 @@ def commands(options: Options) -> str:
     append = "pveum role modify QlopAcceptGuests --append 1 --privs"
     lines = [
         "# Run this as root on a node. The token can read the cluster, and change the guests in its pool.",
-        *_warnings(options),
+        *(f"# {line}" for line in warnings(options)),
         f"pveum user delete {_USER} 2>/dev/null",
         f"pveum user add {_USER} --comment 'acceptance tests of qlop'",
         f"pveum pool add {NAME} 2>/dev/null",
@@ -59,7 +74,7 @@ def commands(options: Options) -> str:
     for path, role in grants(options):  # Roles on a path replace those from above.
         roles = f"{role} --propagate 0" if path == "/" else f"Read,QlopAccept{role}"
         lines.append(f"pveum acl modify {path} {grant}{roles}")
-    if options.jobs or options.disturb_nodes:
+    if options.jobs:
         lines.append(
             f"pveversion | grep -q manager/8 && pveum acl modify /storage {grant}Read && pveum acl modify /storage {grant}Files --propagate 0"
         )
@@ -75,19 +90,19 @@ def commands(options: Options) -> str:
     ])  # fmt: skip
 
 
-def _warnings(options: Options) -> list[str]:
+def warnings(options: Options) -> list[str]:
+    """Return what the token can do outside its pool."""
     lines = []
-    if options.backup_storage:
+    if options.restore_deleted:
         lines += [
-            f"# It can delete everything on {options.backup_storage}: PVE shows the backups of a deleted guest only",
-            "# with this privilege. So add a storage for the test, with its own folder, or its own",
-            "# namespace on a Proxmox Backup Server.",
+            "It can back up and restore ALL guests, and delete their backups. Otherwise PVE hides the",
+            "backups of a deleted guest.",
         ]
-    if options.jobs or options.disturb_nodes:
+    if options.jobs:
         lines += [
-            "# It can change all backup jobs and the firewall. On PVE 8, it can also change all",
-            "# replication jobs, and add and remove storages. PVE has no smaller privileges for jobs.",
+            "It can change ALL backup jobs and the firewall, and delete everything on the backup storage.",
+            "On PVE 8, it can change all replication jobs and storages. PVE requires this for any job.",
         ]
     if options.disturb_nodes:
-        lines.append("# It can change all HA resources, and reboot the nodes.")
+        lines.append("It can change all HA resources, and reboot the nodes.")
     return lines

@@ -40,7 +40,7 @@ def _read_newest(site: Site, guest: Guest) -> None:
     require(archives, f"{guest.name} has no backup")
     volume, address = archives[-1]["volid"], ground.address(6)
     source = {"archive": volume} if guest.kind is Kind.VM else {"ostemplate": volume, "restore": 1}
-    options = {"storage": site.storage, "unique": 1, **source, **ground.card(guest.kind, address)}
+    options = {"storage": site.storage, **source, **ground.card(guest.kind, address)}
     copy = ground.create(guest.kind, 1, f"{site.run}-restored", options)
     site.api.do("POST", f"{copy.path}/status/start")
     site.until(lambda: require_data(guest, ground.fetch(address)))
