@@ -26,7 +26,7 @@ def test_command_of_the_manual_prints_a_token_that_changes_only_its_pool(guide):
         "/pool/qlop-accept": "Read,Guests",
         "/storage/local-lvm": "Read,Disks",
         "/storage/qlop-accept": "Read,Files",
-        "/storage/test-backups": "Read,Files",
+        "/storage/nas": "Read,Disks",
         "/sdn/zones/localnetwork/vmbr0": "Read,Network",
         "/nodes": "Read,Downloads",
     }
@@ -58,7 +58,6 @@ def test_node_can_be_a_name_or_the_address_in_a_browser(typed):
         (["--address", "10.0.0.2/24", "--gateway", "10.0.0.5"], "first of 8 free"),
         (["--power-off", "off {node}"], "need each other"),
         (["--power-off", "off pve1", "--power-on", "on pve1"], "need {node}"),
-        (["--backup-storage", "fast"], "not also a --storage"),
         (["--clean", "hospital"], "like accept-1a2b3c"),
         (["--first-vmid", "99"], "from 100"),
     ],
