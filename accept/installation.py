@@ -47,7 +47,6 @@ class Installation:
         self.folder = folder
         self._options, self._lock = options, lock
         self._daemon: subprocess.Popen[bytes] | None = None
-        self._is_new = True
         self._commands: list[subprocess.Popen[bytes]] = []
         self._environment = {
             **{
@@ -150,10 +149,10 @@ class Installation:
 
             waiting.until(listens, 120 * self._options.patience)
 
-    def confirm_first_guests(self) -> None:
-        """Confirm once that the guests are new. qlop asks, because its token has created others."""
-        if self._is_new and self._daemon and "confirm-missing" in self.ask("status", "--json")[1]:
-            self._is_new = self.ask("confirm-missing", "--yes")[0] != 0
+    def confirm_new_guests(self) -> None:
+        """Confirm that the missing guests are new. qlop asks, because its token has created others."""
+        if self._daemon and "confirm-missing" in self.ask("status", "--json")[1]:
+            self.ask("confirm-missing", "--yes", "--ignore-unreadable")
 
     def require_alive(self) -> None:
         """Fail if the daemon has ended by itself."""
@@ -182,6 +181,5 @@ class Installation:
     def lose_journal(self) -> None:
         """Stop the daemon, and delete everything that it has stored."""
         self.stop()
-        self._is_new = False
         shutil.rmtree(self.folder / "state")
         (self.folder / "state").mkdir()

@@ -63,6 +63,7 @@ class Site:
             "policy": {"memoryOvercommit": "400%"},
         }
         self._show = show
+        self._seen: set[str] = set()
 
     def step(self, text: str) -> None:
         """Say what should happen next."""
@@ -76,8 +77,8 @@ class Site:
 
         def attempt() -> T:
             self.qlop.require_alive()
-            if self.services:
-                self.qlop.confirm_first_guests()
+            if self.services.keys() - self._seen:
+                self.qlop.confirm_new_guests()
             for one in self.questions() - approved if approves else ():
                 self.qlop.run("approve", one)
                 approved.add(one)
@@ -174,6 +175,7 @@ class Site:
     def named(self, guest: Guest) -> list[Found]:
         """Return all guests in PVE that have the name of a service."""
         found = inventory.guests(self.api, self.options.vmids)
+        self._seen |= {one.name for one in found}
         return [one for one in found if one.name == guest.name and one.belongs_to(self.run)]
 
     def running(self, guest: Guest) -> Found:
