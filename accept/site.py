@@ -60,10 +60,21 @@ class Site:
             "interval": "5s",
             "defaults": {"pool": NAME},
             # The survey has looked at the memory that is really free.
-            "policy": {"memoryOvercommit": "400%"},
+            "policy": {"memoryOvercommit": "400%", "timezone": self.clock()["timezone"]},
         }
         self._show = show
         self._seen: set[str] = set()
+
+    def clock(self) -> Row:
+        """Return the time and the zone of the home node."""
+        return dict(self.api.get(f"/nodes/{self.cluster.home}/time"))
+
+    def soon(self) -> tuple[str, int]:
+        """Return a daily schedule that is due soon, and that time."""
+        now = self.clock()
+        ahead = 30 * self.options.patience + 15
+        ahead += -(now["time"] + ahead) % 60
+        return time.strftime("%H:%M", time.gmtime(now["localtime"] + ahead)), now["time"] + ahead
 
     def step(self, text: str) -> None:
         """Say what should happen next."""

@@ -10,6 +10,8 @@ from accept.errors import require, require_equal
 from accept.ground import Kind
 from accept.site import Guest, Site, require_data
 
+_CLOCKS_DIFFER_S = 10
+
 
 def _backup(site: Site, schedule: str = "") -> Row:
     """Return the key `backup`. By default, no backup is due during the run."""
@@ -56,21 +58,18 @@ def backup(site: Site) -> None:
         _read_newest(site, guest)
 
 
-def _await_scheduled(site: Site, guests: list[Guest]) -> None:
-    """Write data, wait for a backup that begins after that, and read it."""
-    site.write(guests)
-    written = site.api.get(f"/nodes/{site.cluster.home}/time")["time"]
+def _await_scheduled(site: Site, guests: list[Guest], due: int) -> None:
+    """Wait for a backup that begins at its time, and read it."""
 
     def is_made(guest: Guest) -> None:
         require(
-            any(row["ctime"] > written for row in _archives(site, guest)),
+            any(row["ctime"] >= due - _CLOCKS_DIFFER_S for row in _archives(site, guest)),
             f"{guest.name} has no new backup",
         )
 
     site.each(guests, is_made, 8)
     site.step("a restore by PVE has the data")
-    site.change(guests, backup=_backup(site))
-    site.is_managed(guests)
+    site.each(guests, site.is_untouched)
     for guest in guests:
         _read_newest(site, guest)
 
@@ -79,15 +78,17 @@ def scheduled_backup(site: Site) -> None:
     """A backup is made at its time."""
     guests = site.guests()
     site.step("a backup is made at its time")
-    site.change(guests, backup=_backup(site, "*/2 * * * *"))
-    _await_scheduled(site, guests)
+    schedule, due = site.soon()
+    site.change(guests, backup=_backup(site, schedule))
+    _await_scheduled(site, guests, due)
 
 
 def backup_job(site: Site) -> None:
     """The scheduler of PVE makes the backups while qlop is off."""
     guests = site.guests()
     site.step("qlop sets up a backup job in PVE")
-    site.change(guests, backup=_backup(site, "*/2 * * * *"))
+    schedule, due = site.soon()
+    site.change(guests, backup=_backup(site, schedule))
 
     def is_due_soon(guest: Guest) -> None:
         jobs = [
@@ -97,12 +98,12 @@ def backup_job(site: Site) -> None:
         require_equal(
             "the list of its guests", str(jobs[0].get("vmid")), str(site.running(guest).vmid)
         )
-        require(jobs[0].get("next-run", 0) < time.time() + 3600, "the job has the old schedule")
+        require_equal("its next time", jobs[0].get("next-run"), due)
 
     site.each(guests, is_due_soon)
     site.step("PVE makes a backup while qlop is off")
     site.qlop.stop()
-    _await_scheduled(site, guests)
+    _await_scheduled(site, guests, due)
 
 
 def restore_test(site: Site) -> None:

@@ -1,7 +1,6 @@
 """Check downloads, user data and Templates with a real cloud image."""
 
 import secrets
-import time
 
 from accept.api import Row
 from accept.errors import require, require_equal
@@ -122,7 +121,7 @@ def renewal(site: Site) -> None:
         lambda: _shell(site, guest, f"test -e {_DATA_DISK} && echo {value} >{_DATA_DISK} && sync")
     )
     site.step("after the renewal, the follower has the new build, and the data of its disk")
-    site.templates[site.run]["renew"] = time.strftime("%H:%M", time.gmtime(time.time() + 70))
+    site.templates[site.run]["renew"] = site.soon()[0]
     site.declare()
     site.until(lambda: require(_build_of(site, guest) != old, "the guest has the old build"), 40)
     require_equal(

@@ -33,7 +33,7 @@ def migration(site: Site) -> None:
 
 def await_copies(site: Site, guests: list[Guest]) -> None:
     """Wait until all replication jobs of the guests have copied their present data."""
-    now = site.api.get(f"/nodes/{site.cluster.home}/time")["time"]
+    now = site.clock()["time"]
 
     def is_copied(guest: Guest) -> None:
         found = site.running(guest)
