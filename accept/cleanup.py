@@ -115,7 +115,14 @@ class Cleanup:
             guest = guests.get(int(row.get("vmid") or 0))
             if guest and row["content"] in {"images", "rootdir"}:
                 name = re.split("[:/]", row["volid"])[-1]
-                if row["place"] not in {"", guest.node} or name not in str(guest.config):
+                is_elsewhere = row["place"] not in {"", guest.node}
+                if (
+                    is_elsewhere
+                    and name == f"vm-{guest.vmid}-cloudinit"
+                    and self.options.power_off
+                ):
+                    self._delete(row["path"])  # A failover leaves it on the dead node.
+                elif is_elsewhere or name not in str(guest.config):
                     self.unproven.add(f"volume {row['volid']} on {row['node']}")
 
     def destroy(self, guest: Found) -> None:

@@ -64,6 +64,8 @@ def parse(words: Sequence[str], checks: Sequence[str]) -> Options:
         parser.error("--power-off and --power-on need each other")
     if any(one and "{node}" not in one for one in (given.power_off, given.power_on)):
         parser.error("--power-off and --power-on need {node}, for the name of the node")
+    if given.power_off and not given.disturb_nodes:
+        parser.error("--power-off needs --disturb-nodes")
     if len(set(given.storages)) < len(given.storages):
         parser.error("name each --storage only once")
     if given.gateway and not (given.address and given.gateway in given.address.network):

@@ -181,6 +181,7 @@ def _reach(api: Api, cluster: Cluster) -> str:
     if others and (wide := inventory.rights(api, "/") - reading - allowed):
         return f"the whole cluster, with {min(wide)}. {_GRANT}"
     names = {name for present in cluster.storages.values() for name in present}
+    names -= set(options.storages if options.power_off else ())
     names -= {options.backup_storage} if options.jobs else set()
     names = {
         one for one in names if "Datastore.Allocate" in inventory.rights(api, f"/storage/{one}")

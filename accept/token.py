@@ -37,7 +37,10 @@ def grants(options: Options) -> list[tuple[str, str]]:
     """Return each path with the role that the token needs there, besides reading."""
     bridges = filter(None, (options.bridge, options.test_bridge))
     return [
-        *((f"/storage/{name}", "Disks") for name in options.storages),
+        *(
+            (f"/storage/{name}", "Files" if options.power_off else "Disks")
+            for name in options.storages
+        ),
         *for_cleanup(options),
         *(
             [(f"/storage/{options.backup_storage}", "Files")]
@@ -105,4 +108,8 @@ def warnings(options: Options) -> list[str]:
         ]
     if options.disturb_nodes:
         lines.append("It can change all HA resources, and reboot the nodes.")
+    if options.power_off:
+        lines.append(
+            "It can delete all volumes on each --storage, because a failover leaves one behind."
+        )
     return lines
