@@ -119,7 +119,8 @@ def _run(api: Api, cluster: survey.Cluster, qlop: str, lock: IO[str]) -> int:
             f"To report a failure, send result.json and the logs {folder}/*.log. Read the logs first: they have names and addresses."
         )
         code = code or FAILED
-    return code if is_clean else NOT_CLEAN
+    is_refused = code == REFUSED and not record.unfinished(options.directory)
+    return code if is_clean or is_refused else NOT_CLEAN
 
 
 def _clean_up(cleanup: Cleanup, run: Record) -> bool:
