@@ -106,6 +106,7 @@ class Ground:
             "memory": MEMORY_MIB,
             "ostype": "l26",
             "agent": 1,
+            "tablet": 0,
             "scsihw": "virtio-scsi-pci",
             "boot": "order=scsi0",
             "scsi0": f"{storage}:0,import-from={self.file(kind)}",

@@ -95,7 +95,7 @@ class Site:
                 approved.add(one)
             return look()
 
-        return waiting.until(attempt, 60 * minutes * self.options.patience)
+        return waiting.until(attempt, 60 * minutes * self.options.patience, pause=2)
 
     def each(
         self,
@@ -169,6 +169,7 @@ class Site:
             spec |= {
                 "osType": "l26",
                 "agent": True,
+                "tablet": False,
                 "scsiController": "virtio-scsi-pci",
                 "disks": [{"slot": "scsi0", **disk}, {"slot": "scsi1", **disk}],
                 "cloudInit": {"storage": self.storage, "slot": "scsi2"},

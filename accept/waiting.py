@@ -9,7 +9,7 @@ from accept.errors import CheckError
 T = TypeVar("T")
 
 
-def until(look: Callable[[], T], seconds: float) -> T:
+def until(look: Callable[[], T], seconds: float, pause: float = 0.3) -> T:
     """Return the first result of ``look`` that is no `CheckError`. Raise the last one at the end."""
     began = time.monotonic()
     while True:
@@ -19,4 +19,4 @@ def until(look: Callable[[], T], seconds: float) -> T:
             waited = time.monotonic() - began
             if waited >= seconds:
                 raise CheckError(f"{error} (after {waited:.0f} seconds)") from None
-        time.sleep(min(0.2 + waited / 3, 5))
+        time.sleep(min(pause + waited / 8, 10))

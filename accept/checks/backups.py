@@ -167,7 +167,9 @@ def require_missing(site: Site, guests: list[Guest]) -> None:
     """Check that a running qlop creates no empty guests in the place of deleted ones."""
     site.step("qlop creates no empty guest in the place of a deleted one")
     site.qlop.start()
-    site.pause(90)
+    site.pause()
+    site.qlop.confirm_new_guests()  # Otherwise a doubt about the journal could hide a fault.
+    site.pause(60)
     for guest in guests:
         require(not site.named(guest), f"{guest.name} was created again")
 

@@ -23,6 +23,7 @@ def _service(site: Site, **keys: object) -> Guest:
         "type": "vm",
         "memory": "1GiB",
         "agent": True,
+        "tablet": False,
         "networks": _network(site, 1),
         "placement": {"nodes": [site.cluster.home]},
         **keys,
