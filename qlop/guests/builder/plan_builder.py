@@ -12,7 +12,7 @@ from functools import cached_property
 from qlop.guests.builder import backoff
 from qlop.guests.builder.capacity import Capacity
 from qlop.guests.builder.plan_facts import PlanFacts
-from qlop.guests.builder.proposal import Proposal, in_sequence
+from qlop.guests.builder.proposal import Proposal, in_sequence, with_movable_drive
 from qlop.model.action.traits import TRAITS
 from qlop.model.guest.source_file import DesiredImage
 from qlop.model.history.records import GuestsSeen, Notice
@@ -189,9 +189,8 @@ class PlanBuilder(PlanFacts):
     ) -> None:
         """Add the proposed actions on a guest, up to the first one that must wait."""
         service = self.source.desired.services.get(replica[0])
-        chain = in_sequence(
-            proposal.steps, *replica, service.fingerprint if service is not None else ""
-        )
+        steps = tuple(with_movable_drive(step, self.source.observed) for step in proposal.steps)
+        chain = in_sequence(steps, *replica, service.fingerprint if service is not None else "")
         held = proposal.held
         for position, planned in enumerate(chain):
             waiting = self.backoff_hold(planned.id)

@@ -5,12 +5,14 @@ from dataclasses import dataclass, replace
 from typing import TypedDict
 
 from qlop.guests.ownership.marks import config_of
+from qlop.model.action.action import ConfigureGuest, CreateGuest
 from qlop.model.action.action_id import action_id
 from qlop.model.action.traits import queues_of
 from qlop.model.desired.state import DesiredGuest
+from qlop.model.guest.device import CLOUD_INIT_VOLUME
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.ids import GuestName, NodeName, ServiceName, VmId
-from qlop.model.observed.state import GuestConfig, ObservedBackup, ObservedGuest
+from qlop.model.observed.state import GuestConfig, Observed, ObservedBackup, ObservedGuest
 from qlop.model.plan.plan import OtherGuest, PlannedAction, Precondition, ProposedAction
 from qlop.model.verdict import Held, Hold
 
@@ -121,3 +123,25 @@ def in_sequence(
 def removed_guest_name(service: ServiceName, index: int) -> GuestName:
     """Return the name of a managed guest that was removed from the manifests."""
     return GuestName(f"{service}-{index}")
+
+
+def with_movable_drive(step: ProposedAction, observed: Observed) -> ProposedAction:
+    """Return a step that asks for the format raw if it creates a cloud-init drive on Btrfs.
+
+    PVE would choose qcow2, and can't migrate that from Btrfs (``volume_export_formats``).
+    """
+    action = step.action
+    if not isinstance(action, CreateGuest | ConfigureGuest):
+        return step
+    drives = {
+        f"{one.storage}:{CLOUD_INIT_VOLUME}"
+        for one in observed.storages.values()
+        if one.plugin == "btrfs"
+    }
+    options = action.params if isinstance(action, CreateGuest) else action.set
+    raw = {key: f"{value},format=raw" for key, value in options.items() if value in drives}
+    if not raw:
+        return step
+    if isinstance(action, CreateGuest):
+        return replace(step, action=replace(action, params={**options, **raw}))
+    return replace(step, action=replace(action, set={**options, **raw}))

@@ -286,7 +286,8 @@ def _volume_problem(world: World, guest: Guest, key: str, volume: Volume, call: 
     if volume.content == "iso":
         return "local cdrom image"
     if "cloudinit" in volume.name:
-        return ""
+        is_stuck = world.storages[volume.storage].type == "btrfs" and volume.format == "qcow2"
+        return "cannot migrate from storage type 'btrfs' to 'btrfs'" if is_stuck else ""
     is_mirrored = guest.is_running and not key.startswith(("unused", "tpmstate"))
     if is_mirrored and not call.flag("with-local-disks"):
         return "can't live migrate attached local disks without with-local-disks option"
