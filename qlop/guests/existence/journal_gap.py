@@ -276,9 +276,15 @@ def _unknown_guests(builder: PlanBuilder, *, is_new: bool) -> Iterator[str]:
 
 
 def _unrecorded_tasks(builder: PlanBuilder, tasks: Iterable[ObservedTask]) -> Iterator[str]:
-    """Yield the tasks of qlop that created guests and are not in the journal."""
+    """Yield the tasks of qlop that created guests and are not in the journal.
+
+    A confirmation covers the tasks before it, unless its time shows that the clock was wrong.
+    """
     source, history = builder.source, builder.source.history
-    recent = (task for task in tasks if source.now - task.started_at <= REMEMBERED)
+    since = source.now - REMEMBERED
+    if history.gap_confirmed_at is not None and history.gap_confirmed_at <= source.now:
+        since = max(since, history.gap_confirmed_at)
+    recent = (task for task in tasks if task.started_at >= since)
     for task, vmid in unrecorded_creation.without_action(
         source, recent, history.creations, history.unanswered
     ):

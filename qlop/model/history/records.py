@@ -431,6 +431,7 @@ class History:
     sources: Mapping[VmId, KnownSource] = field(default_factory=dict, repr=False)
     cuts: frozenset[tuple[VmId, str]] = field(default=frozenset(), repr=False)
     passed_checks: frozenset[tuple[VmId, str]] = field(default=frozenset(), repr=False)
+    gap_confirmed_at: datetime | None = field(default=None, repr=False)
 
     @property
     def all_in_flight(self) -> tuple[Inflight[AnyIntended], ...]:

@@ -131,6 +131,17 @@ def test_guest_is_held_until_the_list_of_missing_guests_is_confirmed() -> None:
     assert planning.verbs(planned(WITH_WEB, [*journal, confirmed.seen]), "db")[0] == "clone"
 
 
+@pytest.mark.parametrize(("hours", "is_held"), [(-1, False), (1, True)])
+def test_restart_asks_again_only_about_tasks_after_the_confirmation(hours, is_held) -> None:
+    journal = seen(WITH_WEB)
+    journal.append(planned(WITH_WEB, journal, [confirm(DB_REPLICA)]).seen)
+    have = replace(WITH_WEB, past_tasks=(task(at=b.NOW + timedelta(hours=hours)),))
+
+    plan = planned(have, journal, starts=True)
+
+    assert (planning.answer(plan, "db") is Hold.JOURNAL_INCOMPLETE) is is_held
+
+
 def test_confirmation_is_invalid_after_the_journal_is_lost_again() -> None:
     order = confirm(DB_REPLICA)
     found = planned(WITH_WEB, orders=[order])

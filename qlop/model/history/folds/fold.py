@@ -107,7 +107,7 @@ class HistoryFold:
         self._unanswered: Counter[tuple[GuestKind, Verb, VmId]] = Counter()
         self._gap: tuple[str, ...] = ()
         self._former_confirmation = ""
-        self._is_gap_confirmed = False
+        self._gap_confirmed_at: datetime | None = None
         self._runs: tuple[Run, ...] = ()
         self._protected: dict[ReplicaId, frozenset[str]] = {}
         self._history: History | None = None
@@ -194,7 +194,8 @@ class HistoryFold:
                 unanswered=dict(self._unanswered),
                 gap=self._gap,
                 former_confirmation=self._former_confirmation,
-                is_gap_confirmed=self._is_gap_confirmed,
+                is_gap_confirmed=self._gap_confirmed_at is not None,
+                gap_confirmed_at=self._gap_confirmed_at,
                 runs=self._runs,
                 ended=dict(self._ended),
                 objects_in_flight=dict(self._objects.in_flight),
@@ -218,10 +219,10 @@ class HistoryFold:
         seen = (guest.replica for guest in (*record.guests, *record.vanished))
         self._replicas |= {replica for replica in seen if replica is not None}
         if record.gap:
-            self._gap, self._is_gap_confirmed = record.gap, False
+            self._gap, self._gap_confirmed_at = record.gap, None
             self._former_confirmation = record.former_confirmation
         if record.gap_confirmed_by:
-            self._gap, self._is_gap_confirmed = (), True
+            self._gap, self._gap_confirmed_at = (), record.at
         for vmid in record.gone:
             self._last_known.pop(vmid, None)
         self._last_known |= {guest.vmid: guest for guest in record.guests}
