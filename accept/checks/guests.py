@@ -171,6 +171,7 @@ def adoption(site: Site) -> None:
     before = [site.place(one) for one in guests]
     site.step("import and adoption change only the notes")
     site.declare()
+    site.pause()  # The import reads PVE's list of guests, which is some seconds old.
     chosen = [f"--vmid={one.vmid}" for one in before]
     site.until(lambda: site.qlop.run("import", *chosen, "--out", "manifests", "--force"), 1)
     site.until(lambda: site.qlop.run("adopt", *(str(one.vmid) for one in before)), 1)
