@@ -16,6 +16,7 @@ CLAIMS = (ROOT / "tests" / "claims.md").read_text()
 PAGES = sorted((ROOT / "docs").rglob("*.md"))
 DOCUMENTS = [
     *PAGES,
+    ROOT / "SECURITY.md",
     *(ROOT / one for one in ("README.md", "CONTRIBUTING.md", "CHANGELOG.md", "pvesim/README.md")),
     *(ROOT / "tests" / one for one in ("claims.md", "laws/README.md")),
 ]
