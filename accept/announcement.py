@@ -52,6 +52,8 @@ def announcement(cluster: Cluster, trials: list[Trial]) -> str:
         lines.append(
             f"Backups   on {options.backup_storage}{', with backup jobs' if options.jobs else ''}"
         )
+        if cluster.storage(options.backup_storage or "")["type"] == "pbs":
+            lines.append("          The server must allow Datastore.Prune, or they stay there.")
     harms = {
         "replication": "gets replicated disks",
         "drain": "is drained",

@@ -5,7 +5,8 @@ process can be killed between a creation and its record.
 """
 
 import re
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Iterator
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field, replace
 from functools import partial
 from hashlib import sha256
@@ -27,7 +28,24 @@ class Cleanup:
     run: str
     unproven: set[str] = field(default_factory=set)
     """What has a VMID of the run, but stays, because it lacks the name of the run."""
+    _failures: set[str] = field(default_factory=set)
+    """Errors about volumes. They are kept, because a volume is hidden once its guest is gone."""
     _has_changed: bool = False
+
+    def finish(self) -> None:
+        """Remove everything, and then look at each VMID again. Only this proves that nothing is left."""
+        self._require_range()
+        self.remove()
+        self._failures.clear()
+        vmids = self.options.vmids
+        reserved = inventory.reserved(self.api, vmids)
+        self.unproven |= {f"{user} with VMID {vmid}" for vmid, user in reserved.items()}
+        used = {row["vmid"] for row in inventory.listed(self.api)} | reserved.keys()
+        try:
+            inventory.reveal(self.api, self.run, [one for one in vmids if one not in used])
+        finally:
+            self.remove()
+        require(not self._failures, "; ".join(sorted(self._failures)))
 
     def remove(self, spare: Collection[int] = ()) -> None:
         """Remove until a whole look finds nothing. With ``spare``, these guests and the tiny files stay."""
@@ -45,9 +63,29 @@ class Cleanup:
 
         waiting.until(one_pass, 300 * self.options.patience)
 
+    def _require_range(self) -> None:
+        rows = inventory.listed(self.api)
+        near = {
+            row["vmid"]
+            for row in rows
+            if row.get("pool") == NAME or self.run in row.get("name", "")
+        }
+        for guest in inventory.guests(self.api, near - set(self.options.vmids)):
+            require(
+                not guest.belongs_to(self.run),
+                f"guest {guest.vmid} is of this run, so give the --first-vmid of that run",
+            )
+
+    @contextmanager
+    def _noting_failure(self, remedy: str = "") -> Iterator[None]:
+        try:
+            yield
+        except CheckError as error:
+            self._failures.add(f"{error}{remedy}")
+
     def _delete(self, path: str, **params: object) -> None:
-        self._has_changed = True
         self.api.do("DELETE", path, **params)
+        self._has_changed = True
 
     def _marked(self, path: str) -> list[Row]:
         return [
@@ -78,7 +116,7 @@ class Cleanup:
     def _require_no_tasks(self) -> None:
         """Wait for tasks, because a clone or a restore gets its notes only at the end."""
         user = self.options.token_id.partition("!")[0]
-        for node in inventory.nodes(self.api):
+        for node in inventory.nodes(self.api, needs_all=False):
             for task in self.api.rows(f"/nodes/{node}/tasks", source="active", limit=10_000):
                 vmid = re.match(r"\d+\b", str(task.get("id", "")))
                 is_ours = (
@@ -99,11 +137,11 @@ class Cleanup:
         own = [one for one in found if one.belongs_to(self.run)]
         self.unproven = {one for one in self.unproven if not one.startswith("guest ")}
         self.unproven |= {f"guest {one.vmid}" for one in found if one not in own}
-        for row in inventory.volumes(self.api, self.options.backup_storage):
-            # This comes first, because the token may not see the backups of a destroyed guest.
-            if row["content"] == "backup" and int(row.get("vmid") or 0) in self.options.vmids:
-                self._remove_backup(row)
-        if own:
+        with self._noting_failure():
+            for row in inventory.volumes(self.api, self.options.backup_storage) if own else ():
+                if row["content"] == "backup" and int(row.get("vmid") or 0) in self.options.vmids:
+                    self._remove_backup(row)
+        with self._noting_failure():
             self._note_loose_disks(own)
         own.sort(key=lambda one: int(one.config.get("template", 0)))  # Linked clones go first.
         _all(*(partial(self.destroy, one) for one in own))
@@ -111,7 +149,7 @@ class Cleanup:
     def _note_loose_disks(self, own: list[Found]) -> None:
         """Note the disks that would outlast these guests. Later, the token no longer sees them."""
         guests = {one.vmid: one for one in own}
-        for row in inventory.volumes(self.api, *self.options.storages):
+        for row in inventory.volumes(self.api, *self.options.storages) if own else ():
             guest = guests.get(int(row.get("vmid") or 0))
             if guest and row["content"] in {"images", "rootdir"}:
                 name = re.split("[:/]", row["volid"])[-1]
@@ -146,15 +184,17 @@ class Cleanup:
                 self._delete(row["path"])
 
     def _remove_backup(self, row: Row) -> None:
-        text = ""
-        if "VM.Backup" in inventory.rights(self.api, f"/vms/{row['vmid']}"):
+        text, name = "", f"backup {row['volid']}"
+        with suppress(CheckError):  # An unreadable backup is not provably ours.
             text = self.api.get(f"/nodes/{row['node']}/vzdump/extractconfig", volume=row["volid"])
         if not inventory.is_marked(unquote(text), self.run, int(row["vmid"])):
-            self.unproven.add(f"backup {row['volid']}")
+            self.unproven.add(name)
             return
-        if row.get("protected"):
-            self.api.do("PUT", row["path"], protected=0)
-        self._delete(row["path"])
+        self.unproven.discard(name)
+        with self._noting_failure(f" ({name} stays; a backup server must allow Datastore.Prune)"):
+            if row.get("protected"):
+                self.api.do("PUT", row["path"], protected=0)
+            self._delete(row["path"])
 
     def _remove_firewall(self) -> None:
         for row in self._marked("/cluster/firewall/groups"):

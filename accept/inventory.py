@@ -1,11 +1,13 @@
 """Read nodes, guests and volumes, and tell those of a run from all others."""
 
 import re
+from collections.abc import Collection
 from dataclasses import dataclass
 from urllib.parse import quote
 
 from accept.api import Api, Row
 from accept.errors import require
+from accept.options import NAME
 
 
 @dataclass(frozen=True)
@@ -42,13 +44,13 @@ def is_marked(text: str, run: str, vmid: int) -> bool:
     return re.search(rf"\b(?:cluster|run)={run} (?:\S+ )*vmid={vmid}\b", text) is not None
 
 
-def nodes(api: Api) -> list[str]:
-    """Return all nodes, that of the endpoint first. They must be online, and have a quorum."""
+def nodes(api: Api, *, needs_all: bool = True) -> list[str]:
+    """Return the online nodes, that of the endpoint first. They must have a quorum."""
     rows = api.rows("/cluster/status")
     require(all(row.get("quorate", 1) for row in rows), "the cluster has no quorum")
-    members = [row for row in rows if row["type"] == "node"]
-    for row in members:
-        require(row.get("online"), f"node {row['name']} is offline")
+    for row in rows if needs_all else ():
+        require(row["type"] != "node" or row.get("online"), f"node {row['name']} is offline")
+    members = [row for row in rows if row.get("online")]
     return [row["name"] for row in sorted(members, key=lambda r: (not r.get("local"), r["name"]))]
 
 
@@ -57,8 +59,8 @@ def listed(api: Api) -> list[Row]:
     return api.rows("/cluster/resources", type="vm")
 
 
-def guests(api: Api, vmids: range) -> list[Found]:
-    """Return the guests in a range, with their present configurations."""
+def guests(api: Api, vmids: Collection[int]) -> list[Found]:
+    """Return the guests with these VMIDs, with their present configurations."""
     places = sorted((r["vmid"], r["node"], r["type"]) for r in listed(api) if r["vmid"] in vmids)
     return [
         Found(vmid, node, kind, api.get(f"/nodes/{node}/{kind}/{vmid}/config"))
@@ -76,13 +78,22 @@ def storages(api: Api, node: str) -> dict[str, Row]:
     return {row["storage"]: row for row in api.rows(f"/nodes/{node}/storage", enabled=1)}
 
 
-def volumes(api: Api, *names: str | None) -> list[Row]:
-    """Return what the token sees on these storages of all nodes, with its `node` and `path`."""
+def volumes(api: Api, *names: str | None, also: Collection[str] = ()) -> list[Row]:
+    """Return what the token sees on storages of all nodes, with its `node` and `path`.
+
+    A named storage must answer on each of its nodes. Those in ``also`` are read where they are active.
+    """
     found: dict[tuple[str, str], Row] = {}
+    unread = set(filter(None, names))
     for node in nodes(api):
         for name, storage in storages(api, node).items():
             path = f"/nodes/{node}/storage/{name}/content"
-            for row in api.rows(path) if name in names else ():
+            unread.discard(name)
+            require(
+                storage.get("active") or name not in names,
+                f"storage {name} is not active on {node} (`pvesm set {name} --nodes` limits it to its nodes)",
+            )
+            for row in api.rows(path) if storage.get("active") and name in {*names, *also} else ():
                 place = "" if storage.get("shared") else node
                 more = {
                     "node": node,
@@ -90,9 +101,35 @@ def volumes(api: Api, *names: str | None) -> list[Row]:
                     "path": f"{path}/{quote(row['volid'], safe='')}",
                 }
                 found.setdefault((place, row["volid"]), row | more)
+    require(not unread, f"storage {min(unread, default=None)} is missing or disabled")
     return list(found.values())
 
 
 def rights(api: Api, path: str) -> set[str]:
     """Return the privileges of the token on a path."""
     return set(api.get("/access/permissions", path=path).get(path, {}))
+
+
+def reserved(api: Api, vmids: range) -> dict[int, str]:
+    """Return the VMIDs that something names. The deletion of a guest would change that thing."""
+    lists = {
+        "a backup job": ("/cluster/backup", "vmid", r"\d+"),
+        "the exclusions of a backup job": ("/cluster/backup", "exclude", r"\d+"),
+        "an HA resource": ("/cluster/ha/resources", "sid", r"\d+"),
+        "a replication job": ("/cluster/replication", "guest", r"\d+"),
+        "a permission": ("/access/acl", "path", r"^/vms/(\d+)"),
+    }
+    return {
+        int(vmid): user
+        for user, (path, key, pattern) in lists.items()
+        for row in api.rows(path)
+        for vmid in re.findall(pattern, str(row.get(key)))
+        if int(vmid) in vmids
+    }
+
+
+def reveal(api: Api, run: str, vmids: Collection[int]) -> None:
+    """Create an empty VM on each VMID. The token sees disks and backups only of its pool's members."""
+    path = f"/nodes/{nodes(api)[0]}/qemu"
+    for vmid in vmids:
+        api.do("POST", path, vmid=vmid, name=run, pool=NAME, description=notes(run, vmid))

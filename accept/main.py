@@ -15,7 +15,7 @@ from accept.checks import nodes
 from accept.cleanup import Cleanup
 from accept.errors import CheckError, RefusedError
 from accept.ground import Ground
-from accept.options import Options, parse
+from accept.options import NAME, Options, parse
 from accept.record import Record
 from accept.runner import Runner, say
 from accept.tiny import build
@@ -69,7 +69,8 @@ def _command(options: Options, lock: IO[str]) -> int:
     if options.clean is not None:
         survey.require_rights(api, [])
         survey.require_free_range(api, options)
-        say("Nothing is left.")
+        if not any(runs):
+            say(f"No unfinished run is recorded in {options.directory}.")
         return 0
     qlop = installation.version(options)
     cluster = survey.survey(api, options)
@@ -131,10 +132,10 @@ def _clean_up(cleanup: Cleanup, run: Record) -> bool:
         nodes.power_on(run, options)
         survey.require_rights(cleanup.api, token.for_cleanup(options))
         time.sleep(5)  # The last request of a killed process may not have its task yet.
-        cleanup.remove()
+        cleanup.finish()
     except (CheckError, RefusedError) as error:
         say(
-            f"accept: not everything was removed: {error}\nRepair this, and run the same command with --clean."
+            f"accept: not everything was removed: {error}\nRepair this, and run the command of that run with --clean."
         )
         return False
     for thing in sorted(cleanup.unproven):
@@ -143,4 +144,9 @@ def _clean_up(cleanup: Cleanup, run: Record) -> bool:
         )
     shutil.rmtree(options.directory / run.run / "qlop", ignore_errors=True)
     (options.directory / record.FILE).unlink(missing_ok=True)
+    if not cleanup.unproven:
+        names = ", ".join(filter(None, (NAME, *options.storages, options.backup_storage)))
+        say(
+            f"Nothing is left with the VMIDs {options.vmids[0]} to {options.vmids[-1]}, on {names}."
+        )
     return not cleanup.unproven

@@ -23,7 +23,6 @@ class Record:
     first_vmid: int
     storages: list[str]
     backup_storage: str | None
-    restore_deleted: bool
     dark_node: str = ""
     """The node whose power the run has cut."""
 
@@ -36,7 +35,6 @@ class Record:
             given.first_vmid,
             given.storages,
             given.backup_storage,
-            given.restore_deleted,
         )
 
     def options(self, given: Options) -> Options:
@@ -51,7 +49,6 @@ class Record:
             first_vmid=self.first_vmid,
             storages=self.storages,
             backup_storage=self.backup_storage,
-            restore_deleted=self.restore_deleted,
         )
 
     def save(self, directory: Path) -> None:

@@ -1,5 +1,6 @@
 """A site for some checks: one qlop, its manifests, and a tiny guest of each kind."""
 
+import itertools
 import re
 import secrets
 import time
@@ -18,6 +19,7 @@ from accept.inventory import Found
 from accept.options import NAME
 
 T = TypeVar("T")
+_NUMBERS = itertools.count(1)
 FILE_STORAGES = frozenset({"dir", "nfs", "cifs", "glusterfs"})
 
 
@@ -63,6 +65,9 @@ class Site:
             "policy": {"memoryOvercommit": "400%", "timezone": self.clock()["timezone"]},
         }
         self._show = show
+        self._number = next(
+            _NUMBERS
+        )  # The backup of an earlier guest must not count for a new one.
         self._seen: set[str] = set()
 
     def clock(self) -> Row:
@@ -148,9 +153,9 @@ class Site:
         """Return the source of a tiny guest."""
         return {"image" if kind is Kind.VM else "archive": self.ground.file(kind, version)}
 
-    def add(self, kind: Kind, suffix: str = "") -> Guest:
+    def add(self, kind: Kind) -> Guest:
         """Return a tiny service. It is added to the manifests if it is new."""
-        name = f"{self.run}-{kind}{suffix}"
+        name = f"{self.run}-{kind}{self._number}"
         address = self.ground.address(1 + len(self.services))
         spec: Row = {
             "type": kind,
@@ -259,6 +264,7 @@ def require_data(guest: Guest, state: State | None) -> State:
     """Check that both disks in an answer have the value of a guest."""
     if state is None:
         raise CheckError(f"the copy of {guest.name} does not answer")
+    require(state.data_kib, f"{guest.name} has no data disk")
     assert guest.value, "an empty disk proves nothing"
     require_equal(f"the system disk of {guest.name}", state.system, guest.value)
     require_equal(f"the data disk of {guest.name}", state.data, guest.value)

@@ -1,10 +1,12 @@
 """Find out what the cluster offers, and refuse a run that could harm something else."""
 
 import re
+from collections.abc import Collection
 from dataclasses import dataclass
 
 from accept import inventory, token
 from accept.api import Api, Row
+from accept.cleanup import Cleanup
 from accept.errors import RefusedError
 from accept.options import NAME, Options
 
@@ -26,6 +28,7 @@ class Cluster:
     bridges: dict[str, set[str]]
     free_memory: int
     has_firewall: bool
+    may_manage_jobs: bool
 
     @property
     def home(self) -> str:
@@ -52,7 +55,7 @@ class Cluster:
 
 def require_rights(api: Api, needs: list[tuple[str, str]]) -> None:
     """Refuse a token that lacks a role. PVE hides what a token may not see, and says nothing."""
-    for path, role in [("/", "Read"), ("/vms", "Read"), *needs]:
+    for path, role in [("/", "Read"), ("/vms", "Read"), ("/access", "Read"), *needs]:
         if lacking := token.privileges(role) - inventory.rights(api, path):
             raise RefusedError(f"The token lacks {min(lacking)} on {path}. {_GRANT}")
 
@@ -78,6 +81,7 @@ def survey(api: Api, options: Options) -> Cluster:
             for node in nodes
         },
         free_memory=memory["total"] - memory["used"],
+        may_manage_jobs="Sys.Modify" in inventory.rights(api, "/"),
         has_firewall=bool(api.get("/cluster/firewall/options").get("enable")),
     )
     _require_parts(api, cluster)
@@ -106,55 +110,47 @@ def _require_parts(api: Api, cluster: Cluster) -> None:
         raise RefusedError("The --backup-storage takes no backups. Add this content type in PVE.")
     for name in filter(None, (options.bridge, options.test_bridge)):
         if name not in cluster.bridges[cluster.home]:
+            raise RefusedError(f"Bridge {name} was not found on {cluster.home}. Correct its name.")
+    for vnet in api.rows("/cluster/sdn/vnets"):
+        path = f"/sdn/zones/{vnet['zone']}/{vnet['vnet']}"
+        if vnet["vnet"] == options.bridge and "SDN.Use" not in inventory.rights(api, path):
             raise RefusedError(
-                f"Bridge {name} was not found on {cluster.home}. Correct its name. For a VNet, give the token SDN.Use on its zone."
+                f"The token can't use this VNet. Run on a node: pveum acl modify {path}"
+                f" --users {NAME}@pve --roles QlopAcceptRead,QlopAcceptNetwork"
             )
 
 
 def require_free_range(api: Api, options: Options) -> None:
-    """Refuse a range with a guest, a job, an HA resource or a visible volume."""
+    """Refuse a range with a guest, a job, an HA resource, a permission or a visible volume."""
     for guest in inventory.guests(api, options.vmids):
         run = re.search(r"=(accept-[0-9a-f]{6}) ", guest.config.get("description", ""))
         hint = f" If run {run[1]} has ended, remove its guests: --clean {run[1]}" if run else ""
         raise RefusedError(f"VMID {guest.vmid} is in use by a guest. {_OTHER_RANGE}{hint}")
-    lists = {
-        "a backup job": ("/cluster/backup", "vmid"),
-        "an HA resource": ("/cluster/ha/resources", "sid"),
-        "a replication job": ("/cluster/replication", "guest"),
-    }
-    for user, (path, key) in lists.items():
-        for vmid in re.findall(r"\d+", " ".join(str(row.get(key)) for row in api.rows(path))):
-            if int(vmid) in options.vmids:
-                raise RefusedError(f"VMID {vmid} is in use by {user}. {_OTHER_RANGE}")
-    _require_no_volumes(api, options, [*options.storages, options.backup_storage])
+    for vmid, user in inventory.reserved(api, options.vmids).items():
+        raise RefusedError(f"VMID {vmid} is in use by {user}. {_OTHER_RANGE}")
+    _require_no_volumes(api, options)
 
 
-def _require_no_volumes(api: Api, options: Options, names: list[str | None]) -> None:
-    for row in inventory.volumes(api, *names):
+def _require_no_volumes(api: Api, options: Options, also: Collection[str] = ()) -> None:
+    for row in inventory.volumes(api, NAME, *options.storages, options.backup_storage, also=also):
         if int(row.get("vmid") or 0) in options.vmids:
             raise RefusedError(f"VMID {row['vmid']} is in use by {row['volid']}. {_OTHER_RANGE}")
 
 
 def require_no_hidden_volumes(api: Api, cluster: Cluster, run: str) -> None:
-    """Refuse a range that has disks or backups without a guest, as of another cluster on the same storage.
+    """Refuse a range with disks or backups without a guest, as of another cluster on the storage.
 
-    A restore would attach such a disk, and the clean-up would destroy it. The token sees the disks
-    of a VMID only while this is in its pool. So each VMID gets an empty VM for a moment.
+    The restore of a VM would attach such a disk, and the clean-up would destroy it.
     """
-    path, vmids = f"/nodes/{cluster.home}/qemu", cluster.options.vmids
-    for vmid in vmids:
-        api.do(
-            "POST", path, vmid=vmid, name=run, pool=NAME, description=inventory.notes(run, vmid)
-        )
-    names: list[str | None] = [
-        name
-        for present in cluster.storages.values()
-        for name, row in present.items()
-        if {"images", "rootdir"} & set(row["content"].split(","))
-    ]
-    _require_no_volumes(api, cluster.options, [*names, cluster.options.backup_storage])
-    for vmid in vmids:
-        api.do("DELETE", f"{path}/{vmid}")
+    options = cluster.options
+    require_free_range(api, options)  # The question may have waited for hours.
+    inventory.reveal(api, run, options.vmids)
+    rows = [row for present in cluster.storages.values() for row in present.values()]
+    _require_no_volumes(
+        api, options, {row["storage"] for row in rows if "images" in row["content"]}
+    )
+    for guest in inventory.guests(api, options.vmids):
+        Cleanup(api, options, run).destroy(guest)
 
 
 def require_no_other_guests(api: Api, options: Options, run: str) -> None:
@@ -186,7 +182,7 @@ def _reach(api: Api, cluster: Cluster) -> str:
     names = {
         one for one in names if "Datastore.Allocate" in inventory.rights(api, f"/storage/{one}")
     }
-    for row in inventory.volumes(api, *names):
+    for row in inventory.volumes(api, also=names):
         if row.get("vmid") or not row["volid"].startswith(f"{NAME}:"):
             return f"{row['volid']}. {_GRANT}"
     return ""

@@ -29,7 +29,7 @@ def for_cleanup(options: Options) -> list[tuple[str, str]]:
         (f"/pool/{NAME}", "Guests"),
         (f"/storage/{NAME}", "Files"),
         *([(f"/storage/{options.backup_storage}", "Disks")] if options.backup_storage else []),
-        *([("/vms", "Backups")] if options.restore_deleted else []),
+        *((f"/storage/{name}", "Read") for name in options.storages),
     ]
 
 
@@ -41,7 +41,8 @@ def grants(options: Options) -> list[tuple[str, str]]:
             (f"/storage/{name}", "Files" if options.power_off else "Disks")
             for name in options.storages
         ),
-        *for_cleanup(options),
+        *(one for one in for_cleanup(options) if one[1] != "Read"),
+        *([("/vms", "Backups")] if options.restore_deleted else []),
         *(
             [(f"/storage/{options.backup_storage}", "Files")]
             if options.jobs and options.backup_storage

@@ -5,6 +5,7 @@ import time
 from accept import inventory
 from accept.checks import backups
 from accept.errors import require, require_equal
+from accept.ground import Kind
 from accept.site import Guest, Site
 
 _SILENCE_S = 15 * 60
@@ -23,17 +24,29 @@ def _require_only(site: Site, guests: list[Guest]) -> None:
     site.each(guests, site.is_untouched)
 
 
+def _kill_during_creation(site: Site, kind: Kind) -> None:
+    """Kill the daemon after a new guest has appeared, and before it runs."""
+    vmids = set(site.options.vmids) - {row["vmid"] for row in inventory.listed(site.api)}
+    site.change([site.add(kind)])
+    for number in range(1200 * site.options.patience):
+        if any(row["vmid"] in vmids for row in inventory.listed(site.api)):
+            break
+        if number % 25 == 10:
+            site.qlop.confirm_new_guests()
+        time.sleep(0.2)
+    site.qlop.kill()
+    found = inventory.guests(site.api, vmids)
+    require(found, "no guest has appeared")
+    require(not inventory.is_running(site.api, found[0]), "the kill came too late; try again")
+
+
 def killed_daemon(site: Site) -> None:
     """A kill during a creation leaves one guest for each service. A later kill touches none."""
-    site.step("the daemon is killed while it creates guests")
-    site.change([site.add(kind) for kind in site.kinds])
-    vmids = site.options.vmids[1:]
-    site.until(
-        lambda: require(
-            any(row["vmid"] in vmids for row in inventory.listed(site.api)), "no guest appears"
-        )
-    )
-    site.qlop.kill()
+    for kind in site.kinds:
+        site.step("the daemon is killed while it creates a guest, and then completes it")
+        _kill_during_creation(site, kind)
+        site.qlop.start()
+        site.place(site.add(kind))
     guests = site.guests()
     site.step("after another kill, the same guests run on")
     site.qlop.kill()

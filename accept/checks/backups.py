@@ -75,7 +75,7 @@ def _await_scheduled(site: Site, guests: list[Guest], due: int) -> None:
 
 
 def scheduled_backup(site: Site) -> None:
-    """A backup is made at its time."""
+    """The daemon itself makes a backup at its time."""
     guests = site.guests()
     site.step("a backup is made at its time")
     schedule, due = site.soon()

@@ -128,6 +128,7 @@ def replacement(site: Site) -> None:
     def is_replaced(guest: Guest) -> None:
         require(site.running(guest).vmid != old[guest.name], "the old guest still runs")
         state = site.state(guest)
+        require(state.data_kib, "the persistent disk is missing")
         require_equal("the persistent disk", state.data, guest.value)
         require_equal("the new system disk", state.system, "")
         require_equal("the number of guests", len(site.named(guest)), 2)
