@@ -297,7 +297,7 @@ ACTIONS: list[tuple[str, Action, str, str, dict[str, Scalar | tuple[str, ...]]]]
     ("stop-a-copy", StopCopy(subject=NAME, vmid=VMID, kind=VM, node=NODE), "POST",
      "/nodes/pve1/qemu/110/status/stop", {}),
     ("delete-a-copy", DeleteCopy(subject=NAME, vmid=VMID, kind=CT, node=NODE), "DELETE",
-     "/nodes/pve1/lxc/110", {"purge": 1, "destroy-unreferenced-disks": 1}),
+     "/nodes/pve1/lxc/110", {"purge": 1, "destroy-unreferenced-disks": 0}),
     ("clean-identity", CleanIdentity(subject=NAME, vmid=VMID, kind=VM, node=NODE), "POST",
      "/nodes/pve1/qemu/110/agent/exec", {"command": ("sh", "-c", templates.CLEAN)}),
     ("make-a-template", MakeTemplate(subject=NAME, vmid=VMID, kind=VM, node=NODE), "POST",

@@ -50,8 +50,9 @@ def call_for(action: Action) -> PveCall:  # noqa: C901, PLR0912 - one case for e
             return _on_guest(action, Method.POST, "/template", {})
         case act.DeleteCopy():
             # The VMID had no volumes before the restore. So all of them belong to the copy, also
-            # those that an interrupted restore left without a configuration.
-            params = {"purge": 1, "destroy-unreferenced-disks": 1}
+            # those that an interrupted restore left without a configuration. This is known only
+            # for VMs: a storage that has only containers lists no volume of an unused VMID.
+            params = {"purge": 1, "destroy-unreferenced-disks": int(action.kind is GuestKind.VM)}
             return _on_guest(action, Method.DELETE, "", params)
         case act.ConfigureGuest():
             return _configure(action)
