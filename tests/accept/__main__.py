@@ -25,8 +25,9 @@ def main() -> int:
     sys.stderr.write(f"To see the progress: tail -F {directory}/output\n")
     with serving(directory, three_nodes(own.pve), own.broken) as bench:
         bench.as_root("PUT", "/cluster/firewall/options", enable=1)
+        options += f" {bench.power_switch}" * ("--disturb-nodes" in words)
         bench.grant(options)
-        run = bench.accept(f"--yes {bench.power_switch} {options}")
+        run = bench.accept(f"--yes {options}")
     sys.stdout.write(run.output)
     return run.code
 

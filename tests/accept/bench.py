@@ -130,7 +130,7 @@ class Bench:
     """
 
     def __init__(self, directory: Path, spec: ClusterSpec, pacer: Pacer) -> None:
-        self.directory, self._pacer = directory, pacer
+        self.directory, self.pacer = directory, pacer
         self.cluster = _RecordingCluster(spec, pacer.clock.time())
         self.world = self.cluster.world
         self.server = SimServer(self.cluster, clock=_Clock(pacer), directory=directory)
@@ -151,11 +151,24 @@ class Bench:
         """Run the commands that the script prints for these options, and use their token."""
         printed = subprocess.check_output(self._command(options), text=True)
         shell = asyncio.to_thread(node_shell.run, self.server, self.directory, [printed])
-        complaints = self._pacer.loop.run_until_complete(shell)
+        complaints = self.pacer.loop.run_until_complete(shell)
         assert not complaints, complaints
         token = self.world.access.users["qlop-accept@pve"].tokens["run"]
         self.use_token("qlop-accept@pve!run", token.secret)
         self.cluster.writes.clear()
+
+    def prepare_for_root(self) -> None:
+        """Create only the pool and the storage of the script. That is faster than `grant`."""
+        folder = {"path": "/var/lib/qlop-accept", "content": "iso,vztmpl,import"}
+        self.as_root("POST", "/pools", poolid="qlop-accept")
+        self.as_root("POST", "/storage", storage="qlop-accept", type="dir", **folder)
+
+    @property
+    def root_token(self) -> str:
+        """Return the options for the token of root."""
+        name, secret = cluster_spec.DEFAULT_TOKEN.split("=")
+        (self.directory / "root").write_text(secret)
+        return f"--token-id {name} --token-file {self.directory / 'root'}"
 
     @property
     def power_switch(self) -> str:
@@ -199,7 +212,7 @@ class Bench:
             (self.directory / "output").open("w") as screen,
             subprocess.Popen(
                 ["env", "--default-signal=INT", *self._command(f"{given} {options}")],
-                env={**os.environ, **self._pacer.environment, "PATH": path},
+                env={**os.environ, **self.pacer.environment, "PATH": path},
                 stdin=keyboard,
                 stdout=screen,
                 stderr=screen,
@@ -215,7 +228,7 @@ class Bench:
 
     def wait(self, seconds: float) -> None:
         """Let simulated time pass."""
-        self._pacer.loop.run_until_complete(asyncio.sleep(seconds))
+        self.pacer.loop.run_until_complete(asyncio.sleep(seconds))
 
     def as_root(self, method: str, path: str, /, **form: object) -> object:
         """Make a call of an administrator. It must succeed."""

@@ -19,7 +19,6 @@ from tests.sandbox.clock import BEGIN
 from tests.sandbox.startup import sandbox_patches
 from tests.sandbox.startup.paced_clock import SECONDS, PacedClock
 
-TICK_S = 1.0
 _LOOK_FIRST_S, _LOOK_MAX_S = 0.0005, 0.02
 
 
@@ -41,6 +40,7 @@ class Pacer(selectors.EpollSelector):
             sandbox_patches.NETWORK: sandbox_patches.network_of(),
             "PYTHONPATH": str(Path(sandbox_patches.__file__).parent),
         }
+        self.tick_s = 1.0
         self.when_idle: Callable[[], bool] = lambda: False
         self._socket = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK)
         self._socket.bind(self.clock.address)
@@ -71,7 +71,7 @@ class Pacer(selectors.EpollSelector):
             elif self._wake_one():
                 pause_s = _LOOK_MAX_S
             elif not self.when_idle():
-                self.clock.skip(TICK_S)
+                self.clock.skip(self.tick_s)
         return super().select(0)
 
     def _wake_one(self) -> bool:

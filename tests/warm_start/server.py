@@ -49,7 +49,7 @@ def main() -> None:
 
 def _next_client(listener: socket.socket) -> socket.socket:
     """Return each connection in a new process."""
-    signal.signal(signal.SIGCHLD, signal.SIG_IGN)
+    signal.signal(signal.SIGCHLD, _reap)
     while listener in select.select([listener, sys.stdin], [], [])[0]:
         client, _ = listener.accept()
         if os.fork() == 0:
@@ -57,6 +57,13 @@ def _next_client(listener: socket.socket) -> socket.socket:
             return client
         client.close()
     os._exit(0)
+
+
+def _reap(*_: object) -> None:
+    """Wait for ended children, so that their CPU time counts for the tests."""
+    with contextlib.suppress(ChildProcessError):
+        while os.waitpid(-1, os.WNOHANG)[0]:
+            pass
 
 
 def _supervise(pid: int, client: socket.socket) -> None:

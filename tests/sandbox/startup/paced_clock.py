@@ -5,6 +5,7 @@
 
 import contextlib
 import mmap
+import os
 import select
 import selectors
 import socket
@@ -13,6 +14,7 @@ import threading
 import time
 
 SECONDS = struct.Struct("d")
+_ASK_AGAIN_S = 10.0
 _CREEP = 0.01
 """The share of the real time that passes too, so that later events have later times."""
 
@@ -45,8 +47,11 @@ class PacedClock:
             self._own.bell.bind("")
         bell, end = self._own.bell, self.monotonic() + seconds
         while self.monotonic() < end:
-            bell.sendto(SECONDS.pack(end), self.address)
-            if select.select([bell, *descriptors], [], [])[0] != [bell]:
+            try:
+                bell.sendto(SECONDS.pack(end), self.address)
+            except OSError:
+                os._exit(1)  # The test has ended, so time would stand still forever.
+            if {*select.select([bell, *descriptors], [], [], _ASK_AGAIN_S)[0]} - {bell}:
                 return
             with contextlib.suppress(BlockingIOError):
                 bell.recv(1, socket.MSG_DONTWAIT)
