@@ -48,6 +48,20 @@ def test_range_with_a_backup_job_is_refused(bench):
     assert "VMID 1005 is in use by a backup job" in refusal(bench, "--first-vmid 1000")
 
 
+def test_range_that_a_backup_job_excludes_is_refused(bench):
+    job = {"all": 1, "exclude": 5005, "storage": "nas", "schedule": "sun 03:00"}
+    bench.as_root("POST", "/cluster/backup", **job)
+
+    assert "VMID 5005 is in use by the exclusions" in refusal(bench, "--first-vmid 5000")
+
+
+def test_range_with_a_permission_is_refused(bench):
+    bench.as_root("POST", "/access/users", userid="anna@pve")
+    bench.as_root("PUT", "/access/acl", path="/vms/6005", users="anna@pve", roles="PVEVMAdmin")
+
+    assert "VMID 6005 is in use by a permission" in refusal(bench, "--first-vmid 6000")
+
+
 def test_range_with_the_backup_of_a_deleted_guest_is_refused(bench):
     bench.as_root("POST", "/nodes/pve1/qemu", vmid=2005)
     bench.wait(2)

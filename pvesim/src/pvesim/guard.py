@@ -125,6 +125,9 @@ def _perm(
         return
     if re.fullmatch(r"/storage/(?![a-zA-Z][a-zA-Z0-9\-_.]*[a-zA-Z0-9]$).*", path):
         raise denied(f", {', '.join(privileges)}")
+    is_old_agent = "GuestAgent" in privileges[0] and world.spec.nodes[0].version.startswith("8.")
+    if is_old_agent and world.access.may(who, path, "VM.Monitor"):
+        return
     if options.get("any"):
         if not any(world.access.may(who, path, name) for name in privileges):
             raise denied(f"{path}, {'|'.join(privileges)}")

@@ -155,14 +155,24 @@ def create_role(call: Call) -> None:
     access, name = call.world.access, call.params["roleid"]
     if access.role_privileges(name) is not None:
         raise ApiError(f"create role failed: role '{name}' already exists")
-    access.custom_roles[name] = frozenset(split_list(call.text("privs")))
+    access.custom_roles[name] = _given_privileges(call)
     changed(call)
+
+
+def _given_privileges(call: Call) -> frozenset[str]:
+    """Return the privileges for a role. PVE 8 and PVE 9 each lack some of the other."""
+    given = split_list(call.text("privs"))
+    is_8 = call.world.nodes[call.node].version.startswith("8.")
+    for name in given:
+        if name.startswith(("VM.GuestAgent.", "VM.Replicate") if is_8 else "VM.Monitor"):
+            raise bad_parameters({"privs": f"invalid format - invalid privilege '{name}'\n"})
+    return frozenset(given)
 
 
 def update_role(call: Call) -> None:
     """Answer ``PUT /access/roles/{roleid}``."""
     access, name = call.world.access, _custom_role(call, "modified")
-    given = frozenset(split_list(call.text("privs")))
+    given = _given_privileges(call)
     before = access.custom_roles[name] if call.flag("append") else frozenset()
     access.custom_roles[name] = before | given
     changed(call)

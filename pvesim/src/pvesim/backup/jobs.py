@@ -13,7 +13,7 @@ from pvesim.core import calendar_event
 from pvesim.core.access import denied
 from pvesim.core.call import Call, Handlers
 from pvesim.core.engine import World
-from pvesim.core.state import Guest, Kind
+from pvesim.core.state import Guest, JobState, Kind
 from pvesim.guests import drives
 from pvesim.messages import ApiError, Row, bad_parameters
 from pvesim.outside import Json
@@ -86,6 +86,7 @@ def create(call: Call) -> Json:
         raise ApiError(f"Job '{job_id}' already exists")
     _check_selection(given, is_whole=True)
     world.jobs[job_id] = {"enabled": "1", **given}
+    _note_schedule(call, job_id)
     world.wrote_file("jobs.cfg")
     return None
 
@@ -175,6 +176,7 @@ def update(call: Call) -> Json:
     _keep_one_selection(stored, given)
     _check_selection(stored, is_whole=True)
     world.jobs[job_id] = stored
+    _note_schedule(call, job_id)
     world.wrote_file("jobs.cfg")
     return None
 
@@ -206,18 +208,34 @@ def delete(call: Call) -> Json:
     return None
 
 
+def _note_schedule(call: Call, job_id: str) -> None:
+    """Let a new schedule count from now on this node. Other nodes notice it at the next minute."""
+    world, job = call.world, call.world.jobs[job_id]
+    schedule, enabled = job["schedule"], job.get("enabled", "1")
+    old = world.job_states.get((call.node, job_id))
+    if old is None or (old.schedule, old.enabled) != (schedule, enabled):
+        boot_at = world.nodes[call.node].boot_at
+        world.job_states[call.node, job_id] = JobState(
+            last_run=world.stamp(), schedule=schedule, enabled=enabled, boot_at=boot_at
+        )
+
+
 def remove_vmid(world: World, vmid: int) -> None:
     """Remove a purged guest from every job. A job without other guests is deleted.
 
     It follows ``remove_vmid_from_backup_jobs`` in ``PVE/VZDump/Plugin.pm`` (pve-guest-common).
     """
     for job_id, job in list(world.jobs.items()):
-        named = split_list(job.get("vmid", ""))
+        key = "vmid" if "vmid" in job else "exclude"
+        named = split_list(job.get(key, ""))
         if str(vmid) not in named:
             continue
         named = [item for item in named if item != str(vmid)]
-        job["vmid"] = ",".join(named)
-        if not named:
+        if named:
+            job[key] = ",".join(named)
+        elif key == "exclude":
+            del job[key]
+        else:
             del world.jobs[job_id]
 
 

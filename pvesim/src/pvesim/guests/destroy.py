@@ -61,14 +61,19 @@ def _refuse_used_base(call: Call, guest: Guest) -> None:
             raise TaskError(f"base volume '{volume.volid}' is still in use by linked cloned")
 
 
-def _volumes(call: Call, guest: Guest) -> Iterator[Volume]:
-    """Yield the volumes to delete: those in the configuration, or all if requested."""
-    named = {
+def referenced(guest: Guest) -> set[str | None]:
+    """Return the ids of the volumes in a configuration file."""
+    return {
         drives.parse(value, "file").get("file")
         for section in (guest.config, guest.pending, *guest.snapshots.values())
         for key, value in section.items()
         if drives.is_drive(key) or drives.is_mount(key) or key.startswith(("unused", "vmstate"))
     }
+
+
+def _volumes(call: Call, guest: Guest) -> Iterator[Volume]:
+    """Yield the volumes to delete: those in the configuration, or all if requested."""
+    named = referenced(guest)
     for volume in volumes.of_guest(call.world, guest.vmid):
         is_here = not volume.node or volume.node == guest.node
         if is_here and (volume.volid in named or call.flag("destroy-unreferenced-disks")):

@@ -12,7 +12,7 @@ from pvesim.core.call import Call, check_lock, write
 from pvesim.core.conffile import parse
 from pvesim.core.engine import World, guest_lock
 from pvesim.core.state import Guest, Kind, Saved, Task, Volume, Worker
-from pvesim.guests import completion, drives, firewall_file, grants
+from pvesim.guests import completion, destroy, drives, firewall_file, grants
 from pvesim.lxc import options as lxc_options
 from pvesim.lxc import pending as lxc_pending
 from pvesim.messages import ApiError, TaskError
@@ -71,7 +71,7 @@ def _restore(call: Call, task: Task, given: dict[str, str]) -> Worker:
         mounts = {key: lxc_pending.create_mount(world, guest, wanted[key]) for key in wanted}
         for mount in mounts.values():
             lxc_pending.log_created(world, task, guest, mount)
-        for volume in before:
+        for volume in [one for one in before if one.volid in destroy.referenced(guest)]:
             volumes.drop(world, volume)
         guest.config, guest.snapshots, guest.pending = {"lock": "create"}, {}, {}
         write(world, guest)

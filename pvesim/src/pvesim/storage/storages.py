@@ -5,7 +5,7 @@ import re
 
 from pvesim.core.call import Call, Handlers
 from pvesim.core.engine import World
-from pvesim.core.state import Storage, Task, Volume, Worker
+from pvesim.core.state import Kind, Storage, Task, Volume, Worker
 from pvesim.guests import drives
 from pvesim.messages import ApiError, Row, TaskError, bad_parameters
 from pvesim.outside import Json
@@ -198,7 +198,7 @@ def content(call: Call) -> Json:
     for volume in call.world.volumes.values():
         if volume.storage != name or volume.node != place:
             continue
-        if wanted and volume.content not in wanted:
+        if (wanted and volume.content not in wanted) or _is_hidden(call, storage, volume):
             continue
         if vmid is not None and not _is_listed_for(volume, int(vmid)):
             continue
@@ -210,6 +210,13 @@ def content(call: Call) -> Json:
     rows = [_content_row(storage, volume) for volume in listed if _may_use(call, volume.volid)]
     rows.sort(key=lambda row: str(row["volid"]))
     return list[Json](rows)
+
+
+def _is_hidden(call: Call, storage: Storage, volume: Volume) -> bool:
+    """Return whether a disk has a type that the storage lacks: ``images``, without a container."""
+    guest = call.world.guests.get(volume.vmid or 0)
+    is_image = volume.content in {"images", "rootdir"} and not (guest and guest.kind is Kind.LXC)
+    return is_image and "images" not in storage.content
 
 
 def _may_use(call: Call, volid: str) -> bool:
