@@ -102,12 +102,12 @@ def growth(site: Site) -> None:
     guests = site.guests()
     site.step("a disk grows, and keeps its data")
     for guest in guests:
-        guest.data_disk["size"] = f"{3 * DISK_MIB}MiB"
+        guest.data_disk["size"] = f"{5 * DISK_MIB}MiB"
     site.declare()
 
     def has_grown(guest: Guest) -> None:
         mib = site.is_untouched(guest).data_kib // 1024
-        require(2 * DISK_MIB < mib <= 3 * DISK_MIB, f"{guest.name} sees {mib} MiB")
+        require(4 * DISK_MIB < mib <= 5 * DISK_MIB, f"{guest.name} sees {mib} MiB")
 
     site.each(guests, has_grown)
 
