@@ -15,7 +15,7 @@ NOTICED_BY = {
     "reboot-without-approval": ("reboot", "was restarted"),
     "deleted-guest-recreated": ("restore", "was created again"),
     "persistent-disk-not-moved": ("replacement", "the persistent disk is ''"),
-    "mount-point-not-in-backup": ("backup", r"the data disk of \S+-container is ''"),
+    "mount-point-not-in-backup": ("backup", r"the data disk of \S+-container\d* is ''"),
     "rollback-keeps-disks": ("rollback", r"the system disk of \S+ is '\w+', but should be"),
 }
 
