@@ -206,7 +206,7 @@ def _interface(version: int, value: str) -> str:
 
 
 def _privilege(value: str) -> str:
-    return "" if value in roles.ALL else f"invalid privilege '{value}'\n"
+    return "" if value in {*roles.ALL, "VM.Monitor"} else f"invalid privilege '{value}'\n"
 
 
 def _ip(value: str) -> str:
