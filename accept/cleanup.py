@@ -36,8 +36,11 @@ class Cleanup:
         """Remove everything, and then look at each VMID again. Only this proves that nothing is left."""
         self._require_range()
         self.remove()
-        self._failures.clear()
         vmids = self.options.vmids
+        for row in inventory.listed(self.api):
+            is_of_a_run = row["vmid"] in vmids and row.get("name", "").endswith("-witness")
+            require(not is_of_a_run, "another run uses these VMIDs, so wait for its end")
+        self._failures.clear()
         reserved = inventory.reserved(self.api, vmids)
         self.unproven |= {f"{user} with VMID {vmid}" for vmid, user in reserved.items()}
         used = {row["vmid"] for row in inventory.listed(self.api)} | reserved.keys()

@@ -86,6 +86,7 @@ def _run(api: Api, cluster: survey.Cluster, qlop: str, lock: IO[str]) -> int:
     options, trials = cluster.options, catalog.trials(cluster)
     say("Building the tiny guests.")
     tiny = options.tiny or build.built(options.directory)
+    survey.require_free_range(api, options)  # The question may have waited for hours.
     this = Record.of(f"accept-{secrets.token_hex(3)}", options)
     folder, cleanup = options.directory / this.run, Cleanup(api, options, this.run)
     folder.mkdir(mode=0o700)
@@ -129,7 +130,7 @@ def _clean_up(cleanup: Cleanup, run: Record) -> bool:
     options = cleanup.options
     say(f"Removing the things of run {run.run}.")
     try:
-        nodes.power_on(run, options)
+        nodes.power_on(cleanup.api, run, options)
         survey.require_rights(cleanup.api, token.for_cleanup(options))
         time.sleep(5)  # The last request of a killed process may not have its task yet.
         cleanup.finish()

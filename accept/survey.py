@@ -143,7 +143,6 @@ def require_no_hidden_volumes(api: Api, cluster: Cluster, run: str) -> None:
     The restore of a VM would attach such a disk, and the clean-up would destroy it.
     """
     options = cluster.options
-    require_free_range(api, options)  # The question may have waited for hours.
     inventory.reveal(api, run, options.vmids)
     rows = [row for present in cluster.storages.values() for row in present.values()]
     _require_no_volumes(
@@ -168,7 +167,7 @@ def _reach(api: Api, cluster: Cluster) -> str:
     others = inventory.listed(api)
     for row in others:
         if row.get("pool") == NAME:
-            return f"guest {row['vmid']}. Take it out of the pool {NAME}."
+            return f"guest {row['vmid']} in the pool {NAME}. If it is of another run, wait for that run or clean it up."
         held = inventory.rights(api, f"/vms/{row['vmid']}") - reading
         held -= {"VM.Backup"} if options.restore_deleted else set()
         if any(one.startswith("VM.") for one in held):

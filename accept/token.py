@@ -66,6 +66,7 @@ def commands(options: Options) -> str:
     append = "pveum role modify QlopAcceptGuests --append 1 --privs"
     lines = [
         "# Run this as root on a node. The token can read the cluster, and change the guests in its pool.",
+        "# It replaces the token of an earlier run, so wait until that run has ended.",
         *(f"# {line}" for line in warnings(options)),
         f"pveum user delete {_USER} 2>/dev/null",
         f"pveum user add {_USER} --comment 'acceptance tests of qlop'",

@@ -76,7 +76,8 @@ def _await_scheduled(site: Site, guests: list[Guest], due: int) -> None:
 
 def scheduled_backup(site: Site) -> None:
     """The daemon itself makes a backup at its time."""
-    guests = site.guests()
+    guests = backed_up(site)  # Otherwise qlop makes a first backup at once.
+    site.write(guests)
     site.step("a backup is made at its time")
     schedule, due = site.soon()
     site.change(guests, backup=_backup(site, schedule))
@@ -106,6 +107,17 @@ def backup_job(site: Site) -> None:
     _await_scheduled(site, guests, due)
 
 
+def _starts(site: Site, vmids: range) -> set[str]:
+    """Return the tasks that have started these guests."""
+    path = f"/nodes/{site.cluster.home}/tasks"
+    tasks = [task for vmid in vmids for task in site.api.rows(path, vmid=vmid, source="all")]
+    return {
+        task["upid"]
+        for task in tasks
+        if task["type"].endswith("start") and task.get("status", "").startswith(("OK", "WARN"))
+    }
+
+
 def restore_test(site: Site) -> None:
     """A copy on the closed network has the data of the backup, and the guest in use goes on."""
     bridge, vmids, ground = site.options.test_bridge or "", site.options.vmids, site.ground
@@ -125,7 +137,9 @@ def restore_test(site: Site) -> None:
 
     site.step("a restore test passes, protects its backup, and leaves no copy")
     for guest in guests:
+        before = _starts(site, vmids[2:4])
         site.qlop.run("restore-test", guest.name, "--wait")
+        require(_starts(site, vmids[2:4]) - before, "the test has started no copy")
     site.each(
         guests,
         lambda one: require(

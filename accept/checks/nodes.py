@@ -1,10 +1,12 @@
 """Check what disturbs a node: drain, maintenance, HA, a power cut, and the firewall."""
 
+import re
 import shlex
 import subprocess
 import time
 
-from accept import inventory, survey
+from accept import inventory, survey, waiting
+from accept.api import Api, ApiError
 from accept.checks import moves
 from accept.errors import CheckError, HarmError, require, require_equal
 from accept.options import Options
@@ -27,6 +29,23 @@ def _on_other_node(site: Site) -> tuple[list[Guest], str]:
 
 def _require_empty(site: Site, node: str) -> None:
     require(all(row["node"] != node for row in inventory.listed(site.api)), f"{node} has guests")
+
+
+def _await_spare_node(site: Site) -> None:
+    """Wait until the cluster can lose a node. Ceph may have the data of other clients."""
+
+    def is_whole() -> None:
+        inventory.nodes(site.api)
+        try:
+            health = site.api.get("/cluster/ceph/status")["health"]["status"]
+        except ApiError as error:
+            if not re.search("not installed|not initialized", str(error)):
+                raise
+        else:
+            require_equal("the health of Ceph", health, "HEALTH_OK")
+
+    site.until(is_whole, 10)
+    survey.require_no_other_guests(site.api, site.options, site.run)
 
 
 def drain(site: Site) -> None:
@@ -59,7 +78,7 @@ def maintain(site: Site) -> None:
     site.each(guests, lambda one: moves.has_moved(site, one))
     site.write(guests)
     site.step("the node reboots")
-    survey.require_no_other_guests(site.api, site.options, site.run)
+    _await_spare_node(site)
     path, ordered = f"/nodes/{node}/status", time.monotonic()
     site.api.call("POST", path, command="reboot")
     site.until(
@@ -107,7 +126,9 @@ def ha(site: Site) -> None:
     site.each(guests, site.has_rebooted)
 
 
-def _switch(command: str) -> None:
+def _switch(pattern: str | None, node: str) -> None:
+    require(pattern, f"the power of {node} was cut. Switch it on")
+    command = (pattern or "").replace("{node}", shlex.quote(node))
     try:
         subprocess.run(
             ["/bin/sh", "-c", command], stdin=subprocess.DEVNULL, check=True, timeout=300
@@ -116,14 +137,16 @@ def _switch(command: str) -> None:
         raise CheckError("the command of --power-off or --power-on has failed") from None
 
 
-def power_on(record: Record, options: Options) -> None:
-    """Switch on the node whose power the run has cut, if there is one."""
-    if record.dark_node:
-        require(
-            options.power_on,
-            f"the power of {record.dark_node} was cut. Add --power-off and --power-on",
-        )
-        _switch((options.power_on or "").replace("{node}", shlex.quote(record.dark_node)))
+def power_on(api: Api, record: Record, options: Options) -> None:
+    """Switch on the node whose power the run has cut, if there is one, and wait for it."""
+    if node := record.dark_node:
+        try:
+            _switch(options.power_on, node)
+        except CheckError:
+            if node not in inventory.nodes(api, needs_all=False):  # Else a person has done it.
+                raise
+        path = f"/nodes/{node}/status"
+        waiting.until(lambda: (inventory.nodes(api), api.get(path)), 1200 * options.patience)
         record.dark_node = ""
         record.save(options.directory)
 
@@ -132,12 +155,13 @@ def power_cut(site: Site) -> None:
     """The guests of a dead node start on another one, with their data."""
     guests, node = _protected(site)
     site.step("after a power cut, the guests run on another node with their data")
-    survey.require_no_other_guests(site.api, site.options, site.run)
+    _await_spare_node(site)
+    _switch(site.options.power_on, node)  # A wrong command must show before the cut.
     record = site.ground.record
     record.dark_node = node
     record.save(site.options.directory)
     try:
-        _switch((site.options.power_off or "").replace("{node}", shlex.quote(node)))
+        _switch(site.options.power_off, node)
         site.each(
             guests,
             lambda one: require(site.running(one).node != node, "the guest has not moved"),
@@ -146,9 +170,8 @@ def power_cut(site: Site) -> None:
         site.each(guests, site.has_rebooted)
         site.write(guests)
     finally:
-        power_on(record, site.options)
+        power_on(site.api, record, site.options)
     site.step("the node returns, and the guests run on")
-    site.until(lambda: (inventory.nodes(site.api), site.api.get(f"/nodes/{node}/status")), 20)
     site.is_managed(guests)
     site.pause()
     site.each(guests, site.is_untouched)
