@@ -43,7 +43,7 @@ CHECKS = (
     Check(guests.growth, "basic", 0),
     Check(moves.migration, "basic", 2, "two-nodes"),
     Check(guests.replacement, "basic", 2, "disk-moves"),
-    Check(guests.clone, "clone", 1),
+    Check(guests.clone, "clone", 1, "templates"),
     Check(guests.adoption, "adoption", 2, on_each_storage=False),
     Check(health.snapshot, "health", 1, "snapshots"),
     Check(health.rollback, "health", 3, "snapshots address"),
@@ -107,6 +107,10 @@ def _lacks(cluster: Cluster, storage: str, kind: Kind) -> dict[str, str]:
         "disk-moves": (
             row["type"] in _DISK_MOVES,
             "the storage can't give a disk to another guest",
+        ),
+        "templates": (
+            kind is Kind.VM or row["type"] != "lvm",
+            "the storage has no templates of containers",
         ),
         "zfs": (is_zfs, "the storage is not local ZFS"),
         "survives": (is_zfs or row.get("shared"), "the storage is neither shared nor local ZFS"),
