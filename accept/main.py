@@ -150,4 +150,5 @@ def _clean_up(cleanup: Cleanup, run: Record) -> bool:
         say(
             f"Nothing is left with the VMIDs {options.vmids[0]} to {options.vmids[-1]}, on {names}."
         )
+    say("(On a storage that is only for containers, PVE lists no disks without a guest.)")
     return not cleanup.unproven

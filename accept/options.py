@@ -66,6 +66,8 @@ def parse(words: Sequence[str], checks: Sequence[str]) -> Options:
         parser.error("--power-off and --power-on need {node}, for the name of the node")
     if given.power_off and not given.disturb_nodes:
         parser.error("--power-off needs --disturb-nodes")
+    if given.test_bridge == given.bridge:
+        parser.error("--test-bridge needs another bridge than --bridge")
     if len(set(given.storages)) < len(given.storages):
         parser.error("name each --storage only once")
     if given.gateway and not (given.address and given.gateway in given.address.network):
