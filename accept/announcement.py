@@ -54,10 +54,10 @@ def announcement(cluster: Cluster, trials: list[Trial]) -> str:
         )
         if cluster.storage(options.backup_storage or "")["type"] == "pbs":
             lines.append("          The server must allow Datastore.Prune, or they stay there.")
-    for name in sorted(set(options.storages) - set(cluster.vm_storages)):
-        lines.append(
-            f"Unseen    disks without a guest on {name}: PVE lists none there, before or after the run"
-        )
+    lines += [
+        f"Unseen    disks without a guest on {name}: PVE lists none there, before or after the run"
+        for name in sorted(set(options.storages) - set(cluster.vm_storages))
+    ]
     harms = {
         "replication": "gets replicated disks",
         "drain": "is drained",
