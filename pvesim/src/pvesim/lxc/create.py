@@ -272,6 +272,10 @@ def make_template(call: Call) -> None:
 def _make_template(call: Call, task: Task, guest: Guest) -> Worker:
     task_workers.need_guest(call.world, task, guest)
     yield call.world.spec.timing.config_s
+    for key in filter(drives.is_mount, guest.config):
+        volume = volumes.find(call.world, drives.parse(guest.config[key])["file"], guest.node)
+        if volume is not None and call.world.storages[volume.storage].type == "lvm":
+            raise TaskError(f"Template feature is not available for '{volume.volid}'")
     completion.turn_into_template(call, guest)
 
 
