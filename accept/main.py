@@ -16,8 +16,9 @@ from accept.cleanup import Cleanup
 from accept.errors import CheckError, RefusedError
 from accept.ground import Ground
 from accept.options import NAME, Options, parse
+from accept.progress import say
 from accept.record import Record
-from accept.runner import Runner, say
+from accept.runner import Runner
 from accept.tiny import build
 
 FAILED, REFUSED, NOT_CLEAN, INTERRUPTED = 1, 2, 3, 130

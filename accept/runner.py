@@ -3,7 +3,6 @@
 import contextlib
 import json
 import shutil
-import sys
 import time
 import traceback
 from dataclasses import dataclass
@@ -16,13 +15,8 @@ from accept.catalog import FAILED, PASSED, Trial
 from accept.errors import CheckError, RefusedError
 from accept.ground import Ground
 from accept.installation import Installation
+from accept.progress import say
 from accept.site import Site
-
-
-def say(text: str) -> None:
-    """Show the progress. A closed terminal must not prevent the clean-up."""
-    with contextlib.suppress(OSError):
-        print(text, file=sys.stderr, flush=True)
 
 
 @dataclass

@@ -20,9 +20,11 @@ def _backup(site: Site, schedule: str = "") -> Row:
 
 
 def _archives(site: Site, guest: Guest) -> list[Row]:
-    """Return the backups of a guest, the newest one last."""
+    """Return the backups that qlop or its job has made of a guest, the newest one last."""
     path = f"/nodes/{site.cluster.home}/storage/{site.options.backup_storage}/content"
     rows = site.api.rows(path, content="backup", vmid=site.place(guest).vmid)
+    endings = ("(qlop backup)", f"[qlop/v1 {site.run}]")
+    rows = [row for row in rows if row.get("notes", "").endswith(endings)]
     return sorted(rows, key=lambda row: row["ctime"])
 
 

@@ -10,6 +10,7 @@ from accept.api import Api, ApiError
 from accept.checks import moves
 from accept.errors import CheckError, HarmError, require, require_equal
 from accept.options import Options
+from accept.progress import say
 from accept.record import Record
 from accept.site import Guest, Site
 
@@ -37,12 +38,13 @@ def _await_spare_node(site: Site) -> None:
     def is_whole() -> None:
         inventory.nodes(site.api)
         try:
-            health = site.api.get("/cluster/ceph/status")["health"]["status"]
+            health = site.api.get("/cluster/ceph/status")["health"]
         except ApiError as error:
             if not re.search("not installed|not initialized", str(error)):
                 raise
         else:
-            require_equal("the health of Ceph", health, "HEALTH_OK")
+            problems = {one["summary"]["message"] for one in health["checks"].values()}
+            require(problems <= {"noout flag(s) set"}, f"Ceph is not healthy: {problems}")
 
     site.until(is_whole, 10)
     survey.require_no_other_guests(site.api, site.options, site.run)
@@ -134,12 +136,15 @@ def _switch(pattern: str | None, node: str) -> None:
             ["/bin/sh", "-c", command], stdin=subprocess.DEVNULL, check=True, timeout=300
         )
     except subprocess.SubprocessError:  # Its text has the command, which may have a password.
-        raise CheckError("the command of --power-off or --power-on has failed") from None
+        raise CheckError(
+            f"--power-off or --power-on has failed. Check the power of {node}"
+        ) from None
 
 
 def power_on(api: Api, record: Record, options: Options) -> None:
     """Switch on the node whose power the run has cut, if there is one, and wait for it."""
     if node := record.dark_node:
+        say(f"      Switching {node} on, and waiting for it.")
         try:
             _switch(options.power_on, node)
         except CheckError:
