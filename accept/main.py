@@ -138,11 +138,13 @@ def _clean_up(cleanup: Cleanup, run: Record) -> bool:
     except (CheckError, RefusedError) as error:
         say(
             f"accept: not everything was removed: {error}\nRepair this, and run the command of that run with --clean."
+            f" {options.directory / record.FILE} has its storages, which the token needs."
         )
         return False
     for thing in sorted(cleanup.unproven):
         say(
             f"accept: {thing} has a VMID of the run, but is not provably of it. It stays: look at it in PVE."
+            f" To try again: --clean {run.run}"
         )
     shutil.rmtree(options.directory / run.run / "qlop", ignore_errors=True)
     (options.directory / record.FILE).unlink(missing_ok=True)

@@ -1,7 +1,9 @@
 """Check what disturbs a node: drain, maintenance, HA, a power cut, and the firewall."""
 
+import os
 import re
 import shlex
+import signal
 import subprocess
 import time
 
@@ -131,14 +133,19 @@ def ha(site: Site) -> None:
 def _switch(pattern: str | None, node: str) -> None:
     require(pattern, f"the power of {node} was cut. Switch it on")
     command = (pattern or "").replace("{node}", shlex.quote(node))
-    try:
-        subprocess.run(
-            ["/bin/sh", "-c", command], stdin=subprocess.DEVNULL, check=True, timeout=300
-        )
-    except subprocess.SubprocessError:  # Its text has the command, which may have a password.
-        raise CheckError(
-            f"--power-off or --power-on has failed. Check the power of {node}"
-        ) from None
+    words = ["/bin/sh", "-c", command]
+    with subprocess.Popen(words, stdin=subprocess.DEVNULL, start_new_session=True) as process:
+        try:
+            waiting.until(
+                lambda: require(process.poll() is not None, "a power command hangs"), 300
+            )
+        finally:
+            if process.poll() is None:  # Otherwise a late cut could follow the switch-on.
+                os.killpg(process.pid, signal.SIGKILL)
+    # The command may have a password, so no message shows it.
+    require(
+        process.returncode == 0, f"--power-off or --power-on has failed. Check the power of {node}"
+    )
 
 
 def power_on(api: Api, record: Record, options: Options) -> None:
