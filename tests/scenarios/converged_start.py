@@ -168,8 +168,8 @@ def _value(world: World, guest: Guest, key: str, value: str) -> str:
         drive["file"] = f"{volume.storage}:cloudinit"
     else:
         drive["file"] = f"{volume.storage}:{volume.size_bytes / GIB:g}"
-        if world.storages[volume.storage].has_files:
-            drive["format"] = volume.format
+    if world.storages[volume.storage].has_files:
+        drive["format"] = volume.format
     return drives.show(drive)
 
 

@@ -228,7 +228,7 @@ def _allocate_copy(call: Call, source: Volume, copy: Guest) -> Volume:
         node=call.node,
         vmid=copy.vmid,
         size=source.size_bytes,
-        format_="qcow2" if is_cloudinit else format_,
+        format_=volumes.copy_format(storage, "qcow2") if is_cloudinit else format_,
         name="cloudinit" if is_cloudinit else "",
     )
 
