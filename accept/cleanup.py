@@ -37,8 +37,8 @@ class Cleanup:
         self._require_range()
         self.remove()
         vmids = self.options.vmids
-        for row in inventory.listed(self.api):
-            is_of_a_run = row["vmid"] in vmids and row.get("name", "").endswith("-witness")
+        for guest in inventory.guests(self.api, vmids):
+            is_of_a_run = guest.belongs_to(inventory.ANY_RUN)
             require(not is_of_a_run, "another run uses these VMIDs, so wait for its end")
         self._failures.clear()
         reserved = inventory.reserved(self.api, vmids)

@@ -9,6 +9,9 @@ from accept.api import Api, Row
 from accept.errors import require
 from accept.options import NAME
 
+ANY_RUN = "accept-[0-9a-f]{6}"
+"""A pattern that can stand for the name of a run."""
+
 
 @dataclass(frozen=True)
 class Found:
