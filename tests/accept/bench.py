@@ -239,6 +239,14 @@ class Bench:
         return response.value()
 
     def processes(self) -> list[str]:
+        """Return the processes of a run that stay. A worker of qlop ends only after its imports."""
+        for _ in range(600):
+            if not self._processes():
+                break
+            subprocess.run(["sleep", "0.1"], check=True)  # in the time of the machine
+        return self._processes()
+
+    def _processes(self) -> list[str]:
         """Return the command lines of the processes that work in the folder of a run."""
         found = []
         for process in Path("/proc").glob("[0-9]*"):
