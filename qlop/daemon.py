@@ -465,7 +465,7 @@ class Daemon:
             parts.stop()
         stalled = f"; stalled: {result.status.stalled}" if result.status.stalled else ""
         self._notify_systemd(
-            f"{result.status.ready}/{result.status.wanted} ready{stalled}"
+            f"{result.status.ready}/{result.status.wanted} guests match{stalled}"
             + "".join(f"; {finding.message}" for finding in not_listening)
         )
 

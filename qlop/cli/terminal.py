@@ -86,6 +86,13 @@ def show_text(text: str) -> None:
     output.write(sys.stdout, text)
 
 
+def tally(matching: int, wanted: int) -> str:
+    """Return the last line of ``apply`` and ``demo``. Scripts read its form without a terminal."""
+    if sys.stdout.isatty():
+        return f"{matching}/{wanted} guests match their manifests"
+    return f"converged: {matching}/{wanted} guests"
+
+
 def show_error(message: str, remedy: str = "") -> None:
     """Write an error to standard error, and below it what a person can do."""
     remedy_lines = [line(f"  {text}") for text in remedy.splitlines()]

@@ -16,7 +16,7 @@ _SHOWN: Mapping[EventKind, tuple[str, Tone]] = {
     EventKind.ACTION_FINISHED: ("finished", Tone.GOOD),
     EventKind.ACTION_FAILED: ("failed", Tone.BAD),
     EventKind.SUBJECT_HELD: ("held", Tone.WARN),
-    EventKind.SUBJECT_CONVERGED: ("up to date", Tone.GOOD),
+    EventKind.SUBJECT_CONVERGED: ("matches", Tone.GOOD),
     EventKind.DRIFT_SEEN: ("differs", Tone.WARN),
     EventKind.GUEST_UNHEALTHY: ("unhealthy", Tone.BAD),
     EventKind.GUEST_HEALTHY: ("healthy", Tone.GOOD),

@@ -175,11 +175,6 @@ def parse_unmanaged(document: Plain) -> tuple[Unmanaged, ...]:
     )
 
 
-def converged_text(status: Status) -> str:
-    """Return the last line of ``qlop apply``, which scripts read: ``converged: N/N guests``."""
-    return f"converged: {status.ready}/{status.wanted} guests"
-
-
 def status_document(status: Status) -> Document:
     """Return the status for JSON."""
     return {

@@ -85,7 +85,7 @@ _COMMANDS_HEAD = """# Commands
 
 | Exit code | Meaning |
 | --- | --- |
-| 0 | done; `plan`: nothing to do; `apply`: converged |
+| 0 | done; `plan`: nothing to do; `apply`: all guests match |
 | 1 | error; `validate`: the manifests have errors; `doctor`, `load-test`: a check has failed |
 | 2 | `plan`, `restore --dry-run`: there are changes; `handbook --check`: a file is outdated |
 | 3 | something is held or left over: `apply`, `plan --strict`, `report`, `import`, `adopt`, `claim`, `drain`, `maintain`, `revoke NODE`, and commands with `--wait` |

@@ -265,7 +265,7 @@ DAEMON = dashboard(
         plot(
             "Guests",
             "none",
-            {"declared": "qlop_guests_wanted{}", "converged": "qlop_guests_ready{}"},
+            {"declared": "qlop_guests_wanted{}", "matching": "qlop_guests_ready{}"},
         ),
         table("Held guests", "guest, reason", "qlop_guest_held{}"),
         plot(

@@ -56,7 +56,7 @@ def parse_status(reply: DaemonReply) -> DemoStatus | None:
     running = [guest["vmid"] for guest in guests if guest.get("power") == "running"]
     return DemoStatus(
         lines=reply.lines,
-        headline=f"converged: {ready}/{wanted} guests{rest}",
+        headline=terminal.tally(ready, wanted) + rest,
         is_converged=bool(wanted) and ready == wanted and not (waiting or document.get("stalled")),
         is_acting=any(one.get("inflight") for one in (*vms, *objects)),
         running_vmid=next((vmid for vmid in running if isinstance(vmid, int)), None),

@@ -53,7 +53,7 @@ def fleet_lines(rows: list[ClusterRow], problem: str) -> list[Line]:
         for row in rows
     ]
     messages = [problem, *(f"{row.name}: {text}" for row in rows for text in row.messages)]
-    head = tuple(Span(word, Tone.DIM) for word in ("RING", "CLUSTER", "STATE", "READY", "COMMIT"))
+    head = tuple(Span(word, Tone.DIM) for word in ("RING", "CLUSTER", "STATE", "MATCH", "COMMIT"))
     return [*table([head, *cells]), *(line(text) for text in messages if text)]
 
 

@@ -32,7 +32,7 @@ from qlop.pve.http.client import ProxmoxerApi
 from qlop.pve.parsers.parse_agent import parse_addresses
 from qlop.pve.reads import api_reads
 from qlop.render.finding import findings_lines
-from qlop.render.status import converged_text, status_document
+from qlop.render.status import status_document
 from qlop.settings.connections import ApiSettings
 from qlop.settings.settings import Settings
 from qlop.text.line import Line, Span, Tone, line
@@ -79,7 +79,7 @@ def apply(
     overrides: options.Overrides = None,
     as_json: options.Json = False,
 ) -> int:
-    """Apply the manifests now, then end. 0: converged, 3: changes are held, 1: error."""
+    """Apply the manifests now, then end. 0: all guests match, 3: changes are held, 1: error."""
     settings = options.settings_of(config, overrides)
     saved = plan_file.read(plan) if plan is not None else None
     with Progress(quiet=as_json) as progress:
@@ -225,7 +225,7 @@ def result_lines(result: ApplyResult) -> list[Line]:
             lines.append(line(f"  remedy: {held.remedy}"))
     lines += [line(f"not in the plan, so not done: {text}") for text in result.left_out]
     tone = Tone.GOOD if result.state is ApplyState.CONVERGED else Tone.WARN
-    return [*lines, line(Span(converged_text(status), tone))]
+    return [*lines, line(Span(terminal.tally(status.ready, status.wanted), tone))]
 
 
 # Tell how to reach the guests that ``apply`` has created from a built template or a download.

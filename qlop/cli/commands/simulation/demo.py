@@ -27,7 +27,7 @@ EMPTY_START = (
     "Containers start first. VMs wait until their template is built, tested and copied.",
 )
 
-Once = Annotated[bool, typer.Option("--once", help="End when all guests are converged.")]
+Once = Annotated[bool, typer.Option("--once", help="End when all guests match.")]
 Keep = Annotated[bool, typer.Option("--keep", help="Keep the working directory.")]
 WithMonitoring = Annotated[
     bool, typer.Option("--monitoring", help="Also run Prometheus and Alertmanager.")
@@ -164,7 +164,7 @@ def _result(progress: _Progress) -> tuple[int, str] | None:
     if status is not None and status.is_converged:
         return options.CONVERGED, status.headline
     if now - progress.started_s > ONCE_LIMIT_S:
-        return options.ERROR, "the cluster did not converge in 15 minutes"
+        return options.ERROR, "the guests do not match their manifests after 15 minutes"
     if status is not None and now - progress.active_s > HELD_TIMEOUT_S:
         return options.HELD, status.headline
     return None
