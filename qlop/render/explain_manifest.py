@@ -36,10 +36,17 @@ def manifest_fields(want: DesiredGuest, service: DesiredService | None) -> dict[
         "power": want.power.value,
         "memory": format_size(want.memory_bytes),
         "pool": "none" if want.leaves_pool else want.pool or "",
-        **{disk.slot: _disk_text(disk) for disk in want.disks},
-        **{nic.slot: _nic_text(nic.properties, want.kind) for nic in want.nics},
+        **{disk.slot: disk_text(disk) for disk in want.disks},
+        **{nic.slot: nic_text(nic.properties, want.kind) for nic in want.nics},
         **_option_fields(want),
         **_device_fields(want),
+        **rule_fields(want, service),
+    }
+
+
+def rule_fields(want: DesiredGuest, service: DesiredService | None) -> dict[str, str]:
+    """Return the settings that tell qlop how to treat a guest. PVE has no values for them."""
+    return {
         "shutdown": _shutdown_text(want),
         "changes": change_policy_text(want.change_policy),
         "follows": follow_text(want),
@@ -76,7 +83,8 @@ def _device_fields(want: DesiredGuest) -> dict[str, str]:
     )
 
 
-def _disk_text(disk: DesiredDisk) -> str:
+def disk_text(disk: DesiredDisk) -> str:
+    """Return a disk as ``at least 32GiB on nas``."""
     parts = [
         f"at least {format_size(disk.size_bytes)}" if disk.size_bytes else "",
         "no limit" if disk.size_bytes == 0 else "",
@@ -98,23 +106,22 @@ def _option_fields(want: DesiredGuest) -> dict[str, str]:
         if key in SECRET_KEYS and value:
             found[key] = MASK
         elif isinstance(value, str):
-            found.update([_as_declared(key, value, known)])
+            found.update([as_declared(key, value, known)])
         elif any(f"{key}.{name}" in known for name in value):
-            found.update(
-                _as_declared(f"{key}.{name}", text, known) for name, text in value.items()
-            )
+            found.update(as_declared(f"{key}.{name}", text, known) for name, text in value.items())
         else:
-            found[key] = _nic_text(value, want.kind)
+            found[key] = nic_text(value, want.kind)
     return dict(sorted(found.items()))
 
 
-def _nic_text(properties: Properties, kind: GuestKind) -> str:
+def nic_text(properties: Properties, kind: GuestKind) -> str:
+    """Return the properties of a NIC with the keys of a manifest."""
     known = {**manifest_keys.NIC[kind], **manifest_keys.ADDRESSES}
-    pairs = (_as_declared(name, text, known) for name, text in properties.items())
+    pairs = (as_declared(name, text, known) for name, text in properties.items())
     return ", ".join(f"{key}: {text}" for key, text in pairs)
 
 
-def _as_declared(name: str, raw: str, known: manifest_keys.Table) -> tuple[str, str]:
+def as_declared(name: str, raw: str, known: manifest_keys.Table) -> tuple[str, str]:
     """Return an option of PVE as a manifest has it: ``onboot 1`` is ``onBoot true``."""
     key, value_format = known.get(name, (name, manifest_keys.TEXT))
     value = value_format.read(raw) if raw else None
