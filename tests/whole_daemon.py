@@ -79,6 +79,7 @@ class WholeDaemon:
             on_change=self.triggers.request_cycle,
             copy_prober=self.copy_prober,
         )
+        self._monitor.allow_programs(None)
         secrets = SecretStore()
         secrets.local = {"vpn-key": FoundSecret(text="simulated guests accept any key")}
         self._paths = SimSiteProber(api=self.api, clock=self.clock, own=self.prober)

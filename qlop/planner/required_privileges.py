@@ -9,7 +9,12 @@ from qlop.model.desired.state import Desired, DesiredGuest, ExistingSource, user
 from qlop.model.features.healing import StepKind
 from qlop.model.guest import node_device
 from qlop.model.guest.guest import GuestKind
-from qlop.model.guest.health import AgentCheck, HttpCheck, TcpCheck
+from qlop.model.guest.health import (
+    AgentCheck,
+    CommandCheck,
+    NetworkCheck,
+    QueryCheck,
+)
 from qlop.model.guest.source_file import DEFAULT_STORAGE
 from qlop.model.privileges import MAPPING_PATH, RUNNER_PATH, STORAGE_PATH, Feature, Grant
 from qlop.model.subject import OBJECT_KINDS, SubjectKind
@@ -110,14 +115,15 @@ def _features_of_guest(guest: DesiredGuest, desired: Desired) -> Iterator[Featur
         yield Feature.SYSTEM_OPTIONS
     if _has_agent(guest):
         yield Feature.FILE_SYSTEMS
-    is_remote = any(isinstance(check, TcpCheck | HttpCheck) for check in service.checks)
+    is_remote = any(isinstance(check, NetworkCheck | QueryCheck) for check in service.checks)
     if (is_remote and not static_address(guest)) or any(
         isinstance(check, AgentCheck) for check in service.checks
     ):
         yield Feature.AGENT
     if service.load_test is not None and service.load_test.in_production:
         yield Feature.AGENT_COMMANDS
-    if service.provision or service.os_updates:
+    has_command = any(isinstance(check, CommandCheck) for check in service.checks)
+    if service.provision or service.os_updates or has_command:
         yield Feature.AGENT_COMMANDS
     steps = {step.kind for rule in service.healing for step in rule.steps}
     if service.files or (StepKind.RESTART_UNIT in steps and "agent" in guest.options):

@@ -8,7 +8,8 @@ from qlop.model.action.action import ResetGuest, RestartGuest, RestartUnit
 from qlop.model.active_orders import in_force
 from qlop.model.features.healing import HealingMode
 from qlop.model.finding import Finding
-from qlop.model.guest.health import Condition
+from qlop.model.guest.health import AgentCheck, Condition, Health, ProgramCheck, check_text
+from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import Plan, PlanInput, PlannedAction
 from qlop.safety.finding import refused
 from qlop.safety.ha_guests import has_own_resource
@@ -63,7 +64,7 @@ def _objection(source: PlanInput, planned: PlannedAction) -> str:
     )
     if health is None or health.condition is not Condition.UNHEALTHY:
         return "heals a guest that is not known to be unhealthy"
-    if guest is None or not (guest.ha_state in {"", "ignored"} or has_own_resource(source, guest)):
+    if guest is None or not _ha_allows(source, planned, guest, health):
         return "heals a guest that PVE HA controls"
     if isinstance(action, ResetGuest) and (
         source.observed.silent_s.get(action.vmid, 0) < SILENCE_S
@@ -75,3 +76,16 @@ def _objection(source: PlanInput, planned: PlannedAction) -> str:
         one for one in steps if not one.is_observed and one.at > source.now - timedelta(hours=1)
     ]
     return "heals a guest more than three times in an hour" if len(recent) >= STEPS_MAX else ""
+
+
+def _ha_allows(
+    source: PlanInput, planned: PlannedAction, guest: ObservedGuest, health: Health
+) -> bool:
+    """Return whether HA is qlop's, or rests while a check without the network has failed."""
+    if guest.ha_state in {"", "ignored"} or has_own_resource(source, guest):
+        return True
+    failed = {one.check for one in health.checks if one.condition is Condition.UNHEALTHY}
+    return guest.ha_state == "started" and any(
+        isinstance(check, ProgramCheck | AgentCheck) and check_text(check) in failed
+        for check in source.desired.services[planned.service].checks
+    )

@@ -33,7 +33,7 @@ from qlop.telemetry.clock import SystemClock
 from qlop.telemetry.metrics import Metrics
 from qlop.wiring.cluster_access import api_for_changes, node_shell
 from qlop.wiring.components import Components
-from qlop.wiring.guest_shells import GuestShellOpener, logins_for_runs
+from qlop.wiring.guest_shells import GuestShellOpener, logins_for_checks, logins_for_runs
 from qlop.wiring.reading import assemble, open_api, stored_records, with_new_names
 
 JOURNAL_KEPT = timedelta(days=180)
@@ -87,6 +87,7 @@ def _add_executor(
     """Add an executor, which changes the cluster only while ``lease`` is held."""
     settings, ssh = parts.settings, parts.settings.guest_ssh
     shells = GuestShellOpener(api=api, settings=ssh, source=parts.source) if ssh else None
+    parts.health_monitor.allow_programs(logins_for_checks(ssh))
 
     def on_end(intended: AnyIntended, finished: Finished) -> None:
         seconds = (finished.at - intended.at).total_seconds()

@@ -1,4 +1,4 @@
-"""Open SSH connections to guests, to restart their units and to start runs."""
+"""Open SSH connections to guests, for checks, restarts of units, and runs."""
 
 from collections.abc import AsyncIterator, Callable, Collection
 from contextlib import asynccontextmanager
@@ -45,6 +45,13 @@ class GuestShellOpener:
             raise PortError(ErrorKind.INVALID, reached)
         async with _checked_shell(reached.login, reached.macs) as shell:
             yield shell
+
+
+def logins_for_checks(settings: GuestSshSettings | None) -> GuestLogins | None:
+    """Return what opens connections for health checks. Like dumps, they need no guest agent."""
+    if settings is None:
+        return None
+    return lambda to: _checked_shell(login_to(to.address, settings, name=to.name), to.macs)
 
 
 def logins_for_runs(api: PveApi, settings: GuestSshSettings | None) -> GuestLogins | None:

@@ -9,7 +9,7 @@ from qlop.model.features.healing import StepKind
 from qlop.model.guest import agent_limits
 from qlop.model.guest.agent_limits import READ_COMMANDS, RUN_COMMANDS
 from qlop.model.guest.guest import GuestKind, Power
-from qlop.model.guest.health import AgentCheck
+from qlop.model.guest.health import AgentCheck, CommandCheck
 from qlop.model.history.records import History
 from qlop.model.ids import VmId
 from qlop.model.observed.state import Observed, ObservedGuest
@@ -93,13 +93,14 @@ def _needs(desired: Desired, observed: Observed) -> dict[VmId, frozenset[str]]:
 
 
 def _commands(service: DesiredService, guest: ObservedGuest) -> frozenset[str]:
-    """Return the commands for files, runs and healing. A run over SSH reads the host key."""
+    """Return the commands for files, runs and health. A run over SSH reads the host key."""
     has_runs = bool(service.provision or service.os_updates)
     over_ssh = service.provision is not None and service.provision.over_ssh
     has_agent = isinstance(guest.config, Known) and guest.config.value.has_agent
     steps = {step.kind for rule in service.healing for step in rule.steps}
     commands = READ_COMMANDS if service.files or has_runs else frozenset()
-    if service.files or (has_runs and not over_ssh):
+    has_command = any(isinstance(check, CommandCheck) for check in service.checks)
+    if service.files or has_command or (has_runs and not over_ssh):
         return commands | RUN_COMMANDS
     return commands | RUN_COMMANDS if has_agent and StepKind.RESTART_UNIT in steps else commands
 

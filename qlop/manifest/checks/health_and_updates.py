@@ -29,10 +29,11 @@ def _check_check(
     origins: ValueOrigins, spec: ServiceSpec, check: Check, position: int
 ) -> Iterator[Finding]:
     path: Path = ("health", position)
-    types = [key for key in ("running", "agent", "tcp", "http") if getattr(check, key) is not None]
+    keys = ("running", "agent", "tcp", "http", "command", "query")
+    types = [key for key in keys if getattr(check, key) is not None]
     if len(types) != 1:
         message = (
-            "a check needs exactly one of running, agent, tcp and http, not"
+            "a check needs exactly one of running, agent, tcp, http, command and query, not"
             f" {' and '.join(types) or 'none'}"
         )
         hint = "for several checks, write several entries"
@@ -41,12 +42,25 @@ def _check_check(
     if check.agent and spec.type == "container":
         message = "a container has no guest agent"
         yield origins.error((*path, "agent"), "wrong-kind", message, "use tcp, http or running")
-    if check.agent and spec.agent is not None and spec.agent.enabled is False:
+    if (check.agent or check.command) and spec.agent is not None and spec.agent.enabled is False:
         message = "the check uses the guest agent, which is disabled"
-        yield origins.error((*path, "agent"), "contradiction", message, "write agent: true")
-    if (check.tcp or check.http) and not _has_address(spec):
+        yield origins.error((*path, *types), "contradiction", message, "write agent: true")
+    if (program := check.command[0] if check.command else check.query) is not None:
+        yield from _check_program(origins, spec, program, (*path, *types))
+    if (check.tcp or check.http or check.query) and not _has_address(spec):
         message = "the address of the guest is unknown: it has no fixed address and no agent"
         yield origins.warning(path, "no-address", message, "add a fixed address, or agent: true")
+
+
+def _check_program(
+    origins: ValueOrigins, spec: ServiceSpec, program: str, path: Path
+) -> Iterator[Finding]:
+    if not program.strip():
+        hint = "write, for example, command: pg_isready or query: SELECT 1"
+        yield origins.error(path, "missing", "an empty check would always pass", hint)
+    if (spec.os_type or "").startswith("w"):
+        message = "this check needs sh and timeout, which Windows lacks"
+        yield origins.error(path, "wrong-kind", message, "use tcp, http or agent")
 
 
 def _has_address(spec: ServiceSpec) -> bool:

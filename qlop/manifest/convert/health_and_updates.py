@@ -1,6 +1,10 @@
 """Convert health checks, rollouts and rollbacks to the model, with defaults."""
 
+import re
+from collections import Counter
 from collections.abc import Mapping
+from dataclasses import replace
+from datetime import timedelta
 from hashlib import sha256
 from typing import Any
 
@@ -42,19 +46,28 @@ _NOT_IN_FINGERPRINT = {
 }
 """Settings that do not change the guests themselves."""
 
+_PROGRAM_INTERVAL = timedelta(seconds=30)
+"""Each such check is several calls of PVE, or a login."""
+_PROGRAM = re.compile(r"\s*(?:[\w./-]*/)?([\w.-]+)(?:\s|$)")
+"""Arguments and variables may be passwords, so only the program is in the name of a check."""
+
 
 def checks(spec: ServiceSpec) -> tuple[Check, ...]:
-    """Return the health checks of a service."""
-    return tuple(_check(part) for part in spec.health or ())
+    """Return the health checks of a service. Rules find a check by its name, so these differ."""
+    found, names = [_check(part) for part in spec.health or ()], Counter[str]()
+    for position, check in enumerate(found):
+        if isinstance(check, health.ProgramCheck):
+            names[check.name] += 1
+            if names[check.name] > 1:
+                found[position] = replace(check, name=f"{check.name} ({names[check.name]})")
+    return tuple(found)
 
 
 def healing(spec: ServiceSpec, known: Mapping[str, Window], zone: str) -> tuple[HealingRule, ...]:
     """Return the healing rules of a service. ``known`` are the windows of the cluster."""
     return tuple(
-        _healing_rule(
-            part.heal, _check(part), maintenance_windows.chosen_windows(closed, known, zone)
-        )
-        for part in spec.health or ()
+        _healing_rule(part.heal, check, maintenance_windows.chosen_windows(closed, known, zone))
+        for part, check in zip(spec.health or (), checks(spec), strict=True)
         if part.heal is not None
         for closed in (part.heal.not_during or (),)
     )
@@ -135,6 +148,14 @@ def _check(part: health_and_updates.Check) -> Check:
         "successes": part.successes or default.successes,
         "start_period": default.start_period if part.start_period is None else part.start_period,
     }
+    slower = timing | {"interval": part.interval or _PROGRAM_INTERVAL}
+    if part.query is not None:
+        return health.QueryCheck(**slower, sql=part.query)
+    if part.command is not None:
+        words = part.command if len(part.command) > 1 else ("sh", "-ec", *part.command)
+        program = _PROGRAM.match(part.command[0])
+        name = f"command {program[1]}" if program else "command"
+        return health.CommandCheck(**slower, words=tuple(words), name=name)
     if part.http is not None:
         low, high = part.http.status or (200, 399)
         return health.HttpCheck(

@@ -15,6 +15,7 @@ from qlop.manifest.schema.validate import Entry, error
 from qlop.model.features import dumps as database_dump
 from qlop.model.features.dumps import DatabaseEngine, DesiredDump, LocalFolder, RemoteFolder
 from qlop.model.finding import Finding
+from qlop.model.guest.health import QueryCheck
 from qlop.model.ids import GuestName
 from qlop.model.schedule import parse_schedule
 
@@ -42,17 +43,38 @@ def convert_dumps(
     dumps: list[DesiredDump] = []
     findings: list[Finding] = []
     digest = sha256()
-    found = (entry for entry in entries if entry.kind == "DatabaseDump" and entry.valid)
-    for entry in sorted(found, key=lambda one: one.name):
+    engines: dict[str, set[str]] = {}
+    found = [entry for entry in entries if entry.kind == "DatabaseDump"]
+    for entry in sorted((one for one in found if one.valid), key=lambda one: one.name):
         spec = DatabaseDump.model_validate(entry.document.data).spec
+        engines.setdefault(spec.service, set()).add(spec.engine)
         problems = [*_check(entry, spec, services, known)]
         findings += problems
         if not problems and spec.service in services and spec.test_on in services:
             dumps.append(_lower(entry, spec, services, zone))
         digest.update(f"{entry.name} {spec.model_dump_json(exclude_none=True)}".encode())
+    if all(entry.valid for entry in found):
+        findings += _check_queries(services, engines)
     return ConvertedDumps(
         dumps=tuple(dumps), findings=tuple(findings), digest=digest.digest() if dumps else b""
     )
+
+
+def _check_queries(
+    services: Mapping[str, Converted], engines: Mapping[str, set[str]]
+) -> Iterator[Finding]:
+    for name, converted in services.items():
+        for position, check in enumerate(converted.service.checks):
+            if not isinstance(check, QueryCheck):
+                continue
+            path = ("health", position, "query")
+            if name not in engines:
+                message = f"a query uses the login of a DatabaseDump, and {name} has none"
+                hint = f"add a DatabaseDump with service: {name}, or use command"
+                yield converted.origins.error(path, "missing", message, hint)
+            elif len(engines[name]) > 1:
+                message = f"{name} has dumps of two engines, so the server of the query is unclear"
+                yield converted.origins.error(path, "contradiction", message, "use command")
 
 
 def _check(

@@ -34,7 +34,7 @@ def _check_rule(
     if check.running:
         message = "a guest that is not running is started anyway"
         yield origins.error(
-            path, "no-effect", message, "write heal for a tcp, http or agent check"
+            path, "no-effect", message, "write heal for another check, such as tcp or http"
         )
     if spec.type == "container" and heal.reset:
         message = "a container can't be reset"

@@ -181,6 +181,9 @@ def _check(entry: Entry, spec: TemplateSpec, site: Site) -> Iterator[Finding]:
             message = "the clones that test a Template are not healed"
             path = ("health", position, "heal")
             yield origins.error(path, "contradiction", message, "remove heal")
+        if check.query is not None:
+            message = "a query uses the login of a DatabaseDump, and a Template has none"
+            yield origins.error(("health", position, "query"), "missing", message, "use command")
 
 
 def _as_service(entry: Entry, spec: TemplateSpec, site: Site) -> Resolved:

@@ -63,8 +63,26 @@ class HttpCheck(_Check):
     """Names and values. A prober gets the values of the secrets instead of references."""
 
 
+@dataclass(frozen=True, slots=True, kw_only=True)
+class CommandCheck(_Check):
+    """A program in the guest ends with the status 0. ``name`` has none of its arguments."""
+
+    words: tuple[str, ...]
+    name: str = field(default="command", repr=False)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class QueryCheck(_Check):
+    """The database server in the guest runs ``sql`` without an error, for the login of dumps."""
+
+    sql: str
+    name: str = field(default="query", repr=False)
+
+
 NetworkCheck = TcpCheck | HttpCheck
-Check = RunningCheck | AgentCheck | TcpCheck | HttpCheck
+ProgramCheck = CommandCheck | QueryCheck
+"""It fails only if the guest itself reports the failure. So the network is never the cause."""
+Check = RunningCheck | AgentCheck | NetworkCheck | ProgramCheck
 
 
 def check_text(check: Check) -> str:
@@ -78,6 +96,8 @@ def check_text(check: Check) -> str:
             return f"tcp :{port}"
         case HttpCheck(port=port, path=path, scheme=scheme):
             return f"{scheme} :{port}{path}"
+        case CommandCheck(name=name) | QueryCheck(name=name):
+            return name
         case _ as never:
             assert_never(never)
 

@@ -1,4 +1,4 @@
-"""Run one health check of one guest: over the network, or through PVE."""
+"""Run one health check of one guest: over the network, through PVE, or inside it."""
 
 import asyncio
 from collections.abc import Callable
@@ -11,8 +11,11 @@ from qlop.model.guest.health import (
     AgentCheck,
     Answer,
     Check,
+    CommandCheck,
     HttpCheck,
     NetworkCheck,
+    ProgramCheck,
+    QueryCheck,
     Reply,
     RunningCheck,
     TcpCheck,
@@ -20,7 +23,8 @@ from qlop.model.guest.health import (
 from qlop.model.masking import Masker
 from qlop.model.reading import Known, Unknown
 from qlop.model.secret import SecretRef
-from qlop.observer.health.checked_guest import CheckedGuest
+from qlop.observer.health.checked_guest import CheckedGuest, needs_login
+from qlop.observer.health.programs import Programs
 from qlop.ports import ErrorKind, Json, PortError, Prober, PveApi, PveCall
 from qlop.pve.calls import read_calls
 from qlop.pve.parsers.parse_agent import parse_addresses
@@ -57,6 +61,8 @@ class CheckRunner:
         self._copy_prober = copy_prober
         self._probes = asyncio.Semaphore(probes)
         self._agents = asyncio.Semaphore(agents)
+        self.programs: Programs | None = None
+        """None in a process that only reads: nobody may have reviewed its manifests."""
 
     async def ask(self, checked: CheckedGuest, check: Check) -> Answer:
         """Run a check once, and return the answer. Errors are answers, too."""
@@ -69,8 +75,33 @@ class CheckRunner:
                 return await self._ask_with_headers(checked, check)
             case TcpCheck() | HttpCheck():
                 return await self._ask_network(checked, check)
+            case CommandCheck() | QueryCheck():
+                return await self._ask_inside(checked, check)
             case _ as never:
                 assert_never(never)
+
+    async def call(self, call: PveCall) -> Json:
+        """Call PVE within the limits for agents."""
+        try:
+            async with self._agents, asyncio.timeout(PVE_TIMEOUT_S):
+                return await self._api.call(call)
+        except TimeoutError:
+            raise PortError(ErrorKind.TRANSIENT, "PVE does not answer") from None
+
+    async def _ask_inside(self, checked: CheckedGuest, check: ProgramCheck) -> Answer:
+        if self.programs is None:
+            text = "this qlop only reads, so it runs no program in a guest"
+            return Answer(reply=Reply.NOT_SENT, text=text)
+        if not needs_login(check, checked.kind):
+            return await self.programs.through_agent(self, checked, check)
+        if checked.runner is not None:
+            text = "qlop can't log in to a copy; add a tcp or http check to the service"
+            return Answer(reply=Reply.NOT_SENT, text=text)
+        address = await self._address(checked)
+        if isinstance(address, Answer):
+            return replace(address, reply=Reply.NOT_SENT)
+        async with self._probes:
+            return await self.programs.over_ssh(address, checked, check)
 
     async def _ask_with_headers(self, checked: CheckedGuest, check: HttpCheck) -> Answer:
         """Run a check with the values of its secrets. Without one, the health is unknown."""
@@ -91,12 +122,9 @@ class CheckRunner:
         return replace(answer, text=Masker([*values.values(), *tokens]).masked(answer.text))
 
     async def _ask_network(self, checked: CheckedGuest, check: NetworkCheck) -> Answer:
-        address = checked.address or checked.found
-        if not address:
-            found = await self._find_address(checked)
-            if isinstance(found, Answer):
-                return found
-            address = checked.found = found
+        address = await self._address(checked)
+        if isinstance(address, Answer):
+            return address
         if checked.runner is not None:
             async with self._agents:
                 return await self._copy_prober(checked).probe(address, check)
@@ -116,16 +144,14 @@ class CheckRunner:
 
     async def _call(self, call: PveCall) -> Known[Json] | Answer:
         """Return the data of a call, or the answer to the check if the call fails."""
-        async with self._agents:
-            try:
-                async with asyncio.timeout(PVE_TIMEOUT_S):
-                    return Known(await self._api.call(call))
-            except PortError as error:
-                return _answer_of(error)
-            except TimeoutError:
-                return Answer(reply=Reply.NOT_SENT, text="PVE does not answer")
+        try:
+            return Known(await self.call(call))
+        except PortError as error:
+            return _answer_of(error)
 
-    async def _find_address(self, checked: CheckedGuest) -> str | Answer:
+    async def _address(self, checked: CheckedGuest) -> str | Answer:
+        if known := checked.address or checked.found:
+            return known
         call = read_calls.guest_interfaces(checked.kind, checked.node, checked.vmid)
         reply = await self._call(call)
         if isinstance(reply, Answer):
@@ -138,7 +164,8 @@ class CheckRunner:
             case Known(value=()):
                 return Answer(reply=Reply.SILENT, text="the guest has no address yet")
             case Known(value=addresses):
-                return addresses[0]
+                checked.found = addresses[0]
+                return checked.found
             case _ as never:
                 assert_never(never)
 

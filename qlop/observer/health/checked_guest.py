@@ -5,15 +5,18 @@ from datetime import UTC, datetime, timedelta
 
 from qlop.model.desired.contact_address import gateway, static_address
 from qlop.model.desired.state import Desired, DesiredGuest
+from qlop.model.features.dumps import DatabaseEngine
 from qlop.model.guest.build_mark import Stage, template_of
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.health import (
     AgentCheck,
     Check,
     CheckState,
+    CommandCheck,
     Condition,
     Health,
     HttpCheck,
+    QueryCheck,
     Reply,
     RunningCheck,
     TcpCheck,
@@ -22,7 +25,7 @@ from qlop.model.guest.health import (
 )
 from qlop.model.guest.owner_mark import is_ours
 from qlop.model.guest.purpose import Purpose, original_service, purpose_of
-from qlop.model.ids import NodeName, ServiceName, VmId
+from qlop.model.ids import GuestName, NodeName, ServiceName, VmId
 from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.reading import Known
 from qlop.model.renames import Renamings, former_names
@@ -30,6 +33,7 @@ from qlop.observer.health import check_state
 from qlop.observer.health.check_state import CheckProgress
 
 _LONG_AGO = datetime(1970, 1, 1, tzinfo=UTC)
+_NO_NAME = GuestName("")
 
 
 @dataclass(slots=True, eq=False, kw_only=True)
@@ -50,6 +54,10 @@ class CheckedGuest:
     """The VM that runs the network checks of a copy, because only it can reach the copy."""
     gateway: str = ""
     """The address of the gateway with its prefix, which that VM takes. A copy answers to it."""
+    name: GuestName = _NO_NAME
+    macs: tuple[str, ...] = ()
+    """They prove that a login has reached this guest."""
+    engine: DatabaseEngine | None = None
     since: datetime = _LONG_AGO
     """When ``power`` was first seen."""
     recovered_at: datetime | None = None
@@ -65,8 +73,8 @@ class CheckedGuest:
 
     def is_like(self, other: "CheckedGuest") -> bool:
         """Return whether ``other`` has the same checks at the same address."""
-        own = (self.kind, self.checks, self.address, self.runner)
-        return own == (other.kind, other.checks, other.address, other.runner)
+        own = (self.kind, self.checks, self.address, self.runner, self.engine)
+        return own == (other.kind, other.checks, other.address, other.runner, other.engine)
 
     def begin(self, now: datetime, acted_at: datetime | None = None) -> None:
         """Reset the checks. ``acted_at`` is the start of an action that has just ended."""
@@ -121,6 +129,21 @@ class CheckedGuest:
         )
 
 
+def needs_login(check: Check, kind: GuestKind) -> bool:
+    """Return whether a check runs over SSH."""
+    is_container = kind is GuestKind.CONTAINER
+    return isinstance(check, QueryCheck) or (isinstance(check, CommandCheck) and is_container)
+
+
+def without_logins(checks: tuple[Check, ...], kind: GuestKind) -> tuple[Check, ...]:
+    """Return the checks for a copy: a login to its address would reach the original.
+
+    If no other check asks the application, they all stay, and the health of the copy is unknown.
+    """
+    others = tuple(check for check in checks if not needs_login(check, kind))
+    return checks if all(isinstance(one, RunningCheck | AgentCheck) for one in others) else others
+
+
 def checked_guests(
     desired: Desired, observed: Observed, renames: Renamings = ()
 ) -> dict[VmId, CheckedGuest]:
@@ -136,10 +159,11 @@ def checked_guests(
         for want in desired.guests.values()
         if want.service in checked and want.power is Power.RUNNING
     }
+    engines = {desired.guests[one.guest].service: one.engine for one in desired.dumps}
     found = copies
     for guest in observed.guests.values():
         want = _want(guest, desired, wanted)
-        if want is not None:
+        if want is not None and isinstance(guest.config, Known):
             found[guest.vmid] = CheckedGuest(
                 vmid=guest.vmid,
                 kind=guest.kind,
@@ -147,6 +171,9 @@ def checked_guests(
                 checks=checked[want.service],
                 address=static_address(want),
                 power=guest.power,
+                name=want.name,
+                macs=tuple(nic.mac for nic in guest.config.value.nics.values()),
+                engine=engines.get(want.service),
             )
     return found
 
@@ -183,7 +210,7 @@ def checked_copies(
             vmid=guest.vmid,
             kind=guest.kind,
             node=guest.node,
-            checks=desired.services[want.service].checks or (basic,),
+            checks=without_logins(desired.services[want.service].checks, guest.kind) or (basic,),
             address=static_address(want),
             power=guest.power,
             runner=(runner.node, runner.vmid),

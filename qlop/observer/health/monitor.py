@@ -32,7 +32,8 @@ from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.renames import Renamings
 from qlop.observer.health import ask, check_state
 from qlop.observer.health.checked_guest import CheckedGuest, checked_guests
-from qlop.ports import Clock, Prober, PveApi
+from qlop.observer.health.programs import Programs
+from qlop.ports import Clock, GuestLogins, Prober, PveApi
 from qlop.pve.reads.guest_prober import GuestProber
 from qlop.secrets.store import SecretStore
 
@@ -98,6 +99,10 @@ class HealthMonitor:
         self._stale = False
         self._source: tuple[Desired, Mapping[VmId, ObservedGuest]] | None = None
         self._renames: Renamings = ()
+
+    def allow_programs(self, logins: GuestLogins | None) -> None:
+        """Also run the checks inside guests. Only a process that may change them does this."""
+        self._runner.programs = Programs(self._clock, logins)
 
     def health(
         self, desired: Desired, observed: Observed, renames: Renamings = ()
@@ -191,7 +196,7 @@ class HealthMonitor:
         for vmid, checked in wanted.items():
             known = self._guests.get(vmid)
             if known is not None and known.is_like(checked):
-                known.node = checked.node
+                known.node, known.name, known.macs = checked.node, checked.name, checked.macs
                 if known.power is not checked.power:
                     known.power, known.since = checked.power, self._clock.now()
                     self._stale = True

@@ -98,6 +98,24 @@ def test_update_and_rollback_are_read() -> None:
             id="check-with-two-types",
         ),
         pytest.param(
+            "health: [{command: ' '}]\n", [("missing", "spec.health[0].command")], id="no-command"
+        ),
+        pytest.param(
+            "health: [{command: pg_isready}]\nagent: false\n",
+            [("contradiction", "spec.health[0].command")],
+            id="command-without-agent",
+        ),
+        pytest.param(
+            "health: [{command: dir}]\nosType: win11\n",
+            [("wrong-kind", "spec.health[0].command")],
+            id="command-on-windows",
+        ),
+        pytest.param(
+            "health: [{query: SELECT 1}]\nagent: true\n",
+            [("missing", "spec.health[0].query")],
+            id="query-without-dump",
+        ),
+        pytest.param(
             "health: [{agent: true}]\nagent: false\n",
             [("contradiction", "spec.health[0].agent")],
             id="agent-disabled",
@@ -176,3 +194,17 @@ def test_fingerprint_changes_only_with_the_configuration_of_the_guests(
     text = VM if "memory" not in more else VM.replace("memory: 2GiB\n", "")
 
     assert (web(text + more).fingerprint == web(VM).fingerprint) is same
+
+
+def test_commands_have_different_names_without_their_arguments() -> None:
+    found = web(
+        f"{VM}health:\n"
+        "  - command: /usr/bin/mariadb-admin -phunter2 ping\n"
+        "  - {command: [mariadb-admin, 'a b'], heal: {restart: true}}\n"
+        "  - command: PGPASSWORD=a/hunter2 psql\n"
+    )
+
+    names = [check.name for check in found.checks]
+    assert names == ["command mariadb-admin", "command mariadb-admin (2)", "command"]
+    assert found.checks[1].words == ("mariadb-admin", "a b")
+    assert [rule.check for rule in found.healing] == [names[1]]

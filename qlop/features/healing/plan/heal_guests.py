@@ -43,6 +43,8 @@ from qlop.model.verdict import Act, Converged, Held, Hold
 SILENCE = timedelta(minutes=2)
 """How long a VM must have written and sent nothing before it is reset."""
 
+_NO_PROOF = "A failed `command` or `query` check would show that the cause is in the guest"
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class UnhealthyGuest:
@@ -238,8 +240,12 @@ def _reason_to_wait(
     source, want = builder.source, unhealthy.want
     if source.machine.is_guest(unhealthy.guest, source.history.last_known):
         return "qlop runs in this guest, and does not interrupt it"
+    is_own_fault = failures.is_own_fault(want)
     if power.is_in_unmanaged_ha(builder, unhealthy.guest):
-        return "PVE HA controls this guest"
+        if unhealthy.guest.ha_state != "started":
+            return f"PVE HA controls this guest, and has the state {unhealthy.guest.ha_state}"
+        if not is_own_fault:
+            return f"PVE HA controls this guest. {_NO_PROOF}"
     ready_at = _ready_at(builder, unhealthy)
     if ready_at is not None:
         builder.replan_at(source.now)
@@ -258,14 +264,25 @@ def _reason_to_wait(
             f"half of the guests {group} are not healthy, or were unhealthy within the last"
             f" {minutes} minutes, so the cause is probably not in this guest"
         )
-    rule = unhealthy.rules[0]
-    if any(windows.is_open([window], (), source.cluster_now) for window in rule.not_during):
+    closed = (window for rule in unhealthy.rules for window in rule.not_during)
+    if any(windows.is_open([window], (), source.cluster_now) for window in closed):
         builder.replan_at(source.now)
         return "its manifest forbids healing at this time (notDuring)"
-    delay = failures.neighbour_answers_after(want, uses_network=rule.uses_network)
+    return "" if is_own_fault else _doubt_about_path(builder, unhealthy, failures)
+
+
+def _doubt_about_path(
+    builder: PlanBuilder, unhealthy: UnhealthyGuest, failures: SharedFailures
+) -> str:
+    """Return why qlop's connection may be the cause, empty if it is not."""
+    source, rule = builder.source, unhealthy.rules[0]
+    delay = failures.neighbour_answers_after(unhealthy.want, uses_network=rule.uses_network)
     if delay is None:
         where = " in the same network" if rule.uses_network else ""
-        return f"no other guest{where} answers such a check, so qlop's connection may be the cause"
+        return (
+            f"no other guest{where} answers such a check, so qlop's connection may be the cause."
+            f" {_NO_PROOF}"
+        )
     if source.now < unhealthy.health.since + delay:
         builder.replan_at(source.now)
         return "qlop first checks whether it can reach other guests"

@@ -10,9 +10,18 @@ from datetime import timedelta
 from functools import cached_property
 
 from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.existence import passed_checks
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Nic, Power
-from qlop.model.guest.health import Check, Condition, HttpCheck, RunningCheck, TcpCheck, check_text
+from qlop.model.guest.health import (
+    AgentCheck,
+    Check,
+    Condition,
+    NetworkCheck,
+    ProgramCheck,
+    RunningCheck,
+    check_text,
+)
 from qlop.model.ids import GuestName, ServiceName
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.reading import Known
@@ -65,6 +74,29 @@ class SharedFailures:
                     return guest
         return None
 
+    def is_own_fault(self, want: DesiredGuest) -> bool:
+        """Return whether the checks of a guest alone show that the network is not the cause.
+
+        Either the guest reports that its application fails. Or its system hangs: it has stopped
+        answering both over the network and through its agent, at the same time.
+        """
+        source, guest = self._builder.source, self._checked[want.name]
+        untried = passed_checks.untried(self._builder, want, guest)
+        since = {
+            state.check: state.since
+            for state in source.observed.health[guest.vmid].checks
+            if state.condition is Condition.UNHEALTHY and state.check not in untried
+        }
+        checks = source.desired.services[want.service].checks
+        failed = {one: since[check_text(one)] for one in checks if check_text(one) in since}
+        return any(isinstance(one, ProgramCheck) for one in failed) or any(
+            abs(failed[agent] - failed[other]) <= _time_to_fail(agent) + _time_to_fail(other)
+            for agent in failed
+            if isinstance(agent, AgentCheck) and not self._succeeding_checks(want.name)
+            for other in failed
+            if isinstance(other, NetworkCheck)
+        )
+
     def neighbour_answers_after(
         self, want: DesiredGuest, *, uses_network: bool
     ) -> timedelta | None:
@@ -78,13 +110,12 @@ class SharedFailures:
         """
         networks = _networks(self._checked[want.name])
         times = (
-            check.failures * (check.interval + check.timeout)
+            _time_to_fail(check)
             for name, guest in self._checked.items()
             if name == want.name or self._is_healthy(name, timedelta())
             if not uses_network or networks & _networks(guest)
             for check in self._succeeding_checks(name)
-            if isinstance(check, TcpCheck | HttpCheck) is uses_network
-            and not isinstance(check, RunningCheck)
+            if isinstance(check, NetworkCheck if uses_network else AgentCheck)
         )
         return min(times, default=None)
 
@@ -93,7 +124,8 @@ class SharedFailures:
         states = source.observed.health[self._checked[name].vmid].checks
         others = {state.check for state in states if state.condition is not Condition.HEALTHY}
         checks = source.desired.services[source.desired.guests[name].service].checks
-        return [check for check in checks if check_text(check) not in others]
+        asked = (check for check in checks if not isinstance(check, RunningCheck))
+        return [check for check in asked if check_text(check) not in others]
 
     @cached_property
     def _counts(self) -> tuple[Counter[str], Counter[str]]:
@@ -121,6 +153,10 @@ class SharedFailures:
             and health.condition is Condition.HEALTHY
             and (health.recovered_at is None or source.now - health.recovered_at >= at_least)
         )
+
+
+def _time_to_fail(check: Check) -> timedelta:
+    return check.failures * (check.interval + check.timeout)
 
 
 def _groups(want: DesiredGuest, guest: ObservedGuest) -> Iterator[str]:

@@ -101,8 +101,12 @@ class Heal(ManifestModel):
     )
 
 
+_Text = Annotated[str, Field(max_length=2000)]
+_Words = Annotated[list[_Text], Field(min_length=1, max_length=50)]
+
+
 class Check(ManifestModel):
-    """A health check: exactly one of the first four keys."""
+    """A health check: exactly one of the first six keys."""
 
     model_config = ConfigDict(json_schema_extra={"minProperties": 1})
 
@@ -116,7 +120,19 @@ class Check(ManifestModel):
     )
     tcp: Tcp | None = Field(None, description="The guest accepts a TCP connection.")
     http: Http | None = Field(None, description="The guest answers an HTTP request.")
-    interval: field_types.Seconds | None = Field(None, description="How often; 10s by default.")
+    command: Annotated[_Words, field_types.Shorthand()] | None = Field(
+        None,
+        description="A line for `sh`, or a program with its arguments, ends with the status 0. In a"
+        " VM it runs as root, through the guest agent. In a container it runs over SSH.",
+    )
+    query: _Text | None = Field(
+        None,
+        description="The database server runs this SQL without an error: `SELECT 1`. It uses the"
+        " login of the service's DatabaseDump.",
+    )
+    interval: field_types.Seconds | None = Field(
+        None, description="How often; 10s by default, 30s for `command` and `query`."
+    )
     timeout: field_types.Seconds | None = Field(
         None, description="How long an answer may take; 5s by default."
     )

@@ -1,0 +1,79 @@
+"""A lone guest, or one in somebody's PVE HA, is healed only if its own checks show the cause."""
+
+from dataclasses import replace
+from datetime import timedelta
+
+import pytest
+
+from qlop.model.guest.health import AgentCheck, CommandCheck, QueryCheck, check_text, health_of
+from qlop.model.verdict import Hold
+from tests.features.healing.plan.site import BAD, CHECK, GOOD, UNKNOWN, Site, health, rule
+from tests.features.healing.plan.test_heal_guests import (
+    ALWAYS,
+    MINUTE,
+    WEB,
+    alone_in_its_network,
+    node_is_unhealthy,
+    planning,
+)
+
+COMMAND, QUERY, AGENT = (
+    CommandCheck(words=("pg_isready",)),
+    QueryCheck(sql="SELECT 1"),
+    AgentCheck(),
+)
+
+
+def site_with(*states):
+    """Return the site in which the tcp check of web has failed, beside these checks."""
+    site = Site(checks=(CHECK, *(check for check, _, _ in states)))
+    others = [health(found, since, check_text(check)).checks[0] for check, found, since in states]
+    site.health["web"] = health_of((*site.health["web"].checks, *others))
+    return site
+
+
+def in_ha(site, state="started"):
+    site.changed["web"] = replace(site.guest("web"), ha_state=state)
+
+
+@pytest.mark.parametrize("place", [alone_in_its_network, in_ha])
+@pytest.mark.parametrize(
+    ("states", "is_healed"),
+    [
+        pytest.param([(COMMAND, BAD, MINUTE)], True, id="command-fails"),
+        pytest.param([(QUERY, BAD, MINUTE)], True, id="query-fails"),
+        pytest.param([(AGENT, BAD, MINUTE)], True, id="system-hangs"),
+        pytest.param([(COMMAND, GOOD, MINUTE)], False, id="application-works-inside"),
+        pytest.param([(QUERY, UNKNOWN, MINUTE)], False, id="login-is-cut-off-too"),
+        pytest.param([(AGENT, GOOD, MINUTE)], False, id="only-the-network-is-silent"),
+        pytest.param([(AGENT, BAD, timedelta(days=1))], False, id="agent-died-yesterday"),
+        pytest.param([(AGENT, BAD, MINUTE), (QUERY, GOOD, MINUTE)], False, id="query-works"),
+    ],
+)
+def test_checks_of_the_guest_decide(place, states, is_healed):
+    site = site_with(*states)
+    place(site)
+
+    assert planning.answer(site.plan(), WEB) == (("restart-unit",) if is_healed else Hold.HEALING)
+
+
+@pytest.mark.parametrize("state", ["migrate", "request_stop", "freeze", "error", "fence"])
+def test_guest_is_left_alone_unless_ha_rests(state):
+    site = site_with((QUERY, BAD, MINUTE))
+    in_ha(site, state)
+
+    assert f"has the state {state}" in planning.held(site.plan(), WEB).message
+
+
+def test_failed_query_is_no_proof_against_a_failure_of_the_node():
+    site = site_with((QUERY, BAD, MINUTE))
+    node_is_unhealthy(site)
+
+    assert "half of the guests on node" in planning.held(site.plan(), WEB).message
+
+
+def test_not_during_of_each_failed_check_counts():
+    site = site_with((QUERY, BAD, MINUTE))
+    site.rules = {"web": (rule(), replace(rule(not_during=(ALWAYS,)), check="query"))}
+
+    assert "forbids healing at this time" in planning.held(site.plan(), WEB).message
