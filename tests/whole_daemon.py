@@ -81,7 +81,9 @@ class WholeDaemon:
         )
         self._monitor.allow_programs(None)
         secrets = SecretStore()
-        secrets.local = {"vpn-key": FoundSecret(text="simulated guests accept any key")}
+        secrets.local = dict.fromkeys(
+            ("vpn-key", "db"), FoundSecret(text="simulated guests accept any key")
+        )
         self._paths = SimSiteProber(api=self.api, clock=self.clock, own=self.prober)
         mirrors = getattr(self.prober, "mirrors", None)
         transfers = mirrors and Transfers(self.api, self.clock, unpacker(mirrors))

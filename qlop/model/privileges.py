@@ -148,7 +148,7 @@ GRANTS: Final = (
         privileges=("VM.GuestAgent.Unrestricted",),
         path="/vms",
         role="QlopAgents",
-        use="run commands in VMs; only for [`restartUnit`](health.md#the-steps),"
+        use="run commands in VMs; only for [`restartUnit`, `command`](health.md#the-steps),"
         " [software](software.md), [templates](templates.md) and"
         " [`files`](software.md#files)",
     ),

@@ -2,7 +2,8 @@
 
 The clock then runs on. It is the same in all Python processes of a test, also in new ones. Other
 programs, such as Prometheus, Chromium and real guests, have the machine's clock. So their tests use
-that clock, and derive each schedule from the current time.
+that clock, and derive each schedule from the current time. The marker ``machine_clock`` does this
+for any test. Other ``real`` tests begin last Tuesday, because OpenSSL uses the machine's clock.
 """
 
 import os

@@ -3,7 +3,8 @@
     python -m tests.faults.accidents.soak [--days 7] [--seed 1]
 
 It prints what happened, and what qlop did. A colleague causes the accidents, and repairs them some
-hours later as the text of the hold says.
+hours later as the text of the hold says. It fails if a guest with data was recreated, an address was
+used twice, or a guest was stopped without an approval.
 """
 
 import argparse

@@ -1,6 +1,13 @@
 """Cut the power of nodes at random moments, ten times for each seed. Every fourth seed has PVE 8.
 
 python -m tests.faults.power_cuts [--cuts 1000] [--seed 1] [--transcript]
+
+Three nodes with local ZFS run a VM and two containers with ``survive``. The cuts also come during
+drains, rollouts and swaps. People only do what qlop asks for. The command checks:
+
+- No guest is on a node without its disks, and none runs twice.
+- No failover loses more than ``maxDataLoss`` without an earlier notification, unless qlop was off.
+- If nothing else is wrong, each guest runs within five minutes, and gets fresh copies later.
 """
 
 import argparse

@@ -1,5 +1,7 @@
 """Check the law of data on many different sequences, and print each one that breaks it.
 
+A service with a persistent disk gets three to eight random steps. Then a person follows the printed
+remedies. With ``--endings 5``, five sequences differ only in their last step.
 Sequences with the same beginning play it once: the process forks where they part.
 """
 
