@@ -30,8 +30,11 @@ SURVIVORS = ("bpjs", "simrs-db")
 
 _POOL = replace(cluster_spec.LOCAL_LVM, name="local-zfs", type="zfspool", options={"pool": "tank"})
 
+_CHECKED_INSIDE = ("apm-registration", "bpjs", "simrs-db")
+"""These VMs are in PVE HA, or alone in their networks. Healing needs checks through their agents."""
+
 _NO_REBOOT = "simrs-db"
-"""Its manifest says: never reboot it without asking."""
+"""Its manifest says: never reboot it without asking. qlop may only reset it if its system is dead."""
 
 _STORAGE = StorageSpec(
     name=BACKUP_STORAGE,
@@ -126,9 +129,14 @@ def _protection(service: str, *, is_vm: bool) -> dict[str, Any]:
     if service != _NO_REBOOT:
         heal |= {"restart": True} | ({"reset": True} if is_vm else {})
     # Few requests make the simulation quick. qlop detects a failure after about four minutes.
-    check = {"http": {"port": PORT, "path": "/health"}, "interval": "2m", "failures": 2}
+    pace = {"interval": "2m", "failures": 2}
+    application = {"http": {"port": PORT, "path": "/health"}, **pace, "heal": heal}
+    curl = ["curl", "--fail", "--max-time", "3", f"http://localhost:{PORT}/health"]
+    inside = {"command": curl, **pace}
+    # A reset also needs two minutes without traffic on the disks and the network.
+    system = {"agent": True, **pace, "heal": {"mode": "act", "reset": True}}
     return {
-        "health": [{**check, "heal": heal}],
+        "health": [application, inside, system] if service in _CHECKED_INSIDE else [application],
         "rollback": {"mode": "none"},
         "backup": {
             "schedule": "02:30",

@@ -2,7 +2,7 @@
 
     python -m tests.faults.accidents.month [--days 30] [--seed 1]
 
-It prints the availability of each service, and what happened to the backups.
+It prints the availability of each service, the causes of outages, and what happened to the backups.
 """
 
 import argparse
@@ -22,9 +22,11 @@ from qlop.features.backups.show.backups import HARMLESS
 from qlop.model.action import expect
 from qlop.model.features.restore_tests import RestoreTested, TestResult
 from qlop.model.history.records import Intended
+from qlop.model.verdict import held_in
 from tests.faults.accidents import hospital
 from tests.faults.accidents.harm import HarmDetector
-from tests.faults.accidents.month_record import LateBackup, MonthRecord
+from tests.faults.accidents.month_causes import FOR_A_PERSON, Cause
+from tests.faults.accidents.month_record import LateBackup, MonthRecord, Repair
 from tests.faults.accidents.soak import DAY, HOUR, Incident, steps_at
 from tests.scenarios import setup_token, stage, story
 from tests.scenarios.converged_start import BEGIN, converged_cluster
@@ -135,14 +137,15 @@ class Month:
     """The result of one run.
 
     ``availability`` is the share of time in which each service answered, in percent. ``down_h`` are
-    the hours in which a service did not answer, for all services together. ``repairs`` counts the
-    guests that the colleague restarted. ``wrong`` lists restore tests with a wrong result.
+    the hours in which a service did not answer, for all services together. ``cause_h`` are the same
+    hours by cause. ``wrong`` lists restore tests with a wrong result.
     """
 
     availability: Mapping[str, float]
     node_outage_s: Mapping[str, float]
     down_h: float
-    repairs: int
+    cause_h: Mapping[Cause, float]
+    repairs: tuple[Repair, ...]
     late: tuple[LateBackup, ...]
     heals: Counter[str]
     tests: Counter[TestResult]
@@ -158,11 +161,12 @@ def simulate(*, days: float, seed: int, with_qlop: bool) -> Month:
         others = [step for step in scenario.script if step.verb != "qlop"]
         stop = Step(at=_QLOP_ENDS_AT, verb="qlop", what="stop")
         scenario = replace(scenario, script=_in_order([*others, stop]))
+    switches = [step for step in scenario.script if with_qlop and step.verb == "qlop"]
     seen: list[_Watch] = []
 
     class Watch(_Watch):
         def __init__(self, *args: Any) -> None:
-            super().__init__(*args, services=services)
+            super().__init__(*args, services=services, switches=switches)
             seen.append(self)
 
     played = stage.play(scenario, Watch)
@@ -173,7 +177,8 @@ def simulate(*, days: float, seed: int, with_qlop: bool) -> Month:
         },
         node_outage_s=record.node_outage_s,
         down_h=sum(record.down.values()) / 60,
-        repairs=record.repairs,
+        cause_h={cause: record.causes[cause] / 60 for cause in Cause},
+        repairs=tuple(record.repairs),
         late=tuple(record.late),
         heals=watch.heals,
         tests=watch.tests,
@@ -195,9 +200,14 @@ def both(*, days: float, seed: int) -> tuple[Month, Month]:
 class _Watch(HarmDetector):
     """Also counts heals and restore tests, and remembers which guests have an alert."""
 
-    def __init__(self, *args: Any, services: Mapping[str, Sequence[int]]) -> None:
+    def __init__(
+        self, *args: Any, services: Mapping[str, Sequence[int]], switches: Sequence[Step]
+    ) -> None:
         super().__init__(*args)
-        self.month = MonthRecord(world=self._world, services=services)
+        self._switches = switches
+        self.month = MonthRecord(
+            world=self._world, services=services, is_qlop_stopped=self._is_qlop_stopped
+        )
         self.heals: Counter[str] = Counter()
         self.tests: Counter[TestResult] = Counter()
         self.wrong: list[str] = []
@@ -209,12 +219,21 @@ class _Watch(HarmDetector):
         names = {one.name: one.vmid for one in result.status.subjects}
         bad = {one.guest for one in result.status.backups if one.state not in HARMLESS}
         self.month.alerted = frozenset(vmid for name in bad if (vmid := names.get(name)))
+        self.month.holds = {
+            one.vmid: held.message
+            for one in result.status.subjects
+            if one.vmid is not None and (held := held_in(one.verdict))
+        }
         for record in self._records[self._read :]:
             if isinstance(record, RestoreTested):
                 self._judge(record)
             elif isinstance(record, Intended) and expect.HEALING.name in record.expects:
                 self.heals[record.expects[expect.HEALING.name].partition(" ")[0]] += 1
         self._read = len(self._records)
+
+    def _is_qlop_stopped(self) -> bool:
+        now_s = self._world.now - BEGIN.timestamp()
+        return [step.what for step in self._switches if step.at <= now_s][-1:] == ["stop"]
 
     def _judge(self, test: RestoreTested) -> None:
         self.tests[test.result] += 1
@@ -317,8 +336,8 @@ def _count(in_a_month: int, days: float) -> int:
 
 
 def report(with_qlop: Month, without: Month) -> str:
-    """Return both results as a table in Markdown."""
-    return "\n".join(_rows(with_qlop, without))
+    """Return both results as tables in Markdown."""
+    return "\n".join((*_rows(with_qlop, without), "", *_causes(with_qlop, without)))
 
 
 def _rows(ours: Month, without: Month) -> Iterator[str]:
@@ -333,7 +352,7 @@ def _rows(ours: Month, without: Month) -> Iterator[str]:
         texts = (_NONE if one is None else f"{one / 60:.1f} minutes" for one in longest)
         yield _row(f"longest outage of {service} after the death of its node", *texts)
     yield _row("hours without a service", f"{ours.down_h:.1f}", f"{without.down_h:.1f}")
-    yield _row("guests that the colleague had to restart", ours.repairs, without.repairs)
+    yield _row("guests that the colleague had to restart", len(ours.repairs), len(without.repairs))
     yield _row("steps of healing", sum(ours.heals.values()), _NONE)
     yield _row("wrong steps of healing, or other harm", len(ours.harm), _NONE)
     yield _row("backups that became too old", len(ours.late), len(without.late))
@@ -342,6 +361,21 @@ def _rows(ours: Month, without: Month) -> Iterator[str]:
     for result in TestResult:
         yield _row(f"restore tests: {result.value}", ours.tests[result], _NONE)
     yield _row("restore tests with a wrong result", len(ours.wrong), _NONE)
+
+
+def _causes(ours: Month, without: Month) -> Iterator[str]:
+    yield "| hours without a service, by cause | with qlop | without qlop | what needs a person, and why |"
+    yield "|---|---|---|---|"
+    for cause in sorted(Cause, key=lambda cause: -ours.cause_h[cause]):
+        needs = [FOR_A_PERSON[cause]] if cause in FOR_A_PERSON else []
+        needs += (
+            f"The colleague restarted {one.service} after {one.after_h:.1f} hours. {one.hold}".strip()
+            for one in ours.repairs
+            if one.cause is cause
+        )
+        hours = ours.cause_h[cause], without.cause_h[cause]
+        if any(hours):
+            yield _row(cause.value, *(f"{one:.1f}" for one in hours), " ".join(needs) or "nothing")
 
 
 def too_long(ours: Month) -> list[str]:

@@ -1,7 +1,7 @@
 """Measure a simulated hospital every minute, and repair guests as a colleague does in office hours."""
 
 from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from typing import Any
@@ -12,6 +12,7 @@ from pvesim.guests import power
 from pvesim.messages import TaskError
 from tests.faults.accidents.harm import answers
 from tests.faults.accidents.hospital import DATA_LOSS_MAX_H
+from tests.faults.accidents.month_causes import Cause, cause_of
 
 STEP_S = 60.0
 _FINE_STEP_S = 5.0
@@ -33,25 +34,38 @@ class LateBackup:
     alerted: bool = False
 
 
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Repair:
+    """A guest that the colleague had to restart. ``hold`` is the reason that qlop showed."""
+
+    service: str
+    cause: Cause
+    after_h: float
+    hold: str
+
+
 @dataclass(slots=True, kw_only=True)
 class MonthRecord:
     """What happened in the hospital.
 
     ``services`` are the VMIDs of each service. Set ``alerted`` to the guests with an alert about
-    their backups.
+    their backups, and ``holds`` to the messages of held guests.
     """
 
     world: World
     services: Mapping[str, Sequence[int]]
+    is_qlop_stopped: Callable[[], bool]
     minutes: int = 0
     down: Counter[str] = field(default_factory=Counter)
     """Minutes in which no guest of a service answered."""
+    causes: Counter[Cause] = field(default_factory=Counter)
+    """The same minutes, by the cause of the guest that failed last."""
     node_outage_s: dict[str, float] = field(default_factory=dict)
     """The longest time in which a service did not answer after the death of its node."""
-    repairs: int = 0
-    """Guests that the colleague had to restart."""
+    repairs: list[Repair] = field(default_factory=list)
     late: list[LateBackup] = field(default_factory=list)
     alerted: frozenset[int] = frozenset()
+    holds: Mapping[int, str] = field(default_factory=dict)
     _silent_since: dict[int, float] = field(default_factory=dict)
     _answered: set[str] = field(default_factory=set)
     _begun_at: float = field(init=False)
@@ -68,6 +82,8 @@ class MonthRecord:
         for service, vmids in self.services.items():
             working = [vmid for vmid in vmids if self._works(vmid)]
             self.down[service] += not working
+            if not working:
+                self.causes[self._cause(max(vmids, key=self._silent_since.__getitem__))] += 1
             dead = [node.down_at for node in self._nodes_of(vmids) if not node.up]
             if working:
                 self._answered.add(service)
@@ -81,6 +97,9 @@ class MonthRecord:
                 self._repair(guest)
         if self.minutes % 10 == 0:
             self._look_at_backups()
+
+    def _cause(self, vmid: int) -> Cause:
+        return cause_of(self.world, vmid, is_qlop_stopped=self.is_qlop_stopped())
 
     def _nodes_of(self, vmids: Sequence[int]) -> list[Any]:
         guests = self.world.guests
@@ -105,13 +124,19 @@ class MonthRecord:
         """Restart a guest, as a person does who knows nothing better."""
         if not self.world.nodes[guest.node].up or guest.lock not in {None, "backup"}:
             return
+        repair = Repair(
+            service=next(name for name, vmids in self.services.items() if guest.vmid in vmids),
+            cause=self._cause(guest.vmid),
+            after_h=(self.world.now - self._silent_since[guest.vmid]) / 3600,
+            hold="" if self.is_qlop_stopped() else self.holds.get(guest.vmid, ""),
+        )
         if guest.is_running:
             power.kill(self.world, guest)
         try:
             power.launch(self.world, guest)
         except TaskError:
             return
-        self.repairs += 1
+        self.repairs.append(repair)
         self._silent_since[guest.vmid] = self.world.now
 
     def _look_at_backups(self) -> None:

@@ -4,10 +4,14 @@ from datetime import timedelta
 
 import pytest
 
+from pvesim.accidents.commands import do
+from pvesim.cluster import Cluster
 from qlop.model.features.restore_tests import RestoreTested, TestResult
 from qlop.model.ids import GuestName, ServiceName, VmId
 from tests import builders as b
-from tests.faults.accidents import month
+from tests.faults.accidents import hospital, month
+from tests.faults.accidents.month_causes import Cause
+from tests.faults.accidents.month_record import MonthRecord
 
 
 @pytest.mark.slow  # some hundred cycles an hour; ``python -m`` simulates the whole month
@@ -23,6 +27,37 @@ def test_two_days_with_all_faults_are_better_with_qlop() -> None:
     assert with_qlop.tests, text
     assert all(late.alerted for late in with_qlop.late), text
     assert with_qlop.down_h < without.down_h, text
+    assert sum(with_qlop.cause_h.values()) == pytest.approx(with_qlop.down_h), text
+    assert without.cause_h[Cause.NO_QLOP] == 0, text
+
+
+@pytest.mark.parametrize(
+    ("commands", "is_qlop_stopped", "cause"),
+    [
+        (["guest 800 hang-app"], False, Cause.APPLICATION),
+        (["guest 800 hang"], False, Cause.KERNEL),
+        (["guest 800 crash"], False, Cause.STOPPED),
+        (["guest 800 crash"], True, Cause.NO_QLOP),
+        (["guest 800 hang", "lock 800 backup"], False, Cause.LOCKED),
+        (["guest 800 hang", *(f"node pve{n} proxy down" for n in "123")], False, Cause.NO_API),
+        (["guest 800 delete"], True, Cause.DELETED),
+        (["node pve2 down"], True, Cause.DEAD_NODE),
+    ],
+)
+def test_minutes_without_a_service_are_counted_for_their_cause(
+    *, commands: list[str], is_qlop_stopped: bool, cause: Cause
+) -> None:
+    now = b.NOW.timestamp()
+    cluster = Cluster(hospital.cluster(), seed=1, now=now)
+    record = MonthRecord(
+        world=cluster.world, services={"runner": [800]}, is_qlop_stopped=lambda: is_qlop_stopped
+    )
+
+    for command in commands:
+        do(cluster, command, now + 130)
+    cluster.advance(now + 430)
+
+    assert record.causes == {cause: 5}
 
 
 @pytest.mark.parametrize(
