@@ -5,7 +5,7 @@ metadata:
   name: bpjs
   labels: {system: bpjs}
 spec:
-  profiles: [debian-vm]
+  profiles: [debian-vm, nightly-backup]
   description: BPJS claims and guarantee
   source: {clone: {storage: local-zfs}}
   survive: {maxDataLoss: 5m}

@@ -6,7 +6,7 @@ metadata:
 spec:
   address: 10.10.20.10/24
   guest:
-    profiles: [debian-vm, patient-facing]
+    profiles: [debian-vm, patient-facing, nightly-backup]
     replicas: 2
     description: Load balancer and web application firewall
     memory: 1GiB

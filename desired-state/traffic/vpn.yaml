@@ -5,7 +5,7 @@ metadata:
   name: vpn
 spec:
   guest:
-    profiles: [debian-vm]
+    profiles: [debian-vm, nightly-backup]
     description: VPN gateway for staff
     memory: 1GiB
     networks:

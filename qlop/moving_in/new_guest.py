@@ -20,8 +20,9 @@ from qlop.moving_in.failure import CopyError
 from qlop.moving_in.server_copy import HealthCheck
 from qlop.moving_in.server_record import Target
 from qlop.observer.health.ask import CheckRunner
-from qlop.observer.health.checked_guest import CheckedGuest
+from qlop.observer.health.checked_guest import CheckedGuest, without_logins
 from qlop.observer.health.network import NetworkProber
+from qlop.observer.health.programs import Programs
 from qlop.ports import Clock
 from qlop.pve.http.client import ProxmoxerApi
 from qlop.secrets.store import SecretStore
@@ -51,13 +52,15 @@ class NewGuest:
     @contextlib.asynccontextmanager
     async def health_check(self, settings: Settings) -> AsyncIterator[HealthCheck]:
         """Yield the function that runs the checks of the manifest."""
-        prober, secrets, guest = NetworkProber(), SecretStore(settings.secrets), self.guest
+        prober = NetworkProber(settings.simulated_network)
+        secrets, guest = SecretStore(settings.secrets), self.guest
         secrets.use(self.source.desired)
-        checks = self.source.desired.services[self.want.service].checks
+        checks = without_logins(self.source.desired.services[self.want.service].checks, guest.kind)
         with contextlib.closing(ProxmoxerApi(settings.api)) as api:
             runner = CheckRunner(
                 api, prober, probes=1, agents=1, secrets=secrets, copy_prober=lambda _: prober
             )
+            runner.programs = Programs(SystemClock())
 
             async def ask(address: str, check: Check) -> Answer:
                 checked = CheckedGuest(

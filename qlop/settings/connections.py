@@ -1,5 +1,6 @@
 """The settings with which qlop reaches the API, nodes and guests."""
 
+import json
 from datetime import timedelta
 from pathlib import Path
 from typing import Annotated
@@ -8,6 +9,7 @@ from pydantic import (
     BeforeValidator,
     Field,
     SecretStr,
+    model_validator,
 )
 
 from qlop.settings.values import Endpoint, Fingerprint, Section, Span, TokenId, split_list
@@ -83,12 +85,22 @@ class ProbeSshSettings(Section):
 
 
 class SimulatedNetworkSettings(Section):
-    """How to reach simulated guests. `qlop demo` sets this, so that no check reaches a real machine."""
+    """How to reach simulated guests. With this setting, no check reaches a real machine."""
 
     socket: Path
     """Unix socket of the simulator, for health checks and probes."""
     address: str
     """Address of qlop in the simulated network."""
+
+    @model_validator(mode="before")
+    @classmethod
+    def _from_text(cls, value: object) -> object:
+        if not isinstance(value, str):
+            return value
+        try:
+            return json.loads(value)
+        except ValueError:
+            raise ValueError('write JSON: {"socket": "PATH", "address": "ADDRESS"}') from None
 
 
 class DumpSettings(Section):

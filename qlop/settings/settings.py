@@ -49,7 +49,7 @@ class Settings(Section):
     guest_ssh: GuestSshSettings | None = None
     dumps: DumpSettings | None = None
     simulated_network: SimulatedNetworkSettings | None = None
-    """The simulator's `socket` for health checks, and qlop's `address` there. `qlop demo` sets this."""
+    """The simulator's `socket` for health checks, and qlop's `address` there. In a variable, write JSON. `qlop sim` and `qlop demo` set this."""
     simulated_mirror: str = Field(default="", pattern=r"^(http://127\.0\.0\.1:[0-9]+)?$")
     """Address of the simulator's mirror. qlop then reads checksums and images only from there. `qlop sim` and `qlop demo` set this."""
     desired_state: Path = paths.DESIRED_STATE

@@ -63,6 +63,7 @@ def test_demo_creates_all_guests_and_checks_them_in_the_simulator(
         "web",
         "127.1.0.2{index}/24",
         replicas="2",
+        backup='{schedule: "02:30", storage: nas}',
         cloudInit="{user: admin}",
         health="[{http: {port: 1}, interval: 1s, timeout: 1s}]",
     )
@@ -74,6 +75,7 @@ def test_demo_creates_all_guests_and_checks_them_in_the_simulator(
     assert done.returncode == 0, done.stdout[-4000:] + done.stderr
     lines = done.stdout.splitlines()
     assert lines[-1] == "converged: 3/3 guests"
+    assert "2/3 guests have a good backup: qlop backups" in lines
     assert any("  started  " in line for line in lines)
     assert "scripts/demo --real" in done.stdout
     assert "open Prometheus" in done.stdout

@@ -58,11 +58,11 @@ def test_first_vm_needs_three_commands(guide: Guide, tmp_path: Path, nodes: int)
             assert terminal.exit_code() == 0, terminal.text
         assert terminal.text.endswith("qlop new web\n")
 
-        written = guide.run(shell, "qlop new", typed="\n")
+        written = guide.run(shell, "qlop new", typed="\n\n")
         manifest = shell.path("/etc/qlop/desired-state/web.yaml").read_text()
         shown = manifest.replace(KEY.split()[1], "AAAA…")
         assert shown in [block.text for block in blocks.of_page("tutorial.md")]
-        assert len(manifest.splitlines()) <= 12
+        assert len(manifest.splitlines()) <= 13
         assert written.endswith(f"{manifest}Next: qlop apply\n")
 
         applied = guide.run(shell, "qlop apply")

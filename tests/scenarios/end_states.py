@@ -24,7 +24,7 @@ def whole_example_site(played):
     assert guests["lb-1"].node != guests["lb-2"].node
     assert [one.name for one in status.objects if not isinstance(one.verdict, Converged)] == []
     assert Counter(str(one.name).partition("/")[0] for one in status.objects) == {
-        "file": 38, "os-updates": 6, "access": 4, "provision": 4, "route": 4, "backup-job": 3,
+        "file": 38, "os-updates": 6, "access": 4, "provision": 4, "route": 4, "backup-job": 10,
         "template": 1, "survive": 2,
     }  # fmt: skip
     assert [(one.guest, one.state.value, one.reason) for one in status.survive] == [

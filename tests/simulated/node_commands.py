@@ -8,7 +8,7 @@ from pvesim.accidents import colleague, root_commands
 from pvesim.accidents.colleague import Step
 from pvesim.cluster import Cluster
 from pvesim.messages import ApiError
-from tests.e2e import node_shell
+from pvesim.serve import pveum
 
 QUIET = " 2>/dev/null"
 
@@ -20,7 +20,7 @@ def run(cluster: Cluster, script: str, node: str = "pve1") -> None:
             _guest_command(cluster, node, shlex.split(line))
             continue
         for command in line.removesuffix(" || true").split(" && "):
-            call = node_shell.parsed(shlex.split(command.removesuffix(QUIET))[1:])
+            call = pveum.parsed(shlex.split(command.removesuffix(QUIET))[1:])
             assert call is not None, f"unknown command: {command}"
             try:
                 _call(cluster, *call)

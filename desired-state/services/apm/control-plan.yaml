@@ -5,7 +5,7 @@ metadata:
   name: apm-control-plan
   labels: {system: apm}
 spec:
-  profiles: [debian-container, patient-facing]
+  profiles: [debian-container, patient-facing, nightly-backup]
   description: APM control-plan printing
   memory: 1GiB
   networks:

@@ -7,9 +7,6 @@ metadata:
 spec:
   profiles: [debian-vm, patient-facing, nightly-backup]
   description: APM online registration
-  # On the NAS, a migration takes seconds, because no disk is copied.
-  source:
-    clone: {storage: nas}
   memory: 2GiB
   networks:
     - {bridge: vmbr0, vlan: 20, firewall: true, address: 10.10.20.21/24, gateway: 10.10.20.1}

@@ -7,7 +7,7 @@ metadata:
   name: assets
   labels: {system: office}
 spec:
-  profiles: [debian-vm, back-office]
+  profiles: [debian-vm, back-office, nightly-backup]
   description: Asset management
   memory: 2GiB
   networks:
@@ -21,7 +21,7 @@ metadata:
   name: documents
   labels: {system: office}
 spec:
-  profiles: [debian-container, back-office]
+  profiles: [debian-container, back-office, nightly-backup]
   description: Document and legal archive
   memory: 2GiB
   mountPoints:
@@ -40,7 +40,7 @@ metadata:
   name: spk
   labels: {system: office}
 spec:
-  profiles: [debian-vm, back-office]
+  profiles: [debian-vm, back-office, nightly-backup]
   description: SPK, decision support
   memory: 2GiB
   networks:

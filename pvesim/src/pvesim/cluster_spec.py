@@ -6,7 +6,7 @@ description.
 """
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field, fields
+from dataclasses import asdict, dataclass, field, fields
 from typing import Any, TypeVar, cast
 
 import yaml
@@ -66,6 +66,12 @@ class Timing:
     """Time from the start of a service in a guest until it answers."""
     remote_storage_s: float = 0.0
     """Time to activate the storage of another node over SSH, before an upload is answered."""
+    ha_factor: float = 1.0
+    """Factor for the rounds, the watchdog and the fencing of PVE HA."""
+
+    def faster(self, speed: float) -> "Timing":
+        """Return all times divided by ``speed``. Unlike a faster clock, this keeps dates true."""
+        return Timing(**{name: value / speed for name, value in asdict(self).items()})
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

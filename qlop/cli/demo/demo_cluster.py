@@ -45,6 +45,7 @@ def spec_for(manifests: Path) -> "ClusterSpec":
         unit_start_s=0.2,
         agent_answer_s=0.02,
         copy_s_per_gib=0.3,
+        backup_s_per_gib=0.1,
         migrate_s_per_gib_disk=1,
         replication_round_s=3,
     )

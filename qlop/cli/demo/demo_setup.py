@@ -1,5 +1,6 @@
 """Start the parts of the demo: a simulated cluster, a copy of the manifests, and a real daemon."""
 
+import asyncio
 import os
 import re
 import shutil
@@ -11,17 +12,22 @@ import tempfile
 from base64 import b64encode
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager, nullcontext
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
+from datetime import timedelta
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 import yaml
 from cryptography.hazmat.primitives.asymmetric.x25519 import X25519PrivateKey
 
-from qlop.cli import simulator, terminal
+from qlop.cli import daemon_client, order_options, simulator, terminal
 from qlop.cli.demo import demo_cluster, demo_monitoring, demo_network
 from qlop.cli.demo.demo_monitoring import Changes, Monitoring
 from qlop.cli.terminal import CommandError
+from qlop.controller.manifests import reader_process
+from qlop.journal import order_json
+from qlop.model.ids import VmId
+from qlop.model.orders import BackUp
 from qlop.model.privileges import LEASE_FREE, LEASE_MAP, LEASE_MAPPING
 from qlop.settings.values import DEFAULT_LISTEN_PORT, Address
 from qlop.system import paths, workers
@@ -110,7 +116,7 @@ def set_up(
         before = _contents(copied)
         spec = demo_cluster.spec_for(copied)
         with _cluster(spec, directory, speed, real=real) as (connection, ports_by_network):
-            listen = Address(host="127.0.0.1", port=_free_port(port))
+            listen = Address(host="127.0.0.1", port=free_port(port))
             servers = demo_monitoring.running(
                 directory / "monitoring", listen.authority, Changes()
             )
@@ -158,7 +164,7 @@ def _cluster(
     """Run a simulated cluster. Write its address to ``directory`` and for ``qlop sim do``."""
     from pvesim.serve import background, running
 
-    server = background.server_for(spec, directory, speed=speed)
+    server = background.server_for(replace(spec, timing=spec.timing.faster(speed)), directory)
     prepare_cluster(server.cluster.world)
     network = demo_network.real if real else demo_network.simulated
     default_directory = running.private(running.default_directory())
@@ -209,7 +215,7 @@ def _daemon(
             process.wait()
 
 
-def _free_port(wanted: int) -> int:
+def free_port(wanted: int) -> int:
     """Return ``wanted`` if it is free. 0 means any free port, also if the default port is in use.
 
     Raises:
@@ -234,6 +240,8 @@ if TYPE_CHECKING:
 _VPN_KEY = "vpn-key"
 _PUBLIC_KEY = re.compile(rb'(localSecret: vpn-key\}\s+publicKey: ")[^"]+')
 _HOST = re.compile(rb"(host: \w+)\.queenlatifa\.\w+")
+_DUMPS = "services/simrs/dumps.yaml"
+_NO_DUMPS = b"# The guests of the demo have no database, so this manifest is switched off.\n#\n"
 
 
 def prepare_cluster(world: "World") -> None:
@@ -243,7 +251,7 @@ def prepare_cluster(world: "World") -> None:
 
 
 def adapt_manifests(manifests: Path, secrets: Path) -> None:
-    """Give a copy of the example its own VPN key, and names that a browser finds without DNS."""
+    """Give a copy of the example its own VPN key, names that need no DNS, and no dumps."""
     key = X25519PrivateKey.generate()
     secrets.mkdir(mode=0o700, exist_ok=True)
     (secrets / _VPN_KEY).touch(mode=0o600)
@@ -252,9 +260,36 @@ def adapt_manifests(manifests: Path, secrets: Path) -> None:
     for file in manifests.rglob("*.yaml"):
         before = file.read_bytes()
         after = _PUBLIC_KEY.sub(rb"\g<1>" + public, _HOST.sub(rb"\1.localhost", before))
+        if file == manifests / _DUMPS:
+            after = _NO_DUMPS + re.sub(rb"(?m)^(?=[^#\n])", b"# ", after)
         if after != before:
             file.chmod(0o644)
             file.write_bytes(after)
+
+
+def order_backups(setup: DemoSetup) -> frozenset[str]:
+    """Order a backup of each running guest whose manifest has ``backup``. Return these guests."""
+    desired = asyncio.run(reader_process.read_once(setup.manifests)).desired
+    status = daemon_client.ask(setup.socket, "status")
+    if desired is None or not isinstance(status, daemon_client.DaemonReply):
+        return frozenset()
+    running = order_options.parse_state(status.document).running
+    given = order_options.OrderOptions(reason="the start of the demo")
+    orders = [
+        BackUp(
+            **order_options.head(given, default=timedelta(hours=1)),
+            service=want.service,
+            index=want.index,
+            name=want.name,
+            storage=policy.storage,
+            vmid=VmId(running[want.name][2]),
+        )
+        for want in desired.guests.values()
+        if want.name in running and (policy := desired.services[want.service].backup)
+    ]
+    if orders:
+        daemon_client.send(setup.socket, {"orders": [*map(order_json.encode, orders)]}, "orders")
+    return frozenset(order.name for order in orders)
 
 
 def approve(ids: Sequence[str], settings: Path, environment: Mapping[str, str]) -> bool:

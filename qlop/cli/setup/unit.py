@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from pathlib import Path
 
+from qlop.cli.settings import setting_text
 from qlop.cli.setup import files
 from qlop.cli.shipped_files import shipped_file
 from qlop.cli.terminal import CommandError
@@ -37,6 +38,8 @@ class Installation:
 
 def obstacle(installation: Installation, booted: Path = Path("/run/systemd/system")) -> str:
     """Return why the service can't be installed here, empty if it can."""
+    if setting_text.find("simulated_network", installation.config, {}):
+        return "The cluster is simulated. In `qlop sim shell`, run: systemctl start qlop"
     if not booted.is_dir() or shutil.which("systemctl") is None:
         return "systemd is not running here. Start the daemon in another way: qlop run"
     for path in (installation.program, installation.config):
@@ -69,15 +72,27 @@ def install(installation: Installation, now: datetime) -> Path | None:
         target.unlink(missing_ok=True)
         (installation.groups / "qlop.conf").unlink(missing_ok=True)
     else:
-        files.write(target, text, files.PUBLIC_MODE)
-        group = shipped_file("systemd/qlop.sysusers").read_text(encoding="utf-8")
-        files.write(installation.groups / "qlop.conf", group, files.PUBLIC_MODE)
+        _write(installation)
     _run("systemctl", "daemon-reload")
     _run("systemctl", "stop", "qlop")  # An older unit has a dynamic user with the same name.
     _run("systemd-sysusers")
     _run("systemctl", "reenable", "qlop")
     _run("systemctl", "restart", "qlop")
     return copy
+
+
+def prepare(installation: Installation) -> None:
+    """Write the unit if there is none, as the Debian package does. It is not enabled or started."""
+    if not (installation.packaged.exists() or (installation.units / UNIT).exists()):
+        _write(installation)
+        _run("systemctl", "daemon-reload")
+        _run("systemd-sysusers")
+
+
+def _write(installation: Installation) -> None:
+    files.write(installation.units / UNIT, unit_text(installation), files.PUBLIC_MODE)
+    group = shipped_file("systemd/qlop.sysusers").read_text(encoding="utf-8")
+    files.write(installation.groups / "qlop.conf", group, files.PUBLIC_MODE)
 
 
 def unit_text(installation: Installation) -> str:

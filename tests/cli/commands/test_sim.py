@@ -1,5 +1,6 @@
 """``qlop sim`` and ``qlop demo`` need the package pvesim. The rest of qlop does not."""
 
+import io
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -11,6 +12,7 @@ from pvesim import cluster_spec
 from pvesim.serve import background
 from pvesim.serve.connection import Connection
 from qlop.cli import main, simulator
+from qlop.cli.settings import settings_file
 
 pytestmark = pytest.mark.real
 
@@ -54,6 +56,42 @@ def test_environment_connects_qlop_without_showing_the_token(connection: Connect
     assert connection.token_secret not in " ".join(environment.values())
 
 
+def test_node_runs_pveum_but_no_program_of_this_machine(connection, monkeypatch, capfd) -> None:
+    lines = (
+        "pveum user token add root@pam new",
+        "pveum user token remove root@pam new && echo removed",
+        "pveum user add",
+        "uname",
+    )
+    monkeypatch.setattr(sys, "stdin", io.StringIO("\n".join(lines)))
+
+    assert main.outcome(["sim", "node", "--directory", home(connection)]) == 127
+    out, errors = capfd.readouterr()
+    assert '"full-tokenid": "root@pam!new"' in out
+    assert out.endswith("removed\n")
+    assert "invalid or not simulated: pveum user add" in errors
+    assert "uname: command not found" in errors
+
+
+def test_shell_is_refused_without_a_workstation(connection, tmp_path, capsys) -> None:
+    for directory in (home(connection), str(tmp_path / "empty")):
+        assert main.outcome(["sim", "shell", "--directory", directory]) == 1
+        assert capsys.readouterr().err.endswith(": qlop sim\n")
+
+
+def test_variable_sets_the_simulated_network(connection: Connection, tmp_path: Path) -> None:
+    file = tmp_path / "empty.yaml"
+    file.touch()
+
+    def loaded(text: str):
+        environ = {**simulator.environment(connection), "QLOP_SIMULATED_NETWORK": text}
+        return settings_file.load(file=file, environ=environ, overrides={}).settings
+
+    assert loaded('{"socket": "/a", "address": "10.0.0.1"}').simulated_network.socket == Path("/a")
+    with pytest.raises(settings_file.SettingsError, match="write JSON"):
+        loaded("/a")
+
+
 def without_pvesim(program: str) -> subprocess.CompletedProcess[str]:
     return subprocess.run(
         [sys.executable, "-c", WITHOUT + program], capture_output=True, text=True, check=False
@@ -77,7 +115,7 @@ def test_qlop_works_without_the_simulator() -> None:
 
 @pytest.mark.slow  # starts a Python
 @pytest.mark.timeout(90)
-@pytest.mark.parametrize("arguments", [["sim"], ["sim", "do", "help"], ["demo"]])
+@pytest.mark.parametrize("arguments", [["sim"], ["sim", "do", "help"], ["sim", "shell"], ["demo"]])
 def test_missing_simulator_is_an_error_with_the_install_command(arguments: list[str]) -> None:
     done = without_pvesim(f"from qlop.cli import main; sys.exit(main.outcome({arguments}))")
 

@@ -6,7 +6,9 @@ from pathlib import Path
 import pytest
 
 from pvesim import cluster_spec
-from qlop.cli.demo import demo_cluster
+from qlop.cli.demo import demo_cluster, demo_setup
+from qlop.manifest.load import load
+from qlop.model.desired.manifest_files import SourceFile, SourceTree
 
 EXAMPLE = Path(__file__).parents[3] / "desired-state"
 
@@ -15,6 +17,19 @@ def test_example_starts_without_templates_and_files():
     spec = demo_cluster.spec_for(EXAMPLE)
 
     assert (spec.guests, spec.volumes) == ((), ())
+
+
+def test_copy_of_the_example_backs_up_each_service_and_dumps_no_database(tmp_path):
+    root = shutil.copytree(EXAMPLE, tmp_path / "copy")
+
+    demo_setup.adapt_manifests(root, tmp_path / "secrets")
+
+    texts = {str(path.relative_to(root)): path.read_bytes() for path in root.rglob("*.*")}
+    files = (SourceFile(path=p, content=text, size_bytes=len(text)) for p, text in texts.items())
+    loaded = load(SourceTree(root=str(root), files=tuple(files)))
+    assert loaded.findings == ()
+    assert not loaded.desired.dumps
+    assert {one.backup.storage for one in loaded.desired.services.values()} == {"nas"}
 
 
 @pytest.mark.parametrize(

@@ -39,7 +39,7 @@ def begin(world: World) -> None:
     world.ha.heard_at = dict.fromkeys(world.nodes, world.now)
     world.ha.beginnings += 1
     world.ha.master = world.ha.master or next(iter(world.nodes))
-    world.schedule(_FIRST_CHECK_S, lambda: _tick(world))
+    world.schedule(_FIRST_CHECK_S * world.spec.timing.ha_factor, lambda: _tick(world))
     ha_lrm.begin(world, _FIRST_CHECK_S)
 
 
@@ -47,7 +47,7 @@ def _tick(world: World) -> None:
     if not world.ha.services and not world.ha.leaving:
         world.ha.ticking = False
         return
-    world.schedule(TICK_S, lambda: _tick(world))
+    world.schedule(TICK_S * world.spec.timing.ha_factor, lambda: _tick(world))
     if not world.is_quorate() or world.ha.is_crm_stopped:
         return
     world.ha.looked_at = world.now
@@ -207,9 +207,10 @@ def _await_move(world: World, service: Service, _guest: Guest) -> None:
 
 def _fence_if_overdue(world: World, service: Service) -> None:
     node = service.node
-    if world.now - world.ha.offline_since.get(node, world.now) >= _OFFLINE_S:
+    factor = world.spec.timing.ha_factor
+    if world.now - world.ha.offline_since.get(node, world.now) >= _OFFLINE_S * factor:
         gone_at = world.isolated_at.get(node, world.nodes[node].down_at)
-        world.ha.lock_ends_at.setdefault(node, gone_at + _FENCED_S)
+        world.ha.lock_ends_at.setdefault(node, gone_at + _FENCED_S * factor)
         service.busy = service.target = ""
         service.enter("fence")
 

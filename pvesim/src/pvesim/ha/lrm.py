@@ -46,14 +46,14 @@ _NAMES = {
 def begin(world: World, first_s: float) -> None:
     """Start the rounds of each node. ``first_s`` is when the manager runs first."""
     for index, name in enumerate(world.nodes):
-        phase = first_s + _PHASES_S[index % len(_PHASES_S)]
+        phase = (first_s + _PHASES_S[index % len(_PHASES_S)]) * world.spec.timing.ha_factor
         world.schedule(phase, functools.partial(_tick, world, name, world.ha.beginnings))
 
 
 def _tick(world: World, name: str, beginning: int) -> None:
     if not world.ha.ticking or world.ha.beginnings != beginning:
         return
-    world.schedule(_TICK_S, lambda: _tick(world, name, beginning))
+    world.schedule(_TICK_S * world.spec.timing.ha_factor, lambda: _tick(world, name, beginning))
     with world.seen_from(name):
         _check_services(world, name)
 
@@ -93,10 +93,11 @@ def _check_watchdog(world: World, name: str) -> None:
     )
     if not has_services or name not in world.ha.active_nodes or not world.ha.has_watchdog:
         return
-    if world.now - world.ha.heard_at.get(name, world.now) >= WATCHDOG_S:
+    factor = world.spec.timing.ha_factor
+    if world.now - world.ha.heard_at.get(name, world.now) >= WATCHDOG_S * factor:
         world.ha.active_nodes.discard(name)
         failures.power_off(world, name)
-        world.schedule(_RESET_S, lambda: failures.power_on(world, name))
+        world.schedule(_RESET_S * factor, lambda: failures.power_on(world, name))
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -15,6 +15,7 @@ from qlop.cli.demo.demo_setup import DemoSetup
 from qlop.cli.demo.demo_view import DemoStatus, View, event_key, is_detail, parse_status, view_for
 from qlop.settings.values import DEFAULT_LISTEN_PORT
 from qlop.system import workers
+from qlop.text.json_value import documents_in
 from qlop.text.line import Span, Tone, line
 
 POLL_S = 1.0
@@ -27,7 +28,9 @@ EMPTY_START = (
     "Containers start first. VMs wait until their template is built, tested and copied.",
 )
 
-Once = Annotated[bool, typer.Option("--once", help="End when all guests match.")]
+Once = Annotated[
+    bool, typer.Option("--once", help="End when all guests match, and are backed up.")
+]
 Keep = Annotated[bool, typer.Option("--keep", help="Keep the working directory.")]
 WithMonitoring = Annotated[
     bool, typer.Option("--monitoring", help="Also run Prometheus and Alertmanager.")
@@ -41,7 +44,9 @@ Port = Annotated[
 ]
 Speed = Annotated[
     float,
-    typer.Option("--speed", metavar="FACTOR", min=0.1, max=100, help="Speed of simulated time."),
+    typer.Option(
+        "--speed", metavar="FACTOR", min=0.1, max=100, help="Speed of tasks, guests and HA."
+    ),
 ]
 Manifests = Annotated[
     Path, typer.Option("--desired-state", metavar="DIR", help="Manifests to copy and apply.")
@@ -67,6 +72,8 @@ class _Progress:
     status: DemoStatus | None = None
     approved: set[str] = field(default_factory=set)
     was_converged: bool = False
+    backups: frozenset[str] | None = None
+    """The guests whose first backup the demo waits for. None before it has ordered them."""
 
 
 def demo(
@@ -121,6 +128,7 @@ def _run(setup: DemoSetup, view: View, *, once: bool) -> tuple[int, str]:
             return options.ERROR, failure
         _update(setup, view, progress)
         _approve_first_rules(setup, view, progress)
+        _make_first_backups(setup, view, progress)
         result = _result(progress) if once else None
         if result is not None:
             return result
@@ -158,14 +166,29 @@ def _approve_first_rules(setup: DemoSetup, view: View, progress: _Progress) -> N
         )
 
 
+def _make_first_backups(setup: DemoSetup, view: View, progress: _Progress) -> None:
+    """Order backups when the site is complete, because its jobs run at night. Show the result."""
+    if progress.backups is None and progress.was_converged:
+        progress.backups = demo_setup.order_backups(setup)
+        if progress.backups:
+            view.event(line("The demo orders the first backups: qlop backup NAME"))
+    elif progress.backups:
+        reply = daemon_client.ask(setup.socket, "backups")
+        rows = documents_in(reply.document) if isinstance(reply, DaemonReply) else ()
+        good = {str(row.get("guest")) for row in rows if row.get("state") == "good"}
+        if progress.backups <= good or time.monotonic() - progress.active_s > HELD_TIMEOUT_S:
+            view.event(line(f"{len(good)}/{len(rows)} guests have a good backup: qlop backups"))
+            progress.backups = frozenset()
+
+
 def _result(progress: _Progress) -> tuple[int, str] | None:
     """Return the exit code and a message if the demo is finished."""
     now, status = time.monotonic(), progress.status
-    if status is not None and status.is_converged:
+    if status is not None and status.is_converged and not progress.backups:
         return options.CONVERGED, status.headline
     if now - progress.started_s > ONCE_LIMIT_S:
         return options.ERROR, "the guests do not match their manifests after 15 minutes"
-    if status is not None and now - progress.active_s > HELD_TIMEOUT_S:
+    if status is not None and not status.is_converged and now - progress.active_s > HELD_TIMEOUT_S:
         return options.HELD, status.headline
     return None
 
@@ -174,8 +197,6 @@ def _show_result(setup: DemoSetup, code: int, text: str) -> None:
     if code == options.ERROR:
         terminal.show_error(text)
         return
-    if code == options.CONVERGED and not terminal.console().is_terminal:
-        return  # The view has written this line.
     if code == options.HELD:
         reply = daemon_client.ask(setup.socket, "status")
         terminal.show(reply.lines if isinstance(reply, DaemonReply) else ())

@@ -1,14 +1,21 @@
 """``qlop sim``: run a simulated cluster, and change it."""
 
+import json
+import os
 import shlex
+import sys
+import tempfile
 from collections.abc import Mapping, Sequence
+from contextlib import ExitStack
+from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
 import typer
 
 from qlop.cli import options, simulator, terminal
-from qlop.cli.demo import demo_cluster
+from qlop.cli.demo import demo_cluster, demo_network
+from qlop.system import paths, workers
 from qlop.text.line import Line, Span, Tone, line
 
 if TYPE_CHECKING:
@@ -34,7 +41,9 @@ Port = Annotated[
 ]
 Speed = Annotated[
     float,
-    typer.Option("--speed", metavar="FACTOR", min=0.1, max=1000, help="Speed of simulated time."),
+    typer.Option(
+        "--speed", metavar="FACTOR", min=0.1, max=1000, help="Speed of tasks, guests and HA."
+    ),
 ]
 Description = Annotated[
     Path | None,
@@ -49,10 +58,11 @@ Command = Annotated[list[str], typer.Argument(help="The command. `help` lists al
 
 
 def application() -> typer.Typer:
-    """Return the command ``qlop sim`` with its subcommand."""
+    """Return the command ``qlop sim`` with its subcommands."""
     app = typer.Typer(help="Run a simulated Proxmox VE cluster with its API.")
     app.callback(invoke_without_command=True)(serve)
-    app.command(name="do")(do)
+    for command in (do, shell, node):
+        app.command()(command)
     return app
 
 
@@ -72,18 +82,101 @@ def serve(
     from pvesim import cli
     from pvesim.serve import background, foreground, running
 
-    home = directory or running.default_directory()
+    home = (directory or running.default_directory()).absolute()
     spec = cli.load(cluster) if cluster else demo_cluster.hospital()
-    server = background.server_for(spec, home, port=port, speed=speed)
+    server = background.server_for(
+        replace(spec, timing=spec.timing.faster(speed)), home, port=port
+    )
+    option = f" --directory {shlex.quote(str(home))}" if directory else ""
+    # The path of a socket must be short, and that of `home` may be long.
+    with tempfile.TemporaryDirectory(prefix="qlop-sim-") as sockets, ExitStack() as stack:
+        stack.enter_context(demo_network.simulated(server.cluster.world, Path(sockets)))
 
-    def ready(connection: "Connection") -> None:
-        if as_json:
-            terminal.show_json(connection.document())
-        else:
-            terminal.show(_greeting(cli.greeting(connection), simulator.environment(connection)))
+        def ready(connection: "Connection") -> None:
+            variables = _install(connection, Path(sockets), stack)
+            if as_json:
+                terminal.show_json(connection.document())
+            else:
+                terminal.show(_greeting(cli.greeting(connection), variables, option))
 
-    foreground.serve(server, home, ready)
+        foreground.serve(server, home, ready)
     return 0
+
+
+def _install(connection: "Connection", sockets: Path, stack: ExitStack) -> dict[str, str]:
+    """Prepare ``qlop sim shell``. Return the variables that connect qlop without a setup.
+
+    Both ways replace each default path and port of a real installation.
+    """
+    from pvesim.serve import workstation
+    from qlop.cli.demo.demo_setup import free_port
+
+    root = workstation.root_of(connection)
+    own = {
+        "QLOP_LOG_AUDIT_SOCKET": os.devnull,
+        "QLOP_SIMULATED_MIRROR": connection.mirror,
+        "QLOP_SIMULATED_NETWORK": json.dumps(demo_network.settings(sockets)),
+        "QLOP_SECRETS_DIRECTORY": f"{root}{paths.SECRETS}",
+        "QLOP_WEB_TOKENS": f"{root}{paths.TOKENS}",
+        "QLOP_WEB_LISTEN": f"127.0.0.1:{free_port(0)}",
+    }
+    in_shell = {
+        "QLOP_CONFIG": f"{root}{paths.SETTINGS}",
+        "QLOP_DESIRED_STATE": f"{root}{paths.DESIRED_STATE}",
+        "QLOP_JOURNAL": f"{root}{paths.JOURNAL}",
+        "QLOP_SOCKET": str(sockets / paths.SOCKET.name),
+    }
+    program = [sys.executable, "-m", "qlop"]
+    stack.enter_context(
+        workstation.installed(
+            connection,
+            name="qlop",
+            program=program,
+            service=[*program, "run"],
+            variables=own | in_shell,
+        )
+    )
+    (root / "empty.yaml").touch()
+    return {**simulator.environment(connection), **own, "QLOP_CONFIG": str(root / "empty.yaml")}
+
+
+def shell(directory: Directory = None) -> int:
+    """Open a shell for the tutorial, with its own settings, home directory and systemctl."""
+    connection = _connection(directory)
+    from pvesim.serve import workstation
+
+    if not (variables := workstation.variables_of(connection)):
+        raise terminal.CommandError("This shell needs the cluster of `qlop sim`.", "Run: qlop sim")
+    terminal.say("In this shell, qlop and systemctl use only the simulator. To leave it: exit")
+    terminal.say(f"  files       $SIM is {variables['SIM']}")
+    terminal.say(f"  page        http://{variables['QLOP_WEB_LISTEN']}/ while the service runs")
+    terminal.say("  first step  qlop setup $NODES")
+    workstation.enter(workers.environment() | variables)
+
+
+def node(directory: Directory = None) -> int:
+    """Run pasted pveum, pvesh and pvesm commands as root on a simulated node."""
+    connection = _connection(directory)
+    from pvesim.serve import node_shell
+
+    if sys.stdin.isatty():
+        terminal.say("Paste the commands for the node here, and press Enter. To leave: exit")
+    return node_shell.run(connection, sys.stdin)
+
+
+def _connection(directory: Path | None) -> "Connection":
+    simulator.require()
+    from pvesim.messages import PvesimError
+    from pvesim.serve import running
+
+    home = directory or running.default_directory()
+    running.private(home)  # Another user must not choose the programs of a shell.
+    try:
+        return running.find(home)
+    except PvesimError:
+        raise terminal.CommandError(
+            f"No simulated cluster runs in {home}.", "Start one in another terminal: qlop sim"
+        ) from None
 
 
 def do(command: Command, directory: Directory = None) -> int:
@@ -96,15 +189,21 @@ def do(command: Command, directory: Directory = None) -> int:
     return 0
 
 
-def _greeting(addresses: Sequence[str], variables: Mapping[str, str]) -> list[Line]:
+def _greeting(addresses: Sequence[str], variables: Mapping[str, str], option: str) -> list[Line]:
+    from qlop.cli.demo.demo_view import program
+
     return [
         line(Span("A simulated cluster is running.", Tone.GOOD), " To stop it: Ctrl-C"),
         *(line(f"  {address}") for address in addresses),
         line(),
-        line("To connect qlop to it, in another terminal:"),
+        line("To follow the tutorial, in two other terminals:"),
+        line(f"  {program()} sim shell{option}"),
+        line(f"  {program()} sim node{option}"),
+        line(),
+        line("Or, to connect qlop without a setup:"),
         *(line(f"  export {name}={shlex.quote(value)}") for name, value in variables.items()),
         line("  export QLOP_JOURNAL=./journal.sqlite3 QLOP_DESIRED_STATE=./desired-state"),
         line("  qlop plan"),
         line(),
-        line("To cause an accident:  qlop sim do help"),
+        line(f"To cause an accident:  qlop sim do{option} help"),
     ]

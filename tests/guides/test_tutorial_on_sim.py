@@ -1,0 +1,96 @@
+"""A new user follows the tutorial on ``qlop sim``, beside a real installation."""
+
+import re
+import shlex
+import subprocess
+import urllib.request
+from pathlib import Path
+
+import pytest
+
+from tests.e2e.pseudo_terminal import PseudoTerminal
+from tests.e2e.served import clean_environment, wait_until
+from tests.e2e.test_setup import printed_commands
+from tests.guides.guide import Guide
+from tests.warm_start import programs
+
+pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.timeout(400)]  # starts processes
+
+HTTP_CHECK = "  health: [{http: {port: 80}, interval: 1s, timeout: 1s}]"
+
+
+def pasted(environment: dict[str, str], words: list[str], text: str, code: int = 0) -> str:
+    """Return the output of a command of qlop that reads ``text``."""
+    done = subprocess.run(
+        [programs.python(), "-m", "qlop", *words],
+        env=environment,
+        input=text,
+        stdout=subprocess.PIPE,
+        stderr=subprocess.STDOUT,
+        text=True,
+        check=False,
+    )
+    assert done.returncode == code, text + done.stdout
+    return done.stdout
+
+
+@pytest.mark.guide(
+    "tutorial.md",
+    "Without a cluster",
+    "2. Connect it to the cluster",
+    "3. Create the first VM",
+    "4. Put the manifests into git",
+    "6. Make a change by a commit",
+    "7. Open the page",
+)
+def test_tutorial_needs_no_cluster(guide: Guide, tmp_path: Path) -> None:
+    real = tmp_path / "real"
+    real.mkdir()
+    paths = ("HOME", "QLOP_CONFIG", "QLOP_ORDERS", "QLOP_LEASE", "QLOP_API_TOKEN_SECRET_FILE")
+    environment = clean_environment(
+        {"PVESIM_DIRECTORY": str(tmp_path / "my sim"), "COLUMNS": "80"}
+        | {name: str(real / name) for name in paths}
+    )
+    sim, node, shell = (
+        shlex.split(line, comments=True)[1:] for line in guide.take("qlop sim").splitlines()
+    )
+
+    def run(script: str, code: int = 0) -> str:
+        return pasted(environment, shell, f"set -eu\n{script}", code)
+
+    with PseudoTerminal(environment, *sim, "--port=0") as cluster:
+        try:
+            cluster.wait_for("To cause an accident")
+            with PseudoTerminal(environment, *shell) as terminal:
+                terminal.wait_for("(sim) ")
+                terminal.type(guide.take("qlop setup").replace("pve1", "$NODES"))
+                commands = "\n".join(printed_commands(terminal, images="y"))
+                terminal.paste(pasted(environment, node, commands))
+                assert "The cluster is simulated" in terminal.wait_for("(sim) ")
+                terminal.type(guide.take("qlop new"))
+                for _ in ("address", "backup"):
+                    terminal.wait_for("]: ")
+                    terminal.type("\n")
+                assert "Next: qlop apply" in terminal.wait_for("(sim) ")
+            assert "FAILURES: 0" in run(guide.take("qlop doctor"))
+            assert "To log in: ssh debian@" in run(guide.take("qlop apply"))
+
+            run(f"echo '{HTTP_CHECK}' >> \"$SIM/etc/qlop/desired-state/web.yaml\"")
+            run(guide.take("git init") + guide.take("systemctl restart") + guide.take("sed -i"))
+            assert "description  [no impact]" in run(guide.take("qlop plan"), code=2)
+            report = run(guide.take("qlop report"))
+            assert "not interrupted" in report
+            assert "by Ani: Describe the web server" in " ".join(report.split())
+            status = guide.take("qlop status")
+            wait_until(lambda: "running, healthy" in run(status), why=lambda: run(status))
+            (page,) = re.findall(r"http://127\S+", terminal.text)
+            with urllib.request.urlopen(f"{page}page/overview") as answer:
+                assert b'"web"' in answer.read()
+        finally:
+            cluster.process.terminate()
+            code = cluster.exit_code()
+
+    assert code == 0
+    assert list(real.iterdir()) == []
+    with pytest.raises(OSError, match="refused"):
+        urllib.request.urlopen(page)
