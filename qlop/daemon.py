@@ -41,7 +41,7 @@ from qlop.model.masking import Masker
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.observed.usage import UsageSeries
 from qlop.model.orders import Head, Order
-from qlop.model.plan.preview import Preview
+from qlop.model.plan.preview import Preview, Review
 from qlop.model.plan.questions import NONE as NO_QUESTIONS
 from qlop.model.reading import Known, Unknown
 from qlop.model.status import BEFORE_FIRST_CYCLE
@@ -369,7 +369,7 @@ class Daemon:
             tree = await self.manifests_at(f"refs/pull/{pull_request.number}/head")
             runner = parts.cycle_runner
             try:
-                found = await self.preview(tree)
+                found = await self.preview(tree, Review.COMPARE)
             except UnreadError as error:  # The next cycles read the data for the next attempt.
                 runner.for_previews = runner.for_previews.joined(error.questions)
                 parts.triggers.request_cycle()
@@ -393,13 +393,12 @@ class Daemon:
             reports=reports,
         )
 
-    async def preview(self, tree: SourceTree) -> Preview:
+    async def preview(self, tree: SourceTree, review: Review) -> Preview:
         """Return the plan for other manifests, with the last observation of the cluster."""
         last = self._parts.cycle_runner.last if self._parts is not None else None
         if self._parts is None or last is None:
             raise PortError(ErrorKind.NOT_FOUND, "the daemon has not read the cluster yet")
         parts, loop = self._parts, asyncio.get_running_loop()
-        orders = parts.cycle_runner.order_watch.read()
 
         async def read() -> Sequence[JournalRecord]:
             return parts.records()
@@ -409,9 +408,10 @@ class Daemon:
 
         async with self._planning:
             manifests = KnownManifests(await self._manifests.preview(tree))
-            # In a thread, so that cycles and requests continue.
-            planning = preview.planned(manifests, last, records(), SystemIds(), orders=orders)
-            return await asyncio.to_thread(asyncio.run, planning)
+            runner, cycle = parts.cycle_runner, parts.triggers.request_cycle
+            return await preview.beside_cycles(
+                runner, manifests, records, SystemIds(), review=review, request_cycle=cycle
+            )
 
     async def usage_series(
         self, guest: ObservedGuest, period: str

@@ -14,12 +14,16 @@ FETCH_S = 120.0
 """How long the daemon may take to fetch a revision and plan it."""
 
 
-def ask(socket: Path, tree: SourceTree | None, revision: str) -> DaemonReply | None:
+def ask(
+    socket: Path, tree: SourceTree | None, revision: str, review: str = ""
+) -> DaemonReply | None:
     """Return the daemon's plan for the manifests; None if no daemon can make one.
 
     Without ``tree``, the daemon fetches ``revision``. Only the daemon may have access to git.
+    ``review`` is a value of ``Review``, whose module takes too long to import.
     """
-    request: Plain = {"revision": revision} if tree is None else transfer.tree_document(tree)
+    request: Document = {"revision": revision} if tree is None else transfer.tree_document(tree)
+    request |= {"review": review} if review else {}
     reply = daemon_client.send(socket, request, "plan", timeout_s=FETCH_S)
     if isinstance(reply, DaemonReply):
         terminal.show_note(_source_text(reply.document))
@@ -53,6 +57,20 @@ def exit_code(document: Document, *, strict: bool = False) -> int:
     if strict and document.get("refused"):
         return 3
     return 2 if document.get("actions") else 0
+
+
+def removal_code(reply: DaemonReply) -> int:
+    """Return 3 if a plan removes guests, 1 if this is unknown, else 0. Say why it is not 0."""
+    document = reply.document if isinstance(reply.document, dict) else {}
+    removed = document.get("removed")
+    if not isinstance(removed, list):
+        remedy = "Correct the cause that the plan names, or check the removals yourself."
+        terminal.show_error("It is unknown whether a service is removed.", remedy)
+        return 1
+    if names := ", ".join(str(one["service"]) for one in removed if isinstance(one, dict)):
+        remedy = "If this is intended, run it without --fail-on-removal."
+        terminal.show_error(f"Guests of these services are removed: {names}.", remedy)
+    return 3 if removed else 0
 
 
 def commit_in(clone: Path, revision: str) -> SourceTree:

@@ -8,8 +8,11 @@ from typing import TypeVar
 from qlop.cli.site_zone import SITE_ZONE
 from qlop.cli.terminal import CommandError
 from qlop.controller.cycle import CycleResult
+from qlop.controller.manifests.cached import CachedManifests
+from qlop.controller.prediction.comparison import compared
 from qlop.controller.prediction.preview import problem_of, with_future
 from qlop.model.action.action import ResumeGuest, ShutdownGuest, StartGuest
+from qlop.model.desired.commit import Commit
 from qlop.model.desired.manifest_files import SourceTree
 from qlop.model.desired.state import BackupSource, Desired
 from qlop.model.guest import node_device
@@ -19,11 +22,13 @@ from qlop.model.observed.state import Observed
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.plan.preview import Preview
 from qlop.model.plan.questions import Questions
+from qlop.model.reading import Absent, Known, Reading, Unknown
 from qlop.model.verdict import Hold, held_in
 from qlop.observer.observer import ObserverCache
+from qlop.ports import PortError
 from qlop.pve.reads.limits import WantedReads
 from qlop.settings.settings import Settings
-from qlop.wiring import for_commands
+from qlop.wiring import for_commands, manifest_sources
 from qlop.wiring.components import Components
 
 # Read the cluster and make a plan, without a daemon.
@@ -52,21 +57,40 @@ def read_with_journal(settings: Settings) -> tuple[CycleResult, Sequence[Journal
 
 
 def read_preview(
-    settings: Settings, tree: SourceTree | None, *, is_proposal: bool
+    settings: Settings,
+    tree: SourceTree | None,
+    *,
+    is_proposal: bool,
+    base: Reading[Desired] | None = None,
 ) -> tuple[CycleResult, Preview]:
     """Return the state of the cluster with a plan, and the plan with what follows it.
 
     With ``tree``, plan these manifests instead of those in the settings. The health checks of a
-    proposal get no secrets, because its author chooses their addresses.
+    proposal get no secrets, because its author chooses their addresses. With ``base``, the plan
+    says what is removed.
     """
 
     def preview(parts: Components, result: CycleResult) -> Preview:
         def records() -> Iterator[JournalRecord]:
             yield from parts.records()
 
-        return with_future(result, records())
+        found = with_future(result, records())
+        return found if base is None else compared(found, result.source, base, parts.records())
 
     return asyncio.run(_read(settings, preview, tree, is_proposal=is_proposal))
+
+
+async def read_base(settings: Settings, commit: Commit | None) -> Reading[Desired]:
+    """Return the manifests in the settings. They are absent if they are those of ``commit``."""
+    try:
+        async with manifest_sources.source_for_command(settings) as source:
+            found = await CachedManifests(source).refresh()
+    except PortError as error:
+        return Unknown(str(error))
+    if found.desired is None:
+        place = f"branch {settings.git.branch}" if settings.git else settings.desired_state
+        return Unknown(f"the manifests in {place} are missing or have errors")
+    return Absent() if commit is not None and commit == found.commit else Known(found.desired)
 
 
 async def _read(

@@ -17,7 +17,7 @@ from qlop.model.observed.state import ObservedGuest
 from qlop.model.observed.usage import UsageSeries
 from qlop.model.orders import Head, Order, Restore
 from qlop.model.plan.plan import Plan, PlanInput
-from qlop.model.plan.preview import Preview
+from qlop.model.plan.preview import Preview, Review
 from qlop.model.reading import Known, Unknown
 from qlop.model.service_uptime import ServiceUptime
 from qlop.model.status import Status
@@ -118,7 +118,7 @@ class Control(Protocol):
             CommandError: if the guest can't be restored.
         """
 
-    async def preview(self, tree: SourceTree) -> Preview:
+    async def preview(self, tree: SourceTree, review: Review) -> Preview:
         """Return the plan for other manifests, with the last observation of the cluster.
 
         Raises:

@@ -8,7 +8,7 @@ from qlop.model.plan.preview import AdoptionPreview, Preview, refused
 from qlop.render.finding import finding_document, findings_lines
 from qlop.render.lookahead import lookahead_lines
 from qlop.render.plan import action_document, change_lines, plan_document, plan_lines, summary_line
-from qlop.render.preview_markdown import preview_markdown
+from qlop.render.preview_markdown import preview_markdown, removal_texts
 from qlop.text.json_value import Document, json_value
 from qlop.text.line import Line, Span, Tone, in_zone, line
 
@@ -24,6 +24,11 @@ def preview_lines(preview: Preview) -> list[Line]:
     body, summary = plan_lines(plan)[:-1], summary_line(plan, preview.later)
     body += failure_warnings(preview.node_failures)
     later = lookahead_lines(plan, preview.later, whole=preview.later_is_whole)
+    removals = [
+        line(Span(f"{title}: ", Tone.WARN), text)
+        for title, text in removal_texts(preview.comparison)
+    ]
+    body = [*removals, line(), *body] if removals else body
     lines = [*findings_lines(findings), *body, *([*later, line()] if later else []), summary]
     return in_zone(lines, preview.zone, preview.seen_at) if preview.seen_at else lines
 
@@ -43,8 +48,10 @@ def preview_document(preview: Preview) -> Document:
         document["later"] = [action_document(planned) for planned in preview.later]
         document["node_failures"] = json_value(preview.node_failures)
         document["later_is_whole"] = preview.later_is_whole
+    found = preview.comparison
     return {
         **document,
+        "removed": json_value(found.removed) if found and not found.doubt else None,
         "refused": [one.subject for one in refused(preview.plan)] if preview.plan else [],
         "error": preview.problem,
         "errors": [*preview_errors(preview)],

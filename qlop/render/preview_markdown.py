@@ -1,17 +1,19 @@
 """Show the impact of a pull request as Markdown."""
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 
 from qlop.model.action.action_id import approval_key
+from qlop.model.desired.site_policy import Prune
 from qlop.model.finding import Severity
 from qlop.model.guest.impact import Impact
 from qlop.model.ids import GuestName, SubjectId
 from qlop.model.local_time import with_local_times
 from qlop.model.orders import approval_id
 from qlop.model.plan.plan import Plan, Planned
-from qlop.model.plan.preview import Preview, refuses
+from qlop.model.plan.preview import Comparison, Preview, refuses
 from qlop.model.text import names_text, sentence
-from qlop.model.verdict import Hold, held_in
+from qlop.model.units import counted
+from qlop.model.verdict import Hold, SubjectVerdict, held_in
 from qlop.render.action import action_text
 from qlop.render.lookahead import new_actions
 from qlop.render.plan import IMPACT_WORDS, plan_lines, short
@@ -25,10 +27,15 @@ HOLDS_MAX = 10
 REASON_LENGTH_MAX = 800
 DETAILS_LENGTH_MAX = 30_000
 """Git servers refuse comments with more than 64 KiB."""
+_FATES = {
+    Prune.NEVER: "Removed guests are kept as they are",
+    Prune.STOP: "Removed guests are shut down",
+    Prune.DESTROY: "Removed guests are shut down, and later destroyed with their data",
+}
 
 
 def preview_markdown(preview: Preview) -> str:
-    """Return the consequences of the manifests: what is held, who is interrupted, and the rest."""
+    """Return the consequences of the manifests: removals, holds, interruptions, and the rest."""
     text = _markdown(preview)
     return with_local_times(text, preview.zone, preview.seen_at) if preview.seen_at else text
 
@@ -57,26 +64,61 @@ def _text(lines: Iterable[str]) -> str:
     return "\n".join(lines).rstrip() + "\n"
 
 
+def removal_texts(found: Comparison | None) -> Iterator[tuple[str, str]]:
+    """Yield a title and a text for each service that loses guests, and for a doubt about this."""
+    if found is None:
+        return
+    for one in found.removed[:ROWS_MAX]:
+        count = counted(one.guests, "guest")
+        what = f"from {one.left + one.guests} to {one.left}" if one.left else f"with {count}"
+        text = f"{one.service}, {what}. {_FATES[one.prune]} (policy.prune)."
+        yield "Fewer replicas" if one.left else "Removed service", text
+    if more := found.removed[ROWS_MAX:]:
+        yield "More removals", f"{names_text([one.service for one in more])}."
+    if found.doubt:
+        text = f"{found.doubt.rstrip('.')}. The plan may include changes of earlier commits."
+        yield "Removals are unknown", text
+    elif found.removed and found.has_base:
+        yield (
+            "If this is not intended",
+            ("Merge the newest manifests into an old branch. For a new name, use qlop rename."),
+        )
+
+
 def _plan(preview: Preview, plan: Plan) -> list[str]:
+    found = preview.comparison or Comparison()
     planned = [*plan.actions, *new_actions(plan, preview.later), *plan.awaiting_approval]
-    if not planned and not plan.fuses and not _held_lines(plan):
+    own = [one for one in planned if one.id not in found.earlier_actions]
+    lines = []
+    for title, text in removal_texts(found):
+        lines += [f"**{title}:** {escaped(text)}", ""]
+    for fuse in plan.fuses:
+        command = f"`qlop approve {fuse.fingerprint}`"
+        lines += [f"**Fuse:** {escaped(fuse.message)} Nothing is changed until: {command}", ""]
+    verdicts = plan.all_verdicts
+    lines += _held_lines(plan, (one for one in verdicts if one.subject not in found.earlier_holds))
+    earlier = _held_lines(plan, (one for one in verdicts if one.subject in found.earlier_holds))
+    if waiting := [one for one in planned if one.id in found.earlier_actions]:
+        earlier += [*_table(waiting, preview), ""]
+    if own:
+        harmless = "This commit interrupts no guest." if earlier else "No guest is interrupted."
+        harmless = "The other changes interrupt no guest." if lines else f"**{harmless}**"
+        lines += [*(_summary(_worst(own)) or [harmless]), "", *_table(own, preview), ""]
+    if earlier:
+        lines = lines or ["This commit adds nothing to the plan.", ""]
+        lines += ["#### Earlier changes, not from this commit", "", *earlier]
+    if not lines:
         return ["Nothing changes."]
+    room = DETAILS_LENGTH_MAX - len("".join(earlier))
+    return [*lines, *folded("All changes", plain(plan_lines(plan))[: max(room, 0)])]
+
+
+def _worst(planned: Iterable[Planned]) -> dict[SubjectId, Impact]:
     worst: dict[SubjectId, Impact] = {}
     for one in planned:
         subject = one.action.subject
         worst[subject] = max(one.impact, worst.get(subject, Impact.NONE))
-    lines = []
-    for fuse in plan.fuses:
-        command = f"`qlop approve {fuse.fingerprint}`"
-        lines += [f"**Fuse:** {escaped(fuse.message)} Nothing is changed until: {command}", ""]
-    lines += _held_lines(plan)
-    if worst:
-        harmless = (
-            "The other changes interrupt no guest." if lines else "**No guest is interrupted.**"
-        )
-        lines += [*(_summary(worst) or [harmless]), "", *_table(planned, worst, preview), ""]
-    details = plain(plan_lines(plan))[:DETAILS_LENGTH_MAX]
-    return [*lines, *folded("All changes", details)]
+    return worst
 
 
 def _summary(worst: Mapping[SubjectId, Impact]) -> list[str]:
@@ -87,9 +129,7 @@ def _summary(worst: Mapping[SubjectId, Impact]) -> list[str]:
     return [f"**{text}:** {escaped(', '.join(names))}  " for text, names in texts.items() if names]
 
 
-def _table(
-    planned: list[Planned], worst: Mapping[SubjectId, Impact], preview: Preview
-) -> list[str]:
+def _table(planned: list[Planned], preview: Preview) -> list[str]:
     """Return a row per subject, the worst impact first."""
     waiting = {one.id for one in preview.plan.awaiting_approval} if preview.plan else set()
     texts: dict[SubjectId, list[str]] = {}
@@ -98,7 +138,7 @@ def _table(
         if one.id in waiting:
             text += f" (after `qlop approve {approval_id(approval_key(one.action))}`)"
         texts.setdefault(one.action.subject, []).append(text)
-    rows = []
+    rows, worst = [], _worst(planned)
     for subject in sorted(texts, key=lambda name: (-worst[name], name)):
         is_down = worst[subject] >= Impact.REBOOT
         usual = preview.usual_downtimes.get(GuestName(subject)) if is_down else None
@@ -109,10 +149,10 @@ def _table(
     return [*table(("guest", "change", "impact", "usual downtime"), rows[:ROWS_MAX]), *more]
 
 
-def _held_lines(plan: Plan) -> list[str]:
+def _held_lines(plan: Plan, verdicts: Iterable[SubjectVerdict]) -> list[str]:
     """Return what is held and why, the refused changes first. Approvals and fuses have own lines."""
     shared: dict[tuple[bool, str], list[str]] = {}
-    for one in plan.all_verdicts:
+    for one in verdicts:
         held = held_in(one.verdict)
         if held is None or held.repeats_request or (held.reason is Hold.FUSE and plan.fuses):
             continue

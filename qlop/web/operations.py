@@ -11,6 +11,7 @@ from qlop.journal import order_json
 from qlop.journal.json_values import RecordError
 from qlop.model.desired.manifest_files import SourceTree
 from qlop.model.orders import with_proven_user
+from qlop.model.plan.preview import Review
 from qlop.model.view import Control
 from qlop.ports import PortError
 from qlop.render import preview
@@ -104,7 +105,8 @@ class Operations:
             except ValueError as error:
                 return text_answer(f"The request is not valid JSON: {error}\n", 400)
             try:
-                found = await self.control.preview(await self._manifests_in(sent))
+                review = Review(sent.get("review", "") if isinstance(sent, dict) else "")
+                found = await self.control.preview(await self._manifests_in(sent), review)
             except ValueError as error:
                 return text_answer(f"The request does not contain valid manifests: {error}\n", 400)
             except PortError as error:

@@ -32,6 +32,14 @@ ONE_NODE = """
 storages:
   - {name: local, type: dir, content: [iso, vztmpl, backup, images]}
 """
+WITH_NAS = """
+storages:
+  - {name: local, type: dir, content: [iso, vztmpl, backup]}
+  - {name: thin, type: lvmthin, content: [images, rootdir], total_gib: 100}
+  - {name: nas, type: nfs, shared: true, content: [images, rootdir, backup], total_gib: 9000}
+guests:
+  - {vmid: 900, node: pve1, config: {name: golden, template: 1, scsi0: "nas:4", ide2: "nas:cloudinit"}}
+"""
 DOCUMENTS = """---
 {apiVersion: qlop/v1, kind: Template, metadata: {name: base},
  spec: {image: ubuntu-24.04, storage: big, networks: [{bridge: vmbr0}]}}
@@ -53,7 +61,7 @@ def site(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, request) -> Iterator[S
 def new(site: Site, name: str, *arguments: str) -> dict:
     done = site.qlop("new", name, *arguments)
     assert done.returncode == 0, done.stderr
-    assert len(done.stdout.splitlines()) <= 12
+    assert len(done.stdout.splitlines()) <= 14
     assert done.stdout == (site.desired / f"{name}.yaml").read_text()
     return yaml.safe_load(done.stdout)["spec"]
 
@@ -68,6 +76,21 @@ def test_storage_fits_the_guest_and_is_on_all_nodes(site: Site) -> None:
     assert container["container"]["sshKeys"] == [KEY]
     assert "2 services" in site.qlop("validate", "--live").stdout
     assert site.cluster.changes == []
+
+
+@pytest.mark.parametrize("site", [WITH_NAS], ids=["nas"], indirect=True)
+def test_guest_starts_with_its_node_and_is_not_beside_its_backups(site: Site) -> None:
+    offered = site.qlop("new", "a", "--dry-run")
+    too_large = site.qlop("new", "a", "--dry-run", "--disk", "200GiB", "--backup", "nas")
+    clone = new(site, "b", "--template", "golden", "--backup", "nas")
+
+    assert ("storage: thin" in offered.stdout, "backup" in offered.stdout) == (True, False)
+    assert yaml.safe_load(offered.stderr.split("`")[1]) == {"backup": clone["backup"]}
+    assert (too_large.returncode, "both are lost" in too_large.stderr) == (0, True)
+    applied = site.qlop("apply")
+    assert applied.returncode == 0, applied.stdout
+    config = site.cluster.world.guests[10000].config
+    assert (config["onboot"], config["scsi0"].partition(":")[0]) == ("1", "thin")
 
 
 def test_container_is_created_and_its_login_is_shown(site: Site) -> None:
@@ -101,7 +124,7 @@ def test_templates_and_profiles_of_the_site_are_used(site: Site) -> None:
     assert built["source"] == {"clone": {"template": "base"}}
     assert (built["cloudInit"], built["agent"]) == ({"user": "ubuntu"}, True)
     assert foreign.keys().isdisjoint({"disks", "agent"})
-    assert new(site, "c", "--profile", "app") == {"profiles": ["app"]}
+    assert new(site, "c", "--profile", "app") == {"profiles": ["app"], "onBoot": True}
 
 
 def test_refusals_write_nothing(site: Site) -> None:
@@ -120,6 +143,7 @@ def test_refusals_write_nothing(site: Site) -> None:
         "a --image debain-13": "debian-13",
         "a --memory 4": "memory",
         "a --storage local": "local",
+        "a --backup big": "Choose local, or none",
         "a --bridge vmbr7": "vmbr7",
         "a --template nope": "nope",
         "a --profile nope": "no Profile nope",
@@ -148,12 +172,15 @@ def test_questions_are_repeated_after_a_mistake(site: Site) -> None:
             ("is in use", "free"),
             ("the range of your DHCP server", KEY[:40]),
             ("The SSH key is incomplete", ""),
+            ("a backup each night (local, or none) [none]", "big"),
+            ("big is not an active storage for backups", "local"),
         ):
             terminal.wait_for(question)
             terminal.type(f"{answer}\n")
         assert terminal.exit_code() == 0, terminal.text
 
     assert "Nobody can log in to web" in terminal.text
+    assert "storage: local, keep" in (site.desired / "web.yaml").read_text()
     assert "192.0.2.22/24" in (site.desired / "web.yaml").read_text()
 
 

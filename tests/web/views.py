@@ -12,7 +12,7 @@ from qlop.model.ids import GuestName
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.observed.usage import UsageSeries
 from qlop.model.orders import Head, Order
-from qlop.model.plan.preview import Preview
+from qlop.model.plan.preview import Preview, Review
 from qlop.model.reading import Known, Unknown
 from qlop.model.view import OfferedRestore, View
 from qlop.ports import PortError
@@ -90,7 +90,7 @@ class Obedient:
     def task(self, number: str) -> DumpTask | None:
         return self.dump_task_7 if number == "7" else None
 
-    async def preview(self, tree: SourceTree) -> Preview:
+    async def preview(self, tree: SourceTree, review: Review) -> Preview:
         if self.error is not None:
             raise self.error
         self.trees.append(tree)

@@ -1,9 +1,10 @@
 """Write the ``spec`` of a new service. It has only what the service does not inherit."""
 
+import contextlib
 import os
 import re
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 import typer
@@ -11,7 +12,8 @@ import typer
 from qlop.cli import terminal
 from qlop.cli.new import network
 from qlop.cli.new.addresses import Addresses
-from qlop.cli.new.wishes import DEFAULT_IMAGE, Wishes
+from qlop.cli.new.storages import Storages
+from qlop.cli.new.wishes import DEFAULT_IMAGE, NONE, Wishes
 from qlop.cli.setup.dialog import Dialog
 from qlop.cli.terminal import CommandError
 from qlop.manifest.checks.ssh_keys import is_whole
@@ -23,12 +25,16 @@ from qlop.manifest.schema.values.pve_limits import SSH_KEY_PATTERN
 from qlop.manifest.yaml.paths import value_at
 from qlop.manifest.yaml.positions import Yaml
 from qlop.model.guest.guest import GuestKind
-from qlop.model.observed.state import Observed
+from qlop.model.observed.state import Observed, ObservedGuest
+from qlop.model.reading import Known
+from qlop.model.units import parse_size
 
 Spec = dict[str, Yaml]
 
-_FIXED_VOLUMES = frozenset({"iscsi", "iscsidirect"})
-"""PVE can't create a disk on these storages."""
+_CONTENT = {"vm": "images", "container": "rootdir"}
+_SIZE = {"vm": "20GiB", "container": "8GiB"}
+_NIGHTLY = "02:30"
+_KEEP = {"daily": 7, "weekly": 4}
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -49,6 +55,8 @@ class Draft:
         """
         wishes, kind = self.wishes, self._kind()
         base, is_vm = self._inherited(kind), kind == "vm"
+        if not wishes.storage and (other := self._storage_for_clone(kind, base)):
+            return replace(self, wishes=replace(wishes, storage=other)).spec()
         spec: Spec = {"profiles": [*wishes.profile]} if wishes.profile else {}
         if base.get("type") != kind:
             spec["type"] = kind
@@ -65,7 +73,9 @@ class Draft:
         is_built = self._image_of(source) is not None
         if is_vm and is_built and "agent" not in base:
             spec["agent"] = True
-        return spec
+        if "onBoot" not in base and base.get("power") != "stopped":
+            spec["onBoot"] = True
+        return spec | self._backup(_mapping(base.get("backup")), {**base, **spec})
 
     def _named(self, kind: str) -> dict[str, Entry]:
         return {entry.name: entry for entry in self.entries if entry.kind == kind}
@@ -74,14 +84,23 @@ class Draft:
     def _cluster(self) -> Entry:
         return next(entry for entry in self.entries if entry.kind == "Cluster")
 
+    @property
+    def _storages(self) -> Storages:
+        return Storages(self._cluster, self.entries, self.observed)
+
+    def _templates(self, name: str) -> list[ObservedGuest]:
+        """Return the templates in PVE with this name or VMID, unless qlop builds it."""
+        if not name or name in self._named("Template"):
+            return []
+        guests = self.observed.guests.values()
+        return [one for one in guests if one.template and name in {one.name, str(one.vmid)}]
+
     def _kind(self) -> str:
         wishes, profiles = self.wishes, self._named("Profile")
         if wishes.container:
             return "container"
-        if wishes.template and wishes.template not in self._named("Template"):
-            for guest in self.observed.guests.values():
-                if guest.template and wishes.template in {guest.name, str(guest.vmid)}:
-                    return "vm" if guest.kind is GuestKind.VM else "container"
+        for guest in self._templates(wishes.template):
+            return "vm" if guest.kind is GuestKind.VM else "container"
         types = (profiles[name].spec.get("type") for name in reversed(wishes.profile or ()))
         return str(next(filter(None, types), "vm"))
 
@@ -115,31 +134,70 @@ class Draft:
         before = inherited[0] if inherited else {}
         disk = dict(before) or ({"slot": "scsi0"} if is_vm else {})
         if wishes.storage or not (is_clone or "storage" in disk):
-            disk["storage"] = wishes.storage or self._storage("images" if is_vm else "rootdir")
+            disk["storage"] = wishes.storage or self._storage(kind, base)
+        if disk.get("storage") == "":
+            raise CommandError(
+                f"No active storage has the content type {_CONTENT[kind]}.",
+                "Add one in PVE: Datacenter > Storage. If the Cluster document has storages,"
+                " add it there too.",
+            )
         is_foreign = is_clone and self._image_of(source) is None
         if wishes.disk or not (is_foreign or "size" in disk):
-            disk["size"] = wishes.disk or ("20GiB" if is_vm else "8GiB")
+            disk["size"] = wishes.disk or _SIZE[kind]
         if disk == before or disk.keys() <= {"slot"}:
             return {}
         return {"disks": [disk, *inherited[1:]]} if is_vm else {"rootfs": disk}
 
-    def _storage(self, content: str) -> str:
-        """Return the storage that most nodes have, with the most room on the fullest of them."""
-        nodes, allowed = (self._cluster.spec.get(key) for key in ("nodes", "storages"))
-        room: dict[str, list[int]] = {}
-        for (name, node), store in sorted(self.observed.storages.items()):
-            is_named = isinstance(nodes, list) and node in nodes
-            is_allowed = not isinstance(allowed, list) or name in allowed
-            is_usable = store.active and store.plugin not in _FIXED_VOLUMES
-            if is_named and is_allowed and is_usable and content in store.content:
-                room.setdefault(name, []).append(store.free_bytes)
-        if not room:
-            raise CommandError(
-                f"No active storage has the content type {content}.",
-                "Add one in PVE: Datacenter > Storage. If the Cluster document has storages,"
-                " add it there too.",
-            )
-        return max(room, key=lambda name: (len(room[name]), min(room[name])))
+    def _storage(self, kind: str, base: Mapping[str, Yaml], node: str = "") -> str:
+        size = 0
+        with contextlib.suppress(ValueError):  # The check of the manifest explains a wrong size.
+            size = parse_size(self.wishes.disk or _SIZE[kind])
+        return self._storages.for_disk(_CONTENT[kind], size, self._backup_storage(base), node)
+
+    def _backup_storage(self, base: Mapping[str, Yaml]) -> str:
+        """Return the storage that has the backups of the guest, or would get them later."""
+        wish = "" if self.wishes.backup == NONE else self.wishes.backup
+        best = next(iter(self._storages.for_backups), "")
+        return str(wish or _mapping(base.get("backup")).get("storage") or best)
+
+    def _storage_for_clone(self, kind: str, base: Mapping[str, Yaml]) -> str:
+        """Return another storage if the chosen template is on the one for backups, else ""."""
+        name, backup = self.wishes.template, self._backup_storage(base)
+        is_inherited = base.keys() & {"source", "disks", "rootfs"}
+        if is_inherited or backup not in self._template_storages(name):
+            return ""
+        other = self._storage(kind, base, next((one.node for one in self._templates(name)), ""))
+        return "" if other == backup else other
+
+    def _template_storages(self, name: str) -> set[str]:
+        if built := self._named("Template").get(name):
+            return {str(built.spec.get("storage"))}
+        return {
+            disk.storage
+            for one in self._templates(name)
+            if isinstance(one.config, Known)
+            for disk in one.config.value.disks.values()
+            if disk.storage and not disk.is_cdrom
+        }
+
+    def _backup(self, inherited: Spec, whole: Spec) -> Spec:
+        """Return the backups that a person chooses. If nobody is asked, show how to add them."""
+        wish, storages = self.wishes.backup, self._storages
+        is_off = inherited.get("enabled") is False
+        if not wish and (is_off or "storage" in inherited):
+            return {}
+        clone = _mapping(value_at(whole, ("source", "clone")))
+        parts = (clone, _mapping(whole.get("rootfs")), *_mappings(whole.get("disks")))
+        disks = {str(one["storage"]) for one in parts if "storage" in one}
+        disks = disks or self._template_storages(str(clone.get("template", "")))
+        storage = storages.for_backup(wish, disks, self.dialog)
+        if not storage:
+            terminal.show_note(_offer([one for one in storages.for_backups if one not in disks]))
+        if storage in {"", NONE}:
+            return {"backup": {"enabled": False}} if storage and inherited else {}
+        own: Spec = {"schedule": _NIGHTLY, "storage": storage, "keep": {**_KEEP}}
+        own = {key: own[key] for key in own if key == "storage" or key not in inherited}
+        return {"backup": own | {"enabled": True} if is_off else own}
 
     def _networks(self, base: Mapping[str, Yaml]) -> Spec:
         wishes, inherited = self.wishes, _mappings(base.get("networks"))
@@ -171,6 +229,17 @@ class Draft:
         return {key: own} if own or key not in base else {}
 
 
+def _offer(storages: Sequence[str]) -> str:
+    """Return how to add backups to a manifest that has none."""
+    keep = ", ".join(f"{rule}: {count}" for rule, count in _KEEP.items())
+    first = "" if storages else " add another storage for backups in PVE. Then"
+    storage = storages[0] if storages else "NAME"
+    return (
+        f"This guest gets no backups (--backup). For one each night,{first} add to its spec:"
+        f' `backup: {{schedule: "{_NIGHTLY}", storage: {storage}, keep: {{{keep}}}}}`'
+    )
+
+
 def _mapping(value: Yaml) -> Spec:
     return value if isinstance(value, dict) else {}
 
@@ -181,7 +250,6 @@ def _mappings(value: Yaml) -> list[Spec]:
 
 # Find the public SSH keys of the person who runs the command.
 
-NONE = "none"
 _FILES = ("id_ed25519.pub", "id_ecdsa.pub", "id_rsa.pub", "id_ed25519_sk.pub", "id_ecdsa_sk.pub")
 _CHARS_MAX = 64 * 1024
 

@@ -6,6 +6,7 @@ from typing import Annotated
 import typer
 
 DEFAULT_IMAGE = "debian-13"
+NONE = "none"
 
 
 def _option(name: str, metavar: str, text: str) -> object:
@@ -35,7 +36,10 @@ class Wishes:
     memory: Annotated[str, _option("--memory", "SIZE", "Memory, such as 4GiB.")] = ""
     disk: Annotated[str, _option("--disk", "SIZE", "Size of the disk, such as 50GiB.")] = ""
     storage: Annotated[
-        str, _option("--storage", "NAME", "Storage of the disk; else the one with the most room.")
+        str, _option("--storage", "NAME", "Storage of the disk; else one without the backups.")
+    ] = ""
+    backup: Annotated[
+        str, _option("--backup", "STORAGE", "Back up to this storage each night, or `none`.")
     ] = ""
     bridge: Annotated[
         str, _option("--bridge", "NAME", "The bridge; else the one that most guests use.")

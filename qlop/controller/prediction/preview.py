@@ -1,10 +1,10 @@
 """Make a plan for other manifests from the last observation of the daemon.
 
-This uses the same checks, planner and audit as a cycle. It reads and changes nothing in the
-cluster.
+This uses the same checks, planner and audit as a cycle. It changes nothing in the cluster.
 """
 
-from collections.abc import Collection, Iterable, Sequence
+import asyncio
+from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 
@@ -13,6 +13,7 @@ from qlop.controller.cycle import CycleResult, CycleRunner
 from qlop.controller.cycle_reads import wanted_reads
 from qlop.controller.manifests.active import ManifestSource
 from qlop.controller.order_watch import OrderWatch
+from qlop.controller.prediction.comparison import compared
 from qlop.controller.prediction.lookahead import Lookahead, has_future, look_ahead
 from qlop.model.active_orders import Orders
 from qlop.model.finding import Severity
@@ -22,11 +23,71 @@ from qlop.model.ids import VmId
 from qlop.model.observed.state import Observed
 from qlop.model.observed.vmid_uses import VmidUses
 from qlop.model.plan.plan import PlanInput
-from qlop.model.plan.preview import Preview
+from qlop.model.plan.preview import Preview, Review
 from qlop.model.plan.questions import NONE, Questions
+from qlop.model.reading import Absent, Known
 from qlop.model.subject import SURVIVE_KINDS
 from qlop.ports import ErrorKind, Ids, PortError
 from qlop.pve.reads.limits import WantedReads
+
+READ_ROUNDS = 4
+"""How many cycles may read for one review. An answer can lead to the next question."""
+READ_WAIT_S = 20.0
+"""How long a review waits for one of these cycles."""
+
+
+async def beside_cycles(
+    runner: CycleRunner,
+    manifests: ManifestSource,
+    records: Callable[[], Iterable[JournalRecord]],
+    ids: Ids,
+    *,
+    review: Review,
+    request_cycle: Callable[[], None],
+) -> Preview:
+    """Return the plan for ``manifests``. For a review, the cycles of ``runner`` read what it needs.
+
+    Only one call may run at a time.
+
+    Raises:
+        PortError: ``NOT_FOUND`` if these manifests need data that the daemon has not read.
+    """
+
+    async def plan(also_read: Questions) -> Preview:
+        if runner.last is None:
+            raise PortError(ErrorKind.NOT_FOUND, "the daemon has not read the cluster yet")
+        orders = runner.order_watch.read()
+        planning = planned(
+            manifests, runner.last, records(), ids, orders=orders, review=review, read=also_read
+        )
+        return await asyncio.to_thread(asyncio.run, planning)  # Cycles and requests continue.
+
+    before, asked = runner.for_previews, NONE
+    try:
+        for _ in range(0 if review is Review.NONE else READ_ROUNDS):
+            try:
+                return await plan(asked)
+            except UnreadError as error:
+                runner.for_previews = asked = runner.for_previews.joined(error.questions)
+                if not await _next_cycle(runner, request_cycle):
+                    raise
+        return await plan(asked)
+    finally:
+        runner.for_previews = before
+        if asked != NONE:
+            request_cycle()  # It forgets the answers, so the next review gets new ones.
+
+
+async def _next_cycle(runner: CycleRunner, request_cycle: Callable[[], None]) -> bool:
+    """Wait for the result of a cycle that begins after now. Return whether it came in time."""
+    last, now, pause_s = runner.last, runner.clock.now(), 0.02
+    request_cycle()
+    for _ in range(round(READ_WAIT_S / pause_s)):
+        await asyncio.sleep(pause_s)
+        found = runner.last
+        if found is not last and found and found.source and found.source.now >= now:
+            return True
+    return False
 
 
 async def planned(
@@ -36,10 +97,13 @@ async def planned(
     ids: Ids,
     *,
     orders: Orders | None = None,
+    review: Review = Review.NONE,
+    read: Questions = NONE,
 ) -> Preview:
     """Return the plan for ``manifests`` with the observation of the cycle ``seen``.
 
     ``records`` is the journal. ``orders`` are the current orders, by default those of the cycle.
+    ``read`` is what the cycle has read beyond the questions of its plan.
     This takes too long for the event loop of the daemon.
 
     Raises:
@@ -72,8 +136,15 @@ async def planned(
     result = await cycle_runner.cycle(read_manifests=True, act=False)
     if result.plan is not None and not problem_of(result):
         asked = seen.plan.questions if seen.plan is not None else result.plan.questions
+        if review is not Review.NONE:
+            _check_assumed(result.plan.questions, asked.joined(read))
         check_read(result.plan.questions, asked, source.observed)
-    return with_future(result, records)
+    if review is Review.NONE:
+        return with_future(result, records)
+    journal, commit = [*records], result.status.commit
+    is_other = review is Review.COMPARE and (commit is None or commit != seen.status.commit)
+    base = Known(source.desired) if is_other else Absent()
+    return compared(with_future(result, journal), result.source, base, journal)
 
 
 def with_future(result: CycleResult, records: Iterable[JournalRecord]) -> Preview:
@@ -111,7 +182,9 @@ def preview_of(result: CycleResult, later: Lookahead, records: Sequence[JournalR
 def problem_of(result: CycleResult) -> str:
     """Return why there is no plan, or why it may be wrong. Empty if the plan is valid."""
     if result.plan is None or result.source is None:
-        return result.status.stalled or "no plan could be made"
+        errors = [one for one in result.status.findings if one.severity is Severity.ERROR]
+        cause = [str(part) for one in errors[:1] for part in (one.origin, one.text) if part]
+        return ": ".join([result.status.stalled or "no plan could be made", *cause])
     if any(finding.severity is Severity.ERROR for finding in result.status.findings):
         return "the manifests have errors"
     if not result.source.observed.complete or not result.status.quorate:
@@ -180,6 +253,21 @@ class UnreadError(PortError):
             ErrorKind.NOT_FOUND, "the daemon has not read the data that these manifests need"
         )
         self.questions = questions
+
+
+def _check_assumed(needed: Questions, asked: Questions) -> None:
+    """Raise ``UnreadError`` if a plan assumes the best of something that nobody has read."""
+    assumed = Questions(
+        site=needed.site,
+        files=needed.files,
+        cpus=needed.cpus,
+        mappings=needed.mappings,
+        token_rights=needed.token_rights,
+        migrations=needed.migrations,
+        backup_contents=needed.backup_contents,
+    )
+    if not assumed.is_answered_by(asked):
+        raise UnreadError(assumed)
 
 
 def check_read(needed: Questions, asked: Questions, observed: Observed) -> None:

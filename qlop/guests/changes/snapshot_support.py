@@ -78,6 +78,21 @@ def refusal(
     return ""
 
 
+def volume_remedy(guest: ObservedGuest, have: GuestConfig, observed: Observed) -> str:
+    """Return how a person gives snapshots to the first disk without them, empty if none can."""
+    disks = (one for one in have.disks.values() if not one.is_cdrom)
+    disk = next((one for one in disks if _volume_refusal(guest, one, observed)), None)
+    storage = storage_on(observed, disk.storage, guest.node) if disk and disk.storage else None
+    if disk is None or storage is None:
+        return ""
+    if guest.kind is GuestKind.VM and storage.holds_files and not disk.slot.startswith("tpm"):
+        command = f"qm disk move {guest.vmid} {disk.slot} {disk.storage} --format qcow2"
+        return (
+            f"Convert it on {guest.node}: `{command}`. PVE keeps the old file as an unused disk."
+        )
+    return "Move it to LVM-thin, ZFS or Ceph in PVE, and write that storage in the manifest."
+
+
 def old_snapshots(guest: ObservedGuest, observed: Observed) -> tuple[str, ...]:
     """Return the name and date of each old snapshot, including snapshots of other people."""
     if not isinstance(guest.snapshots, Known):

@@ -9,7 +9,14 @@ from qlop.manifest.schema.documents import ClusterSpec, zone_of
 from qlop.manifest.schema.guest.lifecycle import Snapshots
 from qlop.manifest.schema.service import ServiceSpec
 from qlop.model.desired import state
-from qlop.model.features.backups import DAYS_MAX, SNAPSHOTS_MAX, BackupMode, BackupPolicy
+from qlop.model.features.backups import (
+    DAYS_MAX,
+    SHARED_STORAGE,
+    SNAPSHOTS_MAX,
+    BackupMode,
+    BackupPolicy,
+    shared_storage_warning,
+)
 from qlop.model.finding import Finding
 from qlop.model.ids import StorageId
 from qlop.model.retention import Retention
@@ -59,7 +66,7 @@ EVENT_LENGTH_MAX = 128
 
 
 def check_copies(origins: ValueOrigins, spec: ServiceSpec) -> Iterator[Finding]:
-    """Yield the errors in ``backup`` and ``snapshots``."""
+    """Yield the findings about ``backup`` and ``snapshots``."""
     yield from _check_backup(origins, spec)
     yield from _check_snapshots(origins, spec)
 
@@ -76,6 +83,20 @@ def _check_backup(origins: ValueOrigins, spec: ServiceSpec) -> Iterator[Finding]
             yield origins.error(("backup",), "missing", f"backup.{key} is missing", hint)
     if part.schedule is not None:
         yield from _check_schedule(origins, part.schedule, part.max_data_loss)
+    if part.storage is not None and part.storage in _saved_storages(spec):
+        texts = shared_storage_warning(part.storage)
+        yield origins.warning(("backup", "storage"), SHARED_STORAGE, *texts)
+
+
+def _saved_storages(spec: ServiceSpec) -> set[str | None]:
+    """Return the declared storages of the disks in backups."""
+    source = spec.source and (spec.source.clone or spec.source.backup)
+    return {
+        source.storage if source is not None else None,
+        spec.rootfs.storage if spec.rootfs is not None else None,
+        *(disk.storage for disk in spec.disks or () if disk.backup is not False),
+        *(mount.storage for mount in spec.mount_points or () if mount.backup),
+    }
 
 
 def _check_schedule(

@@ -101,6 +101,19 @@ class BackupStatus:
     is_guest_missing: bool = False
     needs_qlop: bool = False
     """No job of PVE makes the backups, so none is made while qlop is off."""
+    shared_storage: str = field(default="", repr=False)
+    """The storage of the declared backups, if it has a disk that they save."""
+
+
+SHARED_STORAGE = "backup-beside-disk"
+
+
+def shared_storage_warning(storage: str) -> tuple[str, str]:
+    """Return the message and the remedy for a guest with a disk on its backup storage."""
+    return (
+        f"A disk and its backups are on storage {storage}. If {storage} fails, both are lost.",
+        "Write another storage in backup.storage.",
+    )
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

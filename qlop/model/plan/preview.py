@@ -3,15 +3,50 @@
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
+from enum import Enum
 from typing import assert_never
 
 from qlop.model.desired.commit import Commit
+from qlop.model.desired.site_policy import Prune
 from qlop.model.features.drain import NodeFailure
 from qlop.model.finding import Finding
 from qlop.model.guest.guest import GuestKind
-from qlop.model.ids import GuestName, NodeName, ServiceName, VmId
+from qlop.model.ids import ActionId, GuestName, NodeName, ServiceName, SubjectId, VmId
 from qlop.model.plan.plan import Change, Plan, Planned
 from qlop.model.verdict import Held, Hold, SubjectVerdict, held_in
+
+
+class Review(Enum):
+    """How much work a preview may take. Commands send the values to the daemon."""
+
+    NONE = ""
+    """Bridges, pools and files that the daemon has not read count as present."""
+    CHECK = "check"
+    """Everything is read, and managed guests without a manifest count as removed."""
+    COMPARE = "compare"
+    """Everything is read, and the manifests are compared with those in force."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Removal:
+    """A service loses so many ``guests``, and has so many ``left``."""
+
+    service: ServiceName
+    guests: int
+    left: int
+    prune: Prune
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Comparison:
+    """How manifests differ from those in force, their base."""
+
+    has_base: bool = False
+    removed: tuple[Removal, ...] = ()
+    doubt: str = ""
+    """Why more may be removed, empty if nothing can."""
+    earlier_actions: frozenset[ActionId] = frozenset()
+    earlier_holds: frozenset[SubjectId] = frozenset()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -37,6 +72,8 @@ class Preview:
     """What would happen if each node failed, after the planned actions."""
     zone: str = "UTC"
     """The time zone of the site."""
+    comparison: Comparison | None = field(default=None, repr=False)
+    """None if nobody has asked for it, or if the plan is not reliable."""
 
 
 # Describe what the adoption of a guest would change.

@@ -32,7 +32,7 @@ def new(
 ) -> int:
     """Write a short manifest for a new VM or container, from what the cluster has.
 
-    It asks for the address, and for an SSH key if it finds none. It checks the manifest, and
+    It asks for the address, a backup, and an SSH key if it finds none. It checks the manifest, and
     never replaces a file. `qlop apply` then creates the guest. A running daemon does it at once,
     unless the manifests are in git: then run this command in your clone, and push.
     """

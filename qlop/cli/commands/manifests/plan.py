@@ -15,6 +15,8 @@ from qlop.sources import tree_process
 
 if TYPE_CHECKING:
     from qlop.model.desired.manifest_files import SourceTree
+    from qlop.model.desired.state import Desired
+    from qlop.model.reading import Reading
     from qlop.settings.settings import Settings
 
 Out = Annotated[
@@ -42,6 +44,13 @@ Strict = Annotated[
         help="Exit with 3 if a change is held until somebody corrects something. For pipelines.",
     ),
 ]
+FailOnRemoval = Annotated[
+    bool,
+    typer.Option(
+        "--fail-on-removal",
+        help="Exit with 3 if a service or a replica is removed, and with 1 if this is unknown.",
+    ),
+]
 ShortRevision = Annotated[str, typer.Option("-r", hidden=True)]
 
 
@@ -51,6 +60,7 @@ def plan(
     revision: Revision = "",
     short_revision: ShortRevision = "",
     strict: Strict = False,
+    fail_on_removal: FailOnRemoval = False,
     markdown: options.Markdown = False,
     out: Out = None,
     fresh: options.Fresh = False,
@@ -61,21 +71,38 @@ def plan(
     """Show the planned changes and their impact. Changes nothing.
 
     The manifests are read now. If a daemon is running, the state of the cluster comes from it.
-    Exit codes: 0 nothing to do, 2 changes, 1 error, 3 a change is refused (with --strict).
+    Exit codes: 0 nothing to do, 2 changes, 1 error, 3 refused by --strict or --fail-on-removal.
     """
     reply, revision = None, revision or short_revision
+    review = ""
+    if revision or strict or markdown or fail_on_removal:
+        review = "compare" if _is_proposal(directory, revision, config, overrides) else "check"
     if out is None and not fresh and (socket := options.socket_of(config, overrides)).exists():
         is_local = directory is not None or options.git_url_of(config, overrides) is None
         tree = None
         if is_local:
             root = options.manifests_of(directory, config, overrides)
             tree = daemon_plan.commit_in(root, revision) if revision else tree_process.load(root)
-        reply = daemon_plan.ask(socket, tree, revision)
-    # A daemon of an older version does not say what is refused.
-    is_old = reply and isinstance(reply.document, dict) and "refused" not in reply.document
-    if reply is None or (strict and is_old):
-        reply = _new_plan(directory, revision, out, config, overrides)
-    return daemon_plan.show(reply, as_json=as_json, markdown=markdown, strict=strict)
+        reply = daemon_plan.ask(socket, tree, revision, review)
+    # A daemon of an older version does not say what is refused or removed.
+    needed = "removed" if fail_on_removal else "refused" if strict else "error"
+    if reply is None or (isinstance(reply.document, dict) and needed not in reply.document):
+        reply = _new_plan(options.settings_of(config, overrides), directory, revision, out, review)
+    code = daemon_plan.show(reply, as_json=as_json, markdown=markdown, strict=strict)
+    return (fail_on_removal and code != options.ERROR and daemon_plan.removal_code(reply)) or code
+
+
+def _is_proposal(
+    directory: Path | None, revision: str, config: Path | None, overrides: list[str] | None
+) -> bool:
+    """Return whether other manifests are planned than those in the settings."""
+    if options.git_url_of(config, overrides) is not None:
+        return bool(directory or revision)
+    own = options.manifests_of(None, config, overrides)
+    if directory is not None and directory.resolve() != own.resolve():
+        return True
+    commits = {daemon_plan.commit_in(own, name).commit for name in (revision, "HEAD") if revision}
+    return len(commits) > 1
 
 
 def manifests_at(settings: "Settings", revision: str) -> "SourceTree":
@@ -90,21 +117,23 @@ def manifests_at(settings: "Settings", revision: str) -> "SourceTree":
 
 
 def _new_plan(
-    directory: Path | None,
-    revision: str,
-    out: Path | None,
-    config: Path | None,
-    overrides: list[str] | None,
+    own: "Settings", directory: Path | None, revision: str, out: Path | None, review: str
 ) -> DaemonReply:
     """Read the cluster, and return a plan. Also write it to the file ``out``."""
+    import asyncio
+
     from qlop.cli import read_cluster
     from qlop.cli.applying import plan_file
+    from qlop.model.reading import Absent
     from qlop.render.preview import preview_document, preview_lines
 
-    settings = options.settings_of(config, overrides).with_directory(directory)
+    settings = own.with_directory(directory)
     tree = manifests_at(settings, revision) if revision else None
     is_proposal = tree is not None or directory is not None
-    result, preview = read_cluster.read_preview(settings, tree, is_proposal=is_proposal)
+    base: Reading[Desired] | None = Absent() if review else None
+    if review == "compare":
+        base = asyncio.run(read_cluster.read_base(own, tree.commit if tree else None))
+    result, preview = read_cluster.read_preview(settings, tree, is_proposal=is_proposal, base=base)
     if out is not None and result.plan is not None:
         plan_file.write(out, result.plan, preview.later, now=result.status.at)
     return DaemonReply(document=preview_document(preview), lines=tuple(preview_lines(preview)))

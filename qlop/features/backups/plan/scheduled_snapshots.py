@@ -62,6 +62,8 @@ def plan_scheduled(
         name = snapshot_name(due, schedule.zone)
         reason = f"scheduled ({schedule.text})"
         steps += (snapshots.creation_step(want, guest, have, name, memory=False, reason=reason),)
+    if why and (remedy := snapshot_support.volume_remedy(guest, have, builder.source.observed)):
+        why = f"{why}. {remedy}"
     warnings = (f"no scheduled snapshot can be taken: {why}",) if why else ()
     return Proposal(steps=steps, warnings=warnings)
 

@@ -102,7 +102,16 @@ def _status(builder: PlanBuilder, plan: Plan, want: DesiredGuest) -> BackupStatu
         needs_root=_needs_root(source, guest) if guest is not None else (),
         needs_qlop=guest is not None
         and backup_jobs.is_made_by_qlop_itself(builder, service, guest.vmid),
+        shared_storage=policy.storage if policy and policy.storage in _saved_on(guest) else "",
     )
+
+
+def _saved_on(guest: ObservedGuest | None) -> set[str | None]:
+    """Return the storages of the disks that are in backups."""
+    if guest is None or not isinstance(guest.config, Known):
+        return set()
+    disks = guest.config.value.disks.values()
+    return {one.storage for one in disks if not one.is_cdrom and is_in_backups(guest.kind, one)}
 
 
 def _find(source: PlanInput, want: DesiredGuest, judged: Sequence[Judged[Archive]]) -> _Found:

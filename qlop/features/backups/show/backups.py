@@ -1,10 +1,17 @@
 """Show how well each guest is backed up."""
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from datetime import datetime
 
 from qlop.model.event import Event, EventKind
-from qlop.model.features.backups import BackupState, BackupStatus, GuestBackups, ListedBackup
+from qlop.model.features.backups import (
+    SHARED_STORAGE,
+    BackupState,
+    BackupStatus,
+    GuestBackups,
+    ListedBackup,
+    shared_storage_warning,
+)
 from qlop.model.features.restore_tests import TestResult
 from qlop.model.local_time import utc_seconds_text
 from qlop.model.status import Status, event_in
@@ -39,7 +46,7 @@ def backup_lines(status: Status, *, now: datetime) -> list[Line]:
     """Return a row for each guest: its newest backup, and what is wrong."""
     if not status.backups:
         return [line(NONE_DECLARED), line("To list the backups that exist: `qlop backups NAME`.")]
-    notes = [line(Span(f"{names}: {text}", Tone.WARN)) for names, text in dependent_rows(status)]
+    notes = [line(Span(f"{names}: {text}", Tone.WARN)) for names, text in _risks(status, ())]
     return [
         *table([backup_row(found, now + status.cluster_ahead) for found in status.backups]),
         *notes,
@@ -47,9 +54,23 @@ def backup_lines(status: Status, *, now: datetime) -> list[Line]:
 
 
 def dependent_rows(status: Status) -> list[tuple[str, str]]:
-    """Return the guests whose backups depend on qlop running, as one row. Empty if none do."""
-    names = [found.guest for found in status.backups if found.needs_qlop]
-    return [(names_text(names), NEEDS_QLOP)] if names else []
+    """Return the guests whose backups depend on qlop running, or on the storage of their disks.
+
+    What a warning about the manifests says already is left out.
+    """
+    warned = {one.service for one in status.findings if one.code == SHARED_STORAGE}
+    return _risks(status, {one.name for one in status.subjects if one.service in warned})
+
+
+def _risks(status: Status, warned: Collection[str]) -> list[tuple[str, str]]:
+    names: dict[str, list[str]] = {}
+    for found in status.backups:
+        if found.needs_qlop:
+            names.setdefault(NEEDS_QLOP, []).append(found.guest)
+        if found.shared_storage and found.guest not in warned:
+            text = " ".join(shared_storage_warning(found.shared_storage))
+            names.setdefault(text, []).append(found.guest)
+    return [(names_text(guests), text) for text, guests in names.items()]
 
 
 def list_lines(found: GuestBackups, *, now: datetime) -> list[Line]:

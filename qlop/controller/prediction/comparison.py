@@ -1,0 +1,136 @@
+"""Find what proposed manifests remove, and which changes are planned without them too."""
+
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+
+from qlop.controller.prediction.lookahead import has_future, look_ahead
+from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.model.desired.site_policy import Prune
+from qlop.model.desired.state import Desired
+from qlop.model.guest.impact import Impact
+from qlop.model.history.records import JournalRecord
+from qlop.model.ids import ActionId, ReplicaId
+from qlop.model.orders import Rename
+from qlop.model.plan.plan import Plan, PlanInput, Planned
+from qlop.model.plan.preview import Comparison, Preview, Removal
+from qlop.model.reading import Absent, Known, Reading, Unknown
+from qlop.model.renames import new_replica
+from qlop.model.verdict import held_in
+from qlop.planner import planner
+from qlop.safety.audit import checked
+
+_BY_HARM = (Prune.NEVER, Prune.STOP, Prune.DESTROY)
+
+
+def compared(
+    preview: Preview,
+    source: PlanInput | None,
+    base: Reading[Desired],
+    records: Sequence[JournalRecord],
+) -> Preview:
+    """Return a preview with its differences from ``base``, the manifests in force.
+
+    Without a base, each managed guest that has no manifest counts as removed.
+    """
+    plan = preview.plan
+    if plan is None or source is None or preview.problem:
+        return preview
+    owned = {*PlanBuilder(source).ownership.owned}
+    if isinstance(base, Known):
+        found = _earlier(preview, plan, source, base.value, records)
+        before = _at_risk(source, base.value, owned)
+    else:
+        doubt = base.reason if isinstance(base, Unknown) else ""
+        if isinstance(base, Absent) and plan.unknown:
+            doubt = f"the owner of guest {plan.unknown[0].vmid} can't be read"
+        found, before = Comparison(doubt=doubt), owned
+    removed = tuple(_removals(source.desired, before))
+    return replace(preview, comparison=replace(found, removed=removed))
+
+
+def _replicas(desired: Desired) -> set[ReplicaId]:
+    return {one.replica for one in desired.guests.values()}
+
+
+def _at_risk(source: PlanInput, base: Desired, owned: set[ReplicaId]) -> set[ReplicaId]:
+    """Return the guests of the base, and those removed earlier that get a harder policy now."""
+    replicas, added = _replicas(base), source.desired.services.keys() - base.services.keys()
+    for order in source.orders.renames:
+        if isinstance(order, Rename) and order.new in added:
+            replicas = {one if one in owned else new_replica(order, one) for one in replicas}
+
+    def harm(desired: Desired, replica: ReplicaId) -> int:
+        return _BY_HARM.index(desired.cluster.policy.prune.mode_of(replica[0]))
+
+    return replicas | {one for one in owned if harm(source.desired, one) > harm(base, one)}
+
+
+def _removals(desired: Desired, before: set[ReplicaId]) -> Iterator[Removal]:
+    counts = Counter(service for service, _ in before - _replicas(desired))
+    for name in sorted(counts, key=lambda name: (name in desired.services, name)):
+        yield Removal(
+            service=name,
+            guests=counts[name],
+            left=len(desired.services[name].guests) if name in desired.services else 0,
+            prune=desired.cluster.policy.prune.mode_of(name),
+        )
+
+
+def _earlier(
+    preview: Preview,
+    plan: Plan,
+    source: PlanInput,
+    base: Desired,
+    records: Sequence[JournalRecord],
+) -> Comparison:
+    """Plan the base too, and return what both plans have. In doubt, a change counts as new."""
+    old_source = replace(source, desired=base)
+    old = checked(old_source, planner.plan(old_source))
+    later = look_ahead(old_source, old, records).actions if has_future(old) else ()
+    before, now = _steps(old, later), _steps(plan, preview.later)
+    same = {key for key in now if key in before and _effect(now[key]) == _effect(before[key])}
+    # A new change may need the same reboot as an earlier one.
+    interrupted = {
+        one.action.subject
+        for key, one in now.items()
+        if key not in same and any(change.impact >= Impact.REBOOT for change in one.changes)
+    }
+    holds = {one.subject: held_in(one.verdict) for one in old.all_verdicts}
+    edited = {*_edited(base, source.desired)}
+    return Comparison(
+        has_base=True,
+        earlier_actions=frozenset(
+            key[0] for key in same if now[key].action.subject not in interrupted
+        ),
+        earlier_holds=frozenset(
+            one.subject
+            for one in plan.all_verdicts
+            if (held := held_in(one.verdict)) and held == holds.get(one.subject)
+            if edited.isdisjoint(one.subject.split("/"))
+        ),
+    )
+
+
+def _steps(plan: Plan, later: Sequence[Planned]) -> dict[tuple[ActionId, bool], Planned]:
+    """Return each action by its id, and by whether it waits for an approval."""
+    waiting = {one.id for one in plan.awaiting_approval}
+    steps = (*later, *plan.actions, *plan.awaiting_approval)
+    return {(one.id, one.id in waiting): one for one in steps}
+
+
+def _effect(step: Planned) -> object:
+    return step.impact, step.changes
+
+
+def _edited(base: Desired, desired: Desired) -> Iterator[str]:
+    """Yield the services and guests whose manifests differ. Their place in the files may."""
+    for name, old in base.services.items():
+        new = desired.services.get(name)
+        pairs = ((base.guests[guest], desired.guests[guest]) for guest in old.guests)
+        if (
+            new is None
+            or replace(new, origin=old.origin) != old
+            or any(replace(now, origin=was.origin) != was for was, now in pairs)
+        ):
+            yield from (name, *old.guests)

@@ -1,0 +1,121 @@
+"""A preview tells the changes of a commit from earlier ones, and names what it removes."""
+
+import asyncio
+from dataclasses import replace
+
+import pytest
+
+from qlop.controller.prediction import preview
+from qlop.controller.prediction.comparison import compared
+from qlop.model.active_orders import Orders
+from qlop.model.desired.site_policy import Prune, Pruning
+from qlop.model.ids import OrderId
+from qlop.model.observed.node_offers import Site
+from qlop.model.orders import Rename
+from qlop.model.plan.preview import Review
+from qlop.model.plan.questions import NONE, Questions
+from qlop.model.reading import Unknown
+from qlop.render.preview import preview_document
+from tests import builders as b
+from tests.controller.fake_parts import FixedManifests, Ids, Setup
+from tests.controller.prediction.test_preview import HAVE, WANT, WITH_DB, run_cycle
+
+WEB, DB = b.desired_guest("web"), b.desired_guest("db")
+ONLY_DB = b.desired(DB)
+
+
+async def document(base, proposal, review=Review.COMPARE, orders=None):
+    last = await run_cycle(Setup(base, [HAVE]))
+    read = Questions(site=True, cpus=True, token_rights=True)
+    found = await preview.planned(
+        FixedManifests(proposal), last, (), Ids(), orders=orders, review=review, read=read
+    )
+    return preview_document(found)
+
+
+def with_options(**options):
+    return b.desired(replace(WEB, options={**WEB.options, **options}))
+
+
+def destroying(desired):
+    policy = replace(desired.cluster.policy, prune=Pruning(mode=Prune.DESTROY))
+    return replace(desired, cluster=replace(desired.cluster, policy=policy))
+
+
+@pytest.mark.parametrize(
+    ("base", "proposal", "first"),
+    [
+        (WITH_DB, ONLY_DB, "**Removed service:** web, with 1 guest. Removed guests are kept"),
+        (WITH_DB, WANT, "**Removed service:** db"),
+        (b.desired(WEB, replace(WEB, name="web-2", index=2)), WANT, "web, from 2 to 1"),
+        (
+            ONLY_DB,
+            destroying(ONLY_DB),
+            "web, with 1 guest. Removed guests are shut down, and later",
+        ),
+    ],
+    ids=["service", "service without a guest", "replica", "harder policy"],
+)
+async def test_removal_comes_first(base, proposal, first):
+    found = await document(base, proposal)
+
+    assert first in found["markdown"].splitlines()[2]
+    assert len(found["removed"]) == 1
+
+
+async def test_earlier_removal_counts_only_without_a_base():
+    assert (await document(ONLY_DB, ONLY_DB))["removed"] == []
+    assert (await document(ONLY_DB, ONLY_DB, Review.CHECK))["removed"][0]["service"] == "web"
+
+
+async def test_new_name_is_a_removal_until_a_person_has_ordered_the_rename():
+    head = {
+        "id": OrderId("1"),
+        "at": b.NOW,
+        "by": "ani",
+        "reason": "",
+        "until": b.NOW.replace(2999),
+    }
+    rename = Rename(**head, old="web", new="db", guests={b.WEB_VMID: b.mark().hardware_id})
+
+    assert (await document(WANT, ONLY_DB))["removed"][0]["service"] == "web"
+    for proposal in (ONLY_DB, WANT):
+        assert (await document(WANT, proposal, orders=Orders(renames=(rename,))))["removed"] == []
+
+
+async def test_unreadable_base_is_not_shown_as_no_removal():
+    last = await run_cycle(Setup(WANT, [HAVE]))
+
+    found = compared(preview.with_future(last, ()), last.source, Unknown("git is down"), ())
+
+    assert preview_document(found)["removed"] is None
+    assert "Nothing changes" not in preview_document(found)["markdown"]
+
+
+@pytest.mark.parametrize(("more", "is_own"), [({}, False), ({"sockets": "2"}, True)])
+async def test_reboot_belongs_to_each_commit_that_needs_it(more, is_own):
+    found = await document(with_options(memory="4096"), with_options(memory="4096", **more))
+
+    assert ("**Users will be interrupted:** web" in found["markdown"]) == is_own
+    assert ("Earlier changes" in found["markdown"]) != is_own
+
+
+@pytest.mark.parametrize(("review", "refused"), [(Review.NONE, []), (Review.CHECK, ["web"])])
+async def test_daemon_reads_the_pools_for_a_review(review, refused):
+    setup = Setup(WANT, [replace(HAVE, site=None), replace(HAVE, site=Site(pools=frozenset()))])
+    await run_cycle(setup)
+    manifests, runner = FixedManifests(b.desired(replace(WEB, pool="nope"))), setup.cycle_runner
+
+    async with asyncio.TaskGroup() as cycles:
+        found = await preview.beside_cycles(
+            runner,
+            manifests,
+            tuple,
+            Ids(),
+            review=review,
+            request_cycle=lambda: cycles.create_task(run_cycle(setup)),
+        )
+
+    assert preview_document(found)["refused"] == refused
+    assert any(one.questions.site for one in setup.observer.interests) == bool(refused)
+    assert runner.for_previews == NONE

@@ -1,0 +1,56 @@
+"""The check of a pull request has the same result with and without a daemon."""
+
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+
+from tests.e2e import served
+from tests.e2e.served import service
+from tests.sources import git_server
+
+pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.timeout(240)]  # starts processes
+
+EARLIER = "#### Earlier changes"
+BRANCHES = {
+    "memory": ({"db.yaml": service("db", memory="1GiB")}, 2, "This commit interrupts no guest"),
+    "removal": ({"db.yaml": None}, 3, "**Removed service:** db, with 1 guest"),
+    "pool": ({"db.yaml": service("db", pool="nope")}, 3, "Pool nope does not exist"),
+}
+
+
+def test_commit_is_told_from_a_reboot_that_waits(tmp_path: Path) -> None:
+    clone = git_server.clone(tmp_path / "people")
+    web = service("web", power="running", memory="1GiB")
+    clone.push({"all.yaml": served.PREAMBLE + web, "db.yaml": service("db")})
+    for name, (files, _, _) in BRANCHES.items():
+        clone.git("switch", "--quiet", "-c", name, "main")
+        clone.push(files)
+    guests = replace(served.managed_vm("web", 10010), running=True), served.managed_vm("db", 10011)
+
+    def plan(name: str, *flags: str) -> served.CommandResult:
+        return site.qlop("plan", "--revision", name, "--strict", "--markdown", *flags)
+
+    def check(*, by_daemon: bool) -> None:
+        for name, (_, code, text) in BRANCHES.items():
+            done = plan(name, "--fail-on-removal")
+            own, _, earlier = done.stdout.partition(EARLIER)
+            assert (done.returncode, text in own) == (code, True), done.stdout + done.stderr
+            assert ("web" in own, "| web | reboot" in earlier) == (False, True), done.stdout
+            assert ("that the daemon read" in done.stderr) == by_daemon
+
+    with served.serve_site(tmp_path, served.spec(*guests)) as site:
+        site.confirm_missing()
+        site.environment |= {"QLOP_GIT_URL": str(clone.origin)}
+        with served.run_daemon(site) as daemon:
+            served.wait_until(lambda: site.cluster.changes, why=daemon.log)
+            served.wait_until(lambda: "see above" in site.qlop("plan").stdout, why=daemon.log)
+            served.wait_until(lambda: plan("removal").returncode == 0, why=daemon.log)
+            check(by_daemon=True)
+        check(by_daemon=False)
+
+        clone.git("switch", "--quiet", "main")
+        clone.push({"db.yaml": "kind: ["})
+        unknown = plan("memory", "--fail-on-removal")
+
+    assert (unknown.returncode, "**Removals are unknown:**" in unknown.stdout) == (1, True)
