@@ -8,9 +8,10 @@ from qlop.model.desired.state import (
     DesiredGuest,
     DesiredService,
     Placement,
+    Snapshots,
 )
 from qlop.model.features.healing import HealingRule
-from qlop.model.guest import manifest_keys
+from qlop.model.guest import manifest_keys, variables
 from qlop.model.guest.build_mark import template_of
 from qlop.model.guest.guest import GuestKind, Properties
 from qlop.model.guest.health import check_text
@@ -47,6 +48,7 @@ def manifest_fields(want: DesiredGuest, service: DesiredService | None) -> dict[
 def rule_fields(want: DesiredGuest, service: DesiredService | None) -> dict[str, str]:
     """Return the settings that tell qlop how to treat a guest. PVE has no values for them."""
     return {
+        "snapshots": _snapshots_text(want.snapshots),
         "shutdown": _shutdown_text(want),
         "changes": change_policy_text(want.change_policy),
         "follows": follow_text(want),
@@ -56,6 +58,13 @@ def rule_fields(want: DesiredGuest, service: DesiredService | None) -> dict[str,
         "checks": ", ".join(map(check_text, service.checks)) if service else "",
         "healing": "; ".join(map(_healing_text, service.healing)) if service else "",
     }
+
+
+def _snapshots_text(snapshots: Snapshots) -> str:
+    parts = [f"keep {', '.join(snapshots.keep)}"] if snapshots.keep else []
+    if snapshots.schedule is not None:
+        parts.append(f"{snapshots.schedule.text} ({snapshots.retain.pve_text()})")
+    return "; ".join(parts)
 
 
 def _healing_text(rule: HealingRule) -> str:
@@ -105,6 +114,9 @@ def _option_fields(want: DesiredGuest) -> dict[str, str]:
             continue
         if key in SECRET_KEYS and value:
             found[key] = MASK
+        elif key == variables.OPTION:
+            entries = variables.entries_of(value)
+            found |= {f"container.env.{name}": entry for name, entry in entries.items()}
         elif isinstance(value, str):
             found.update([as_declared(key, value, known)])
         elif any(f"{key}.{name}" in known for name in value):

@@ -34,7 +34,6 @@ POLICY = (
 )
 """The browser runs only the page's own files, asks only this daemon, and turns no text into HTML."""
 PLAN_LINES_SHOWN = 200
-EVENTS_SHOWN = 100
 FORM_BYTES_MAX = 4096
 PLOTS_S = 6.0
 """How long to wait for PVE's statistics. The page waits a little longer."""
@@ -207,6 +206,7 @@ def _filter_in(query: Mapping[str, str]) -> guests.Filter:
         node=query.get("node", ""),
         only_problems="problems" in query,
         first=int(first) if first.isdecimal() else 0,
+        sort=query.get("sort", ""),
     )
 
 
@@ -247,10 +247,20 @@ def _plan(view: View, situation: Situation, _: Mapping[str, str]) -> Fields:
     }
 
 
-def _events(view: View, _situation: Situation, _: Mapping[str, str]) -> Fields:
-    newest = reversed(view.events[-EVENTS_SHOWN:])
+def _events(view: View, _situation: Situation, query: Mapping[str, str]) -> Fields:
+    wanted = _filter_in(query)
+    rows = [{**event.event_document(one), "tone": event.tone_of(one)} for one in view.events]
+    found = [
+        row
+        for row in reversed(rows)
+        if query.get("kind", "") in {"", row["title"]}
+        and (not wanted.only_problems or row["tone"] in {line.Tone.BAD, line.Tone.WARN})
+        and wanted.finds(row["subject"], row["title"], row["message"])
+    ]
     return {
-        "events": [{**event.event_document(one), "tone": event.tone_of(one)} for one in newest]
+        "events": wanted.page_of(found, dict),
+        "kinds": {row["title"] for row in rows},
+        "oldest_at": view.events[0].at if view.events else None,
     }
 
 

@@ -4,6 +4,7 @@ from dataclasses import replace
 from datetime import timedelta
 
 from qlop.controller.status import status
+from qlop.model.evidence import Fact, Facts
 from qlop.model.features.backups import BackupPolicy, BackupState, BackupStatus
 from qlop.model.features.balancer import Balancer, Route
 from qlop.model.features.firewall import Access, AccessMode, AccessStatus, Allowed
@@ -70,7 +71,7 @@ def plain_source():
 
 def view():
     source = plain_source()
-    plan, desired = planner.plan(source), source.desired
+    plain, desired = view_of(source), source.desired
     features = {
         "lab": LAB,
         "billing": {"depends_on": frozenset({"lab"})},
@@ -82,14 +83,8 @@ def view():
     desired = replace(desired, services=services, cluster=replace(desired.cluster, name="clinic"))
     load = Load(cpu=0.12, memory_used_bytes=5, memory_bytes=8)
     found = replace(
-        QUIET,
-        at=b.NOW,
-        observed_at=b.NOW,
-        reconciled_at=b.NOW,
-        nodes=status.nodes(desired, source.observed),
-        subjects=status.subjects(desired, source.observed, source.history, plan),
+        plain.status,
         objects=(ObjectStatus(name="route/gate/lab", verdict=Converged()),),
-        awaiting_approval=plan.awaiting_approval,
         usage=Usage(guests=dict.fromkeys(source.observed.guests, load)),
         access=(_access(),),
         backups=tuple(
@@ -101,14 +96,30 @@ def view():
         survive=(_survive("lab-1", b.PVE1, b.PVE2), _survive("lab-2", b.PVE2, b.PVE3)),
     )
     return replace(
-        VIEW,
-        now=b.NOW,
+        plain,
         status=found,
         source=replace(source, desired=desired),
-        plan=plan,
         uptime=_uptime(),
         pve_url="https://pve1.test:8006",
     )
+
+
+def view_of(source):
+    """Return a daemon that has just read this cluster, and planned for it."""
+    plan, observed = planner.plan(source), source.observed
+    read_at = dict.fromkeys(observed.guests, b.NOW)
+    found = replace(
+        QUIET,
+        at=b.NOW,
+        observed_at=b.NOW,
+        reconciled_at=b.NOW,
+        nodes=status.nodes(source.desired, observed),
+        subjects=status.subjects(source.desired, observed, source.history, plan),
+        unmanaged=plan.unmanaged,
+        awaiting_approval=plan.awaiting_approval,
+        facts=Facts(read_at={Fact.CLUSTER: b.NOW}, of_guests={Fact.CONFIGURATION: read_at}),
+    )
+    return replace(VIEW, now=b.NOW, status=found, source=source, plan=plan)
 
 
 def _access():

@@ -24,7 +24,7 @@ WITHOUT_KNOWLEDGE = {
     "The cluster has no quorum": replace(
         GOOD, status=replace(QUIET, quorate=False, has_lost_quorum=True)
     ),
-    "The state of 1 guest is unknown": replace(
+    "The state of db is unknown": replace(
         GOOD, status=replace(QUIET, subjects=(replace(GUEST, power=Power.UNKNOWN),))
     ),
 }

@@ -61,6 +61,9 @@ def test_page_follows_a_day_without_a_reload(
         expect(page.get_by_role("link", name="Open in PVE")).to_have_attribute(
             "href", re.compile(r"^https://127.0.0.1:\d+/#v1:0:=qemu%2F10000$")
         )
+        expect(page.get_by_role("row", name="memory")).to_contain_text("4GiB")
+        expect(page.get_by_role("cell", name="Pending")).to_have_count(1)
+        expect(page.get_by_role("cell", name="Differs")).to_have_count(0)
         save_screenshot(visit, tmp_path / "guest.png")
 
         hospital.site.do("node pve3 down")

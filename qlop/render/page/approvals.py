@@ -5,7 +5,10 @@ from collections.abc import Iterator, Sequence
 from datetime import UTC, datetime, time, timedelta
 from zoneinfo import ZoneInfo
 
-from qlop.model.action.action import RebootGuest
+from qlop.model.action.action import MigrateGuest, RebootGuest, ShutdownGuest, UpdatePackages
+from qlop.model.action.traits import Aim, traits_of
+from qlop.model.desired.commit import Commit
+from qlop.model.guest.guest import Power
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.option import render_properties
 from qlop.model.ids import ServiceName
@@ -52,9 +55,7 @@ def _size(mib: str) -> str:
 
 
 def _approval(planned: Planned, source: PlanInput | None) -> Fields:
-    name = planned.service if isinstance(planned, PlannedAction) else planned.action.about.name
-    active = source.history.incomplete_commits.values() if source is not None else ()
-    commit = next((one.commit for one in active if ServiceName(name) in one.services), None)
+    commit = _commit(planned, source) if source is not None else None
     values = {field: (old, new) for field, old, new in _applied_values(planned, source)}
     values |= {change.field: (change.old, change.new) for change in planned.changes}
     return {
@@ -66,6 +67,29 @@ def _approval(planned: Planned, source: PlanInput | None) -> Fields:
         "changes": [(field, change_text(field, *both)) for field, both in values.items()],
         "commit": commit and (commit.short_id, commit.author, commit.subject),
     }
+
+
+def _commit(planned: Planned, source: PlanInput) -> Commit | None:
+    """Return the unfinished commit of the service, unless the action has another cause."""
+    if isinstance(planned, PlannedAction) and not _follows_manifest(planned, source):
+        return None
+    name = planned.service if isinstance(planned, PlannedAction) else planned.action.about.name
+    active = source.history.incomplete_commits.values()
+    return next((one.commit for one in active if ServiceName(name) in one.services), None)
+
+
+def _follows_manifest(planned: PlannedAction, source: PlanInput) -> bool:
+    """Return False for drains, rebalancing, healing, backups and updates of packages."""
+    action = planned.action
+    want = source.desired.guests.get(action.subject)
+    if isinstance(action, MigrateGuest):
+        allowed = want.placement.allowed if want is not None else None
+        return allowed is not None and action.node not in allowed
+    if isinstance(action, ShutdownGuest):
+        return want is None or want.power is not Power.RUNNING
+    if isinstance(action, RebootGuest):
+        return any(not one.startswith("update=") for one in action.applies)
+    return traits_of(action).aim is Aim.MANIFEST and not isinstance(action, UpdatePackages)
 
 
 def _applied_values(planned: Planned, source: PlanInput | None) -> Iterator[tuple[str, str, str]]:

@@ -1,13 +1,17 @@
 """Describe guests for the page: as rows of a list, and one in detail."""
 
-from collections.abc import Sequence
+import re
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from datetime import datetime
+from functools import partial
 from ipaddress import ip_address
+from typing import TypeVar
 
 from qlop.features.backups.show.backups import HARMLESS
 from qlop.features.survive.show.outlook import outlook_document
+from qlop.model.features.backups import BackupState
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest_addresses import desired_addresses, observed_addresses
 from qlop.model.orders import BreakGlass, Freeze, Order, Suspend
@@ -17,6 +21,7 @@ from qlop.model.view import View
 from qlop.render import history
 from qlop.render.order import subject_of
 from qlop.render.page.approvals import approval_rows, order_rows
+from qlop.render.page.comparison import comparison
 from qlop.render.page.situation import PROBLEMS, Fields, GuestState, Situation
 from qlop.render.plan import short
 from qlop.text import line
@@ -27,25 +32,31 @@ REASON_LENGTH_MAX = 400
 """In the list. The view of one guest has the whole text."""
 
 RatedGuest = tuple[GuestState, SubjectStatus]
+T = TypeVar("T")
+_DIGITS = re.compile(r"\d+")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Filter:
-    """The guests that a person wants to see. ``first`` is the number of rows to leave out."""
+    """The rows that a person wants to see. ``first`` is the number of rows to leave out."""
 
     search: str = ""
     node: str = ""
     only_problems: bool = False
     first: int = 0
+    sort: str = ""
+    """A column of the guests. After a minus sign, the order is descending."""
 
     def finds(self, *facts: object) -> bool:
         """Return whether the facts contain all words of the search."""
         text = " ".join(str(fact) for fact in facts if fact).casefold()
         return all(word in text for word in self.search.casefold().split())
 
-    def first_of(self, total: int) -> int:
-        """Return the first row to show. If the list has become too short, its last page counts."""
-        return max(0, min(self.first, total - 1)) // GUESTS_SHOWN * GUESTS_SHOWN
+    def page_of(self, found: Sequence[T], row: Callable[[T], object]) -> Fields:
+        """Return the rows of the wanted page. If the list has become too short, its last page."""
+        first = max(0, min(self.first, len(found) - 1)) // GUESTS_SHOWN * GUESTS_SHOWN
+        rows = [row(one) for one in found[first : first + GUESTS_SHOWN]]
+        return {"rows": rows, "total": len(found), "first": first, "step": GUESTS_SHOWN}
 
 
 def by_urgency(situation: Situation) -> list[RatedGuest]:
@@ -69,9 +80,31 @@ def guest_list(situation: Situation, guests: Sequence[RatedGuest], wanted: Filte
             )
         )
     ]
-    first = wanted.first_of(len(found))
-    rows = [guest_row(situation, guest) for guest in found[first : first + GUESTS_SHOWN]]
-    return {"rows": rows, "total": len(found), "first": first, "step": GUESTS_SHOWN}
+    return wanted.page_of(_sorted(situation, found, wanted.sort), partial(guest_row, situation))
+
+
+def _sorted(situation: Situation, guests: list[SubjectStatus], sort: str) -> list[SubjectStatus]:
+    """Sort guests that are in the order of urgency. Unknown values are last in both directions."""
+    column, is_descending = sort.removeprefix("-"), sort.startswith("-")
+    if column in {"", "state"}:
+        return guests[::-1] if is_descending else guests
+    pairs = [(_sort_value(situation, guest, column), guest) for guest in guests]
+    known = [(value, guest) for value, guest in pairs if value is not None]
+    known.sort(key=lambda pair: pair[0], reverse=is_descending)
+    return [guest for _, guest in known] + [guest for value, guest in pairs if value is None]
+
+
+def _sort_value(situation: Situation, guest: SubjectStatus, column: str) -> float | str | None:
+    """Return the value in a column. ``web-2`` is before ``web-10``, and no backup is the oldest."""
+    load, backup = situation.load_of(guest), situation.backups.get(guest.name)
+    if name := {"name": guest.name, "node": guest.node}.get(column):
+        return _DIGITS.sub(lambda number: number[0].zfill(12), name)
+    if column == "backup" and backup is not None and backup.newest_at is not None:
+        return backup.newest_at.timestamp()
+    if column == "backup" and backup is not None:
+        return 0 if backup.state in {BackupState.MISSING, BackupState.DAMAGED} else None
+    loads = {"cpu": load.cpu, "memory": load.memory_share} if load is not None else {}
+    return guest.vmid if column == "vmid" else loads.get(column)
 
 
 def guest_view(view: View, situation: Situation, guest: SubjectStatus) -> Fields:
@@ -92,6 +125,7 @@ def guest_view(view: View, situation: Situation, guest: SubjectStatus) -> Fields
         },
         "outage": situation.outages.get(guest.name),
         "verdict": {"messages": _messages(guest), "remedy": remedy},
+        "comparison": comparison(situation, guest),
         "health": guest.health,
         "backup": situation.backups.get(guest.name),
         "survive": next((outlook_document(one, situation.now) for one in survive), None),

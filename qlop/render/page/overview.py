@@ -39,8 +39,8 @@ def headline(situation: Situation) -> Fields:
         "revision": short_revision(status),
         "commit": commit_text(status.commit) if status.commit is not None else "",
         "cluster_cause": outages[CLUSTER].cause if CLUSTER in outages else None,
-        "guests_unknown": sum(
-            situation.state_of(one) is GuestState.UNKNOWN for one in status.subjects
+        "guests_unknown": first_rows(
+            [one.name for one in status.subjects if situation.state_of(one) is GuestState.UNKNOWN]
         ),
         "nodes_down": nodes_down,
         "guests_down": len(outages) - nodes_down - (CLUSTER in outages),
@@ -100,10 +100,12 @@ def _totals(situation: Situation) -> Fields:
     serving = [guest for guest in status.subjects if guest.is_in_service]
     up = sum(one.power is Power.RUNNING and one.name not in situation.outages for one in serving)
     good = sum(_is_backed_up(one, situation.now) for one in status.backups)
+    not_adopted = len(situation.not_adopted())
     return {
         "up": (up, len(serving)),
         "online": (sum(node.online for node in status.nodes), len(status.nodes)),
-        "converged": (status.ready, status.wanted),
+        "converged": (status.ready, status.wanted - not_adopted),
+        "not_adopted": not_adopted,
         "backed_up": (good, len(status.backups)),
     }
 

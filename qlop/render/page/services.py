@@ -40,18 +40,16 @@ def service_list(view: View, situation: Situation, wanted: Filter) -> Fields:
         (name for name in states if wanted.finds(name, addresses.get(name))),
         key=lambda name: (ranks[states[name]], name),
     )
-    first = wanted.first_of(len(found))
-    rows = [
-        {
+    return wanted.page_of(
+        found,
+        lambda name: {
             "name": name,
             "state": states[name],
             "guests": len(desired.services[name].guests),
             "address": addresses.get(name, ""),
             "uptime": _uptime(view, situation, name),
-        }
-        for name in found[first : first + GUESTS_SHOWN]
-    ]
-    return {"rows": rows, "total": len(found), "first": first, "step": GUESTS_SHOWN}
+        },
+    )
 
 
 def service_view(view: View, situation: Situation, name: ServiceName) -> Fields:

@@ -90,6 +90,14 @@ class Situation:
             for one in self.status.orders
         )
 
+    def not_adopted(self) -> set[GuestName]:
+        """Return the existing guests that have a manifest, and wait for their adoption."""
+        unmanaged = {one.vmid for one in self.status.unmanaged}
+        holds = (
+            (one, held_in(one.verdict)) for one in self.status.subjects if one.vmid in unmanaged
+        )
+        return {one.name for one, held in holds if held and held.reason is Hold.ADOPTION}
+
     def load_of(self, guest: SubjectStatus) -> Load | None:
         """Return the usage of a guest, None if it is unknown."""
         return self.status.usage.guests.get(guest.vmid) if guest.vmid is not None else None

@@ -1,7 +1,7 @@
 // Small elements that all views use. Preact inserts each value as text, never as HTML.
 
 import { number, percent, t } from "./format.js";
-import { isCurrent, state } from "./state.js";
+import { filter, isCurrent, state } from "./state.js";
 import htm from "./vendor/htm.js";
 import { h } from "./vendor/preact.js";
 
@@ -14,6 +14,8 @@ const ICONS = {
   change: "M5 12h14m-6-6l6 6-6 6",
   dim: "M7 12h10",
   unknown: "M8.5 8.5a3.5 3.5 0 1 1 5.5 2.9c-1.2.8-2 1.4-2 3.1m0 4.5v.01",
+  ascending: "M12 19V5m-6 6l6-6 6 6",
+  descending: "M12 5v14m-6-6l6 6 6-6",
   theme: "M20 14.5A8.5 8.5 0 0 1 9.5 4 8.5 8.5 0 1 0 20 14.5z",
 };
 
@@ -98,6 +100,18 @@ export function ListSection({ title, list, row, tone = "" }) {
       ${list.total > list.rows.length && html`<li class="minor">${moreText(list)}: <code>qlop status</code></li>`}
     </ul>
   <//>`;
+}
+
+export function searchField(placeholder) {
+  return html`<input type="search" aria-label=${t("Search")} aria-keyshortcuts="/" maxlength="200" placeholder=${placeholder}
+    value=${state.route.query.get("search") ?? ""} onInput=${(event) => filter({ search: event.target.value })} />`;
+}
+
+export function onlyProblems() {
+  return html`<label class="check">
+    <input type="checkbox" checked=${state.route.query.has("problems")} onChange=${(event) => filter({ problems: Number(event.target.checked) })} />
+    ${t("Only problems")}
+  </label>`;
 }
 
 export const moreText = (list) => t("and {count} more", { count: list.total - list.rows.length });

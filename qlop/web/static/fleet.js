@@ -33,7 +33,7 @@ function row(cluster) {
       ${cluster.commit &&
       html`<p><code>${cluster.commit}</code> ${cluster.subject} <span class="badge ${cluster.has_passed ? "good" : "change"}">${result}</span></p>`}
       <p class="minor">
-        ${cluster.ready && `${t("{ready} guests ready", cluster)} · `}
+        ${cluster.ready && `${t("{ready} guests match", cluster)} · `}
         ${cluster.reported_at && t("Reported {when}", { when: ago(cluster.reported_at) })}
       </p>
     </div>

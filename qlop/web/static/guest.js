@@ -1,5 +1,6 @@
 // Show one guest: its verdict, health, backup, plots and last changes.
 
+import { Comparison } from "./comparison.js";
 import { Badge, Fact, Message, Meter, Reason, Remedy, Section, Spans, html, serviceLink } from "./elements.js";
 import { size, t, time } from "./format.js";
 import { backupAge, verdictText } from "./guest_list.js";
@@ -9,7 +10,7 @@ import { ask } from "./state.js";
 import { outageTitle } from "./summary.js";
 import { Component } from "./vendor/preact.js";
 
-export function Guest({ guest, outage, verdict, health, backup, survive, disks, approvals, orders, last_event: lastEvent }) {
+export function Guest({ guest, outage, verdict, health, backup, survive, disks, comparison, approvals, orders, last_event: lastEvent }) {
   if (!guest) return html`<h1>${t("Guest not found")}</h1><p><a href="#/">${t("Show all guests")}</a></p>`;
   const { name, vmid, node, service } = guest;
   const facts = [vmid && `VMID ${vmid}`, node && `${t("Node")} ${node}`, ...guest.addresses];
@@ -32,6 +33,7 @@ export function Guest({ guest, outage, verdict, health, backup, survive, disks, 
     <div class="grid">${verdictCard(guest, verdict)}${healthCard(health)}${backupCard(guest, backup)}${survive && surviveCard(survive)}</div>
     <${Approvals} list=${approvals} />
     <${Orders} list=${orders} />
+    ${comparison && html`<${Comparison} ...${comparison} />`}
     ${node && html`<${Plots} key=${vmid} name=${name} />`}
     ${disks.length > 0 && html`<${Section} title=${t("Disk space")}>
       <div class="card grid storages">

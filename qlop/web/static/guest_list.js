@@ -1,6 +1,6 @@
 // List the guests. The daemon searches and sorts them, and sends only the rows that are shown.
 
-import { Badge, Meter, Reason, Section, guestLink, html } from "./elements.js";
+import { Badge, Icon, Meter, Reason, Section, guestLink, html, onlyProblems, searchField } from "./elements.js";
 import { ago, t, time } from "./format.js";
 import { filter, state } from "./state.js";
 
@@ -15,40 +15,52 @@ export function GuestList({ list, nodes }) {
   return html`<${Section} title=${t("Guests")} count=${list.total}>
     <div class="card guests">
       ${filters(state.route.query, nodes)}
-      ${guestTable(list)}
+      ${guestTable(list, sortingHead)}
       ${list.total > list.rows.length && pages(list)}
     </div>
   <//>`;
 }
 
-export function guestTable(list) {
+const titles = () => ({ name: t("Guest"), vmid: "VMID", state: t("State"), node: t("Node"), cpu: "CPU", memory: t("Memory"), backup: t("Last backup") });
+const sorting = () => state.route.query.get("sort") ?? "state";
+
+// The first click on a load shows the highest values.
+function sortingHead([key, title]) {
+  const [first, second] = ["cpu", "memory"].includes(key) ? [`-${key}`, key] : [key, `-${key}`];
+  const direction = new Map([[key, "ascending"], [`-${key}`, "descending"]]).get(sorting());
+  return html`<th aria-sort=${direction}>
+    <button onClick=${() => filter({ sort: sorting() === first ? second : first })}>${title}<${Icon} name=${direction ?? "ascending"} /></button>
+  </th>`;
+}
+
+export function guestTable(list, head = ([, title]) => html`<th>${title}</th>`) {
   if (!list.total) return html`<p class="empty" role="status">${t("No guests found.")}</p>`;
-  const heads = [t("Guest"), t("State"), t("Node"), "CPU", t("Memory"), t("Last backup"), t("Details")];
   return html`<table>
-    <thead><tr>${heads.map((head) => html`<th>${head}</th>`)}</tr></thead>
+    <thead><tr>${Object.entries(titles()).map(head)}<th>${t("Details")}</th></tr></thead>
     <tbody>${list.rows.map(row)}</tbody>
   </table>`;
 }
 
 function filters(query, nodes) {
   return html`<div class="filters" role="search" tabindex="-1">
-    <input type="search" aria-label=${t("Search")} aria-keyshortcuts="/" maxlength="200"
-      placeholder=${t("Search by name, VMID or reason")}
-      value=${query.get("search") ?? ""} onInput=${(event) => filter({ search: event.target.value })} />
+    ${searchField(t("Search by name, VMID or reason"))}
     <select aria-label=${t("Node")} value=${query.get("node") ?? ""} onChange=${(event) => filter({ node: event.target.value })}>
       <option value="">${t("All nodes")}</option>
       ${nodes.map(({ name }) => html`<option key=${name} value=${name}>${name}</option>`)}
     </select>
-    <label class="check">
-      <input type="checkbox" checked=${query.has("problems")} onChange=${(event) => filter({ problems: Number(event.target.checked) })} />
-      ${t("Only problems")}
-    </label>
+    <select class="sort" aria-label=${t("Sort by")} value=${sorting()} onChange=${(event) => filter({ sort: event.target.value })}>
+      ${Object.entries(titles()).map(([key, title]) => html`
+        <option value=${key}>${t("{title}, ascending", { title })}</option><option value="-${key}">${t("{title}, descending", { title })}</option>
+      `)}
+    </select>
+    ${onlyProblems()}
   </div>`;
 }
 
 function row(guest) {
   return html`<tr key=${guest.name}>
-    <th scope="row"><a href=${guestLink(guest.name)}>${guest.name}</a> <span class="minor">${guest.vmid}</span></th>
+    <th scope="row"><a href=${guestLink(guest.name)}>${guest.name}</a></th>
+    <td class="vmid minor">${guest.vmid}</td>
     <td class="state"><${Badge} of=${guest.state} /></td>
     <td class="where">${guest.node ?? "–"}</td>
     <td class="load"><${Meter} share=${guest.cpu} /></td>

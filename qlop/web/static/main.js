@@ -1,8 +1,10 @@
 // Draw the page: its header, the sign-in form, and the current view.
 
 import { Icon, Lines, Message, Section, html, moreText } from "./elements.js";
+import { Events } from "./events.js";
 import { Fleet } from "./fleet.js";
-import { ago, t, time } from "./format.js";
+import { keepingFocus } from "./focus.js";
+import { t } from "./format.js";
 import { Guest } from "./guest.js";
 import { Approvals, OrderDialog } from "./orders.js";
 import { Overview } from "./overview.js";
@@ -114,20 +116,6 @@ function Plan({ approvals, lines }) {
   `;
 }
 
-function Events({ events }) {
-  const row = (event) => html`<li>
-    <time title=${ago(event.at)}>${time(event.at)}</time>
-    <div>
-      <b>${event.subject}</b> <span class="badge ${event.tone}">${t(event.title)}</span>
-      <p><${Message} text=${event.message} /></p>
-    </div>
-  </li>`;
-  return html`
-    <h1>${t("Events")}</h1>
-    <ul class="card rows">${events.length ? events.map(row) : html`<li>${t("No events since qlop has started.")}</li>`}</ul>
-  `;
-}
-
 addEventListener("keydown", (event) => {
   const search = document.querySelector("[type=search]");
   if (event.key !== "/" || !search || event.target.closest("input, dialog")) return;
@@ -146,7 +134,7 @@ function draw() {
 // After a bug, the last picture must not stay on the screen: it may say that nothing is down.
 start(() => {
   try {
-    draw();
+    keepingFocus(draw);
   } catch (error) {
     const broken = document.getElementById("page");
     const empty = broken.cloneNode();

@@ -52,7 +52,7 @@ function change({ summary, impact, tone, reason, changes, commit }) {
     <p><b lang="en">${summary}</b> <span class="badge ${tone}">${t("Impact:")} ${t(impact)}</span></p>
     ${changes.map(([field, text]) => html`<p class="values" lang="en"><span class="minor">${field}</span> <b>${text}</b></p>`)}
     <p class="minor"><${Message} text=${reason} /></p>
-    ${commit && html`<p><code>${id}</code> ${subject} <span class="minor">${t("by {name}", { name: author })}</span></p>`}
+    ${commit && html`<p><span class="minor">${t("Last commit for this service:")}</span> <code>${id}</code> ${subject} <span class="minor">${t("by {name}", { name: author })}</span></p>`}
   </div>`;
 }
 

@@ -9,15 +9,15 @@ import { Summary } from "./summary.js";
 
 export function Overview({ outages, totals, approvals, warnings, orders, nodes, storages, guests, dumps, gateways, unmanaged }) {
   const tone = outages.total ? "bad" : "warn";
+  const notAdopted = totals.not_adopted > 0 && t("{count} guest is not adopted yet|{count} guests are not adopted yet", { count: totals.not_adopted });
   return html`
     <${Summary} outages=${outages} open=${warnings.total + approvals.total} />
     <dl class="totals">
-      ${total(t("Guests up"), totals.up, tone)} ${total(t("Nodes online"), totals.online, tone)}
-      ${total(t("Match their manifests"), totals.converged, "warn")} ${total(t("Backed up"), totals.backed_up, "warn")}
+      ${total(html`<button class="link" onClick=${() => showGuests({})}>${t("Guests up")}</button>`, totals.up, tone)} ${total(t("Nodes online"), totals.online, tone)}
+      ${total(t("Match their manifests"), totals.converged, "warn", notAdopted)} ${total(t("Backed up"), totals.backed_up, "warn")}
     </dl>
     <${Approvals} list=${approvals} />
     <${ListSection} title=${t("Needs attention")} list=${warnings} row=${warningRow} tone="warn" />
-    <${GuestList} list=${guests} nodes=${nodes} />
     <${Orders} list=${orders} />
     <${Section} title=${t("Nodes")} count=${nodes.length}>
       <div class="grid ${nodes.length > 6 ? "dense" : ""}">${nodes.map(nodeCard)}</div>
@@ -30,13 +30,16 @@ export function Overview({ outages, totals, approvals, warnings, orders, nodes, 
     <//>`}
     <${ListSection} title=${t("VPN and WAF")} list=${gateways} row=${(spans) => html`<${Spans} of=${spans} />`} />
     <${ListSection} title=${t("Database dumps")} list=${dumps} row=${(spans) => html`<${Spans} of=${spans} />`} />
+    <${GuestList} list=${guests} nodes=${nodes} />
     <${ListSection} title=${t("Not managed by qlop")} list=${unmanaged} row=${unmanagedRow} />
   `;
 }
 
-function total(label, [part, whole], toneIfLess) {
+function total(label, [part, whole], toneIfLess, note) {
   const value = html`<b class=${part < whole ? `text ${toneIfLess}` : ""}>${number(part)}</b> ${t("of {count}", { count: whole })}`;
-  return html`<div class="card"><dt>${label}</dt><dd>${isCurrent() && whole ? value : html`<b>–</b>`}</dd></div>`;
+  return html`<div class="card">
+    <dt>${label}</dt><dd>${isCurrent() && whole ? value : html`<b>–</b>`}</dd>${note && html`<dd class="minor">${note}</dd>`}
+  </div>`;
 }
 
 function warningRow({ topic, names, hold, message, remedy }) {

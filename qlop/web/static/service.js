@@ -1,11 +1,10 @@
 // Show the services: as a list, and one with its uptime, guests, route, access, backups and promise.
 
-import { Badge, Chip, Fact, Message, Remedy, Section, guestLink, html, moreText, serviceLink } from "./elements.js";
+import { Badge, Chip, Fact, Message, Remedy, Section, guestLink, html, moreText, searchField, serviceLink } from "./elements.js";
 import { t } from "./format.js";
 import { surviveWords } from "./guest.js";
 import { backupAge, guestTable, pages } from "./guest_list.js";
 import { Approvals, Orders } from "./orders.js";
-import { filter, state } from "./state.js";
 import { SmallUptime, Uptime } from "./uptime.js";
 
 export function Services({ services }) {
@@ -20,8 +19,7 @@ export function Services({ services }) {
     <h1>${t("Services")}</h1>
     <div class="card services">
       <div class="filters" role="search">
-        <input type="search" aria-label=${t("Search")} aria-keyshortcuts="/" maxlength="200" placeholder=${t("Search by name or address")}
-          value=${state.route.query.get("search") ?? ""} onInput=${(event) => filter({ search: event.target.value })} />
+        ${searchField(t("Search by name or address"))}
         <span class="minor">${t("Uptime in 30 days")}</span>
       </div>
       ${services.total ? html`<ul class="rows">${services.rows.map(row)}</ul>` : html`<p class="empty" role="status">${t("No services found.")}</p>`}

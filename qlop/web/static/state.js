@@ -107,11 +107,11 @@ export async function refresh() {
   update(changes);
 }
 
-// Change which guests or services are listed. The address has the filter, so it can be bookmarked.
+// Change which rows are listed, and their order. The address has the filter, so it can be bookmarked.
 export function filter(changes) {
   const all = { ...Object.fromEntries(state.route.query), first: 0, ...changes };
   const query = new URLSearchParams(Object.entries(all).filter(([, value]) => value));
-  history.replaceState(null, "", `#/${state.route.view === "services" ? "services" : ""}?${query}`);
+  history.replaceState(null, "", `#/${state.route.view === "overview" ? "" : state.route.view}?${query}`);
   update({ route: currentRoute() });
   refresh();
 }

@@ -4,7 +4,7 @@ import { Chip, Icon, Message, Remedy, guestLink, html, moreText } from "./elemen
 import { t, time } from "./format.js";
 import { showGuests } from "./guest_list.js";
 import { OrderButton } from "./orders.js";
-import { state } from "./state.js";
+import { isCurrent, state } from "./state.js";
 
 // Return the most important fact. Problems of qlop itself come first: they make all else doubtful.
 export function headline() {
@@ -20,8 +20,8 @@ export function headline() {
     site.guests_down && t("{count} guest is down|{count} guests are down", { count: site.guests_down }),
   ].filter(Boolean);
   if (down.length) return bad(down.join(", "));
-  const count = site.guests_unknown;
-  if (count) return { tone: "warn", title: t("The state of {count} guest is unknown|The state of {count} guests is unknown", { count }) };
+  const { total: count, rows: [name] } = site.guests_unknown;
+  if (count) return { tone: "warn", title: t("The state of {name} is unknown|The state of {count} guests is unknown", { count, name }) };
   if (site.problem) return { tone: "warn", title: t("Nothing is down, but qlop has a problem") };
   return { tone: "good", title: t("Nothing is down") };
 }
@@ -59,17 +59,26 @@ function daemonProblem(remedy) {
 export function Summary({ outages, open }) {
   const { tone, title, remedy } = headline();
   const problem = daemonProblem(remedy);
+  const unknown = isCurrent() && unknownRow(state.site.guests_unknown);
   return html`<div class="summary ${tone}">
     <div class="headline">
       <${Icon} name=${tone} />
       <div><h1 aria-live="polite">${title}</h1><p>${checkedText()}</p></div>
       ${tone === "good" && open > 0 && html`<span class="badge warn">${t("{count} item needs attention|{count} items need attention", { count: open })}</span>`}
     </div>
-    ${(problem || outages.total > 0) && html`<ul class="rows">
+    ${(problem || unknown || outages.total > 0) && html`<ul class="rows">
       ${problem} ${outages.rows.map(outageRow)}
       ${outages.total > outages.rows.length && html`<li><button onClick=${() => showGuests({ problems: 1 })}>${moreText(outages)}</button></li>`}
+      ${unknown}
     </ul>`}
   </div>`;
+}
+
+function unknownRow(guests) {
+  return guests.total > 0 && html`<li><span class="chips">
+    ${t("State unknown:")} ${guests.rows.map((name) => html`<${Chip} key=${name} name=${name} of="unknown" />`)}
+    ${guests.total > guests.rows.length && html`<button class="chip" onClick=${() => showGuests({ problems: 1 })}>${moreText(guests)}</button>`}
+  </span></li>`;
 }
 
 function outageRow(outage) {

@@ -1,0 +1,84 @@
+"""The order of guests, their totals, and the commits of approvals."""
+
+from dataclasses import replace
+
+import pytest
+
+from qlop.model.desired.state import ExistingSource, Placement
+from qlop.model.features.backups import BackupState, BackupStatus
+from qlop.model.guest.guest import GuestKind
+from qlop.model.history.commits import CommitActive
+from qlop.model.history.folds.fold import fold
+from qlop.model.observed.migration import MigrationCheck
+from qlop.model.observed.usage import Load, Usage
+from qlop.model.orders import Drain
+from qlop.model.reading import Known
+from qlop.render.page.guests import Filter
+from qlop.render.page.overview import overview
+from tests import builders as b
+from tests.page.clinic import view_of
+from tests.page.fixed_daemon import QUIET
+from tests.page.test_services import situation
+from tests.planner.planning import ORDER, ordered
+from tests.web.views import VIEW
+
+
+@pytest.mark.parametrize(
+    ("sort", "numbers"),
+    [
+        ("name", [1, 2, 10]),
+        ("-vmid", [10, 2, 1]),
+        ("cpu", [2, 10, 1]),
+        ("-cpu", [10, 2, 1]),
+        ("-memory", [2, 10, 1]),
+        ("backup", [10, 2, 1]),
+        ("-backup", [2, 10, 1]),
+        ("-state", [2, 1, 10]),
+        ("invalid", [10, 1, 2]),
+    ],
+)
+def test_guests_are_sorted_with_unknown_values_last(sort, numbers):
+    loads = {n: Load(cpu=n / 10, memory_used_bytes=1, memory_bytes=n) for n in (2, 10)}
+    status = replace(
+        QUIET,
+        subjects=tuple(replace(QUIET.subjects[0], name=f"web-{n}", vmid=n) for n in (1, 10, 2)),
+        usage=Usage(guests=loads),
+        backups=(
+            BackupStatus(guest="web-2", state=BackupState.GOOD, newest_at=b.NOW),
+            BackupStatus(guest="web-10", state=BackupState.MISSING),
+        ),
+    )
+
+    found = overview(situation(replace(VIEW, status=status)), Filter(sort=sort))
+
+    assert [row["vmid"] for row in found["guests"]["rows"]] == numbers
+
+
+def test_guest_before_its_adoption_does_not_count_as_different():
+    imported = (b.desired_guest(f"old{n}", source=ExistingSource(), vmid=n) for n in (101, 102))
+    observed = b.observed(b.guest(), b.guest(101, name="old101", config=b.config()))
+    view = view_of(b.plan_input(b.desired(b.desired_guest(), *imported), observed))
+
+    totals = overview(situation(view), Filter())["totals"]
+
+    assert totals["converged"] == (1, 2), "the missing guest still counts"
+    assert totals["not_adopted"] == 1
+
+
+@pytest.mark.parametrize("is_drain", [True, False])
+def test_move_has_a_commit_only_if_the_manifest_asks_for_it(is_drain):
+    placement = Placement(allowed=None if is_drain else frozenset({b.PVE2}))
+    want = b.desired_guest(kind=GuestKind.CONTAINER, placement=placement)
+    have = b.config(b.container_mark(), nics=[b.container_nic()])
+    observed = replace(
+        b.observed(b.guest(kind=GuestKind.CONTAINER, config=have)),
+        migrations={b.WEB_VMID: Known(MigrationCheck())},
+        replication=Known({}),
+    )
+    history = fold([CommitActive(at=b.NOW, commit=QUIET.commit, services=("web",))])
+    source = b.plan_input(b.desired(want), observed, history)
+    view = view_of(ordered(source, Drain(**ORDER, node=b.PVE1)) if is_drain else source)
+
+    (row,) = overview(situation(view), Filter())["approvals"]["rows"]
+
+    assert (row["commit"] is None) is is_drain
