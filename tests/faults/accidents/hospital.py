@@ -34,7 +34,10 @@ _CHECKED_INSIDE = ("apm-registration", "bpjs", "simrs-db")
 """These VMs are in PVE HA, or alone in their networks. Healing needs checks through their agents."""
 
 _NO_REBOOT = "simrs-db"
-"""Its manifest says: never reboot it without asking. qlop may only reset it if its system is dead."""
+"""Its manifest says: never reboot it without asking.
+
+It has `reset` all the same, which needs two minutes without traffic on its disks and its network.
+"""
 
 _STORAGE = StorageSpec(
     name=BACKUP_STORAGE,
@@ -125,16 +128,17 @@ def _on_zfs(spec: dict[str, Any]) -> dict[str, Any]:
 
 def _protection(service: str, *, is_vm: bool) -> dict[str, Any]:
     # Without an SSH login, qlop can restart units only in VMs.
-    heal: dict[str, Any] = {"mode": "act"} | ({"restartUnit": "app"} if is_vm else {})
+    heal: dict[str, Any] = {"mode": "act"} | (
+        {"restartUnit": "app", "reset": True} if is_vm else {}
+    )
     if service != _NO_REBOOT:
-        heal |= {"restart": True} | ({"reset": True} if is_vm else {})
+        heal |= {"restart": True}
     # Few requests make the simulation quick. qlop detects a failure after about four minutes.
     pace = {"interval": "2m", "failures": 2}
     application = {"http": {"port": PORT, "path": "/health"}, **pace, "heal": heal}
     curl = ["curl", "--fail", "--max-time", "3", f"http://localhost:{PORT}/health"]
     inside = {"command": curl, **pace}
-    # A reset also needs two minutes without traffic on the disks and the network.
-    system = {"agent": True, **pace, "heal": {"mode": "act", "reset": True}}
+    system = {"agent": True, **pace}
     return {
         "health": [application, inside, system] if service in _CHECKED_INSIDE else [application],
         "rollback": {"mode": "none"},
