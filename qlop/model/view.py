@@ -20,7 +20,7 @@ from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.plan.preview import Preview, Review
 from qlop.model.reading import Known, Unknown
 from qlop.model.service_uptime import ServiceUptime
-from qlop.model.status import Status
+from qlop.model.status import Status, SubjectStatus
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -73,6 +73,8 @@ class View:
     """The web interface of PVE, on an endpoint that answers if there is one."""
     found_address: Callable[[VmId], str] = lambda _: ""
     """Returns the address of a guest with DHCP, if its health checks have needed it."""
+    compare: Callable[["View", SubjectStatus], object] = lambda _view, _guest: None
+    """Returns the manifest of a guest beside its values in PVE. This needs the planner's rules."""
 
     @property
     def zone(self) -> str | None:

@@ -4,6 +4,7 @@ from dataclasses import replace
 from datetime import timedelta
 
 from qlop.controller.status import status
+from qlop.controller.status.comparison import comparison
 from qlop.model.evidence import Fact, Facts
 from qlop.model.features.backups import BackupPolicy, BackupState, BackupStatus
 from qlop.model.features.balancer import Balancer, Route
@@ -119,7 +120,7 @@ def view_of(source):
         awaiting_approval=plan.awaiting_approval,
         facts=Facts(read_at={Fact.CLUSTER: b.NOW}, of_guests={Fact.CONFIGURATION: read_at}),
     )
-    return replace(VIEW, now=b.NOW, status=found, source=source, plan=plan)
+    return replace(VIEW, now=b.NOW, status=found, source=source, plan=plan, compare=comparison)
 
 
 def _access():

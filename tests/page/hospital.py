@@ -63,7 +63,7 @@ def declare(site: Site, **memory_gib: int) -> None:
             disks="[{slot: scsi0, storage: nas, format: qcow2, size: 32GiB}]",
             agent="true",
             health="[{agent: true, interval: 2s, timeout: 2s, failures: 2, startPeriod: 10s}]",
-            backup=f"{{schedule: '{BACKUP_HOUR:02}:30', storage: nas}}",
+            backup=f"{{schedule: '{BACKUP_HOUR:02}:30', storage: backups}}",
         )
         for name, (_, gib) in GUESTS.items()
     )
@@ -87,11 +87,15 @@ def running_hospital(home: Path) -> Iterator[Hospital]:
         )
         for name, (node, gib) in GUESTS.items()
     )
-    with serve_site(home, spec(*guests), speed=10) as site:
+    cluster = spec(*guests)
+    nas = next(one for one in cluster.storages if one.name == "nas")
+    backups = replace(nas, name="backups", content=("backup",), options={})
+    cluster = replace(cluster, storages=(*cluster.storages, backups))
+    with serve_site(home, cluster, speed=10) as site:
         lease = {"map": LEASE_MAP, "description": LEASE_FREE}
         site.cluster.world.mappings["dir"] = {LEASE_MAPPING: lease}
         for vmid in VMIDS.values():
-            site.do(f"backup {vmid} nas age=0.2")
+            site.do(f"backup {vmid} backups age=0.2")
             run = site.cluster.world.guests[vmid].run
             assert run is not None
             run.started_at -= UPTIME_S

@@ -6,15 +6,14 @@ from datetime import timedelta
 import pytest
 from hypothesis import given, settings
 
+from qlop.controller.status.comparison import comparison
 from qlop.model.desired.change_policy import ChangeMode, ChangePolicy
 from qlop.model.desired.state import DesiredDisk, DesiredNic, ExistingSource, Placement
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.reading import Unknown
 from qlop.model.units import GIB
-from qlop.render.page.comparison import comparison
 from tests import builders as b
 from tests.page.clinic import view_of
-from tests.page.test_services import situation
 from tests.strategies.worlds import healthy_worlds
 
 VLAN_20 = DesiredNic(slot="net0", mac=None, properties={"tag": "20"})
@@ -27,7 +26,7 @@ def seen(want, *guests, **cluster):
 
 
 def rows_of(view, name="web"):
-    rows = comparison(situation(view), view.status.guest_named(name))["rows"]
+    rows = comparison(view, view.status.guest_named(name))["rows"]
     found = {one.name: (one.declared, one.live, one.pending, one.result.value) for one in rows}
     assert len(found) == len(rows)
     return found

@@ -179,7 +179,9 @@ def test_deleted_guest_is_restored(ani: Visit, hospital: Hospital) -> None:
     hospital.site.delete(vmid)
 
     page.get_by_role("button", name="Restore: billing").click()
-    expect(page.get_by_role("dialog")).to_contain_text(f"hours ago)nas:backup/vzdump-qemu-{vmid}-")
+    expect(page.get_by_role("dialog")).to_contain_text(
+        f"hours ago)backups:backup/vzdump-qemu-{vmid}-"
+    )
     ani.check_accessibility()
     page.get_by_label("Reason").fill("deleted by mistake")
     page.keyboard.press("Enter")

@@ -6,6 +6,7 @@ import pytest
 
 from qlop.model.desired.state import ExistingSource, Placement
 from qlop.model.features.backups import BackupState, BackupStatus
+from qlop.model.finding import Finding
 from qlop.model.guest.guest import GuestKind
 from qlop.model.history.commits import CommitActive
 from qlop.model.history.folds.fold import fold
@@ -52,6 +53,17 @@ def test_guests_are_sorted_with_unknown_values_last(sort, numbers):
     found = overview(situation(replace(VIEW, status=status)), Filter(sort=sort))
 
     assert [row["vmid"] for row in found["guests"]["rows"]] == numbers
+
+
+def test_equal_warnings_do_not_hide_other_problems():
+    warning = Finding.warning("code", "No backup.")
+    findings = tuple(replace(warning, service=f"app{n}") for n in range(12))
+    status = replace(QUIET, findings=(*findings, Finding.warning("other", "Slow.")), gaps=("nas",))
+
+    rows = overview(situation(replace(VIEW, status=status)), Filter())["warnings"]["rows"]
+
+    assert [row.message for row in rows] == ["No backup.", "Slow.", "nas"]
+    assert rows[0].names.startswith("app0, app1")
 
 
 def test_guest_before_its_adoption_does_not_count_as_different():

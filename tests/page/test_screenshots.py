@@ -47,6 +47,7 @@ def test_page_follows_a_day_without_a_reload(
         expect(title).to_have_text("Nothing is down")
         expect(page.get_by_role("cell", name="Running")).to_have_count(12)
         expect(page.get_by_role("cell", name="4 hours ago")).to_have_count(12)
+        expect(page.get_by_role("region", name="Needs attention")).to_have_count(0)
         save_screenshot(visit, images / "page-light.png")
 
         declare(hospital.site, simrs=6)

@@ -35,8 +35,8 @@ class Item:
 def items(situation: Situation) -> list[Item]:
     """Return all problems, the most important first."""
     status = situation.status
-    errors = [_finding(one) for one in status.findings if one.severity is Severity.ERROR]
-    warnings = [_finding(one) for one in status.findings if one.severity is Severity.WARNING]
+    errors = _findings(situation, Severity.ERROR)
+    warnings = _findings(situation, Severity.WARNING)
     if not situation.is_current:
         return [*errors, *warnings]
     fuses = [
@@ -56,13 +56,16 @@ def items(situation: Situation) -> list[Item]:
     return [*urgent, *_holds(situation), *warnings, *_node_failures(situation), *unreadable]
 
 
-def _finding(finding: Finding) -> Item:
-    return Item(
-        topic=finding.severity.value,
-        names=str(finding.origin or ""),
-        message=finding.text,
-        remedy=finding.hint,
-    )
+def _findings(situation: Situation, severity: Severity) -> Iterator[Item]:
+    """Yield findings. Equal ones share an item, so that they can't push others out of the list."""
+    shared: dict[tuple[str, str], list[Finding]] = {}
+    for one in situation.status.findings:
+        if one.severity is severity:
+            shared.setdefault((one.message, one.hint), []).append(one)
+    for (message, hint), found in shared.items():
+        places = [f"{one.service} {one.origin or ''}".strip() for one in found]
+        names = names_text([*filter(None, places)])
+        yield Item(topic=severity.value, names=names, message=message, remedy=hint)
 
 
 def _full_disks(situation: Situation) -> Iterator[Item]:

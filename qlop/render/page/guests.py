@@ -21,7 +21,6 @@ from qlop.model.view import View
 from qlop.render import history
 from qlop.render.order import subject_of
 from qlop.render.page.approvals import approval_rows, order_rows
-from qlop.render.page.comparison import comparison
 from qlop.render.page.situation import PROBLEMS, Fields, GuestState, Situation
 from qlop.render.plan import short
 from qlop.text import line
@@ -125,7 +124,7 @@ def guest_view(view: View, situation: Situation, guest: SubjectStatus) -> Fields
         },
         "outage": situation.outages.get(guest.name),
         "verdict": {"messages": _messages(guest), "remedy": remedy},
-        "comparison": comparison(situation, guest),
+        "comparison": view.compare(view, guest),
         "health": guest.health,
         "backup": situation.backups.get(guest.name),
         "survive": next((outlook_document(one, situation.now) for one in survive), None),

@@ -28,6 +28,7 @@ from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Known, Unknown
 from qlop.model.status import SubjectStatus
 from qlop.model.units import format_size
+from qlop.model.view import View
 from qlop.render.explain_manifest import (
     as_declared,
     built_from_text,
@@ -35,7 +36,7 @@ from qlop.render.explain_manifest import (
     nic_text,
     rule_fields,
 )
-from qlop.render.page.situation import Fields, Situation
+from qlop.render.page.situation import Fields, Situation, situation_of
 from qlop.text.json_value import MASK
 
 _PUBLIC = """
@@ -74,11 +75,12 @@ class Row:
     result: Result = Result.UNKNOWN
 
 
-def comparison(situation: Situation, subject: SubjectStatus) -> Fields | None:
+def comparison(view: View, subject: SubjectStatus) -> Fields | None:
     """Return the settings of a guest, the differences first. None if it has no manifest."""
-    source = situation.source
+    source = view.source
     if source is None or (want := source.desired.guests.get(subject.name)) is None:
         return None
+    situation = situation_of(view.status, source, now=view.now, is_old=False)
     found = _current(situation, source, subject)
     if isinstance(found, Unknown):
         rows = [*_declared_rows(want).values()]
