@@ -195,6 +195,7 @@ class Daemon:
         ) as parts:
             self._parts = parts
             features.add_tasks(parts)
+            parts.watch_crashes()
             lease.on_loss = parts.stop
             parts.secrets.local = self._secrets.local
             self._manifests.on_end = parts.triggers.request_read
