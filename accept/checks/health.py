@@ -3,6 +3,7 @@
 from accept.api import Row
 from accept.checks.guests import edit_for_reboot, require_edit
 from accept.errors import require
+from accept.ground import Kind
 from accept.site import Guest, Site
 
 
@@ -55,10 +56,16 @@ def rollback(site: Site) -> None:
 
 
 def healing(site: Site) -> None:
-    """A guest whose application has failed is restarted."""
+    """A guest whose application has failed is restarted. The VM is checked from inside."""
     heal = {"heal": {"mode": "act", "restart": True}}
-    # The second check shows qlop that the network works.
-    guests = site.guests(health=[web_check(site) | heal, web_check(site, 81)])
+    for guest in map(site.add, site.kinds):
+        check = web_check(site) | heal
+        if guest.kind is Kind.VM:
+            del check["http"]
+            check["command"] = f"curl -fs http://{guest.address.ip}/"
+        # The second check shows qlop that the network works.
+        guest.spec["health"] = [check, web_check(site, 81)]
+    guests = site.guests()
     site.is_managed(guests)
     site.pause()
     site.step(

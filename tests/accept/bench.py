@@ -151,9 +151,9 @@ class Bench:
         """Run the commands that the script prints for these options, and use their token."""
         printed = subprocess.check_output(self._command(options), text=True)
         shell = asyncio.to_thread(node_shell.run, self.server, self.directory, [printed])
-        complaints = self.pacer.loop.run_until_complete(shell)
-        assert not complaints, complaints
+        said = self.pacer.loop.run_until_complete(shell)
         token = self.world.access.users["qlop-accept@pve"].tokens["run"]
+        assert all(token.secret in line for line in said.splitlines()), said
         self.use_token("qlop-accept@pve!run", token.secret)
         self.cluster.writes.clear()
 
