@@ -6,6 +6,7 @@ import structlog
 from typing_extensions import override
 
 from qlop.audit_trail.writer import Trail
+from qlop.model.guest import variables
 from qlop.model.masking import without_queries
 from qlop.ports import Json, PortError, PveApi, PveCall
 from qlop.text.json_value import Document, json_value
@@ -34,6 +35,8 @@ class RecordedApi(PveApi):
         params = {name: value for name, value in call.params.items() if name != _CONTENT}
         if "url" in params:
             params["url"] = without_queries(str(params["url"]))
+        if variables.OPTION in params:
+            params[variables.OPTION] = variables.public(str(params[variables.OPTION]))
         sent = json_value({**params, **call.arrays})
         self.trail.write("api-call", {**facts, "token_id": self.token_id, "params": sent})
         try:

@@ -31,6 +31,7 @@ from qlop.features.templates.run.in_guest import clean_identity
 from qlop.model.action.action import (
     Action,
     CleanIdentity,
+    ConfigureGuest,
     EditObject,
     ObjectAction,
     RestartUnit,
@@ -42,7 +43,7 @@ from qlop.model.action.traits import TRAITS, Channel, Effect, traits_of
 from qlop.model.cluster_object import HA_MODE
 from qlop.model.event import EventKind
 from qlop.model.features.firewall import AccessChange
-from qlop.model.guest import source_file
+from qlop.model.guest import source_file, variables
 from qlop.model.history.records import (
     AnyIntended,
     Finished,
@@ -69,6 +70,7 @@ from qlop.ports import (
 )
 from qlop.pve.calls import action_calls
 from qlop.pve.parsers.parse import parse_dispatched
+from qlop.pve.reads import live_guest
 from qlop.pve.reads.guest_agent import CommandRunner, GuestAgent
 from qlop.render.action import started_text
 from qlop.secrets.store import SecretStore
@@ -193,6 +195,13 @@ class Sender:
     async def _check_and_send(
         self, running: RunningAction, planned: Planned, call: PveCall | None = None
     ) -> Finished:
+        if isinstance(write := planned.action, ConfigureGuest) and variables.OPTION in write.set:
+            try:
+                raw, digest = await live_guest.variables_of(self.api, write.node, write.vmid)
+            except PortError as error:
+                message = f"the variables could not be read: {error}"
+                return self.records.not_sent(running.intended, message, error.kind)
+            call = self._call_with_variables(replace(write, digest=write.digest or digest), raw)
         if refused := await self._refusal(running.intended, planned):
             return refused
         if traits_of(planned.action).channel is Channel.GUEST:
@@ -203,6 +212,14 @@ class Sender:
             return await self._change_access(running, planned.action, planned.access)
         call = call or self.secrets.with_values(action_calls.call_for(planned.action))
         return await self._call_api(running, planned, call)
+
+    def _call_with_variables(self, write: ConfigureGuest, raw: str) -> PveCall:
+        """Return the call with all variables of a container, because PVE takes only the whole list."""
+        options, key = dict(write.set), variables.OPTION
+        if value := variables.merged(raw, options.pop(key), self.secrets.reveal):
+            options[key] = value
+        delete = write.delete if value else (*write.delete, key)
+        return action_calls.call_for(replace(write, set=options, delete=delete))
 
     async def resume(self, left: Inflight[AnyIntended]) -> Finished:
         """Return the result of an action that was running when qlop ended. Nothing is sent."""

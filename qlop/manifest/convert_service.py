@@ -62,7 +62,7 @@ def convert_service(
     names = options.guest_names(origins.entry.name, spec.replicas)
     is_valid = origins.complete and all(f.severity is not Severity.ERROR for f in findings)
     placement = _placement(spec.placement or Placement.with_defaults())
-    password = secrets.password_option(spec, secret_files) if is_valid else {}
+    secret_options = secrets.secret_options(spec, secret_files) if is_valid else {}
     guests: tuple[DesiredGuest, ...] = ()
     text = user_data.text(spec, for_guests)
     if is_valid:
@@ -72,7 +72,7 @@ def convert_service(
         first = _first_guest(origins, spec, cluster, placement, source)
         root = secrets.root_password(spec, secret_files)
         first = replace(first, create_options={**first.create_options, **root})
-        guests = _guests(origins, spec, first, names, password=password)
+        guests = _guests(origins, spec, first, names, secret_options=secret_options)
     if errors := (
         *check_exporters(origins, guests),
         *check_load_test(origins, spec, cluster, guests),
@@ -117,7 +117,7 @@ def _service(
     is_valid: bool,
     secret_files: Mapping[str, bytes],
 ) -> DesiredService:
-    password = secrets.password_option(spec, secret_files) if is_valid else {}
+    secret_options = secrets.secret_options(spec, secret_files) if is_valid else {}
     files = guest_files.files(spec, secret_files) if is_valid else ()
     with_secrets = {file.path: file.content for file in files if file.secrets}
     entry = origins.entry
@@ -137,7 +137,7 @@ def _service(
         os_updates=software.os_updates(spec, *_cluster_windows(cluster))
         if is_valid and spec.os_updates
         else None,
-        fingerprint=health_and_updates.fingerprint(spec, {**password, **with_secrets}),
+        fingerprint=health_and_updates.fingerprint(spec, {**secret_options, **with_secrets}),
         secrets=secrets.used_secrets(spec),
         labels=entry.text_map("labels"),
         annotations=entry.text_map("annotations"),
@@ -153,9 +153,9 @@ def _guests(
     first: DesiredGuest,
     names: tuple[GuestName, ...],
     *,
-    password: Mapping[str, str],
+    secret_options: Mapping[str, str],
 ) -> tuple[DesiredGuest, ...]:
-    shared = options.shared_options(spec) | dict(password)
+    shared = options.shared_options(spec) | dict(secret_options)
     disks = devices.vm_disks(spec)
     found = []
     for index, name in enumerate(names, start=1):

@@ -19,7 +19,9 @@ _SECRET_NAME = re.compile(
     r"password|private_?key|secret|ticket|token|csrf\w{0,64})$",
     re.IGNORECASE,
 )
+_VARIABLE = re.compile(r"(environment(?:\.runtime| variable) ?[=:] ?\w+=).*")
 _LOOKS_SECRET = (
+    (_VARIABLE, rf"\1{MASK}"),
     # The header of a token, and of a ticket.
     (re.compile(r"(PVEAPIToken[= ])\S+?(?=[\s'\",;)\]}]|$)"), rf"\1{MASK}"),
     (re.compile(r"(PVEAuthCookie=)[^\s;'\"]+"), rf"\1{MASK}"),
@@ -45,6 +47,11 @@ def is_secret_name(name: str) -> bool:
 def without_queries(text: str) -> str:
     """Return ``text`` without the queries of its URLs, which may be secret."""
     return _URL.sub(lambda url: f"{url[1]}?{MASK}" if url[2] else url[0], text)
+
+
+def without_variables(text: str) -> str:
+    """Return ``text`` without the values of a container's variables, which LXC's errors repeat."""
+    return _VARIABLE.sub(rf"\1{MASK}", text)
 
 
 def spellings(secret: str) -> tuple[str, ...]:

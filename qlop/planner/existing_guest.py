@@ -12,6 +12,7 @@ from qlop.guests.config import (
     config_actions,
     config_diff,
     device_check,
+    environment,
     existing_volumes,
     password,
     root_only,
@@ -161,6 +162,9 @@ def _changes(
     )
     if start_hold is None and (is_new or has_taken_over):
         start_hold = existing_volumes.start_hold(want, have, parts.steps)
+    start_hold = start_hold or (
+        environment.start_hold(want, have, parts.steps) if is_new else None
+    )
     start_hold = start_hold or _lost_disk_hold(builder, want, guest, parts)
     parts.add(Proposal(held=start_hold) if start_hold else _power(builder, want, guest, have))
     parts.add(reboot.plan_reboot(builder, want, guest, have, parts))

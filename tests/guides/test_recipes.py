@@ -143,12 +143,15 @@ def test_container_starts_with_its_node_without_qlop() -> None:
 
 
 def test_new_tag_of_an_oci_image_keeps_the_data() -> None:
-    steps = (200, "replace", {FILE: [":8.0", ":8.2"]}), (300, "order", "approve cache 1h")
+    steps = (200, "replace", {FILE: [":17.5", ":17.6"]}), (300, "order", "approve orders 1h")
     played = play(recipe("an-oci-container"), *steps, until=700)
-    new = running(played, "cache")
+    new = running(played, "orders")
 
     assert new.vmid == 10001
     assert "mp=/data" in new.config["mp0"]
+    assert {"APP_VERSION=17.6", "PGDATA=/data/pg"} <= set(new.config["env"].split("\0"))
+    assert "POSTGRES_PASSWORD=simulated" in new.config["env"]
+    assert new.config["entrypoint"].endswith("max_connections=200")
     assert "/lxc/10000/move_volume" in played.transcript
 
 

@@ -9,6 +9,7 @@ from qlop.guests.config import clone_check, config_diff, disk_growth, root_only
 from qlop.model.action import expect
 from qlop.model.action.action import AssignPool, ConfigureGuest
 from qlop.model.desired.state import DesiredGuest
+from qlop.model.guest import variables
 from qlop.model.guest.device import disk_text, is_cloud_init, nic_text, pve_size
 from qlop.model.guest.guest import Disk, GuestKind
 from qlop.model.guest.impact import Impact
@@ -176,6 +177,8 @@ def differing(kind: GuestKind, before: Mapping[str, str], have: GuestConfig) -> 
     Disks keep their current size.
     """
     found = {key: _with_size(value, have.disks.get(key)) for key, value in sorted(before.items())}
+    if (old := found.get(variables.OPTION)) is not None:
+        found[variables.OPTION] = variables.restorable(old, value_of(kind, variables.OPTION, have))
     return {key: value for key, value in found.items() if value_of(kind, key, have) != value}
 
 

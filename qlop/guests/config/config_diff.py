@@ -6,7 +6,7 @@ from dataclasses import dataclass, field, replace
 from qlop.guests.config import drives, select_fields
 from qlop.guests.ownership.ownership import needs_hardware_id
 from qlop.model.desired.state import DesiredDisk, DesiredGuest
-from qlop.model.guest import hotplug
+from qlop.model.guest import hotplug, variables
 from qlop.model.guest.device import (
     ANY_MEDIUM,
     CLOUD_INIT_VOLUME,
@@ -392,6 +392,8 @@ def _compare_description(
 
 def change_of(name: str, old: str, new: str, impact: Impact) -> Change:
     """Return a change of one field, with the values as people read them."""
+    if name == variables.OPTION:
+        old, new = variables.difference(old, new)
     return Change(field=name, old=old, new=new, impact=impact)
 
 

@@ -13,6 +13,7 @@ from qlop.guests.config import (
     config_diff,
     disk_growth,
     drives,
+    environment,
     node_check,
     password,
     root_only,
@@ -295,6 +296,7 @@ def _create(request: CreationRequest, node: NodeName) -> Proposal:
     )
     following = (
         *_grow_image(request, node),
+        *environment.projected_after_create(guest, request.vmid, node),
         *password.projected_after_create(guest, request.vmid, node),
     )
     return _with_following(
@@ -368,7 +370,8 @@ def _create_params(request: CreationRequest) -> Mapping[str, str]:
         case CloneSource() | ImageSource() | BackupSource() | EmptySource() | ExistingSource():
             pass
     too_new = root_only.by_version(params, request.capacity)
-    for key in (*root_only.refused_at_creation(guest), *too_new, PASSWORD_OPTION):
+    later = (PASSWORD_OPTION, *environment.after_creation(guest))
+    for key in (*root_only.refused_at_creation(guest), *too_new, *later):
         params.pop(key, None)
     return request.capacity.permitted(params, guest.pool)
 

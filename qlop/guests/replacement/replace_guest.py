@@ -25,7 +25,7 @@ from qlop.guests.builder.proposal import (
     unchanged_guest,
 )
 from qlop.guests.changes import power
-from qlop.guests.config import allowed_changes, existing_volumes, select_fields
+from qlop.guests.config import allowed_changes, environment, existing_volumes, select_fields
 from qlop.guests.creation import create_guest
 from qlop.guests.data.disk_data import DiskData
 from qlop.guests.ownership.marks import config_of, disks_to_move, mark_of
@@ -136,12 +136,16 @@ def until_replaced(
 ) -> DesiredGuest:
     """Return the desired state of a guest that waits for its replacement.
 
-    The options that require the replacement are left out.
+    The options that require the replacement are left out. So are new variables and a new entry
+    point, which may fit only the new image.
     """
     why = replacement_reason.reason_for(builder, want, guest, have)
     if why is None:
         return want
-    options = {key: value for key, value in want.options.items() if key not in why.options}
+    mode = want.change_policy.of(REPLACE, max(change.impact for change in why.changes))
+    stays = mode in {ChangeMode.WARN, ChangeMode.IGNORE} or why.only_follows
+    later = {*why.options, *(() if stays else environment.OPTIONS)}
+    options = {key: value for key, value in want.options.items() if key not in later}
     return replace(want, options=options)
 
 

@@ -1,13 +1,15 @@
 """Check that the secrets of a service exist. This needs no key."""
 
+import re
 from collections.abc import Iterator, Mapping
 
 from qlop.manifest.convert import secrets, user_data
 from qlop.manifest.inherit.resolve import ValueOrigins
-from qlop.manifest.schema.secrets import Header, SecretUse
+from qlop.manifest.schema.secrets import Header, SecretUse, Variable
 from qlop.manifest.schema.service import ServiceSpec
 from qlop.manifest.yaml.positions import Path
 from qlop.model.finding import Finding
+from qlop.model.guest import variables
 from qlop.model.masking import is_secret_name
 from qlop.model.secret import file_of
 from qlop.system import age
@@ -41,6 +43,9 @@ def check_use(
 ) -> Iterator[Finding]:
     """Yield the errors in the reference to a secret at ``path``."""
     given = {"secret": use.secret, "localSecret": use.local_secret}
+    if isinstance(use, Variable):
+        given["value"] = use.value
+        yield from _check_variable(origins, path, use)
     if isinstance(use, Header):
         given["value"] = use.value
         if use.value is not None and is_secret_name(use.name.lower().replace("-", "_")):
@@ -57,3 +62,25 @@ def check_use(
     elif not age.is_encrypted(files[use.secret]):
         message = f"{file} is not encrypted with age"
         yield origins.error((*path, "secret"), "secret-not-encrypted", message, hint)
+
+
+def _check_variable(origins: ValueOrigins, path: Path, use: Variable) -> Iterator[Finding]:
+    name = str(path[-1])
+    if not re.fullmatch(r"\w+", name, re.ASCII):
+        message = "PVE accepts only letters, digits and _ in the name of a variable"
+        yield origins.error(path, "malformed", message, "write it like DB_HOST: db")
+    elif name.startswith((variables.RECORD, variables.ORIGINAL)):
+        yield origins.error(path, "malformed", f"qlop itself sets {name}", "remove it")
+    elif is_secret_name(name) and use.value not in {
+        None,
+        "",
+        "0",
+        "1",
+        "yes",
+        "no",
+        "true",
+        "false",
+    }:
+        message = f"{name} looks like a secret, and plans show its value"
+        hint = f"run `qlop secret encrypt NAME`, and write {name}: {{secret: NAME}}"
+        yield origins.warning(path, "secret-in-manifest", message, hint)

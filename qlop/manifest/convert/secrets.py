@@ -7,6 +7,7 @@ from qlop.manifest.schema.secrets import FileSecret, Header, Password, SecretUse
 from qlop.manifest.schema.service import ServiceSpec
 from qlop.manifest.yaml.positions import Path
 from qlop.model import secret
+from qlop.model.guest import variables
 from qlop.model.secret import SecretKind, SecretRef
 
 _VERSION_DIGITS = 10
@@ -18,6 +19,8 @@ def uses(spec: ServiceSpec) -> Iterator[tuple[Path, SecretUse]]:
         yield ("cloudInit", "password"), spec.cloud_init.password
     if spec.container is not None and spec.container.password is not None:
         yield ("container", "password"), spec.container.password
+    for name, declared in (spec.container.env or {}).items() if spec.container else ():
+        yield ("container", "env", name), declared
     for name, variable in (spec.provision.secrets or {}).items() if spec.provision else ():
         yield ("provision", "secrets", name), variable
     for number, check in enumerate(spec.health or ()):
@@ -39,8 +42,14 @@ def header(part: Header) -> tuple[str, str | SecretRef]:
     return part.name, _reference(part) or part.value or ""
 
 
-def password_option(spec: ServiceSpec, files: Mapping[str, bytes]) -> dict[str, str]:
-    """Return the option that stands for the cloud-init password of a valid service."""
+def secret_options(spec: ServiceSpec, files: Mapping[str, bytes]) -> dict[str, str]:
+    """Return the options of a valid service that may name secrets: variables, or a VM's password."""
+    if spec.container is not None and spec.container.env is not None:
+        entries = {
+            name: _with_version(one, files) if one.value is None else variables.quoted(one.value)
+            for name, one in spec.container.env.items()
+        }
+        return {variables.OPTION: variables.text_of(entries)}
     part = spec.cloud_init.password if spec.cloud_init is not None else None
     return {} if part is None else {secret.PASSWORD_OPTION: _with_version(part, files)}
 

@@ -1,8 +1,10 @@
 """The schema of references to secrets."""
 
+import re
 from typing import Annotated
 
 from pydantic import Field, model_validator
+from typing_extensions import override
 
 from qlop.manifest.schema.base import ManifestModel
 from qlop.manifest.schema.values import field_types, value_formats
@@ -60,3 +62,32 @@ class Header(SecretUse):
     value: Annotated[str, Field(pattern=r"^[ -~]+$")] | None = Field(
         None, description="A value that is not secret."
     )
+
+
+def _variable_text(value: object) -> str:
+    """Return a value that PVE keeps as it is. Messages do not quote it."""
+    if not isinstance(value, str):
+        raise value_formats.invalid_value("malformed", "expected text", "put the value in quotes")
+    if re.search(r"[\x00-\x08\x0a-\x1f\x7f\ud800-\udfff]|[ \t]\Z", value):
+        message = "PVE can't store a line break, a control character, or a space at the end"
+        raise value_formats.invalid_value(
+            "malformed", message, "write the value on one line, without these"
+        )
+    return value
+
+
+class Variable(Password):
+    """A variable of a container, with exactly one of `value`, `secret` and `localSecret`."""
+
+    value: Annotated[str, field_types.Formatted(_variable_text, (("type", "string"),))] | None = (
+        Field(None, description="A value that is not secret. `NAME: text` is short for this.")
+    )
+
+    @model_validator(mode="before")
+    @classmethod
+    @override
+    def _is_mapping(cls, value: object) -> object:
+        return value if isinstance(value, dict | cls) else {"value": value}
+
+
+VariableField = Annotated[Variable, field_types.Shorthand("value", as_text=("number", "boolean"))]

@@ -23,6 +23,9 @@ MAX_NODES = 50_000
 MAX_PROBLEMS = 200
 """Problems of a document. With more, it is not a manifest."""
 
+_ONLY_TEXT = (["container", "env"], ["container", "entrypoint"])
+"""Programs get the values below these keys as they are written: ``1.10``, ``022``, ``no``."""
+
 _INTERNED_LENGTH = 64
 """Text up to this length is stored only once, even if it occurs often."""
 
@@ -159,6 +162,8 @@ class TreeBuilder:
         if not event.implicit[0]:  # quoted, a block, or tagged
             return sys.intern(text) if len(text) <= _INTERNED_LENGTH else text
         value = parse_plain(text)
+        if value is not None and self._path[-3:-1] in _ONLY_TEXT:
+            return text
         if isinstance(value, Refused) and value.code == "ambiguous-boolean":
             self.has_words = True  # The schema may allow only one meaning.
             return BooleanWord(text)

@@ -182,6 +182,7 @@ SHARED: Mapping[GuestKind, Table] = {
         "console": ("container.console", FLAG),
         "cmode": ("container.consoleMode", TEXT),
         "tty": ("container.tty", WHOLE),
+        "entrypoint": ("container.entrypoint", TEXT),
         "lxc": ("container.lxc", LINES),
     },
 }

@@ -17,6 +17,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from enum import Enum
 
+from qlop.model.guest import variables
 from qlop.model.guest.guest import GuestKind, OptionValue
 from qlop.model.guest.impact import Impact
 
@@ -393,6 +394,7 @@ CONTAINER_RULES: Mapping[str, OptionRule] = {
     "debug": _rule(Form.BOOL, Impact.REBOOT, "0"),
     "timezone": _rule(Form.TEXT, Impact.REBOOT),
     "lxc": _rule(Form.LINES, Impact.REBOOT),
+    "env": _rule(Form.TEXT, Impact.REBOOT, variables.EMPTY),
     "entrypoint": _rule(Form.TEXT, Impact.REBOOT, "/sbin/init"),
     # "unable to modify read-only option" (`update_pct_config`).
     "unprivileged": OptionRule(

@@ -93,7 +93,8 @@ def data_of(call: PveCall, answer: HttpAnswer, authority: str) -> Json:
             fields=_fields(document or {}),
         )
     if document is None or "data" not in document:
-        start = answer.body[:60].decode("utf-8", "replace")
+        # The value of a container's variable follows a "=".
+        start = answer.body[:60].partition(b"=")[0].decode("utf-8", "replace")
         raise _not_pve(call, answer, authority, f"did not answer with JSON of PVE: {start!r}")
     return document["data"]
 

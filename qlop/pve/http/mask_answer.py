@@ -4,7 +4,8 @@ PVE or a proxy may repeat the request in an error. Without this, the API token c
 journal, the log and the status page.
 """
 
-from qlop.model.masking import Masker, is_secret_name, without_queries
+from qlop.model.guest import variables
+from qlop.model.masking import PARTIAL_SECRET_MIN, Masker, is_secret_name, without_queries
 from qlop.ports import ErrorKind, Json, Method, PortError, PveCall
 
 _WRITTEN_BACK = ("/config", "/pending")
@@ -33,6 +34,9 @@ class AnswerMasker:
         """Return the same error without secrets in its message and fields."""
         sent = [str(value) for name, value in call.params.items() if is_secret_name(name)]
         sent.append(str(call.params.get("input-data", "")))
+        for line in str(call.params.get(variables.OPTION, "")).split("\0"):
+            value = line.partition("=")[2]  # A value like 1 would mask parts of each message.
+            sent.append(value if len(value) >= PARTIAL_SECRET_MIN else line)
         masker = Masker([*self._token_secrets, *sent])
         return type(error)(
             error.kind,

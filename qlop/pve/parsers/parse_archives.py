@@ -4,6 +4,7 @@ import re
 from urllib.parse import unquote
 
 from qlop.model.archives import Archive, Verification
+from qlop.model.guest import variables
 from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import NodeName, StorageId, VmId
 from qlop.model.observed.state import GuestConfig
@@ -115,13 +116,16 @@ def parse_backup_config(kind: GuestKind, payload: Json) -> GuestConfig:
     """
     if not isinstance(payload, str):
         raise FormatError("expected a text")
-    current = payload.partition("\n[")[0].splitlines()
+    current = payload.partition("\n[")[0].split("\n")
     notes = [unquote(line[1:]) for line in current if line[:1] == "#" and line[:8] != "#qmdump#"]
     options: dict[str, Json] = {"description": "\n".join(notes)} if notes else {}
     raw: list[Json] = []
     for line in current:
         key, colon, value = line.partition(": ")
-        if found_raw := _RAW.fullmatch(line):
+        found_raw = _RAW.fullmatch(line)
+        if found_raw and found_raw[1] == variables.RAW_KEY:
+            options[variables.OPTION] = f"{options.get(variables.OPTION, '')}\0{found_raw[2]}"
+        elif found_raw:
             raw.append([found_raw[1], found_raw[2]])
         elif line[:1] != "#" and colon:
             options[key] = value.strip()

@@ -10,7 +10,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from functools import lru_cache
 
-from qlop.model.guest import option, owner_mark
+from qlop.model.guest import option, owner_mark, variables
 from qlop.model.guest.guest import Disk, GuestKind, Nic, OptionValue, Properties
 from qlop.model.guest.hotplug import SIZE_OPTIONS
 from qlop.model.guest.option_table import DISK_BASES
@@ -24,6 +24,7 @@ from qlop.pve.parsers.payload import (
     Row,
     instant,
     integer,
+    name_in,
     reading_of,
     row_of,
     rows_of,
@@ -54,6 +55,12 @@ def parse_config_and_pending(kind: GuestKind, payload: Json) -> GuestConfig:
     rows = rows_of(payload)
     config = {text(row, "key"): _next_value(row) for row in rows if not row.get("delete")}
     return _with_pending(kind, _config(kind, config), rows)
+
+
+@reading_of("configuration")
+def parse_variables(payload: Json) -> tuple[str, str]:
+    """Return ``env`` with its secrets, and the digest, from ``GET …/config``. Only a write needs it."""
+    return text(row_of(payload), variables.OPTION), name_in(row_of(payload), "digest")
 
 
 def _next_value(row: Row) -> Json:
@@ -128,6 +135,9 @@ def _config(kind: GuestKind, row: Row) -> GuestConfig:
         if key == "digest":
             continue
         value = _raw_lines(raw) if isinstance(raw, list) else scalar_text(raw, key)
+        if key == variables.OPTION:  # Its values may be secrets, so they end here.
+            options[key] = variables.public(value)
+            continue
         if len(value) > _DIGITS_MAX and key != "description" and _LONG_NUMBER.search(value):
             raise FormatError(f"{key} has a number with more than 300 digits")
         base = option.base_of(key)

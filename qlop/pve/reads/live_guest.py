@@ -38,6 +38,12 @@ async def config_of(api: PveApi, kind: GuestKind, node: NodeName, vmid: VmId) ->
     return value_of(parse_config.parse_config(kind, answer))
 
 
+async def variables_of(api: PveApi, node: NodeName, vmid: VmId) -> tuple[str, str]:
+    """Return a container's ``env`` with its secrets, and the digest. Errors are as in ``config_of``."""
+    answer = await api.call(read_calls.guest_config(GuestKind.CONTAINER, node, vmid))
+    return value_of(parse_config.parse_variables(answer))
+
+
 def lock_of(config: GuestConfig) -> str:
     """Return the lock in a configuration, empty if there is none."""
     lock = config.options.get("lock", "")

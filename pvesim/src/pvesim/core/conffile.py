@@ -11,6 +11,9 @@ _SAFE = "".join(chr(code) for code in range(0x20, 0x7F) if chr(code) not in "%:"
 """Characters that PVE does not escape in a description: printable ASCII except ``%`` and ``:``
 (``PVE/Tools.pm``, ``encode_text``)."""
 
+_VARIABLE = "lxc.environment.runtime"
+"""The file has one such line for each variable of the option ``env``."""
+
 
 def render(
     config: Mapping[str, str],
@@ -36,9 +39,10 @@ def _section(config: Mapping[str, str]) -> str:
     lines = []
     if description := config.get("description"):
         lines = ["#" + encode(line) for line in description.rstrip("\n").split("\n")]
-    for key in sorted(config.keys() - {"description"}):
+    for key in sorted(config.keys() - {"description", "env"}):
         values = config[key].split("\n") if key.startswith("lxc.") else [config[key]]
         lines += [f"{key}: {value}" for value in values]
+    lines += [f"{_VARIABLE}: {one}" for one in config.get("env", "").split("\0") if one]
     return "".join(f"{line}\n" for line in lines)
 
 
@@ -71,13 +75,15 @@ def parse(
         elif line.startswith("#"):
             section["description"] = section.get("description", "") + unquote(line[1:]) + "\n"
         elif found := _OPTION.match(line):
-            key, value = found[1], found[2].strip()
+            key, value = found[1], found[2].strip(" \t\r")
             if section is pending and key == "delete":
                 deletes.update(
                     {name.lstrip("!"): name.startswith("!") for name in value.split(",")}
                 )
             elif key == "description":
                 section[key] = section.get(key, "") + unquote(value)
+            elif key == _VARIABLE:
+                section["env"] = f"{section['env']}\0{value}" if "env" in section else value
             elif key.startswith("lxc.") and key in section:
                 section[key] += f"\n{value}"
             else:

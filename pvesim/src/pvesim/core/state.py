@@ -68,7 +68,7 @@ class Volume:
     unfinished: bool = False
     """For a backup on a Proxmox Backup Server: it is still being written, or was interrupted."""
     data: bytes = b""
-    """For a small ISO file: its content."""
+    """For a small ISO file or an OCI image: its content."""
     verification: str = ""
     """For a backup on a Proxmox Backup Server: ``ok`` or ``failed``. Empty: not verified."""
     snapshots: dict[str, Software] = field(default_factory=dict)

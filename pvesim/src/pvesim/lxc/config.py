@@ -3,6 +3,7 @@
 from pvesim.core.call import Call, Handlers, check_lock, write
 from pvesim.core.state import Guest
 from pvesim.guests import drives, grants, option_rules, tags
+from pvesim.lxc import environment
 from pvesim.lxc import options as lxc_options
 from pvesim.lxc import pending as lxc_pending
 from pvesim.messages import ApiError, bad_parameters
@@ -19,7 +20,7 @@ def read(call: Call) -> Json:
     """Answer ``GET …/config``. It includes pending values unless ``current=1``."""
     guest = call.guest()
     selected = qemu_config.selected(call, guest)
-    row = lxc_options.shown(selected)
+    row = environment.readable(call, lxc_options.shown(selected))
     raw: list[Json] = [
         [key, line]
         for key, value in selected.items()
@@ -33,7 +34,9 @@ def read(call: Call) -> Json:
 def pending(call: Call) -> Json:
     """Answer ``GET …/pending``."""
     guest = call.guest()
-    current, later = lxc_options.shown(guest.config), lxc_options.shown(guest.pending)
+    current, later = (
+        environment.readable(call, lxc_options.shown(one)) for one in (guest.config, guest.pending)
+    )
     return qemu_config.pending_rows(guest, current, later)
 
 
@@ -42,6 +45,7 @@ def put(call: Call) -> None:
     world = call.world
     ignored = {"node", "vmid", "digest"}
     given = {key: value for key, value in call.params.items() if key not in ignored}
+    given = environment.stored(call, given)
     if not given:
         raise ApiError("no options specified")
     call.enter()

@@ -11,6 +11,7 @@ from pvesim.core.engine import guest_lock
 from pvesim.core.state import Guest, Kind, Storage, Task, Volume, Worker
 from pvesim.guests import completion, drives, grants, option_rules, power, ssh_keys, tags
 from pvesim.guests import destroy as destroying
+from pvesim.lxc import environment
 from pvesim.lxc import options as lxc_options
 from pvesim.lxc import pending as lxc_pending
 from pvesim.lxc import restore as lxc_restore
@@ -51,6 +52,7 @@ def create(call: Call) -> Json:
         ssh_keys.check_lines(call.params["ssh-public-keys"])
     _demand_allocate(call, pool)
     given = {key: value for key, value in call.params.items() if key not in _NOT_CONFIG}
+    given = environment.stored(call, given)
     storage = call.text("storage", "local")
     for option in [name for name in given if drives.is_mount(name)]:
         if re.fullmatch(r"\d+(\.\d+)?", given[option]):
@@ -169,6 +171,7 @@ def _create(call: Call, task: Task, given: dict[str, str], *, is_unprivileged: b
                 volumes.drop(world, volume)
         world.forget(guest)
         raise TaskError(f"unable to create CT {vmid} - {error}") from error
+    given = environment.with_image(given, archive.data)
     guest.config = _finished(call, given, config, is_unprivileged=is_unprivileged)
     write(world, guest)
     completion.complete(call, task, guest)

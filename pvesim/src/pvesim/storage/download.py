@@ -14,6 +14,7 @@ from urllib.parse import urlsplit
 from pvesim.core.call import Call, Handlers
 from pvesim.core.mirror import MirrorDownError, MirrorFile
 from pvesim.core.state import Storage, Task, Worker
+from pvesim.lxc.environment import OCI_ARCHIVE
 from pvesim.messages import ApiError, TaskError
 from pvesim.outside import Json
 from pvesim.storage import files, volumes
@@ -178,7 +179,8 @@ def _pull(call: Call, task: Task, storage: Storage, name: str) -> Worker:
         task.say(f'level=fatal msg="initializing source {url}: {cause}"')
         target = f"oci-archive:{files.path(storage, 'vztmpl', name)}.tmp.{task.pid}"
         raise TaskError(f"command 'skopeo copy {url} {target}' failed: exit code 1")
-    files.put(call, f"{storage.name}:vztmpl/{name}", call.node, size=size)
+    data = OCI_ARCHIVE + url.encode()
+    files.put(call, f"{storage.name}:vztmpl/{name}", call.node, size=size, data=data)
 
 
 _STORAGE = "/nodes/{node}/storage/{storage}"

@@ -29,10 +29,11 @@ _KEPT = frozenset(
         "protection",
         "boot",
         "cipassword",
+        "env",
     }
 )
 """Options that a copy never gets from a commit. Most of them identify it as a copy. The boot order
-may name a drive that the copy does not have, and a password must not be in an order."""
+may name a drive that the copy does not have, and a secret must not be in an order."""
 
 _SLOTS = re.compile(r"(?:net|ipconfig|ide|sata|scsi|virtio|efidisk|tpmstate|mp|unused)\d+|rootfs")
 

@@ -4,6 +4,7 @@ Most fields are optional here, because a profile may have them. Required fields 
 profiles and defaults are merged. The descriptions are the text of the manifest reference.
 """
 
+import re
 from typing import Annotated, Literal
 
 from pydantic import Field
@@ -11,8 +12,9 @@ from pydantic import Field
 from qlop.manifest.schema.base import ManifestModel, OptionsModel, keys
 from qlop.manifest.schema.guest.devices import ContainerDevice, Cores, LxcLine, Trunk, VendorName
 from qlop.manifest.schema.guest.user_data import ServiceUserData
-from qlop.manifest.schema.secrets import Password, SecretUse
+from qlop.manifest.schema.secrets import Password, SecretUse, VariableField
 from qlop.manifest.schema.values import field_types, pve_limits
+from qlop.manifest.schema.values.value_formats import invalid_value
 
 
 class Cpu(OptionsModel):
@@ -330,6 +332,30 @@ class Features(OptionsModel):
     )
 
 
+def _entrypoint(value: object) -> str:
+    """Return a command line for LXC, which knows quotes only around whole words, and no escapes."""
+    if isinstance(value, list) and all(isinstance(word, str) for word in value):
+        value = " ".join(map(_quoted, value))
+    if not isinstance(value, str) or not re.fullmatch(r"[ -~]+", value.strip()):
+        message = "expected a command on one line, in ASCII"
+        raise invalid_value("malformed", message, "pass other text in container.env")
+    if not re.fullmatch(r"""[^ "']+( +([^ "']+|"[^"]*"|'[^']*'))*""", value.strip()):
+        message = "LXC accepts quotes only around a whole argument, with no equal quote inside"
+        raise invalid_value("malformed", message, 'write it like app "--name=a b"')
+    return value.strip()
+
+
+def _quoted(word: str) -> str:
+    if "'" in word and '"' in word:
+        message = "LXC can't pass an argument with both kinds of quotes"
+        raise invalid_value("malformed", message, "use only one kind")
+    quote = "" if re.fullmatch(r"""[^ "']+""", word) else '"' if "'" in word else "'"
+    return f"{quote}{word}{quote}"
+
+
+Entrypoint = Annotated[str, field_types.Formatted(_entrypoint, (("type", ("string", "array")),))]
+
+
 class Container(OptionsModel):
     """Settings that only containers have."""
 
@@ -369,6 +395,17 @@ class Container(OptionsModel):
     )
     tty: int | None = Field(
         None, ge=0, le=pve_limits.CONTAINER_TTY_MAX, description="Number of terminals."
+    )
+    env: dict[str, VariableField] | None = Field(
+        None,
+        description="Variables, added to those of the image: `NAME: text` or `NAME: {secret: db}`."
+        " A variable that leaves this mapping is removed, or gets the image's value again; `{}`"
+        " removes the last one. A rollback restores no secret. Needs PVE 9.1.",
+    )
+    entrypoint: Entrypoint | None = Field(
+        None,
+        description="The whole command of the first process, as text or a list. It replaces both"
+        " `ENTRYPOINT` and `CMD` of the image, and no shell reads it. Needs PVE 9.1.",
     )
 
 

@@ -198,6 +198,8 @@ class Shorthand:
 
     key: str = ""
     kind: type = str
+    as_text: tuple[str, ...] = ()
+    """For editors: other JSON types that qlop reads as text here."""
 
     def __get_pydantic_core_schema__(
         self, source: object, handler: GetCoreSchemaHandler
@@ -216,7 +218,7 @@ class Shorthand:
     def _json(self, core: CoreSchema, handler: GetJsonSchemaHandler) -> JsonSchemaValue:
         long = handler(core["schema"]) if "schema" in core else handler(core)
         short = {"type": _JSON_TYPES[self.kind]} if self.key else long["items"]
-        return {"anyOf": [short, long]}
+        return {"anyOf": [short, *({"type": one} for one in self.as_text), long]}
 
 
 @dataclass(frozen=True, slots=True)
