@@ -1,4 +1,4 @@
-"""Measure how long it takes to create a hundred guests, compared with the lower bound.
+"""Measure how long it takes to create guests, compared with the lower bound.
 
 In simulated time, so the figure is the same on every machine.
 """
@@ -23,7 +23,8 @@ from tests import virtual_time
 from tests.local_manifests import Manifests
 from tests.simulated.api import InProcessApi
 
-GUESTS = 100
+SIZES = (30, 100)
+CALLS_PER_GUEST_MAX = 2000 / 30
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -39,6 +40,8 @@ class Makespan:
     bound_s: float
     ratio: float
     cycles: int
+    calls: int
+    wanted_calls: int
 
 
 class _Over(Exception):  # noqa: N818 - no error: how the group is left
@@ -59,9 +62,9 @@ class _Clock:
         await asyncio.sleep(span.total_seconds())
 
 
-def measure(guests: int = GUESTS) -> dict[str, Any]:
-    """Return the figures."""
-    return asdict(virtual_time.run(_measure(guests)))
+def measure(*sizes: int) -> list[dict[str, Any]]:
+    """Return a row for each number of guests."""
+    return [asdict(virtual_time.run(_measure(guests))) for guests in sizes or SIZES]
 
 
 async def _measure(guests: int) -> Makespan:
@@ -120,7 +123,13 @@ async def _measure(guests: int) -> Makespan:
     took = asyncio.get_running_loop().time()
     bound = _bound(cluster)
     return Makespan(
-        guests=guests, makespan_s=took, bound_s=bound, ratio=took / bound, cycles=cycles
+        guests=guests,
+        makespan_s=took,
+        bound_s=bound,
+        ratio=took / bound,
+        cycles=cycles,
+        calls=sum(api.calls.values()),
+        wanted_calls=round(guests * CALLS_PER_GUEST_MAX),
     )
 
 

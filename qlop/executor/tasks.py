@@ -1,13 +1,14 @@
 """Follow a task of PVE until it has ended, even if PVE does not answer for some time."""
 
 import re
+from collections import defaultdict, deque
 from dataclasses import dataclass
 from datetime import timedelta
 
 import structlog
 
 from qlop.model.ids import NodeName, SubjectId, Upid
-from qlop.model.masking import without_queries
+from qlop.model.masking import without_queries, without_variables
 from qlop.model.reading import Known
 from qlop.ports import Clock, ErrorKind, Method, PortError, PveApi, PveCall, port_error
 from qlop.pve.calls import read_calls
@@ -26,6 +27,11 @@ POLL_MAX_S = 2.0
 POLL_SPACING_S = 0.03
 """With n running tasks, the pause is at least n times this. So all of them together are polled
 some 33 times a second, a tenth of what one node can answer."""
+
+USUAL_OF = 3
+USUAL_SHARE = 0.9
+"""Tasks of one type take similar times. A task is polled only every ``POLL_MAX_S``, until it has
+run for this share of the shortest of the last three."""
 
 FAILURE_PAUSE_MAX_S = 10.0
 """The longest pause while a node does not answer."""
@@ -53,6 +59,7 @@ class TaskWatch:
         self._api = api
         self._clock = clock
         self._watched = 0
+        self._took_s: dict[str, deque[float]] = defaultdict(lambda: deque([0.0], USUAL_OF))
         self.unread: dict[SubjectId, str] = {}
         """Why the task of a subject can't be read, while that lasts."""
 
@@ -67,7 +74,7 @@ class TaskWatch:
             return TaskEnd(error=ErrorKind.AMBIGUOUS, message=f"{upid!r:.80} is not a UPID")
         self._watched += 1
         try:
-            return await self._end_of(parts.node, upid, subject)
+            return await self._end_of(parts.node, upid, subject, self._took_s[parts.verb])
         finally:
             self._note(subject, "")
             self._watched -= 1
@@ -78,13 +85,17 @@ class TaskWatch:
         elif subject is not None:
             self.unread.pop(subject, None)
 
-    async def _end_of(self, node: NodeName, upid: Upid, subject: SubjectId | None) -> TaskEnd:
-        waited_s = 0.0
-        unanswered_s = 0.0
+    async def _end_of(
+        self, node: NodeName, upid: Upid, subject: SubjectId | None, took_s: deque[float]
+    ) -> TaskEnd:
+        waited_s = polled_s = unanswered_s = 0.0
         while True:
             pause_s = self._pause_s(waited_s, unanswered_s)
             await self._clock.sleep(timedelta(seconds=pause_s))
             waited_s += pause_s
+            if waited_s < min(USUAL_SHARE * min(took_s), polled_s + POLL_MAX_S - pause_s):
+                continue
+            polled_s = waited_s
             try:
                 answer = await self._api.call(read_calls.task_status(node, upid))
                 exit_status = live_guest.value_of(parse_exit_status(answer))
@@ -104,7 +115,8 @@ class TaskWatch:
                 self._note(subject, "")
                 unanswered_s = 0.0
             if exit_status is not None:
-                return await self._result(node, upid, exit_status)
+                took_s.append(waited_s)
+                return await self._result(node, upid, without_variables(exit_status))
 
     def _pause_s(self, waited_s: float, unanswered_s: float) -> float:
         if unanswered_s:
@@ -136,7 +148,7 @@ class TaskWatch:
             return []
         reading = parse_task_log(answer)
         lines = reading.value if isinstance(reading, Known) else ()
-        return [line.strip() for line in lines[-LOG_LINES:] if line.strip()]
+        return [without_variables(line.strip()) for line in lines[-LOG_LINES:] if line.strip()]
 
 
 _ERROR = re.compile(

@@ -235,3 +235,25 @@ async def test_result_is_unknown_after_an_invalid_answer(answer: Json) -> None:
     end = await Harness(Odd()).carry_out(planned(Verb.START))
 
     assert end.outcome is (Outcome.SUCCEEDED if answer is None else Outcome.UNKNOWN)
+
+
+@pytest.mark.parametrize(("last_s", "late_max_s"), [(9, 0.5), (1, 2)])
+async def test_task_is_polled_rarely_before_its_usual_end(
+    last_s: float, late_max_s: float
+) -> None:
+    class Timed:
+        count, end_s = 0, 0.0
+
+        async def call(self, _call: PveCall) -> Json:
+            self.count += 1
+            is_over = now_s() >= self.end_s
+            return {"status": "stopped", "exitstatus": "OK"} if is_over else {"status": "running"}
+
+    api = Timed()
+    watch = TaskWatch(api, VirtualClock())
+    for task_s in (9, 9, 9, last_s):
+        api.count, api.end_s = 0, now_s() + task_s
+        await watch.end_of(Upid("UPID:pve1:00000001:00000001:6B050B60:qmclone:110:root@pam:"))
+
+    assert api.count <= 8
+    assert 0 <= now_s() - api.end_s <= late_max_s
