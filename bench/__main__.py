@@ -12,7 +12,7 @@ import structlog
 from rich.console import Console
 from rich.table import Table
 
-from bench import idle, serve, worlds
+from bench import serve, worlds
 from pvesim import cluster_spec
 
 SIZES = (30, 300, 3000, 10000)
@@ -21,11 +21,12 @@ WIDTH = 160
 
 
 PARTS = {
-    "adoption": "adopting guests: `qlop adopt --all`",
+    "adoption": "import, adopt and plan with 1,000 and 3,000 guests",
     "api": "the simulated API over HTTPS",
     "balancer": "requests through our HAProxy, against a configuration written by hand",
     "balancer_drain": "a server leaves and joins the load balancer",
     "commands": "everyday commands, against proxctl and a bare Python",
+    "crash": "a crash to the first action, and idle calls, in simulated time",
     "dispatch": "save of a manifest to first mutation sent",
     "doctor": "`qlop doctor`, against one read of the cluster",
     "dumps": "dumping a database, against the bare pipe",
@@ -39,6 +40,7 @@ PARTS = {
     "page": "the page in Chromium",
     "peers": "qlop against proxctl, Ansible, ProxLB and prometheus-pve-exporter",
     "placement": "placement against OR-tools; 3,000 guests on 32 nodes",
+    "recovery": "minutes until a service works again, with qlop and by hand, in simulated time",
 }
 """The title of each part. Its module has a function ``measure``, which returns a row or rows."""
 
@@ -53,22 +55,28 @@ def main() -> None:
             serve.serve_spec(cluster_spec.fleet(int(nodes), int(guests)), Path(directory))
         case ["vms", guests, directory]:
             serve.serve_spec(worlds.unmanaged_spec(int(guests)), Path(directory))
-        case ["commands" | "first_cycle" | "peers" as name, *sizes]:
+        case [
+            "adoption" | "commands" | "crash" | "first_cycle" | "makespan" | "peers" as name,
+            *sizes,
+        ]:
             rows = importlib.import_module(f"bench.{name}").measure(*map(int, sizes))
             Console(width=WIDTH).print(_rows(PARTS[name], rows))
             _print_json(rows)
         case ["against", checkout]:
             _print_json(importlib.import_module("bench.against").measure(Path(checkout)))
-        case ["idle", guests]:
-            _print_json(idle.measure(int(guests)))
-        case ["images", mib]:
-            _print_json(importlib.import_module("bench.images").measure(int(mib)))
+        case ["idle" | "images" as name, size]:
+            _print_json(importlib.import_module(f"bench.{name}").measure(int(size)))
+        case ["recovery"]:
+            recovery = importlib.import_module("bench.recovery")
+            rows = recovery.measure()
+            Console(width=WIDTH).print(_rows(PARTS["recovery"], rows), recovery.ASSUMPTIONS)
+            _print_json(rows)
         case [name] if name in PARTS:
             _print_json(importlib.import_module(f"bench.{name}").measure())
         case []:
             _all()
         case _:
-            sized = "commands GUESTS ROUNDS | first_cycle GUESTS | peers GUESTS... | idle GUESTS | images MIB | against CHECKOUT"
+            sized = "adoption GUESTS... | makespan GUESTS... | commands GUESTS ROUNDS | first_cycle GUESTS | peers GUESTS... | idle GUESTS | images MIB | against CHECKOUT"
             raise SystemExit(f"usage: scripts/bench [{' | '.join(PARTS)} | {sized}]")
 
 

@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from datetime import timedelta
 from typing import TYPE_CHECKING
 
-from qlop.controller.background import Tasks
+from qlop.controller.background import Silent, Tasks
 from qlop.controller.cycle import CycleResult, CycleRunner
 from qlop.controller.loop import Loop, Triggers
 from qlop.journal.orderbook import SqliteOrderBook
@@ -14,8 +14,10 @@ from qlop.model.desired.state import Desired
 from qlop.model.features.dumps import DumpWork
 from qlop.model.finding import Finding
 from qlop.model.history.records import JournalRecord
+from qlop.model.ids import VmId
 from qlop.model.plan.plan import PlanInput
 from qlop.model.status import Status
+from qlop.observer.cluster.crash_watch import CrashWatch
 from qlop.observer.health.monitor import HealthMonitor
 from qlop.observer.health.network import NetworkProber
 from qlop.observer.observer import Observer
@@ -109,6 +111,15 @@ class Components:
             pass
         finally:
             await self.close()
+
+    def watch_crashes(self) -> None:
+        """Add the task that requests a cycle when a guest has stopped. Only a daemon needs it."""
+
+        def read_again(vmid: VmId) -> None:
+            self.observer.touch(vmid)
+            self.triggers.request_cycle()
+
+        self.tasks.append(Silent(CrashWatch(self.api, self.clock, self.source, read_again).run))
 
     def source(self) -> PlanInput | None:
         """Return the input of the last plan."""

@@ -82,6 +82,7 @@ def every_call() -> Iterator[PveCall]:
     yield read_calls.cluster_tasks()
     yield read_calls.cluster_log()
     for kind in GuestKind:
+        yield read_calls.node_guests(kind, NODE)
         yield read_calls.guest_config(kind, NODE, VMID)
         yield read_calls.guest_pending(kind, NODE, VMID)
         yield read_calls.guest_status(kind, NODE, VMID)

@@ -55,6 +55,11 @@ def resources() -> PveCall:
     return _read("/cluster/resources")
 
 
+def node_guests(kind: GuestKind, node: NodeName) -> PveCall:
+    """Read the list of a node's VMs or containers, with their current power."""
+    return _read(f"/nodes/{{node}}/{kind.value}", {"node": node})
+
+
 def cluster_status() -> PveCall:
     """Read whether the cluster has a quorum, and which nodes are online."""
     return _read("/cluster/status")

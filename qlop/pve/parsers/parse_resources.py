@@ -173,6 +173,13 @@ def parse_guest_status(payload: Json) -> GuestStatus:
     )
 
 
+@reading_of("list of guests")
+def parse_stopped(payload: Json) -> frozenset[VmId]:
+    """Return the stopped guests in the list of a node, or of the cluster."""
+    stopped = (vmid_in(row) for row in rows_of(payload) if row.get("status") == "stopped")
+    return frozenset(filter(None, stopped))
+
+
 def parse_nodes(rows: Iterable[Row]) -> tuple[dict[NodeName, ObservedNode], list[str]]:
     """Return the nodes in ``/cluster/resources``, and the problems of invalid entries.
 
