@@ -1,11 +1,13 @@
 """Record why each action is taken: its reason, its commit, and the orders of people."""
 
 from collections.abc import Callable, Collection
+from dataclasses import replace
 from itertools import groupby
 from typing import assert_never
 
 from qlop.audit_trail.writer import Trail
 from qlop.model import active_orders, orders
+from qlop.model.action import expect
 from qlop.model.action.action_id import approval_key
 from qlop.model.action.traits import nodes_of
 from qlop.model.desired.commit import Commit
@@ -63,7 +65,7 @@ class DecisionTrail:
         service = source.desired.services.get(name) if name is not None else None
         given: list[Plain] = [
             {"id": one.id, "by": one.by, "text": what_text(one), "reason": one.reason}
-            for one in active_orders.in_force(source.orders, source.now)
+            for one in active_orders.in_force(_orders_for(source.orders, planned), source.now)
             if applies(one, planned)
         ]
         return {
@@ -74,6 +76,18 @@ class DecisionTrail:
             "commit": json_value(next(commits, None)),
             "orders": given,
         }
+
+
+def _orders_for(given: active_orders.Orders, planned: Planned) -> active_orders.Orders:
+    """Return the orders to search. An owner mark needs only one of thousands of adoptions."""
+    if not isinstance(planned, PlannedAction) or not expect.OWNER.is_in(planned):
+        return given
+    vmid = planned.action.vmid
+    return replace(
+        given,
+        adoptions={vmid: given.adoptions[vmid]} if vmid in given.adoptions else {},
+        releases={vmid: given.releases[vmid]} if vmid in given.releases else {},
+    )
 
 
 def applies(order: orders.Order, planned: Planned) -> bool:  # noqa: C901 - a case for each order

@@ -14,10 +14,12 @@ from qlop.controller.manifests.active import ActiveManifests, ManifestSource
 from qlop.controller.order_watch import OrderWatch, with_true_ends
 from qlop.controller.status import cycle_warnings, status, status_events, working
 from qlop.controller.status.cycle_status import StatusBuilder
+from qlop.controller.waiting_marks import WaitingMarks
 from qlop.guests.removal import backup_check
 from qlop.model.desired.state import Desired
 from qlop.model.event import Event
 from qlop.model.finding import Finding
+from qlop.model.fleet_report import COMMIT_WAITING, NO_COMMIT_YET, NOT_FETCHED
 from qlop.model.green_words import proven
 from qlop.model.history.observation_lag import as_of_observation
 from qlop.model.history.records import History
@@ -127,6 +129,8 @@ class CycleRunner:
     """The time between cycles, if it is not that of the manifests."""
     features: CycleFeatures = field(default_factory=CycleFeatures)
     last: CycleResult | None = None
+    waiting_marks: WaitingMarks | None = None
+    """The rest of the last plan, if it only writes owner marks."""
     _uptime: Uptime = field(default_factory=Uptime)
     _statuses: StatusBuilder = field(default_factory=StatusBuilder)
     _wanted: tuple[Desired, WantedReads] | None = None
@@ -139,14 +143,20 @@ class CycleRunner:
         Errors of the cluster are part of the result. Only a bug raises an exception.
         """
         now, cycle = self.clock.now(), CycleId(self.ids.cycle_id())
+        self.waiting_marks = None
         active = await self.manifests.refresh() if read_manifests else self.manifests.in_force()
         if active.desired is None:
+            findings = (*active.findings, *self.source_findings())
+            stalled = "there are no valid manifests"
+            if {NOT_FETCHED, COMMIT_WAITING} <= {one.code for one in findings}:
+                stalled = NO_COMMIT_YET
+                findings = tuple(one for one in findings if one.code != NOT_FETCHED)
             blind = status.blind(
                 at=now,
                 cycle=cycle,
                 leading=self.is_leading(),
-                stalled="there are no valid manifests",
-                findings=(*active.findings, *self.source_findings()),
+                stalled=stalled,
+                findings=findings,
                 before=self.last.status if self.last is not None else None,
             )
             blind = self.features.added_to_blind(blind)
@@ -177,6 +187,7 @@ class CycleRunner:
                 limits = active.desired.cluster.policy.limits
                 started = executor.start(allowed, cycle=cycle, seen=finished_before, limits=limits)
                 result = replace(result, started=started, noted=noted)
+                self.waiting_marks = WaitingMarks.of(allowed, started, finished_before)
             self.features.follow(plan, found)
             if self.trail is not None:
                 self.trail.note_cycle(source, active.commit, plan, result.started)
@@ -184,6 +195,18 @@ class CycleRunner:
             if not result.status.stalled and not is_unread:
                 self.checks_journal = False
         return self._publish(result)
+
+    def start_more_marks(self) -> bool:
+        """Start the next ``waiting_marks``. Return False if a new plan is needed instead."""
+        marks, last, executor = self.waiting_marks, self.last, self.executor
+        if marks is None or last is None or last.source is None or executor is None:
+            return False
+        plan, limits = marks.next_part(), last.source.desired.cluster.policy.limits
+        started = executor.start(plan, cycle=last.status.cycle, seen=marks.seen, limits=limits)
+        marks.note_started(started)
+        if self.trail is not None:
+            self.trail.note_cycle(last.source, last.status.commit, plan, started)
+        return not marks.subjects.isdisjoint(executor.inflight)
 
     def end(self) -> None:
         """Record how long qlop has run, when it stops."""

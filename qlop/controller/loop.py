@@ -17,15 +17,18 @@ class Triggers:
     def __init__(self) -> None:
         self._requested = asyncio.Event()
         self._reads = False
+        self.count = 0
+        """The number of all requests so far."""
 
     def request_cycle(self) -> None:
         """Request a cycle."""
+        self.count += 1
         self._requested.set()
 
     def request_read(self) -> None:
         """Request a cycle that reads the manifests again."""
         self._reads = True
-        self._requested.set()
+        self.request_cycle()
 
     def take_read(self) -> bool:
         """Return whether a read of the manifests was requested, and clear this request."""
@@ -103,11 +106,40 @@ class Loop:
             )
             if reads:
                 self._read_at = now
+            requests = self._other_requests()
             await self._cycle(read_manifests=reads)
             if not self._stopping:
                 await self.clock.sleep(MIN_GAP)
-                await self.triggers.wait(self._pause())
+                await self._wait(requests)
         self.cycle_runner.end()
+
+    async def _wait(self, requests: int) -> None:
+        """Wait until the next cycle is due. ``requests`` were made before the last one.
+
+        A written owner mark only starts the next ones. Each other request ends this at once, such
+        as an order, a new manifest or a failed action.
+        """
+        now_s, left = asyncio.get_running_loop().time, self._pause()
+        end_s = now_s() + left.total_seconds()
+        while (
+            await self.triggers.wait(left)
+            and self._other_requests() == requests
+            and now_s() < end_s
+            and self._start_more_marks()
+        ):
+            left = timedelta(seconds=end_s - now_s())
+
+    def _start_more_marks(self) -> bool:
+        try:
+            return self.cycle_runner.start_more_marks()
+        except Exception as error:  # noqa: BLE001  # As in a cycle.
+            self.on_error(error)
+            return False
+
+    def _other_requests(self) -> int:
+        """Return the number of requests, without the one that each written owner mark makes."""
+        executor = self.cycle_runner.executor
+        return self.triggers.count - (executor.marks_written if executor is not None else 0)
 
     async def _cycle(self, *, read_manifests: bool) -> None:
         started_s = asyncio.get_running_loop().time()
@@ -122,6 +154,7 @@ class Loop:
         except Exception as error:  # noqa: BLE001  # A bug in one cycle must not end the daemon.
             if read_manifests:
                 self._read_at = None
+            self.cycle_runner.waiting_marks = None
             self.on_error(error)
         finally:
             self._cycle_task = None

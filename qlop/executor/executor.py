@@ -18,6 +18,7 @@ from qlop.executor.guard import QuorumCheck
 from qlop.executor.sender import Channels, RunningAction, Sender
 from qlop.executor.tasks import TaskWatch
 from qlop.journal.ledger import Ledger
+from qlop.model.action import expect
 from qlop.model.desired.site_policy import Limits
 from qlop.model.desired.state import Desired
 from qlop.model.event import Event, EventKind
@@ -26,6 +27,7 @@ from qlop.model.history.records import (
     CommitRecord,
     Finished,
     GuestsSeen,
+    Intended,
     JournalRecord,
     Outcome,
     Remembered,
@@ -100,6 +102,8 @@ class Executor:
         self._running: dict[SubjectId, RunningAction] = {}
         self.finished_count = 0
         """The number of actions that have ended; see ``start``."""
+        self.marks_written = 0
+        """How many of them have written or removed an owner mark."""
         self._last_end: dict[SubjectId, int] = {}
         """For each subject, ``finished_count`` after its last action."""
         self._is_stopped = False
@@ -150,7 +154,8 @@ class Executor:
         if self._is_stopped or not self._may_dispatch():
             return ()
         history = self._ledger.history()
-        changed = {subject for subject, count in self._last_end.items() if count > seen}
+        subjects = (planned.action.subject for planned in plan.actions)
+        changed = {subject for subject in subjects if self._last_end.get(subject, 0) > seen}
         in_flight = {action.intended.subject for action in history.all_in_flight}
         ready = ready_actions.choose(
             plan,
@@ -305,6 +310,8 @@ class Executor:
         self.finished_count += 1
         self._last_end[intended.subject] = self.finished_count
         is_ok = finished.outcome in {Outcome.SUCCEEDED, Outcome.SUPERSEDED}
+        if is_ok and isinstance(intended, Intended) and expect.OWNER.is_in(intended):
+            self.marks_written += 1
         write = log.info if is_ok else log.error
         write(
             "action finished",

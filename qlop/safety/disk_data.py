@@ -50,7 +50,7 @@ def _write(
     source: PlanInput, want: DesiredGuest, planned: PlannedAction, action: ConfigureGuest
 ) -> str:
     config = known_config(source.observed.guests.get(action.vmid))
-    known, orders = source.history.last_known.get(action.vmid), in_force(source.orders, source.now)
+    known = source.history.last_known.get(action.vmid)
     if config is None or config.mark is None or planned.undoes:
         return ""
     had = {*config.mark.moved_disks, *(known.disks.used if known else ())}
@@ -60,7 +60,7 @@ def _write(
     turns = [[one.vmid for one in found.line[-1:]] for found in (config.mark, mark) if found]
     was_replaced = turns[0] not in ([], [action.vmid]) and turns[-1] == [action.vmid]
     if gone and was_replaced and want.replica in source.history.vanished:
-        is_claimed = action.vmid in orders.claims
+        is_claimed = action.vmid in in_force(source.orders, source.now).claims
         return "" if is_claimed else f"returns to a guest that no longer has {min(gone)}"
     for slot, value in sorted(action.set.items()):
         parts, why = value.split(","), ""
@@ -73,7 +73,7 @@ def _write(
             is_in_use = turns[0] in ([], [action.vmid])
             if leaves and "backup=1" not in parts and is_in_use and is_data(want, slot):
                 why = f"takes {slot} out of the backups"
-        if why and not is_approved(source, orders, planned):
+        if why and not is_approved(source, in_force(source.orders, source.now), planned):
             return why
     return ""
 

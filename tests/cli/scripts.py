@@ -110,6 +110,7 @@ class Script:
 
     results: Sequence[CycleResult]
     journal: Sequence[JournalRecord] = ()
+    executor: None = None
     crash: Exception | None = None
     started: list[ActionId] = field(default_factory=list)
     cycles: int = 0

@@ -77,6 +77,7 @@ class FakeExecutor:
     """Starts the first action of each plan, and remembers all calls."""
 
     finished_count: int = 0
+    marks_written: int = 0
     journal_error: str = ""
     progress: dict[str, str] = field(default_factory=dict)
     started: list[ActionId] = field(default_factory=list)

@@ -8,6 +8,7 @@ from functools import partial
 
 from qlop.cli import terminal
 from qlop.cli.progress import count_bar
+from qlop.controller.background import in_background
 from qlop.controller.cycle import CycleResult
 from qlop.model.action import expect
 from qlop.model.history.records import Finished, Intended, JournalRecord, Outcome
@@ -105,7 +106,13 @@ async def write_marks(
         errors.append(error)
         parts.stop()
 
-    await parts.run(on_cycle=on_cycle, on_error=on_error)
+    async def show_written() -> None:  # One cycle can write all marks.
+        while parts.executor is not None:
+            await asyncio.sleep(POLL_INTERVAL.total_seconds())
+            show_done(parts.executor.marks_written)
+
+    async with in_background(show_written()):
+        await parts.run(on_cycle=on_cycle, on_error=on_error)
     if errors:
         raise errors[0]
     return MarkResult(done=order.done(last) if last else frozenset(), last=last)
