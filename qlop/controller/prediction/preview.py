@@ -13,6 +13,7 @@ from qlop.controller.cycle import CycleResult, CycleRunner
 from qlop.controller.cycle_reads import wanted_reads
 from qlop.controller.manifests.active import ManifestSource
 from qlop.controller.order_watch import OrderWatch
+from qlop.controller.prediction import clone_wait
 from qlop.controller.prediction.comparison import compared
 from qlop.controller.prediction.lookahead import Lookahead, has_future, look_ahead
 from qlop.model.active_orders import Orders
@@ -163,6 +164,12 @@ def preview_of(result: CycleResult, later: Lookahead, records: Sequence[JournalR
     failures = result.status.node_failures
     if result.source is not None and later.observed is not None:
         failures = features.predicted_failures(replace(result.source, observed=later.observed))
+    findings = result.status.findings
+    if result.source is not None and result.plan is not None:
+        limits = result.source.desired.cluster.policy.limits
+        findings += (
+            *clone_wait.findings((*result.plan.actions, *later.actions), limits, records),
+        )
     return Preview(
         zone=result.status.zone,
         node_failures=failures,
@@ -170,7 +177,7 @@ def preview_of(result: CycleResult, later: Lookahead, records: Sequence[JournalR
         is_seen_whole=observed is not None and observed.complete,
         later=later.actions,
         later_is_whole=later.whole,
-        findings=result.status.findings,
+        findings=findings,
         problem=problem_of(result),
         gaps=observed.gaps if observed is not None else (),
         seen_at=observed.taken_at if observed is not None else None,
