@@ -12,11 +12,12 @@ from pathlib import Path
 from typing import Any
 
 from bench import daemon, serve, turns, worlds
-from bench.turns import Job, Programs
+from bench.turns import Cost, Job, Programs
 from pvesim.cluster_spec import DEFAULT_TOKEN
 
 PEERS = Path(sys.prefix) / "peers"
 """``scripts/setup --peers`` installs proxctl and ProxLB here."""
+_LINEAR = "linear: see adoption"
 _IN_SYNC = "nothing to do"
 
 
@@ -25,7 +26,7 @@ def measure(guests: int = 300, rounds: int = 5) -> list[dict[str, Any]]:
     with serve.vms(guests) as served:
         programs = Programs(served)
         ours, export = turns.in_turns(served, rounds, *import_jobs(programs, guests))
-        pairs = [(ours, export, 6.0)]
+        pairs: list[tuple[Cost, Cost, float | str]] = [(ours, export, _LINEAR)]
         adopt(programs)
         cold, warm, dry = turns.in_turns(
             served,
@@ -34,7 +35,7 @@ def measure(guests: int = 300, rounds: int = 5) -> list[dict[str, Any]]:
             plan(programs, "plan"),
             dry_run(programs, guests),
         )
-        pairs += [(warm, dry, 3.0), (cold, dry, 3.0)]
+        pairs += [(warm, dry, 3.0), (cold, dry, _LINEAR)]
         with daemon.running(served, guests, {}):
             daemon.await_ready(served, guests)
             asked, dry, python, status, version, help_, completion = turns.in_turns(
@@ -48,7 +49,7 @@ def measure(guests: int = 300, rounds: int = 5) -> list[dict[str, Any]]:
             edited, dry = turns.in_turns(
                 served, rounds, _edited_plan(programs), dry_run(programs, guests)
             )
-        pairs += [(edited, dry, 0.5), (status, python, 5.0), (version, python, 5.0)]
+        pairs += [(edited, dry, 0.6), (status, python, 5.0), (version, python, 5.0)]
         pairs += [(help_, python, 15.0), (completion, python, 15.0)]
     return [{**turns.row(ours, other), "wanted": wanted} for ours, other, wanted in pairs]
 

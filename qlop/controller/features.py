@@ -49,12 +49,14 @@ class CycleFeatures:
     maintenance: MaintenanceFile | None = None
     load_tests: LoadTestRunner | None = None
     """None in commands: only the daemon has this part."""
+    is_preview: bool = False
+    """A preview with actions shows ``predicted_failures``, so it does not need the present ones."""
     _backups: tuple[Plan, datetime, tuple[BackupStatus, ...]] | None = None
 
     @classmethod
     def continued(cls, source: PlanInput, status: Status) -> Self:
         """Return the state for a preview, which uses the results of a cycle again."""
-        return cls(failure_check=FailureCheck(source, status.node_failures))
+        return cls(failure_check=FailureCheck(source, status.node_failures), is_preview=True)
 
     def with_reads(self, wanted: WantedReads, desired: Desired, now: datetime) -> WantedReads:
         """Return ``wanted`` with the data that only the status needs."""
@@ -76,7 +78,7 @@ class CycleFeatures:
 
     def added_to(self, status: Status, source: PlanInput, plan: Plan) -> Status:
         """Return a status with the parts of the features."""
-        failures = self.failure_check.current(source)
+        failures = () if self.is_preview and plan.actions else self.failure_check.current(source)
         return replace(
             status,
             access=plan.access,
