@@ -5,6 +5,7 @@ from collections.abc import Callable, Iterator, Sequence
 from datetime import timedelta
 from typing import TypeVar
 
+from qlop.cli import status_line
 from qlop.cli.site_zone import SITE_ZONE
 from qlop.cli.terminal import CommandError
 from qlop.controller.cycle import CycleResult
@@ -102,8 +103,9 @@ async def _read(
 ) -> tuple[CycleResult, Extra]:
     async with for_commands.read_only(settings, tree) as parts:
         parts.secrets.is_locked = is_proposal
-        result = await observe(parts)
-        return result, also(parts, result)
+        with status_line.showing(lambda: status_line.reading_text(parts.observer)):
+            result = await observe(parts)
+            return result, also(parts, result)
 
 
 def read_complete(settings: Settings) -> tuple[PlanInput, ObserverCache]:

@@ -8,7 +8,7 @@ from typing import Annotated
 
 import typer
 
-from qlop.cli import options, terminal
+from qlop.cli import options, status_line, terminal
 from qlop.cli.ownership import import_files, import_selection
 from qlop.cli.ownership.import_files import Grouping, Import
 from qlop.cli.ownership.import_selection import Choice
@@ -119,15 +119,16 @@ def import_guests(
     if problem := import_selection.incomplete_reason(observed):
         terminal.show_on_stderr(_gap_lines(observed))
         raise CommandError(f"{problem}; nothing was written", "try again when it can be read")
-    found = import_files.imported(
-        tree,
-        observed,
-        history,
-        choice,
-        profiles=tuple(profile or ()),
-        cluster=ClusterName(cluster),
-        orders=orders,
-    )
+    with status_line.showing(lambda: "writing and checking the manifests"):
+        found = import_files.imported(
+            tree,
+            observed,
+            history,
+            choice,
+            profiles=tuple(profile or ()),
+            cluster=ClusterName(cluster),
+            orders=orders,
+        )
     texts = import_files.files_of(found, group_by)
     if out is not None:
         write_files(out, texts, force=force)
@@ -195,7 +196,8 @@ async def _read_everything(settings: Settings) -> tuple[Observed, History, Order
             asked_at = clock.now()
             for vmid in changed:
                 observer.touch(vmid)
-            observed = await _read_configurations(observer)
+            with status_line.showing(lambda: status_line.reading_text(observer)):
+                observed = await _read_configurations(observer)
             history = fold(parts.records())
             changed = _changed_since(history, asked_at)
             observations += 1
