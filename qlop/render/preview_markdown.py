@@ -80,8 +80,11 @@ def removal_texts(found: Comparison | None) -> Iterator[tuple[str, str]]:
         yield "Removals are unknown", text
     elif found.removed and found.has_base:
         yield (
-            "If this is not intended",
-            ("Merge the newest manifests into an old branch. For a new name, use qlop rename."),
+            "Note",
+            (
+                "If this branch is older than these guests, update the branch."
+                " If a service only gets a new name, run qlop rename after the merge."
+            ),
         )
 
 
@@ -104,6 +107,9 @@ def _plan(preview: Preview, plan: Plan) -> list[str]:
         harmless = "This commit interrupts no guest." if earlier else "No guest is interrupted."
         harmless = "The other changes interrupt no guest." if lines else f"**{harmless}**"
         lines += [*(_summary(_worst(own)) or [harmless]), "", *_table(own, preview), ""]
+    for one in found.warnings[:HOLDS_MAX]:
+        text = short(f"{one.text.rstrip('.')}. {one.hint}", REASON_LENGTH_MAX)
+        lines += [f"**Warning:** {escaped(text)}", ""]
     if earlier:
         lines = lines or ["This commit adds nothing to the plan.", ""]
         lines += ["#### Earlier changes, not from this commit", "", *earlier]

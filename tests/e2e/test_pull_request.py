@@ -12,8 +12,9 @@ from tests.sources import git_server
 pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.timeout(240)]  # starts processes
 
 EARLIER = "#### Earlier changes"
+BACKUP = "{schedule: '02:30', storage: nas}"
 BRANCHES = {
-    "memory": ({"db.yaml": service("db", memory="1GiB")}, 2, "This commit interrupts no guest"),
+    "backup": ({"db.yaml": service("db", backup=BACKUP)}, 2, "**Warning:** db: A disk and its"),
     "removal": ({"db.yaml": None}, 3, "**Removed service:** db, with 1 guest"),
     "pool": ({"db.yaml": service("db", pool="nope")}, 3, "Pool nope does not exist"),
 }
@@ -51,6 +52,6 @@ def test_commit_is_told_from_a_reboot_that_waits(tmp_path: Path) -> None:
 
         clone.git("switch", "--quiet", "main")
         clone.push({"db.yaml": "kind: ["})
-        unknown = plan("memory", "--fail-on-removal")
+        unknown = plan("backup", "--fail-on-removal")
 
     assert (unknown.returncode, "**Removals are unknown:**" in unknown.stdout) == (1, True)

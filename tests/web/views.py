@@ -91,6 +91,7 @@ class Obedient:
         return self.dump_task_7 if number == "7" else None
 
     async def preview(self, tree: SourceTree, review: Review) -> Preview:
+        del review
         if self.error is not None:
             raise self.error
         self.trees.append(tree)

@@ -11,11 +11,9 @@ from qlop.model.desired.state import Desired
 from qlop.model.guest.impact import Impact
 from qlop.model.history.records import JournalRecord
 from qlop.model.ids import ActionId, ReplicaId
-from qlop.model.orders import Rename
 from qlop.model.plan.plan import Plan, PlanInput, Planned
 from qlop.model.plan.preview import Comparison, Preview, Removal
 from qlop.model.reading import Absent, Known, Reading, Unknown
-from qlop.model.renames import new_replica
 from qlop.model.verdict import held_in
 from qlop.planner import planner
 from qlop.safety.audit import checked
@@ -55,15 +53,11 @@ def _replicas(desired: Desired) -> set[ReplicaId]:
 
 def _at_risk(source: PlanInput, base: Desired, owned: set[ReplicaId]) -> set[ReplicaId]:
     """Return the guests of the base, and those removed earlier that get a harder policy now."""
-    replicas, added = _replicas(base), source.desired.services.keys() - base.services.keys()
-    for order in source.orders.renames:
-        if isinstance(order, Rename) and order.new in added:
-            replicas = {one if one in owned else new_replica(order, one) for one in replicas}
 
     def harm(desired: Desired, replica: ReplicaId) -> int:
         return _BY_HARM.index(desired.cluster.policy.prune.mode_of(replica[0]))
 
-    return replicas | {one for one in owned if harm(source.desired, one) > harm(base, one)}
+    return _replicas(base) | {one for one in owned if harm(source.desired, one) > harm(base, one)}
 
 
 def _removals(desired: Desired, before: set[ReplicaId]) -> Iterator[Removal]:
@@ -100,6 +94,7 @@ def _earlier(
     edited = {*_edited(base, source.desired)}
     return Comparison(
         has_base=True,
+        warnings=tuple(one for one in preview.findings if one.service in edited),
         earlier_actions=frozenset(
             key[0] for key in same if now[key].action.subject not in interrupted
         ),
@@ -125,6 +120,7 @@ def _effect(step: Planned) -> object:
 
 def _edited(base: Desired, desired: Desired) -> Iterator[str]:
     """Yield the services and guests whose manifests differ. Their place in the files may."""
+    yield from desired.services.keys() - base.services.keys()
     for name, old in base.services.items():
         new = desired.services.get(name)
         pairs = ((base.guests[guest], desired.guests[guest]) for guest in old.guests)

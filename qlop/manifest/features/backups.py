@@ -90,7 +90,7 @@ def _check_backup(origins: ValueOrigins, spec: ServiceSpec) -> Iterator[Finding]
 
 def _saved_storages(spec: ServiceSpec) -> set[str | None]:
     """Return the declared storages of the disks in backups."""
-    source = spec.source and (spec.source.clone or spec.source.backup)
+    source = (spec.source.clone or spec.source.backup) if spec.source is not None else None
     return {
         source.storage if source is not None else None,
         spec.rootfs.storage if spec.rootfs is not None else None,

@@ -45,6 +45,8 @@ class Comparison:
     removed: tuple[Removal, ...] = ()
     doubt: str = ""
     """Why more may be removed, empty if nothing can."""
+    warnings: tuple[Finding, ...] = ()
+    """The findings about new and changed services."""
     earlier_actions: frozenset[ActionId] = frozenset()
     earlier_holds: frozenset[SubjectId] = frozenset()
 

@@ -7,11 +7,8 @@ import pytest
 
 from qlop.controller.prediction import preview
 from qlop.controller.prediction.comparison import compared
-from qlop.model.active_orders import Orders
 from qlop.model.desired.site_policy import Prune, Pruning
-from qlop.model.ids import OrderId
 from qlop.model.observed.node_offers import Site
-from qlop.model.orders import Rename
 from qlop.model.plan.preview import Review
 from qlop.model.plan.questions import NONE, Questions
 from qlop.model.reading import Unknown
@@ -24,11 +21,11 @@ WEB, DB = b.desired_guest("web"), b.desired_guest("db")
 ONLY_DB = b.desired(DB)
 
 
-async def document(base, proposal, review=Review.COMPARE, orders=None):
+async def document(base, proposal, review=Review.COMPARE):
     last = await run_cycle(Setup(base, [HAVE]))
     read = Questions(site=True, cpus=True, token_rights=True)
     found = await preview.planned(
-        FixedManifests(proposal), last, (), Ids(), orders=orders, review=review, read=read
+        FixedManifests(proposal), last, (), Ids(), review=review, read=read
     )
     return preview_document(found)
 
@@ -46,6 +43,7 @@ def destroying(desired):
     ("base", "proposal", "first"),
     [
         (WITH_DB, ONLY_DB, "**Removed service:** web, with 1 guest. Removed guests are kept"),
+        (WANT, ONLY_DB, "**Removed service:** web"),
         (WITH_DB, WANT, "**Removed service:** db"),
         (b.desired(WEB, replace(WEB, name="web-2", index=2)), WANT, "web, from 2 to 1"),
         (
@@ -54,7 +52,7 @@ def destroying(desired):
             "web, with 1 guest. Removed guests are shut down, and later",
         ),
     ],
-    ids=["service", "service without a guest", "replica", "harder policy"],
+    ids=["service", "new name", "service without a guest", "replica", "harder policy"],
 )
 async def test_removal_comes_first(base, proposal, first):
     found = await document(base, proposal)
@@ -66,21 +64,6 @@ async def test_removal_comes_first(base, proposal, first):
 async def test_earlier_removal_counts_only_without_a_base():
     assert (await document(ONLY_DB, ONLY_DB))["removed"] == []
     assert (await document(ONLY_DB, ONLY_DB, Review.CHECK))["removed"][0]["service"] == "web"
-
-
-async def test_new_name_is_a_removal_until_a_person_has_ordered_the_rename():
-    head = {
-        "id": OrderId("1"),
-        "at": b.NOW,
-        "by": "ani",
-        "reason": "",
-        "until": b.NOW.replace(2999),
-    }
-    rename = Rename(**head, old="web", new="db", guests={b.WEB_VMID: b.mark().hardware_id})
-
-    assert (await document(WANT, ONLY_DB))["removed"][0]["service"] == "web"
-    for proposal in (ONLY_DB, WANT):
-        assert (await document(WANT, proposal, orders=Orders(renames=(rename,))))["removed"] == []
 
 
 async def test_unreadable_base_is_not_shown_as_no_removal():
