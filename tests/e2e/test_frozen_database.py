@@ -7,7 +7,6 @@ from datetime import timedelta
 
 import pytest
 
-from qlop.model.features.dumps import DatabaseEngine
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.health import CommandCheck, QueryCheck, Reply
 from qlop.observer.health.checked_guest import CheckedGuest
@@ -49,7 +48,7 @@ def ask(guest, check="SELECT 1", seconds=30, macs=MACS):
         address="",
         power=Power.RUNNING,
         macs=macs,
-        engine=DatabaseEngine(guest.server.engine),
+        engine=guest.server.engine,
     )
     programs = Programs(SystemClock(), logins_for_checks(guest.node.login("db")))
     limited = replace(check, timeout=timedelta(seconds=seconds))

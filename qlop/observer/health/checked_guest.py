@@ -5,7 +5,6 @@ from datetime import UTC, datetime, timedelta
 
 from qlop.model.desired.contact_address import gateway, static_address
 from qlop.model.desired.state import Desired, DesiredGuest
-from qlop.model.features.dumps import DatabaseEngine
 from qlop.model.guest.build_mark import Stage, template_of
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.health import (
@@ -57,7 +56,8 @@ class CheckedGuest:
     name: GuestName = _NO_NAME
     macs: tuple[str, ...] = ()
     """They prove that a login has reached this guest."""
-    engine: DatabaseEngine | None = None
+    engine: str = ""
+    """The kind of its database server, as its dump declares it."""
     since: datetime = _LONG_AGO
     """When ``power`` was first seen."""
     recovered_at: datetime | None = None
@@ -159,7 +159,7 @@ def checked_guests(
         for want in desired.guests.values()
         if want.service in checked and want.power is Power.RUNNING
     }
-    engines = {desired.guests[one.guest].service: one.engine for one in desired.dumps}
+    engines = {desired.guests[one.guest].service: one.engine.value for one in desired.dumps}
     found = copies
     for guest in observed.guests.values():
         want = _want(guest, desired, wanted)
@@ -173,7 +173,7 @@ def checked_guests(
                 power=guest.power,
                 name=want.name,
                 macs=tuple(nic.mac for nic in guest.config.value.nics.values()),
-                engine=engines.get(want.service),
+                engine=engines.get(want.service, ""),
             )
     return found
 

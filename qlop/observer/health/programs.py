@@ -9,7 +9,6 @@ from dataclasses import dataclass
 from datetime import timedelta
 from math import ceil
 
-from qlop.model.features.dumps import DatabaseEngine
 from qlop.model.guest import agent_limits
 from qlop.model.guest.guest_run import RunPlace
 from qlop.model.guest.health import GOOD, Answer, CommandCheck, ProgramCheck, QueryCheck, Reply
@@ -94,10 +93,10 @@ def _command(checked: CheckedGuest, check: ProgramCheck) -> tuple[str, ...]:
     return ("sh", "-c", script, "sh", limit, "env", "LC_ALL=C", *_client(checked.engine, check))
 
 
-def _client(engine: DatabaseEngine | None, check: QueryCheck) -> tuple[str, ...]:
+def _client(engine: str, check: QueryCheck) -> tuple[str, ...]:
     """Return the client for a query. The server would not end a query whose client was killed."""
     limit_s = _limit_s(check)
-    if engine is DatabaseEngine.POSTGRESQL:
+    if engine == "postgresql":
         return (
             f"PGOPTIONS=-c statement_timeout={limit_s}s -c default_transaction_read_only=on",
             *("PGCLIENTENCODING=UTF8", "psql", "--no-psqlrc", "--no-password"),
