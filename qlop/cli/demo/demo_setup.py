@@ -289,7 +289,7 @@ def order_backups(setup: DemoSetup) -> frozenset[str]:
     ]
     if orders:
         daemon_client.send(setup.socket, {"orders": [*map(order_json.encode, orders)]}, "orders")
-    return frozenset(order.name for order in orders)
+    return frozenset(str(order.name) for order in orders)
 
 
 def approve(ids: Sequence[str], settings: Path, environment: Mapping[str, str]) -> bool:
