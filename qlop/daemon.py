@@ -27,6 +27,7 @@ from qlop.controller.manifests.active import KnownManifests
 from qlop.controller.manifests.reader_process import ManifestProcess
 from qlop.controller.prediction import preview
 from qlop.controller.prediction.preview import UnreadError
+from qlop.controller.status.comparison import comparison
 from qlop.controller.uptime_file import UptimeFile
 from qlop.journal import orderbook
 from qlop.journal.orderbook import SqliteOrderBook
@@ -299,6 +300,7 @@ class Daemon:
             fleet=self._fleet.status if self._fleet is not None else None,
             uptime=self._uptime.counted,
             pve_url=self._pve_url(),
+            compare=comparison,
             found_address=parts.health_monitor.found_address if parts else lambda _: "",
         )
 
