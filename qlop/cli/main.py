@@ -5,6 +5,7 @@ import importlib
 import inspect
 import sys
 from collections.abc import Collection, Sequence
+from itertools import takewhile
 from types import TracebackType
 from typing import Annotated
 
@@ -12,12 +13,13 @@ import typer
 
 from qlop.cli import options, terminal
 from qlop.cli.find_zone import with_site_zone
-from qlop.cli.help import overview
+from qlop.cli.help import overview, usual_words
 from qlop.cli.help.command_table import COMMANDS, GROUPS, OLD_COMMANDS, RECOVERY
 from qlop.cli.help.command_text import PlainCommand, PlainGroup
 from qlop.cli.recovery.unread import with_failed_reads
 from qlop.cli.site_zone import SITE_ZONE
 from qlop.cli.terminal import CommandError
+from qlop.model.text import misspelled
 from qlop.version import full_version
 
 DEBUG = "--debug"
@@ -26,7 +28,12 @@ DEBUG = "--debug"
 def application(names: Collection[str] = (*COMMANDS, *OLD_COMMANDS)) -> typer.Typer:
     """Return the command line with the commands called ``names``."""
     app = typer.Typer(
-        name="qlop", help=overview.PURPOSE, cls=PlainGroup, pretty_exceptions_enable=False
+        name="qlop",
+        help=overview.PURPOSE,
+        cls=PlainGroup,
+        pretty_exceptions_enable=False,
+        suggest_commands=False,
+        context_settings={"help_option_names": ["--help", "-h"]},
     )
     for name in names:
         path, successor = OLD_COMMANDS.get(name) or (COMMANDS[name][0], "")
@@ -78,6 +85,8 @@ def main() -> None:
 
 def outcome(arguments: Sequence[str]) -> int:
     """Run a command, print its errors, and return its exit code."""
+    if arguments and arguments[0] in {"help", "-h"}:  # After an option, --help could be its value.
+        arguments = [*takewhile(lambda word: not word.startswith("-"), arguments[1:]), "--help"]
     if (code := overview.answer([*arguments])) is not None:
         return code
     try:
@@ -89,12 +98,12 @@ def outcome(arguments: Sequence[str]) -> int:
 def _outcome(arguments: Sequence[str]) -> int:
     command = [word for word in arguments if word in COMMANDS or word in OLD_COMMANDS][:1]
     if arguments and not arguments[0].startswith("-") and command != [arguments[0]]:
-        terminal.show_error(_unknown_text(arguments[0]), "see: qlop --help")
+        terminal.show_error(f"No such command {arguments[0]!r}.", usual_words.advice(arguments[0]))
         return options.USAGE
     try:
         code = application(command)(args=[*arguments], prog_name="qlop", standalone_mode=False)
     except typer.TyperException as error:
-        if (message := error.format_message()).startswith("Usage: "):  # No subcommand was given.
+        if (message := _usage_text(error)).startswith("Usage: "):  # No subcommand was given.
             terminal.show_text(f"{message}\n")
         else:
             terminal.show_error(message, " ".join(["see: qlop", *command, "--help"]))
@@ -114,15 +123,12 @@ def _outcome(arguments: Sequence[str]) -> int:
     return options.ERROR
 
 
-def _unknown_text(typed: str) -> str:
-    """Return that a command does not exist, and the most similar one."""
-    from difflib import get_close_matches
-
-    meanings = {name: f"qlop {name}" for name in (*COMMANDS, *GROUPS)}
-    meanings |= {name: successor for name, (_, successor) in OLD_COMMANDS.items()}
-    similar = get_close_matches(typed.lower(), meanings, n=1)
-    hint = f" Did you mean `{meanings[similar[0]]}`?" if similar else ""
-    return f"No such command {typed!r}.{hint}"
+def _usage_text(error: typer.TyperException) -> str:
+    """Return the message. For ``--force``, typer would suggest ``--for``."""
+    facts = vars(error)
+    if facts.get("possibilities"):
+        facts["possibilities"] = misspelled(facts["option_name"], facts["possibilities"])
+    return error.format_message()
 
 
 def _user_errors() -> tuple[type[Exception], ...]:

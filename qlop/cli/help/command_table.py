@@ -10,7 +10,7 @@ DAILY = {
     "new": ("manifests.new.new", "Write the manifest of a new VM or container"),
     "plan": ("manifests.plan.plan", "Show the planned changes and their impact"),
     "apply": ("manifests.apply.apply", "Apply the manifests once, without a daemon"),
-    "approve": ("orders.approve.approve", "Allow a change that waits"),
+    "approve": ("orders.approve.approve", "Allow or refuse a change that waits"),
     "suspend": ("orders.suspend.suspend", "Stop changes to a guest, a service, a node or all"),
     "revoke": ("orders.revoke.revoke", "End an order: an approval, a suspension, a drain"),
     "drain": ("features.drain.drain.drain", "Move all guests away from a node"),

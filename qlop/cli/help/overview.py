@@ -21,7 +21,7 @@ def answer(arguments: list[str]) -> int | None:
         case [] | ["--help", *_] if not instruction:
             sys.stdout.write(overview_text())
             return 0 if arguments else USAGE
-        case [group] | [group, "--help"] if group in GROUPS:
+        case [group] | [group, "--help" | "-h" | "help"] if group in GROUPS:
             rows = _rows({name: text for name, (_, text) in GROUPS[group].items()})
             sys.stdout.write(f"Usage: qlop [{group}] COMMAND [--help]\n\n{rows}")
             return 0

@@ -22,6 +22,7 @@ from qlop.manifest.yaml.paths import put, value_at
 from qlop.manifest.yaml.positions import Yaml
 from qlop.model.desired.manifest_files import SourceFile
 from qlop.model.finding import Finding
+from qlop.model.text import misspelled
 from qlop.secrets import secret_file
 from qlop.secrets.secret_file import RotatingSecret
 from qlop.settings.connections import (
@@ -220,6 +221,10 @@ def _read_secrets(inputs: _Inputs, environ: Mapping[str, str]) -> list[Finding]:
 
 def _validate(inputs: _Inputs) -> Settings:
     """Return the settings, or raise a SettingsError with all errors."""
+    if "api" not in inputs.values and not inputs.errors and not inputs.file.exists():
+        message = f"qlop is not connected to a cluster yet: {inputs.file} does not exist."
+        hint = "Run `qlop setup`. To try qlop without a cluster: `qlop demo`"
+        raise SettingsError(Finding.error("missing-setting", message, field="api", hint=hint))
     inputs.values.setdefault("api", {})  # Then each of its required settings is reported.
     try:
         settings = Settings.model_validate(inputs.values)
@@ -259,5 +264,10 @@ def _missing(path: str, file: Path) -> str:
 
 def _like(path: str) -> str:
     """Return a hint for an unknown setting."""
-    close = difflib.get_close_matches(path, sorted({*LEAF_PATHS, *_SECTIONS}), n=1)
-    return f"did you mean {close[0]}?" if close else "docs/settings.md lists all settings"
+    known = sorted({*LEAF_PATHS, *_SECTIONS})
+    close = misspelled(path, known) or [
+        one for one in known if one.startswith(path) or one.endswith(f".{path}")
+    ]
+    return (
+        f"did you mean {' or '.join(close)}?" if close else "docs/settings.md lists all settings"
+    )

@@ -6,9 +6,13 @@ from typing import get_args
 
 from qlop.manifest.schema.base import ManifestModel
 from qlop.manifest.yaml.positions import Path
+from qlop.model.text import misspelled
 
 _CUTOFF = 0.6
 """Minimum similarity of two words (``difflib``). ``core`` and ``cores`` have 0.89."""
+
+_KEY_CUTOFF = 0.84
+"""Less similar keys mean something else: ``packages`` and ``changes``."""
 
 _KNOWN_SHOWN = 12
 """If no known key is similar, the hint lists the known keys, up to this number."""
@@ -24,6 +28,10 @@ _PVE_WORDS: Mapping[str, str] = {
     "cpulimit": "cpu.limit",
     "cpuunits": "cpu.units",
     "efidisk0": "efiDisk",
+    "command": "container.entrypoint",
+    "entrypoint": "container.entrypoint",
+    "env": "container.env",
+    "environment": "container.env",
     "features": "container.features",
     "gw": "gateway",
     "gw6": "gateway6",
@@ -69,6 +77,30 @@ _PVE_NUMBERED: Mapping[str, str] = {
     "cdrom": "cdDrives",
 }
 
+_USUAL_WORDS: Mapping[str, str] = {
+    "packages package apt install software": "list packages in a Template, install them with"
+    " `provision`, or at the first boot with `cloudInit.userData`. See docs/recipes.md",
+    "runcmd run commands ansible playbook": "`provision` runs playbooks and scripts",
+    "ram mem": "did you mean `memory`?",
+    "cpus resources": "write `cpu.cores` and `memory`",
+    "volumes storage size": "VMs have `disks`, containers have `rootfs` and `mountPoints`",
+    "nics interfaces ip address": "addresses and bridges are in `networks`",
+    "node host targetnode": "did you mean `placement.nodes`?",
+    "count instances": "did you mean `replicas`?",
+    "autostart restart": "did you mean `onBoot`?",
+    "state status started running enabled": "did you mean `power`?",
+    "port ports expose firewall": "`allowFrom` opens ports, and `publish` uses a load balancer",
+    "healthcheck checks livenessprobe readinessprobe": "did you mean `health`?",
+    "users username": "did you mean `cloudInit.user`?",
+    "os image": "`source` names the template, image or archive",
+    "updates upgrade upgrades": "`osUpdates` updates packages, and `update` sets the order of changes",
+    "notes comment": "did you mean `description`?",
+}
+USUAL_KEYS = {word: hint for words, hint in _USUAL_WORDS.items() for word in words.split()}
+"""Keys that other tools have for a guest, with their hints."""
+_RETENTION = ("retain", "keep", "retention")
+"""Snapshots have the first of these keys for their retention, backups the second."""
+
 _ONLY_IN_PVE = frozenset({"parallel", "ivshmem"})
 """Options of PVE without a key in manifests. Similar keys mean something else."""
 
@@ -93,8 +125,13 @@ def hint_for_key(top: type[ManifestModel], path: Path) -> str:
     assert model is not None, "keys are refused only where the schema has a mapping"
     known = keys_of(model)
     here = {_loose(name): name for name in known}
-    if _loose(key) in here:
-        return f"did you mean `{here[_loose(key)]}`?"
+    for name in _RETENTION if key in _RETENTION else [_loose(key)]:
+        if name in here:
+            return f"did you mean `{here[name]}`?"
+    if _loose(key) in USUAL_KEYS and (
+        ("provision" in here and "power" in here) or (key == "packages" and "userdata" in here)
+    ):
+        return USUAL_KEYS[_loose(key)]
     if key.lower().rstrip("0123456789").partition(".")[0] in _ONLY_IN_PVE:
         return f"{key} is not supported in manifests. Set it in PVE: qlop leaves it as it is."
     if key.startswith("lxc."):
@@ -103,7 +140,8 @@ def hint_for_key(top: type[ManifestModel], path: Path) -> str:
     elsewhere = _elsewhere(top)
     if pve is not None and _loose(key) not in elsewhere:
         return f"did you mean {pve}?"
-    found = get_close_matches(_loose(key), [*here, *elsewhere], n=1, cutoff=_CUTOFF)
+    found = [_loose(key)] if _loose(key) in elsewhere else misspelled(_loose(key), here)
+    found = found or get_close_matches(_loose(key), [*here, *elsewhere], n=1, cutoff=_KEY_CUTOFF)
     if found:
         return f"did you mean `{here.get(found[0]) or elsewhere[found[0]]}`?"
     return f"known here: {', '.join(known)}" if len(known) <= _KNOWN_SHOWN else ""

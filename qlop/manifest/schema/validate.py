@@ -260,6 +260,12 @@ def _explain(model: type[ManifestModel], path: Path, detail: ErrorDetails) -> tu
     if expected is not None:
         given = detail["input"]
         message = f"expected {expected}, got {_kind(given)}"
+        if path[-2:] == ("snapshots", "keep"):
+            return (
+                "wrong-type",
+                message,
+                "`keep` lists names. For a number, write `retain: {last: 7}`",
+            )
         return "wrong-type", message, _type_hint(kind, given)
     key, words = _LIMITS.get(kind, ("", ""))
     value = _show(detail["input"])
