@@ -1,7 +1,7 @@
 """Write text to standard output or standard error. This module imports almost nothing."""
 
 import os
-from typing import TextIO
+from typing import IO, TextIO
 
 
 def is_colored(stream: TextIO) -> bool:
@@ -9,6 +9,19 @@ def is_colored(stream: TextIO) -> bool:
     if os.environ.get("NO_COLOR") or os.environ.get("TERM") in {"dumb", "unknown"}:
         return False
     return bool(os.environ.get("FORCE_COLOR")) or stream.isatty()
+
+
+def fitted(stream: IO[str], text: str) -> str:
+    """Return text whose words a terminal does not break. Pipes and files get whole lines."""
+    try:
+        width = os.get_terminal_size(stream.fileno()).columns
+    except OSError:
+        return text
+    if not width or all(len(row) <= width for row in text.splitlines()):
+        return text
+    from qlop.text import wrap
+
+    return wrap.fitted(text, width)
 
 
 def write(stream: TextIO, text: str) -> None:

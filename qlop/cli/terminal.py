@@ -47,7 +47,7 @@ def _in_site_zone(shown: Line) -> Line:
 
 def _write_lines(stream: TextIO, lines: Iterable[Line]) -> None:
     text_of = ansi if output.is_colored(stream) else plain
-    output.write(stream, text_of(map(_in_site_zone, lines)))
+    output.write(stream, output.fitted(stream, text_of(map(_in_site_zone, lines))))
 
 
 def show(lines: Iterable[Line]) -> None:
@@ -72,8 +72,11 @@ def show_note(text: str) -> None:
 
 def write(to: "Console", lines: Iterable[Line]) -> None:
     """Write lines to a console, without white space at their ends."""
+    from rich.text import Text
+
     for shown in lines:
-        to.print(colored(shown), soft_wrap=True)
+        text = output.fitted(to.file, ansi([_in_site_zone(shown)]).removesuffix("\n"))
+        to.print(Text.from_ansi(text), soft_wrap=True)
 
 
 def show_json(document: Plain) -> None:
@@ -106,5 +109,6 @@ def is_confirmed(word: str, question: str, *, flag: str) -> bool:
     if not sys.stdin.isatty():
         show_error("No terminal for the question.", f"in a script, add {flag}")
         return False
-    typed: str = typer.prompt(SITE_ZONE.shown(question), default="", show_default=False)
+    question = output.fitted(sys.stdout, SITE_ZONE.shown(question))
+    typed: str = typer.prompt(question, default="", show_default=False)
     return typed == word

@@ -51,7 +51,7 @@ def _show(socket: Path, route: str) -> int | None:
     status, text = local_socket.request(socket, f"GET /{route}?as={form}", b"", TIMEOUT_S)
     if status != 200 or (b" UTC" in text and not _knows_zone(socket)):
         return None
-    output.write(sys.stdout, text.decode())
+    output.write(sys.stdout, output.fitted(sys.stdout, text.decode()))
     return 0
 
 

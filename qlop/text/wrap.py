@@ -1,4 +1,4 @@
-"""Fit lines and tables into a terminal of 80 columns."""
+"""Fit lines and tables into a terminal, by default of 80 columns."""
 
 import re
 from collections.abc import Iterable, Iterator, Sequence
@@ -11,6 +11,25 @@ CELL_MAX = 26
 
 _WORD = re.compile(r"(?:`[^`]*`|(?:\d{4}-\d\d-\d\d )?\d\d:\d\d(?::\d\d)? [A-Z]{3,5}\b|\S)+")
 """Text between spaces. A command in backticks and a time are one word."""
+_COLOR = re.compile(r"\x1b\[[\d;]*m")
+_TO_COPY = re.compile(
+    r" --?[a-z]| [=|] | && |\$[(\w]|>/dev/|^\s*#|\\$|ssh-\w+ AAAA"
+    r"|(^\s*|: )(pve[a-z]+|qm|pct|ha-manager|ssh|git|sudo|systemctl|rm|mv|cp|echo) "
+    r"|(^\s*|: )qlop [^,]*[^.:]$"
+)
+"""Signs of a command without backticks, or of a line for a file."""
+
+
+def fitted(text: str, width: int) -> str:
+    """Return text, also with colors, broken at spaces. Lines that people copy stay whole."""
+    return "\n".join(part for row in text.split("\n") for part in _fitted(row, width))
+
+
+def _fitted(row: str, width: int) -> list[str]:
+    visible = _COLOR.sub("", row)
+    if len(visible) <= width or _TO_COPY.search(re.sub("`[^`]*`", "`.", visible)):
+        return [row]
+    return [indent + row[start:end] for indent, start, end in _breaks(row, width)]
 
 
 def wrapped(lines: Iterable[Line]) -> list[Line]:
@@ -26,14 +45,21 @@ def _parts(whole: Line) -> Iterator[Line]:
     if len(text) <= WIDTH:
         yield whole
         return
-    hanging = " " * min(len(text) - len(text.lstrip()) + 2, WIDTH // 4)
+    for indent, start, end in _breaks(text, WIDTH):
+        yield (Span(indent), *_between(whole, start, end))
+
+
+def _breaks(text: str, width: int) -> Iterator[tuple[str, int, int]]:
+    """Yield the indentation, the start and the end of each part of a line."""
+    visible = _COLOR.sub("", text)
+    hanging = " " * min(len(visible) - len(visible.lstrip()) + 2, width // 4)
     indent, start, end = "", 0, 0
     for word in _WORD.finditer(text):
-        if end and len(indent) + word.end() - start > WIDTH:
-            yield (Span(indent), *_between(whole, start, end))
+        if end and len(indent + _COLOR.sub("", text[start : word.end()])) > width:
+            yield indent, start, end
             indent, start = hanging, word.start()
         end = word.end()
-    yield (Span(indent), *_between(whole, start, end))
+    yield indent, start, end
 
 
 def _between(whole: Line, start: int, end: int) -> Iterator[Span]:

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 
 import typer
 
-from qlop.cli import terminal
+from qlop.cli import output, terminal
 from qlop.cli.terminal import CommandError
 
 PASTE_PAUSE_S = 0.5
@@ -39,7 +39,7 @@ class Dialog:
             return True
         if not sys.stdin.isatty():
             raise CommandError(f"No terminal for the question: {question}", "in a script: --yes")
-        return bool(typer.confirm(question, default=default))
+        return bool(typer.confirm(output.fitted(sys.stdout, question), default=default))
 
     def read_secret(self, prompt: str) -> str:
         """Return the lines that a person pastes.
@@ -52,7 +52,7 @@ class Dialog:
                 "The secret of the API token is missing.",
                 "in a script: --secret-file FILE, or the variable QLOP_API_TOKEN_SECRET",
             )
-        terminal.console().print(prompt, end="")
+        terminal.console().print(output.fitted(sys.stdout, prompt), end="")
         with _without_echo(sys.stdin.fileno()) as source:
             text = _read_pasted(source)
         terminal.console().print()
