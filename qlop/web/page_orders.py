@@ -125,7 +125,9 @@ def _restart(name: str, vmid: str | None, status: Status, head: Head) -> Restart
         raise ValueError("This guest was removed or replaced. Check it, then try again.")
     if guest.power is not Power.RUNNING:
         raise ValueError(f"Guest {name} is not running.")
-    return Restart(**head, service=guest.service, index=guest.index, vmid=guest.vmid)
+    return Restart(
+        **head, service=guest.service, index=guest.index, vmid=guest.vmid, name=guest.name
+    )
 
 
 def _suspension(name: str, status: Status, head: Head) -> Suspend:

@@ -14,7 +14,16 @@ from qlop.cli.terminal import CommandError
 from qlop.model.action.action_id import action_name
 from qlop.model.guest.impact import Impact
 from qlop.model.ids import ActionId, ServiceName
-from qlop.model.orders import APPROVED_FOR, EVERYTHING, Acknowledge, Approve, BreakGlass, Order
+from qlop.model.orders import (
+    APPROVED_FOR,
+    EVERYTHING,
+    NO_END,
+    REFUSED_FOR,
+    Acknowledge,
+    Approve,
+    BreakGlass,
+    Order,
+)
 from qlop.text.json_value import Plain, json_value, texts_in
 
 FROM_FOR = timedelta(hours=1)
@@ -45,6 +54,9 @@ InWindow = Annotated[
         help="Only during this window of `policy.windows`: the one that is open now,"
         " or the next one.",
     ),
+]
+Refuse = Annotated[
+    bool, typer.Option("--refuse", help="Refuse the actions instead, by default for 30 days.")
 ]
 Names = Annotated[
     list[str] | None,
@@ -86,6 +98,7 @@ def approve(
     since: From = None,
     at: OldFrom = None,
     window: InWindow = None,
+    refuse: Refuse = False,
     end: EndOptions,
     urgent: EmergencyOptions,
     given: OrderOptions,
@@ -97,6 +110,10 @@ def approve(
     different by then, a new approval is required. To take it back: `qlop revoke`.
     """
     option, since = ("--from", since) if at is None else ("--at", at)
+    if refuse:
+        is_alone = (since, window, urgent) == (None, None, EmergencyOptions())
+        refusals = _refusals(names or [], end, given, is_alone=is_alone)
+        return order_options.give(refusals, given, as_json=as_json)
     if urgent.emergency:
         if since is not None or window is not None:
             raise typer.BadParameter("--emergency begins now: remove --from and --window")
@@ -111,8 +128,7 @@ def approve(
     begin = None if since is None else _start(option, since, now)
     until = order_options.end_of(end, begin or now, default=FROM_FOR if since else APPROVED_FOR)
     state = order_options.read_state(given)
-    if window is not None:
-        begin, until = _opening(state.windows, window)
+    begin, until = (begin, until) if window is None else _opening(state.windows, window)
     orders: list[Order] = []
     for name in names:
         if fuse := _fuse(state, name, is_for_later=begin is not None):
@@ -122,6 +138,21 @@ def approve(
             head["at"], head["until"] = now, until
             orders.append(Approve(**head, action=action, since=begin))
     return order_options.give(orders, given, as_json=as_json)
+
+
+def _refusals(
+    names: list[str], end: EndOptions, given: OrderOptions, *, is_alone: bool
+) -> list[Approve]:
+    if not (names and is_alone):
+        raise typer.BadParameter("--refuse needs a NAME, and no --from, --window or --emergency")
+    state = order_options.read_state(given)
+    if any(fuse["fingerprint"] in names for fuse in state.fuses):
+        raise typer.BadParameter("a fuse needs no refusal: undo its changes in the manifests")
+    return [
+        Approve(**order_options.head(given, end, default=REFUSED_FOR), action=action, since=NO_END)
+        for name in names
+        for action in _waiting_actions(state, name)
+    ]
 
 
 def _emergency(

@@ -17,11 +17,14 @@ from qlop.render.order import names_of, order_text, subject_of, what_text
 from qlop.text.line import line
 
 Name = Annotated[
-    str,
+    str | None,
     typer.Argument(
         help="The id of the order, as `qlop status` lists it. Or its guest, service or node."
         " Or `freeze`, which ends `qlop suspend --all`."
     ),
+]
+All = Annotated[
+    bool, typer.Option("--all", help="End `qlop suspend --all`, if no other order is in force.")
 ]
 Suspension = Annotated[
     str | None,
@@ -33,8 +36,9 @@ _ONLY_BY_ID = kind.Rename | kind.Adopt | kind.Claim | kind.CancelReturn
 
 
 def revoke(
-    name: Name,
+    name: Name = None,
     *,
+    everything: All = False,
     stay: drain.Stay = False,
     no_wait: drain.NoWait = False,
     given: OrderOptions,
@@ -47,7 +51,11 @@ def revoke(
     The name of a drained node ends its drain or maintenance, and waits until its guests return.
     Exit codes: 0 done, 3 some guests can't return, 1 error.
     """
+    if everything == (name is not None) or (everything and stay):
+        raise typer.BadParameter("give either NAME or --all: `qlop status` lists the orders")
     active = [*order_options.active_orders(given)]
+    if name is None:
+        return _revoke(_only_freezes(active, given), given, as_json=as_json)
     if chosen := [order for order in active if order.id == name]:
         if stay:
             raise typer.BadParameter("--stay needs the name of a node, not the id of an order")
@@ -63,6 +71,22 @@ def revoke(
     if not chosen:
         raise CommandError(f"no order {name} is in force", _in_force(active))
     return _revoke(chosen, given, as_json=as_json)
+
+
+def _only_freezes(active: Sequence[Order], given: OrderOptions) -> Sequence[Order]:
+    """Return the freezes. If a person means all orders, approved changes must not begin instead."""
+    if not any(isinstance(one, kind.Freeze) for one in active):
+        raise CommandError("`qlop suspend --all` is not in force", _in_force(active))
+    state = order_options.state_if_possible(given)
+    found = [
+        one for one in active if not (isinstance(one, _ONLY_BY_ID) or state.has_finished(one))
+    ]
+    if others := [one for one in found if not isinstance(one, kind.Freeze)]:
+        raise CommandError(
+            f"Nothing was ended, because other orders are {_in_force(others)}",
+            "To end only `qlop suspend --all`: `qlop revoke freeze`",
+        )
+    return found
 
 
 @dataclass(frozen=True, slots=True)

@@ -39,7 +39,8 @@ def suspend(
 ) -> int:
     """Stop all changes to a guest, a service, a node or the whole cluster for some time.
 
-    Running actions and monitoring continue. `--all` is a freeze. To end it early: `qlop revoke`.
+    Running actions and monitoring continue. `--all` is a freeze. To end it early:
+    `qlop revoke NAME`, or `qlop revoke --all`.
     """
     if everything:
         if name or service or node:
