@@ -361,6 +361,7 @@ class ConfirmMissing(_Order):
     """
 
     replicas: frozenset[tuple[ServiceName, int]]
+    names: frozenset[str] = field(default=frozenset(), repr=False)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -375,6 +376,8 @@ class Drain(_Order):
     targets: Mapping[VmId, NodeName] = field(default_factory=dict)
     """The preferred node of each guest. ``qlop maintain`` has checked these for a failure."""
     is_for_maintenance: bool = field(default=False, repr=False)
+    confirmed: frozenset[tuple[VmId, str]] = field(default=frozenset(), repr=False)
+    """The guests, each with its kind of migration, that a person has confirmed for both ways."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -27,5 +27,6 @@ class Unknown:
 
 Reading = Known[T_co] | Absent | Unknown
 
+NOT_READ = Unknown("not read yet")
 CHANGED = Unknown("it has changed, and is being read again")
 """The last value is outdated. No read has failed."""

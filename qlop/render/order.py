@@ -124,10 +124,11 @@ def what_text(order: Order) -> str:  # noqa: C901, PLR0912 - one case for each o
         case kind.RenameCluster(old=old, new=new, guests=guests):
             return f"rename cluster {old} to {new} ({counted(len(guests), 'guest')})"
         case kind.ConfirmMissing(replicas=replicas):
-            names = ", ".join(f"{service}-{index}" for service, index in sorted(replicas))
+            names = ", ".join(sorted(order.names or (f"{name}-{n}" for name, n in replicas)))
             return f"confirm the list of missing guests; create {names or 'none'}"
         case kind.Drain(node=node, unmanaged=unmanaged):
             more = f", with {counted(len(unmanaged), 'unmanaged guest')}" if unmanaged else ""
+            more += ", with approved moves" if order.confirmed else ""
             return f"drain node {node}{more}"
         case kind.Rebalance():
             return "rebalance the nodes"

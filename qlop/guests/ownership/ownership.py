@@ -21,7 +21,7 @@ from qlop.model.history.records import History
 from qlop.model.ids import ClusterName, ReplicaId, ServiceName, VmId
 from qlop.model.observed.last_known import KnownGuest
 from qlop.model.observed.state import GuestConfig, Observed, ObservedGuest
-from qlop.model.reading import CHANGED, Known
+from qlop.model.reading import CHANGED, NOT_READ, Known
 from qlop.model.text import first_names
 from qlop.model.verdict import Held, Hold
 
@@ -47,6 +47,18 @@ class Ownership:
     unmanaged: tuple[ObservedGuest, ...] = ()
     copies: Mapping[ReplicaId, ObservedGuest] = field(default_factory=dict)
     """Temporary copies of guests on the test network, and the VMs of templates."""
+    offline: tuple[ObservedGuest, ...] = field(default=(), repr=False)
+    """Those of ``unread`` whose node is offline."""
+
+    @property
+    def unreadable(self) -> list[ObservedGuest]:
+        """Return ``unread`` without the new and changed guests, which are being read."""
+        offline = {guest.vmid for guest in self.offline}
+        return [
+            one
+            for one in self.unread
+            if one.vmid in offline or one.config not in (CHANGED, NOT_READ)
+        ]
 
 
 def identify(
@@ -97,6 +109,7 @@ def identify(
         unread=tuple(unread),
         unmanaged=tuple(unmanaged),
         copies=copies,
+        offline=tuple(guest for guest in unread if not observed.is_online(guest.node)),
     )
 
 
@@ -167,7 +180,7 @@ def unread_hold(found: Ownership, consequence: str) -> Held | None:
     """
     if not found.unread:
         return None
-    failed = [guest for guest in found.unread if guest.config != CHANGED]
+    failed = found.unreadable
     listed = first_names([str(guest.vmid) for guest in failed or found.unread], 5)
     if not failed:
         return Held(
@@ -176,11 +189,14 @@ def unread_hold(found: Ownership, consequence: str) -> Held | None:
             f" {consequence}",
             remedy="No action needed.",
         )
+    node = (found.offline or failed)[0].node
     return Held(
         reason=Hold.CONFIG_UNREAD,
         message=f"The configuration of {listed} could not be read. {consequence}",
-        remedy="Bring the nodes back, or check that the API token has VM.Audit on these guests."
-        f" If {failed[0].node} is dead, `qlop restore --node {failed[0].node}` shows how to remove it.",
+        remedy=f"Bring node {node} back. If it is dead, `qlop restore --node {node}` shows how to remove it."
+        if found.offline
+        else f"qlop tries again. If this lasts, check that {node} answers, and that the API token"
+        " has VM.Audit on these guests.",
     )
 
 

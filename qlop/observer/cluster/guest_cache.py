@@ -9,6 +9,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime
 
+from qlop.model import reading
 from qlop.model.guest.guest import Power
 from qlop.model.ids import VmId
 from qlop.model.observed.state import GuestConfig, ObservedGuest, ObservedSnapshot
@@ -25,7 +26,7 @@ from qlop.pve.parsers.parse_usage import LOAD_FIELDS, ListedLoad
 from qlop.pve.parsers.payload import Row, values_of
 from qlop.pve.reads.assemble import Override
 
-NOT_READ = Unknown("not read yet")
+NOT_READ = reading.NOT_READ
 NOT_ASKED = Unknown("not asked for")
 _VMID = GUEST_FIELDS.index("vmid")
 _VMID_TYPES = (int, str)

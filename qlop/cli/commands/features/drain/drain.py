@@ -4,13 +4,13 @@ import asyncio
 import contextlib
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
-from datetime import timedelta
+from datetime import UTC, datetime, timedelta
 from typing import Annotated
 
 import typer
 
 from qlop.cli import options, order_options, terminal
-from qlop.cli.commands.features.drain.progress import follow
+from qlop.cli.commands.features.drain.progress import Consent, follow
 from qlop.cli.order_options import OrderOptions
 from qlop.cli.terminal import CommandError
 from qlop.features.drain.run.maintenance_file import MaintenanceFile
@@ -19,7 +19,7 @@ from qlop.features.drain.show.drain import drain_lines, guest_lines
 from qlop.model.active_orders import orders_of
 from qlop.model.features.drain import BY_MANIFEST, DrainState, MoveState, NodeDrain
 from qlop.model.ids import NodeName, VmId
-from qlop.model.orders import NO_END, REVOKED_FOR, CancelReturn, Drain, Order, Revoke
+from qlop.model.orders import APPROVED_FOR, NO_END, REVOKED_FOR, CancelReturn, Drain, Order, Revoke
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.reading import Known
 from qlop.model.verdict import Hold
@@ -39,6 +39,9 @@ Unmanaged = Annotated[
     bool,
     typer.Option("--include-unmanaged", help="Also move unmanaged guests, after a confirmation."),
 ]
+Yes = Annotated[
+    bool, typer.Option("--yes", "-y", help="Do not ask. Restarts then wait for `qlop approve`.")
+]
 NoWait = Annotated[
     bool, typer.Option("--no-wait", help="Give the order, and do not show the progress.")
 ]
@@ -56,13 +59,14 @@ def drain(
     *,
     dry_run: DryRun = False,
     include_unmanaged: Unmanaged = False,
-    yes: options.Yes = False,
+    yes: Yes = False,
     no_wait: NoWait = False,
     given: OrderOptions,
     as_json: options.Json = False,
 ) -> int:
     """Move all guests away from a node, to patch, reboot or repair it.
 
+    On a terminal, it asks once for the restarts of guests, also for their return.
     The node gets no guests until `qlop revoke NODE`. Ctrl-C does not stop the drain.
     Exit codes: 0 the node is empty, 3 guests are left, 1 error.
     """
@@ -98,7 +102,8 @@ def drain(
     if no_wait:
         return order_options.give([order], given, as_json=as_json)
     order_options.deliver([order], given)
-    last = follow(order.node, given, order.id, is_quiet=as_json)
+    consent = Consent(given=given, may_ask=not (yes or as_json), order=order)
+    last = follow(order.node, consent, is_quiet=as_json)
     if last is None or last.state is DrainState.RETURNING:
         raise CommandError(f"somebody has ended the drain of {node}", "`qlop history` shows who.")
     if last.state is DrainState.DRAINED:
@@ -124,14 +129,20 @@ def undrain(
     Exit codes: 0 all guests are back, 3 some can't return, 1 error.
     """
     name = checked_node(node, given)
-    orders: list[Order] = [*_revocations(name, given)]
+    drains = [one for one in order_options.active_orders(given).drains if one.node == name]
+    recent = (one for one in drains if datetime.now(UTC) < one.at + APPROVED_FOR and not stay)
+    confirmed = frozenset(move for one in recent for move in one.confirmed)
+    orders: list[Order] = [
+        Revoke(**order_options.head(given, default=REVOKED_FOR), order=one.id) for one in drains
+    ]
     if stay:
         orders.insert(0, CancelReturn(**order_options.head(given, default=STAY_FOR), node=name))
     if no_wait and orders:
         return order_options.give(orders, given, as_json=as_json)
     if orders:
         order_options.deliver(orders, given)
-    last = follow(name, given, None, is_quiet=as_json)
+    consent = Consent(given=given, may_ask=not (stay or as_json), confirmed=confirmed)
+    last = follow(name, consent, is_quiet=as_json)
     if last is None:
         _show_end(
             last,
@@ -163,15 +174,6 @@ def _new_drain(node: NodeName, given: OrderOptions) -> Drain:
     return replace(
         Drain(**order_options.head(given, default=timedelta()), node=node), until=NO_END
     )
-
-
-def _revocations(node: NodeName, given: OrderOptions) -> list[Revoke]:
-    """Return the orders that end all drains of a node."""
-    return [
-        Revoke(**order_options.head(given, default=REVOKED_FOR), order=order.id)
-        for order in order_options.active_orders(given).drains
-        if order.node == node
-    ]
 
 
 async def read_with(orders: Sequence[Order], given: OrderOptions) -> tuple[PlanInput, Plan]:
@@ -253,5 +255,10 @@ def _show_end(last: NodeDrain | None, text: str, *, as_json: bool) -> None:
     if as_json:
         terminal.show_json(json_value(last))
         return
-    guests = last.guests if last is not None else ()
+    guests = (  # The id of an approval changes with the target of the move. The name stays.
+        replace(one, remedy=one.remedy.replace(one.approval, one.name))
+        if one.approval and one.is_managed
+        else one
+        for one in (last.guests if last is not None else ())
+    )
     terminal.show([line(text), *(shown for guest in guests for shown in guest_lines(guest))])

@@ -1,17 +1,25 @@
-"""Follow a drain in the status of the daemon."""
+"""Follow a drain in the status of the daemon, and ask once for its approvals."""
 
+import sys
 import time
+from collections.abc import Sequence
+from dataclasses import dataclass, field, replace
 
 from pydantic import BaseModel, ValidationError
 
-from qlop.cli import daemon_client, options, terminal
+from qlop.cli import daemon_client, options, order_options, terminal
 from qlop.cli.daemon_client import DaemonReply
 from qlop.cli.order_options import OrderOptions
 from qlop.cli.terminal import CommandError
-from qlop.features.drain.show.drain import guest_lines, summary_text
-from qlop.model.features.drain import DrainState, GuestMove, NodeDrain
-from qlop.model.ids import ActionId, NodeName, ServiceName
-from qlop.text.line import Span, Tone
+from qlop.features.drain.show.drain import guest_lines, guest_text, summary_text
+from qlop.model.action.action_id import action_name
+from qlop.model.action.verb import Verb
+from qlop.model.features.drain import DrainState, GuestMove, MoveState, NodeDrain
+from qlop.model.guest.guest import MigrationMode
+from qlop.model.ids import ActionId, NodeName, ServiceName, VmId
+from qlop.model.orders import APPROVED_FOR, Approve, Drain, approval_id
+from qlop.model.verdict import Hold
+from qlop.text.line import Span, Tone, line
 
 POLL_S = 0.5
 REPEAT_S = 60.0
@@ -51,17 +59,81 @@ class DaemonStatus(BaseModel):
     guests: list[_Guest]
 
 
-def follow(
-    node: NodeName, given: OrderOptions, order: str | None, *, is_quiet: bool = False
-) -> NodeDrain | None:
+@dataclass(slots=True, kw_only=True)
+class Consent:
+    """Approves the moves that a person has confirmed, to whichever node they go."""
+
+    given: OrderOptions
+    may_ask: bool
+    order: Drain | None = None
+    """The drain. It is given again with the answer, for the return. None: the guests return."""
+    confirmed: frozenset[tuple[VmId, str]] = frozenset()
+    _approved: set[tuple[VmId, str]] = field(default_factory=set)
+    """A step that has failed is not approved again, because each attempt interrupts users."""
+    _unread: dict[ActionId, float] = field(default_factory=dict)
+
+    def approve(self, drain: NodeDrain, asks: Sequence[ActionId]) -> bool:
+        """Approve what waits. Return whether the daemon has yet to read an approval."""
+        waiting = {
+            action: guest
+            for action in asks
+            if action_name(action).verb in {Verb.MIGRATE, Verb.SHUTDOWN}
+            for guest in drain.guests
+            if guest.approval == approval_id(action)
+        }
+        is_new = any(_move(guest) not in self.confirmed for guest in waiting.values())
+        if is_new and self.may_ask and sys.stdin.isatty() and sys.stdout.isatty():
+            self._ask([one for one in drain.guests if one in waiting.values() or _restarts(one)])
+            return True  # The answer can take long, so the status is read again.
+        for action, guest in waiting.items():
+            step = guest.vmid, action_name(action).word
+            if _move(guest) in self.confirmed and step not in self._approved:
+                head = order_options.head(self.given, default=APPROVED_FOR)
+                order_options.deliver([Approve(**head, action=action)], self.given)
+                self._approved.add(step)
+                self._unread[action] = time.monotonic() + REPEAT_S
+        self._unread = {one: end for one, end in self._unread.items() if one in waiting}
+        return any(time.monotonic() < end for end in self._unread.values())
+
+    def _ask(self, guests: Sequence[GuestMove]) -> None:
+        terminal.say("These moves need your approval. A restart interrupts the users of a guest.")
+        terminal.show(line(f"  {one.name} ({one.vmid}): {guest_text(one)}") for one in guests)
+        back = ", and the same way back within a day" if self.order else ""
+        self.may_ask = terminal.is_confirmed(
+            "yes", f"Type yes to approve them{back}", flag="--no-wait"
+        )
+        if not self.may_ask:
+            return
+        self.confirmed |= {*map(_move, guests)}
+        if self.order and any(
+            one.id == self.order.id for one in order_options.active_orders(self.given)
+        ):
+            head = order_options.head(self.given, default=APPROVED_FOR)
+            again = replace(self.order, id=head["id"], at=head["at"], confirmed=self.confirmed)
+            order_options.deliver([again], self.given)
+
+
+def _move(guest: GuestMove) -> tuple[VmId, str]:
+    return guest.vmid, guest.mode.value
+
+
+def _restarts(guest: GuestMove) -> bool:
+    return (
+        guest.mode is MigrationMode.RESTART
+        and guest.hold is not Hold.NOT_OURS
+        and guest.state is not MoveState.MOVING
+    )
+
+
+def follow(node: NodeName, consent: Consent, *, is_quiet: bool = False) -> NodeDrain | None:
     """Print the progress until no guest moves any more, and return the last state.
 
-    ``order`` is the id of the new drain, None after the end of all drains of the node. The result
-    is None if the maintenance is over.
+    The result is None if the maintenance is over.
 
     Raises:
         CommandError: if the daemon does not answer.
     """
+    given, order = consent.given, consent.order.id if consent.order else None
     shown: tuple[GuestMove, ...] = ()
     state, shown_at, active_at, has_begun = None, 0.0, time.monotonic(), False
     first_cycle = daemon_status(given).cycle
@@ -75,6 +147,8 @@ def follow(
                 raise CommandError(f"the daemon has not read the order: {status.stalled}")
         elif drain is None:
             return None
+        elif consent.approve(drain, [ask.action for ask in status.asks]):
+            active_at = time.monotonic()
         else:
             is_new = (drain.state, drain.guests) != (state, shown)
             if not is_quiet and (is_new or now - shown_at > REPEAT_S):
@@ -83,7 +157,7 @@ def follow(
                     one
                     for guest in drain.guests
                     if guest not in shown
-                    for one in guest_lines(guest)
+                    for one in guest_lines(replace(guest, remedy="") if guest.approval else guest)
                 )
                 shown_at = now
             state, shown = drain.state, drain.guests
