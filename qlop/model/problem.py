@@ -53,6 +53,8 @@ class Problem:
     details: tuple[str, ...] = ()
     subject: str = ""
     proof: Proof = Proof.CLUSTER
+    is_request: bool = False
+    """It asks for an approval, so it is useless after the decision."""
 
 
 Problems = Iterator[tuple[Problem, timedelta]]

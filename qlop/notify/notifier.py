@@ -113,6 +113,13 @@ class Notifier:
         to = delivery.destination
         async with self._processes:
             (notices, forgotten), end = self._outbox.waiting(to.id), self._outbox.end
+            for one in [*filter(self._tracker.is_obsolete, notices)]:
+                notices.remove(one)
+                self._outbox.reported.pop(one.problem.key, None)  # If it returns, it is new.
+            if not notices:
+                self._outbox.note_delivery(to.id, end)
+                self._save()
+                return True
             composed = message.compose(notices, self._sender, forgotten)
             delivery.failure = await self._send(to, composed)
         if delivery.failure:

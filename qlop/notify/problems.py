@@ -141,6 +141,7 @@ def _decisions(status: Status) -> Iterator[Problem]:
         key = approval_key(planned.action)
         yield Problem(
             key=f"approval/{key}",
+            is_request=True,
             topic=Topic.APPROVALS,
             title=f"Approval needed: {action_text(planned.action)}.",
             details=(
@@ -153,6 +154,7 @@ def _decisions(status: Status) -> Iterator[Problem]:
     for fuse in status.fuses:
         yield Problem(
             key=f"fuse/{fuse.fingerprint}",
+            is_request=True,
             topic=Topic.APPROVALS,
             title="A fuse holds changes to many guests.",
             details=(

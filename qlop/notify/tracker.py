@@ -25,6 +25,12 @@ class Tracker:
         self._settings, self._of_features = settings, of_features
         self._begun: dict[str, tuple[Notice, float]] = {}
         self._ended: dict[str, tuple[datetime, float]] = {}
+        self._present: set[str] = set()
+
+    def is_obsolete(self, notice: Notice) -> bool:
+        """Return whether a notice asks for a decision for which nothing waits any more."""
+        is_request = notice.problem.is_request and notice.ended_at is None
+        return is_request and notice.problem.key not in self._present
 
     def notices(
         self, status: Status, reported: Mapping[str, Notice], now_s: float
@@ -41,6 +47,7 @@ class Tracker:
                     due.append(replace(first, problem=_printable(problem)))
                     del self._begun[key]
             present.add(key)
+        self._present = present
         known = {key: notice for key, (notice, _) in self._begun.items()} | dict(reported)
         ended = _ended(status, [notice for key, notice in known.items() if key not in present])
         for key in ended:

@@ -27,7 +27,7 @@ from qlop.notify.notifier import Notifier
 from qlop.settings.reporting import NotifySettings
 from qlop.wiring import features
 from tests.model.test_outage import RUNNING, STOPPED
-from tests.render.worlds import DB, NOW
+from tests.render.worlds import DB, NOW, REBOOT
 
 MAIL, CHAT = "mailto://a", "tgram://b"
 DOWN, BACK = f"[rs] Guest {DB} is not running.", f"[rs] Resolved: Guest {DB} is not running."
@@ -213,3 +213,13 @@ def test_oldest_notices_are_only_counted() -> None:
         box.add(notice)
 
     assert box.waiting("dead") == ([notice] * outbox.NOTICES_MAX, 3)
+
+
+async def test_request_that_was_approved_meanwhile_is_not_sent(people: People) -> None:
+    waiting = replace(GOOD, awaiting_approval=(REBOOT,))
+
+    await people.run((waiting, 1.25), (GOOD, 5))
+    assert people.titles() == []
+
+    await people.run((waiting, 1.25), (BEFORE_FIRST_CYCLE, 0.75), (waiting, 5))
+    assert [title.partition(":")[0] for title in people.titles()] == ["[rs] Approval needed"]
