@@ -83,6 +83,8 @@ class FleetMember:
         if self._soak is None:
             return
         objection, down = self._soak.judge(status), [one.message for one in outages(status)]
+        if status.commit is None and self._watch.waiting and not self._watch.has_commit:
+            down = []  # A new cluster only waits.
         if len(down) > OUTAGES_SENT:
             down[OUTAGES_SENT:] = [f"And {len(down) - OUTAGES_SENT} more."]
         commit, refusal = status.commit, self._watch.problem

@@ -9,6 +9,8 @@ from qlop.model.desired.commit import Commit
 REPORT_EVERY = timedelta(minutes=5)
 """An unchanged report is repeated, to show that its daemon is alive."""
 OUTDATED_AFTER = 3 * REPORT_EVERY
+NOT_FETCHED = "git-not-fetched"
+NO_COMMIT_YET = "qlop waits for its first commit, which must pass the previous ring"
 COMMIT_WAITING = "commit-waiting"
 REPORTS_FAILED = "fleet-reports-failed"
 

@@ -6,6 +6,7 @@ from datetime import datetime
 from enum import Enum
 
 from qlop.model.features.drain import DrainState
+from qlop.model.fleet_report import COMMIT_WAITING
 from qlop.model.guest.guest import Power
 from qlop.model.ids import NodeName
 from qlop.model.status import ObjectStatus, Status, SubjectStatus
@@ -98,7 +99,9 @@ def _of_cluster(status: Status) -> Outage | None:
         cause=Cause.CLUSTER_UNREADABLE,
         message="The state of the cluster is unknown.",
         detail=status.stalled or "; ".join(status.gaps),
-        remedy="Run `qlop doctor`.",
+        remedy="See `qlop fleet status`."
+        if status.commit is None and any(one.code == COMMIT_WAITING for one in status.findings)
+        else "Run `qlop doctor`.",
         since=status.observed_at,
     )
 

@@ -19,6 +19,7 @@ from qlop.model.desired.manifest_files import (
     has_yaml_ending,
 )
 from qlop.model.finding import Finding
+from qlop.model.fleet_report import NOT_FETCHED
 from qlop.sources import files, git_command, lookalikes
 from qlop.sources.git_command import GitError
 
@@ -90,7 +91,7 @@ def commit_of(source: GitSource) -> Commit:
         message = "The repository was not fetched yet."
         if (source.repository / "HEAD").exists():
             message = f"The local copy of the repository can't be read: {error}."
-        raise GitError(message, "qlop tries again every minute", code="git-not-fetched") from error
+        raise GitError(message, "qlop tries again every minute", code=NOT_FETCHED) from error
     commit = found.decode().strip()
     form = "--format=%an%x00%at%x00%s"
     shown = _git(source, "show", "-s", "--no-show-signature", "--encoding=UTF-8", form, commit)

@@ -42,6 +42,11 @@ class GitWatch:
     _requested: asyncio.Event = field(default_factory=asyncio.Event)
     _was_tried: asyncio.Event = field(default_factory=asyncio.Event)
 
+    @property
+    def has_commit(self) -> bool:
+        """Return whether the last fetch found a commit that may be used."""
+        return bool(self._commit)
+
     def findings(self) -> tuple[Finding, ...]:
         """Return the problems with the repository."""
         return tuple(filter(None, (self.problem, self._note)))

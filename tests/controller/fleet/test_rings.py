@@ -12,7 +12,7 @@ from qlop.controller.fleet_member import FleetMember, Soak
 from qlop.controller.git.git_watch import GitWatch
 from qlop.model.desired.commit import Commit
 from qlop.model.fleet_report import ClusterReport
-from qlop.model.status import Status
+from qlop.model.status import BEFORE_FIRST_CYCLE, Status
 from qlop.settings.git import FleetSettings, GitSettings
 from qlop.settings.settings import Settings
 from qlop.sources import files, git_tree
@@ -105,6 +105,9 @@ def test_cluster_follows_only_signed_results_and_never_goes_back(tmp_path: Path)
         return commit.id if commit is not None else ""
 
     assert (used(), watch.waiting) == ("", third)
+    member.note(replace(BEFORE_FIRST_CYCLE, at=datetime.now(UTC)))
+    asyncio.run(member.exchange())
+    assert member.status.reports["hospital"].outages == ()
     publish(tmp_path, third, minutes_ago=16)
     assert used() == ""
     assert "is outdated" in member.findings()[0].message
