@@ -9,6 +9,7 @@ from qlop.features.survive.show.outlook import outlook_document, outlook_lines
 from qlop.model.evidence import Evidence
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition, Health
+from qlop.model.local_time import utc_text
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.reading import Absent, Known, Unknown
 from qlop.model.subject import (
@@ -55,6 +56,7 @@ def explanation_lines(found: Explanation, *, now: datetime) -> list[Line]:
         _section("Backups", table([backup_row(found.backup, now)[1:]], indent="    "))
         if found.backup is not None
         else [],
+        _section("Snapshots", _snapshot_rows(found)),
         _section("Facts that each word needs", evidence_lines(found.evidence, now)),
         _section("History", history),
     ]
@@ -149,6 +151,24 @@ def _observed_lines(have: ObservedGuest | None, built_from: str) -> list[Line]:
             **_config_fields(have),
         },
     )
+
+
+def _snapshot_rows(found: Explanation) -> list[Line]:
+    """Return the snapshots with their times. qlop reads them only if the manifest needs them."""
+    if found.have is None:
+        return []
+    if not isinstance(found.have.snapshots, Known):
+        is_declared = found.want and (found.want.snapshots.schedule or found.want.snapshots.keep)
+        return [line("    unknown: the list was not read")] if is_declared else []
+    rows = [
+        (
+            Span(one.name),
+            Span(f"taken {utc_text(one.taken_at)}" if one.taken_at else ""),
+            Span("incomplete" if one.stage else "", Tone.WARN),
+        )
+        for one in found.have.snapshots.value
+    ]
+    return table(rows, indent="    ")
 
 
 _TONES = {

@@ -2,10 +2,13 @@
 
 import ast
 import functools
+import re
 from dataclasses import dataclass, field
 from pathlib import Path
 
 QLOP = Path(__file__).parents[2] / "qlop"
+_NOT_MATCHES = re.compile(r"(?i:converg|in sync|up.to.date|guests? ready)|^READY$|^ ready$")
+_FOR_PROGRAMS = re.compile(r"[a-z_-]+")
 
 
 @dataclass
@@ -41,8 +44,10 @@ def parsed(source):
             case ast.Name(name):
                 found.names.add(name)
                 continue
-            case ast.Constant() | ast.match_case(body=[ast.Pass()]):  # This case does nothing.
-                continue
+            case ast.Constant(str(text)) if says_matches_otherwise(text):
+                found.idioms.add("other word for matches")
+            case ast.Constant() | ast.Expr(ast.Constant()) | ast.match_case(body=[ast.Pass()]):
+                continue  # A value, a docstring, or a case that does nothing.
             case ast.Attribute(owner, name):
                 found.names |= {name, f"{_name_of(owner)}.{name}"}
             case ast.alias(name, str()):  # It is used by its other name.
@@ -54,6 +59,10 @@ def parsed(source):
                     found.idioms.add("growing pause")
         due += ast.iter_child_nodes(node)
     return found
+
+
+def says_matches_otherwise(text):
+    return bool(_NOT_MATCHES.search(text)) and not _FOR_PROGRAMS.fullmatch(text)
 
 
 def _name_of(node):

@@ -55,6 +55,8 @@ def test_name_that_is_only_mentioned_is_not_used():
         ("datetime.now()", {"machine zone"}),
         ("at.astimezone()", {"machine zone"}),
         ("datetime.now(tz=UTC), clock.now()", set()),
+        ("say(f'{name} is up to date')", {"other word for matches"}),
+        ("{'verdict': 'converged'}", set()),
         ("min(2 * pause, 9)", {"growing pause"}),
         ("self._pause_s *= 2", {"growing pause"}),
     ],
@@ -147,3 +149,12 @@ def test_commands_have_no_parser_for_times_of_their_own():
     found = {path for path in files_with("time parser") if path.startswith("cli/")}
 
     assert_only(found, (), "use cli/arguments.py")
+
+
+def test_texts_have_one_word_for_a_guest_that_matches():
+    allowed = {
+        "cli/terminal.py": "a line that scripts read",
+        "cli/commands/state/handbook.py": "it is about a file",
+    }
+
+    assert_only(files_with("other word for matches"), allowed, 'say "matches"')

@@ -56,7 +56,8 @@ def orders(plan: SitePlan, sign: Sign, history: History | None = None) -> list[O
         and replicas <= confirmed.replicas
     )
     if plan.has_gap and plan.wishes.node is None and not is_confirmed:
-        found.append(ConfirmMissing(**sign(), replicas=replicas))
+        names = frozenset(want.name for want in unborn)
+        found.append(ConfirmMissing(**sign(), replicas=replicas, names=names))
     return found
 
 

@@ -88,3 +88,13 @@ def test_service_can_not_use_a_home_directory(tmp_path: Path) -> None:
     found = unit.obstacle(installation(tmp_path, Path("/home/ani/qlop.yaml")), tmp_path)
 
     assert found.startswith("/home/ani/qlop.yaml is in /home, which the service can't see.")
+
+
+@pytest.mark.real
+@pytest.mark.slow  # starts processes
+def test_prepared_unit_is_not_started_and_replaces_none(tmp_path: Path, systemctl: Path) -> None:
+    for config in (paths.SETTINGS, Path("/etc/other/qlop.yaml")):
+        unit.prepare(installation(tmp_path, config))
+
+    assert (tmp_path / "units" / "qlop.service").read_text() == SYSTEM_UNIT.read_text()
+    assert systemctl.read_text() == "systemctl daemon-reload\nsystemd-sysusers \n"

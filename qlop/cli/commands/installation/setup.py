@@ -259,7 +259,9 @@ def _offer_service(config: Path, dialog: Dialog, *, default: bool) -> None:
     terminal.say(
         "guest before you adopt it (`qlop adopt`). Without the service, run `qlop apply`."
     )
+    terminal.say("After a no, only its unit is written, for `systemctl enable --now qlop`.")
     if not dialog.confirm("Install and start the service?", default=default):
+        unit.prepare(installation)
         return
     copy = unit.install(installation, datetime.now().astimezone())
     if copy is not None:

@@ -21,6 +21,7 @@ from qlop.model.ids import GuestName, ServiceName, VmId
 from qlop.model.orders import Adopt, Order, Release
 from qlop.model.plan.plan import PlanInput
 from qlop.model.plan.preview import AdoptionPreview
+from qlop.model.text import first_names
 from qlop.model.verdict import held_in
 from qlop.observer.observer import ObserverCache
 from qlop.planner import adopt_guest
@@ -238,7 +239,7 @@ def outcome_lines(
 
     ``last`` is the last observation of the cluster, None if there was none.
     """
-    lines = [line(Span(f"{verb}: ", Tone.GOOD), ", ".join(done))] if done else []
+    lines = [line(Span(f"{verb}: ", Tone.GOOD), first_names(done, 10))] if done else []
     verdicts = {subject.name: subject.verdict for subject in last.status.subjects} if last else {}
     for name in waiting:
         verdict = verdicts.get(GuestName(name))

@@ -81,9 +81,11 @@ def confirm_missing(
         WORD, f"Type {WORD} if the list is correct", flag="--yes"
     ):
         raise CommandError("Nothing was confirmed.")
+    replicas = agreed(builder, created, ignores=ignores_unreadable)
     order = ConfirmMissing(
         **order_options.head(given, default=CONFIRMED_FOR),
-        replicas=agreed(builder, created, ignores=ignores_unreadable),
+        replicas=replicas,
+        names=frozenset(want.name for want in created if want.replica in replicas),
     )
     return order_options.give([order], given, as_json=as_json)
 
