@@ -196,7 +196,7 @@ def unread_hold(found: Ownership, consequence: str) -> Held | None:
         remedy=f"Bring node {node} back. If it is dead, `qlop restore --node {node}` shows how to remove it."
         if found.offline
         else f"qlop tries again. If this lasts, check that {node} answers, and that the API token"
-        " has VM.Audit on these guests.",
+        " has VM.Audit on these guests. A container with variables also needs VM.Config.Options.",
     )
 
 

@@ -7,7 +7,8 @@ import pytest
 from qlop.model.features.drain import MoveState
 from qlop.model.reading import CHANGED, NOT_READ, Unknown
 from qlop.planner.planner import plan
-from tests.features.drain.plan.clusters import cluster, ours, seen
+from tests.features.drain.plan.clusters import cluster, ours
+from tests.features.drain.plan.test_drain import seen
 
 
 @pytest.mark.parametrize(
