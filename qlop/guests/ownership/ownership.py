@@ -47,17 +47,16 @@ class Ownership:
     unmanaged: tuple[ObservedGuest, ...] = ()
     copies: Mapping[ReplicaId, ObservedGuest] = field(default_factory=dict)
     """Temporary copies of guests on the test network, and the VMs of templates."""
-    offline: tuple[ObservedGuest, ...] = field(default=(), repr=False)
-    """Those of ``unread`` whose node is offline."""
+    offline: frozenset[str] = field(default=frozenset(), repr=False)
+    """The nodes of ``unread`` that are offline."""
 
     @property
     def unreadable(self) -> list[ObservedGuest]:
         """Return ``unread`` without the new and changed guests, which are being read."""
-        offline = {guest.vmid for guest in self.offline}
         return [
             one
             for one in self.unread
-            if one.vmid in offline or one.config not in (CHANGED, NOT_READ)
+            if one.node in self.offline or one.config not in (CHANGED, NOT_READ)
         ]
 
 
@@ -109,7 +108,7 @@ def identify(
         unread=tuple(unread),
         unmanaged=tuple(unmanaged),
         copies=copies,
-        offline=tuple(guest for guest in unread if not observed.is_online(guest.node)),
+        offline=frozenset(guest.node for guest in unread if not observed.is_online(guest.node)),
     )
 
 
@@ -189,12 +188,12 @@ def unread_hold(found: Ownership, consequence: str) -> Held | None:
             f" {consequence}",
             remedy="No action needed.",
         )
-    node = (found.offline or failed)[0].node
+    node = next((one for one in failed if one.node in found.offline), failed[0]).node
     return Held(
         reason=Hold.CONFIG_UNREAD,
         message=f"The configuration of {listed} could not be read. {consequence}",
         remedy=f"Bring node {node} back. If it is dead, `qlop restore --node {node}` shows how to remove it."
-        if found.offline
+        if node in found.offline
         else f"qlop tries again. If this lasts, check that {node} answers, and that the API token"
         " has VM.Audit on these guests. A container with variables also needs VM.Config.Options.",
     )
