@@ -74,7 +74,7 @@ def test_secret_is_nowhere_as_new_old_changed_or_removed_value(tmp_path, trail):
             return result.stdout
 
         def apply():
-            for command in ("plan --json", "plan --markdown", "explain app", "explain app --json"):
+            for command in ("plan --json", "explain app --json"):
                 qlop(command)
             file = home / f"{len(shown)}.plan"
             plan = qlop(f"plan --out {file}")
@@ -91,6 +91,8 @@ def test_secret_is_nowhere_as_new_old_changed_or_removed_value(tmp_path, trail):
 
         edited = re.sub("UTC|first", f"{WORD}-hand", guest.config["env"])
         guest.config["env"] = f"{edited}\0OTHER={WORD}-other"
+        qlop("plan --markdown")
+        qlop("explain app")
         assert "PW=(changed), TZ=(changed)" in apply()
         assert "-hand" not in guest.config["env"]
 

@@ -76,9 +76,9 @@ def plan_writes(
     want = drives.with_cloud_init_slot(_before_second_boot(want, have), have)
     want, holds = password.without_unusable(builder.source, without_ignored(want, have), have)
     want, warnings = password.after_os_type(want, guest, have)
-    want, unwritten, unread = environment.writable(builder, want, guest, have)
+    want, unwritten = environment.writable(builder, want, guest, have)
     diff = _difference(builder, want, guest, have)
-    writes = AllowedWrites(holds=holds + unwritten, warnings=warnings + unread)
+    writes = AllowedWrites(holds=holds + unwritten, warnings=warnings)
     if diff.changes or diff.grow or diff.holds:
         _add_modes_by_impact(modes, want, guest, have, diff)
         _ask_before_losses(modes, diff.set.keys() & DiskData(builder, want).endangered(guest))

@@ -4,7 +4,7 @@ At a creation, PVE replaces both with those of the OCI image (``restore_oci_arch
 PVE/LXC/Create.pm). So qlop writes them afterwards, before the first start.
 """
 
-from collections.abc import Collection, Iterable
+from collections.abc import Iterable
 from dataclasses import replace
 
 from qlop.guests.builder.plan_builder import PlanBuilder
@@ -23,9 +23,6 @@ from qlop.model.secret import in_option
 from qlop.model.verdict import Held, Hold
 
 OPTIONS = ("entrypoint", OPTION)
-
-_TO_READ = "VM.Config.Options"
-"""Without this privilege, PVE leaves out ``env`` (``delete_read_restricted_options``)."""
 
 
 def after_creation(want: DesiredGuest) -> tuple[str, ...]:
@@ -53,23 +50,15 @@ def creation_hold(builder: PlanBuilder, want: DesiredGuest) -> Held | None:
 
 def writable(
     builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, have: GuestConfig
-) -> tuple[DesiredGuest, list[Held], list[str]]:
-    """Return the guest without what can't be compared or written, with holds and warnings."""
-    warnings = []
-    if OPTION in want.options and OPTION not in have.options and _unmet(want, have, [OPTION]):
-        rights = builder.capacity.token_rights()
-        if (
-            rights is not None
-            and rights.lacks(_TO_READ, f"/vms/{guest.vmid}")
-            and not rights.only_in(guest.pool, _TO_READ)
-        ):
-            want = _without(want, [OPTION])
-            warnings = [f"env is not compared: PVE shows it only to a token with {_TO_READ}"]
+) -> tuple[DesiredGuest, list[Held]]:
+    """Return the guest without what can't be written, and the hold for it."""
     held = _hold(builder, want, have)
     if held is None:
-        return want, [], warnings
+        return want, []
     is_early = guest.power is Power.STOPPED and want.options.get("onboot") == "1"
-    return _without(want, after_creation(want) if is_early else OPTIONS), [held], warnings
+    later = after_creation(want) if is_early else OPTIONS
+    options = {key: one for key, one in want.options.items() if key not in later}
+    return replace(want, options=options), [held]
 
 
 def start_hold(
@@ -115,9 +104,3 @@ def _unmet(want: DesiredGuest, have: GuestConfig | None, keys: Iterable[str]) ->
     return [
         one for one in declared if not is_met(want.kind, one, want.options[one], present.get(one))
     ]
-
-
-def _without(want: DesiredGuest, keys: Collection[str]) -> DesiredGuest:
-    return replace(
-        want, options={key: one for key, one in want.options.items() if key not in keys}
-    )

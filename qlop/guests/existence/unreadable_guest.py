@@ -74,6 +74,8 @@ def _unreadable(builder: PlanBuilder, guest: ObservedGuest, what: str) -> Held:
         reason = Hold.CONFIG_UNREAD
         why = guest.config.reason if isinstance(guest.config, Unknown) else ""
         remedy = "Check that the node answers, and that the API token has VM.Audit on this guest."
+        if "VM.Config.Options" in why:
+            remedy = "Use a token with VM.Config.Options. PVE requires it to read a container with variables."
     else:
         reason, why = Hold.NODE_OFFLINE, f"node {guest.node} is offline"
         remedy = power.ha_remedy(guest, builder.source.observed) or offline_remedy(guest.node)

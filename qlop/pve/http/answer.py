@@ -93,8 +93,9 @@ def data_of(call: PveCall, answer: HttpAnswer, authority: str) -> Json:
             fields=_fields(document or {}),
         )
     if document is None or "data" not in document:
-        # The value of a container's variable follows a "=".
-        start = answer.body[:60].partition(b"=")[0].decode("utf-8", "replace")
+        start = answer.body[:60].decode("utf-8", "replace")
+        if start.startswith("{"):  # A cut configuration may begin with a secret variable.
+            start = start.partition("=")[0]
         raise _not_pve(call, answer, authority, f"did not answer with JSON of PVE: {start!r}")
     return document["data"]
 

@@ -120,7 +120,7 @@ spec:
   type: container
   source: {backup: {volume: "nas:backup/vzdump-lxc-100-2026_11_23-01_00_00.tar.zst"}}
   memory: 1GiB
-  container: {devices: [{path: /dev/ttyUSB0}]}
+  container: {devices: [{path: /dev/ttyUSB0}], env: {TZ: UTC}, entrypoint: app}
   placement: {nodes: [pve1]}
 ---
 apiVersion: qlop/v1

@@ -132,8 +132,8 @@ def test_token_that_may_only_read_does_not_take_variables_for_missing():
 
     site = virtual_time.run(run())
 
-    assert site.is_ready
-    assert "env is not compared" in str(site.last.status)
+    assert site.held.reason is Hold.CONFIG_UNREAD
+    assert "VM.Config.Options" in site.held.remedy
 
 
 def test_log_of_a_failed_start_has_no_value():

@@ -86,6 +86,7 @@ _ABSENT = {
         pair.split("=")
         for pair in [
             "bios=seabios",
+            "entrypoint=/sbin/init",
             "scsihw=lsi",
             "cache=none",
             "discard=ignore",

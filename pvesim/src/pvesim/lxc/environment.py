@@ -37,10 +37,10 @@ def stored(call: Call, given: dict[str, str]) -> dict[str, str]:
 
 
 def readable(call: Call, row: Row) -> Row:
-    """Return options without ``env``, unless the caller may change it."""
-    if "env" not in row or call.may(f"/vms/{call.vmid}", "VM.Config.Options"):
-        return row
-    return {key: value for key, value in row.items() if key != "env"}
+    """Return the options. With ``env``, PVE refuses them all unless the caller may change it."""
+    if "env" in row:
+        call.demand(f"/vms/{call.vmid}", "VM.Config.Options")
+    return row
 
 
 def with_image(config: dict[str, str], archive: bytes) -> dict[str, str]:
