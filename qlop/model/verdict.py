@@ -141,6 +141,13 @@ class Held:
     """A person has refused the change, and nothing else is held. So the guest is still healed."""
     is_outage: bool = field(default=False, repr=False)
     """The subject is a route through which no request works, and no down guest explains this."""
+    is_no_repair: bool = field(default=False, repr=False)
+    """Only work waits that can't repair the guest, such as a move. So it is still healed."""
+
+    @property
+    def allows_healing(self) -> bool:
+        """Return whether no change will come that could make a restart needless."""
+        return self.is_refused or self.is_no_repair
 
 
 Verdict = Converged | Act | Held

@@ -153,7 +153,7 @@ def _changes(
     parts = allowed_changes.plan_writes(builder, want, guest, have)
     for step in _cloud_init(builder, want, guest, have, parts.steps):
         parts.add(allowed_changes.apply_policy(builder, want, step, want.change_policy.hot))
-    parts.add(migration.plan_migration(builder, want, guest, have))
+    parts.add(_no_repair(migration.plan_migration(builder, want, guest, have)))
     if any(held.reason is Hold.DENIED for held in parts.holds):
         builder.reread.add(guest.vmid)  # No log shows that root has changed a container.
         start_hold = start_hold and root_only.NOT_STARTED
@@ -175,7 +175,7 @@ def _changes(
         steps += rollback_snapshot.cleanup(builder, want, guest, have)
     if not steps and not holds:
         needed = rollback_snapshot.needed_by_replication(builder, want, guest)
-        taken = snapshots.plan_snapshots(builder, want, guest, have, needed)
+        taken = _no_repair(snapshots.plan_snapshots(builder, want, guest, have, needed))
         steps += taken.steps
         holds += [taken.held] if taken.held is not None else []
     if not steps and not holds:
@@ -188,6 +188,11 @@ def _changes(
         note=_note(builder, want, guest, have) if not steps else "",
         warnings=tuple(parts.warnings),
     )
+
+
+def _no_repair(proposal: Proposal) -> Proposal:
+    held = proposal.held
+    return proposal if held is None else replace(proposal, held=replace(held, is_no_repair=True))
 
 
 def _lost_disk_hold(
@@ -333,6 +338,7 @@ def _merged(holds: list[Held]) -> Held | None:
         message=" ".join(held.message for held in holds),
         remedy=" ".join(held.remedy for held in holds if held.remedy),
         is_refused=all(held.is_refused for held in holds),
+        is_no_repair=all(held.allows_healing for held in holds),
     )
 
 

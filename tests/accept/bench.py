@@ -54,7 +54,7 @@ _IMPORTS = {
     programs.READER: (broken_qlop.__name__, *programs.IMPORTS[programs.READER]),
 }
 _WRAPPER = """#!/bin/sh
-# No variable can set simulated_network. So add the settings behind the first brace of their file.
+# Add the settings of the simulator behind the first brace of their file.
 [ -z "$QLOP_CONFIG" ] || grep -q simulated_mirror "$QLOP_CONFIG" || sed -i '1a {},' "$QLOP_CONFIG"
 exec {} -m qlop "$@"
 """

@@ -1,7 +1,7 @@
 """Heal guests whose health check has failed, if their manifests say so.
 
-This looks only at running guests that match their manifests. All others have other problems
-first. In the mode ``observe`` nothing is done: the journal gets a record of each step that was
+This looks only at running guests for which no change waits that could repair them.
+In the mode ``observe`` nothing is done: the journal gets a record of each step that was
 due. At most one guest in the cluster is healed at a time.
 """
 
@@ -142,8 +142,10 @@ def _unhealthy_guests(builder: PlanBuilder) -> list[UnhealthyGuest]:
             rules = tuple(rule for rule in service.healing if rule.check in failed)
             acting = tuple(rule for rule in rules if rule.mode is HealingMode.ACT)
             rules = acting or rules
-            is_converged = isinstance(builder.verdicts[name].verdict, Converged)
-            is_settled = is_converged or _is_refused(builder, want)
+            verdict = builder.verdicts[name].verdict
+            is_settled = isinstance(verdict, Converged) or (
+                isinstance(verdict, Held) and verdict.allows_healing
+            )
             if not (rules and is_settled and guest.power is want.power is Power.RUNNING):
                 continue
             case = source.history.healing.get(want.replica)
@@ -388,9 +390,9 @@ def _note_due(builder: PlanBuilder, unhealthy: UnhealthyGuest, chosen: NextStep)
 
 
 def _add_note(builder: PlanBuilder, want: DesiredGuest, text: str) -> None:
-    if _is_refused(builder, want):
-        return  # The hold says more.
     verdict = builder.verdicts[want.name]
+    if isinstance(verdict.verdict, Held):
+        return  # The hold says more.
     builder.verdicts[want.name] = replace(
         verdict, verdict=Converged(note=f"{text}, but heal.mode is report")
     )

@@ -5,6 +5,8 @@ from datetime import timedelta
 
 import pytest
 
+from qlop.model.desired.state import Placement
+from qlop.model.features.healing import HealingMode
 from qlop.model.guest.health import AgentCheck, CommandCheck, QueryCheck, check_text, health_of
 from qlop.model.verdict import Hold
 from tests.features.healing.plan.site import BAD, CHECK, GOOD, UNKNOWN, Site, health, rule
@@ -77,3 +79,18 @@ def test_not_during_of_each_failed_check_counts():
     site.rules = {"web": (rule(), replace(rule(not_during=(ALWAYS,)), check="query"))}
 
     assert "forbids healing at this time" in planning.held(site.plan(), WEB).message
+
+
+@pytest.mark.parametrize(
+    ("mode", "answer"),
+    [(HealingMode.ACT, ("restart-unit",)), (HealingMode.OBSERVE, Hold.HA_MANAGED)],
+)
+def test_move_that_is_held_does_not_prevent_healing(mode, answer):
+    site = site_with((QUERY, BAD, MINUTE))
+    site.rules = {"web": (rule(mode=mode),)}
+    in_ha(site)
+    desired = site.desired()
+    web = replace(desired.guests[WEB], placement=Placement(allowed=frozenset({"pve2"})))
+    site.desired = lambda: replace(desired, guests={**desired.guests, WEB: web})
+
+    assert planning.answer(site.plan(), WEB) == answer
