@@ -47,5 +47,6 @@ class WaitingMarks:
 
 
 def _is_mark(planned: Planned) -> bool:
-    is_first = isinstance(planned, PlannedAction) and not planned.after
-    return is_first and expect.OWNER.is_in(planned) and bool(expect.DIGEST.get(planned))
+    if not isinstance(planned, PlannedAction) or planned.after:
+        return False
+    return expect.OWNER.is_in(planned) and bool(expect.DIGEST.get(planned))

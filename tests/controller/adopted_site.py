@@ -107,7 +107,7 @@ class AdoptedSite:
 
 
 def _guest(vmid: int, *, is_vm: bool) -> GuestSpec:
-    vm = {"name": f"g{vmid}", "agent": "1"}
+    vm = {"name": f"g{vmid}", "agent": "1", "scsi0": "local-lvm:2"}
     container = {"hostname": f"g{vmid}", "rootfs": "local-lvm:1", "net0": "name=eth0,bridge=vmbr0"}
     return GuestSpec(
         vmid=vmid,

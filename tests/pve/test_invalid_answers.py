@@ -87,6 +87,7 @@ PARSERS: Mapping[str, tuple[Callable[[Json], object], Json]] = {
         parse_resources.parse_guest_status,
         {"status": "running", "qmpstatus": "paused", "lock": "backup"},
     ),
+    "stopped guests": (parse_resources.parse_stopped, [{"vmid": 100, "status": "stopped"}]),
     "cluster status": (
         parse_resources.parse_cluster_status,
         [

@@ -46,11 +46,8 @@ def _clone_time(records: Iterable[JournalRecord]) -> timedelta:
     began: dict[ActionId, datetime] = {}
     took: list[timedelta] = []
     for record in records:
-        match record:
-            case Intended(verb=Verb.CLONE):
-                began[record.action] = record.at
-            case Finished(outcome=Outcome.SUCCEEDED) if record.action in began:
-                took.append(record.at - began.pop(record.action))
-            case _:
-                pass
+        if isinstance(record, Intended) and record.verb is Verb.CLONE:
+            began[record.action] = record.at
+        elif isinstance(record, Finished) and record.outcome is Outcome.SUCCEEDED:
+            took += [record.at - began[record.action]] if record.action in began else []
     return max(CLONE_MIN, median_low(took[-LAST:] or [CLONE_MIN]))
