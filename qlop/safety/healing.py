@@ -62,7 +62,11 @@ def _objection(source: PlanInput, planned: PlannedAction) -> str:
         source.observed.health.get(action.vmid),
         source.observed.guests.get(action.vmid),
     )
-    if health is None or health.condition is not Condition.UNHEALTHY:
+    if (
+        health is None
+        or health.condition is not Condition.UNHEALTHY
+        or any(one.is_declined for one in health.checks)
+    ):
         return "heals a guest that is not known to be unhealthy"
     if guest is None or not _ha_allows(source, planned, guest, health):
         return "heals a guest that PVE HA controls"

@@ -62,10 +62,16 @@ def test_query_tells_a_broken_server_from_a_broken_login(guest):
 
     missing = ask(guest, "SELECT * FROM mysql.siti; SELECT 1")
     assert missing.text.endswith(f"error {'1146' if is_mariadb else '42P01'}")
-    assert missing.reply is Reply.WRONG
+    assert missing.reply is Reply.DECLINED
+    slow = (
+        "SELECT MAX(MD5(seq)) FROM mysql.seq_1_to_99999999999"
+        if is_mariadb
+        else "SELECT pg_sleep(60)"
+    )
+    wait_until(lambda: ask(guest, slow, seconds=1).reply is Reply.DECLINED)
 
     server.sql(servers.ALL[server.engine])
-    assert ask(guest, "CREATE DATABASE written").reply is Reply.WRONG
+    assert ask(guest, "CREATE DATABASE written").reply is Reply.DECLINED
     with server.wanting_another_password():
         assert ask(guest).reply is Reply.NOT_SENT
 
@@ -74,7 +80,7 @@ def test_query_tells_a_broken_server_from_a_broken_login(guest):
     assert ask(guest, CommandCheck(words=("no-such-program",))).reply is Reply.NOT_SENT
     with server.hanging(), socket.socket(socket.AF_UNIX) as client:
         client.connect(str(server.folder / ("socket" if is_mariadb else ".s.PGSQL.5432")))
-        assert ask(guest, seconds=1).text == "it does not end in 1 s"
+        assert ask(guest, seconds=1).reply is Reply.WRONG
         assert ask(guest, ping, seconds=1).reply is Reply.WRONG
 
     server.process.terminate()

@@ -146,6 +146,11 @@ def reason_text(
         )
     else:
         parts.append("no disk moves to the new guest, because none is persistent")
+    if "env" in have.options and not isinstance(want.source, BackupSource):
+        parts.append(
+            "variables that were set by hand are lost, unless container.env has them; changes of"
+            " container.env wait for the new guest"
+        )
     return "; ".join(parts)
 
 

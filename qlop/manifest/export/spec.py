@@ -71,7 +71,9 @@ def export_spec(guest: ObservedGuest, config: GuestConfig) -> ExportedSpec:
         left={key: value for key, value in options.items() if key not in _INTERNAL},
         spec=spec,
     )
-    reader.take({**option_map.OWN[guest.kind], **manifest_keys.SHARED[guest.kind]})
+    table = {**option_map.OWN[guest.kind], **manifest_keys.SHARED[guest.kind]}
+    table.pop("entrypoint", None)  # It is usually the image's, and may not fit its next tag.
+    reader.take(table)
     reader.take(manifest_keys.DNS)
     spec.setdefault("memory", DEFAULT_MEMORY)
     if isinstance(agent := spec.get("agent"), dict):

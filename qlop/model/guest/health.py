@@ -107,6 +107,8 @@ class Reply(Enum):
 
     GOOD = "good"
     WRONG = "wrong"
+    DECLINED = "declined"
+    """The server works, and says why it does not serve. A restart would not help, or do harm."""
     SILENT = "silent"
     NOT_SENT = "not-sent"
     """The request could not be sent, so the state of the guest is unknown."""
@@ -144,6 +146,8 @@ class CheckState:
     condition: Condition
     since: datetime
     message: str = ""
+    is_declined: bool = field(default=False, repr=False)
+    """One of the last ``failures`` replies was ``DECLINED``."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -90,13 +90,15 @@ def difference(old: str, new: str) -> tuple[str, str]:
 
 
 def restorable(old: str, now: str) -> str:
-    """Return the public text that undoes a change. Secrets stay, because old values are unknown."""
+    """Return the public text that undoes a change. The old value of a renewed secret is unknown."""
     present = entries_of(now)
-    entries = {
-        name: entry if entry.startswith('"') else present[name]
-        for name, entry in entries_of(old).items()
-        if entry.startswith('"') or name in present
-    }
+    entries = {}
+    for name, entry in entries_of(old).items():
+        secret = in_option(entry)
+        if entry.startswith('"') or (secret and secret != in_option(present.get(name))):
+            entries[name] = entry
+        elif name in present:
+            entries[name] = present[name]
     return now if entries == present else text_of(entries)
 
 

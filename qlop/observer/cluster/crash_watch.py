@@ -17,6 +17,7 @@ from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.owner_mark import is_ours
 from qlop.model.ids import NodeName, VmId
 from qlop.model.observed.state import ObservedGuest
+from qlop.model.pauses import grown
 from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Known, Unknown
 from qlop.ports import Clock, PveApi, PveCall
@@ -30,7 +31,7 @@ CALLS_MAX = 4
 TIMEOUT_S = 6.0
 RESTART_TIME = timedelta(seconds=1.5)
 """A reboot can stop a guest for a moment. PVE gets this time to start it again."""
-FAILURE_PAUSE = timedelta(minutes=1)
+FAILURE_PAUSE, FAILURE_PAUSE_MAX = timedelta(minutes=1), timedelta(hours=1)
 """A node has three workers, so a list that hangs must not be requested in each period."""
 
 
@@ -43,6 +44,7 @@ class CrashWatch:
     source: Callable[[], PlanInput | None]
     on_stop: Callable[[VmId], None]
     _paused_until: dict[str, datetime] = field(default_factory=dict)
+    _failures: dict[str, int] = field(default_factory=dict)
 
     async def run(self) -> NoReturn:
         """Read the lists in each period. Never returns."""
@@ -55,8 +57,10 @@ class CrashWatch:
         if now < self._paused_until.get(call.path, now):
             return
         found = await api_reads.ask(self.api, call, parse_stopped, TIMEOUT_S)
+        failures = self._failures.pop(call.path, 0)
         if isinstance(found, Unknown):
-            self._paused_until[call.path] = now + FAILURE_PAUSE
+            self._failures[call.path] = failures + 1
+            self._paused_until[call.path] = now + grown(FAILURE_PAUSE, FAILURE_PAUSE_MAX, failures)
         elif stopped := running & found.value:
             await self.clock.sleep(RESTART_TIME)
             for vmid in sorted(stopped):

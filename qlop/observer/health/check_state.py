@@ -35,6 +35,8 @@ class CheckProgress:
     bad: int = 0
     has_reason: bool = False
     """Whether ``message`` comes from an answer, and not from ``begin``."""
+    declined_for: int = 0
+    """For how many more failures a ``DECLINED`` reply counts."""
 
 
 def begin(
@@ -72,9 +74,13 @@ def fold(check: Check, before: CheckProgress, answer: Answer, now: datetime) -> 
         return before
     if answer.reply is Reply.GOOD:
         after = replace(before, answered_at=now, good=before.good + 1, bad=0)
-        is_healthy = after.good >= check.successes
-        return _with_condition(after, Condition.HEALTHY, "", now) if is_healthy else after
-    after = replace(before, answered_at=now, good=0, bad=before.bad + 1)
+        if after.good < check.successes:
+            return after
+        return _with_condition(replace(after, declined_for=0), Condition.HEALTHY, "", now)
+    declined_for = check.failures if answer.reply is Reply.DECLINED else before.declined_for - 1
+    after = replace(
+        before, answered_at=now, good=0, bad=before.bad + 1, declined_for=max(0, declined_for)
+    )
     if is_unknown and now - before.began_at < check.start_period:
         return _with_condition(after, Condition.UNKNOWN, f"starting: {answer.text}", now)
     if after.bad < check.failures:
@@ -101,6 +107,7 @@ def state_of(check: Check, progress: CheckProgress) -> CheckState:
         condition=progress.condition,
         since=progress.since,
         message=progress.message,
+        is_declined=progress.declined_for > 0,
     )
 
 

@@ -260,8 +260,8 @@ class HealthMonitor:
             checked.note_answers()
         if is_silent:
             checked.found = ""  # The guest may have another address now.
-        shown = (before.condition, before.message, was_silent)
-        self._stale |= shown != (after.condition, after.message, is_silent)
+        shown = (before.condition, before.message, before.declined_for, was_silent)
+        self._stale |= shown != (after.condition, after.message, after.declined_for, is_silent)
         if after.condition is not before.condition:
             if before.condition is Condition.UNHEALTHY:
                 checked.recovered_at = after.since

@@ -16,7 +16,7 @@ from qlop.observer.health.checked_guest import CheckedGuest
 from qlop.ports import Clock, CommandResult, GuestLogins, PortError, PveApi
 from qlop.pve.reads import guest_agent
 
-_SPARE_S = 5
+_SPARE_S = 7
 """The time for the result to arrive, after the guest has ended the program."""
 _FIRST_POLL = timedelta(milliseconds=250)
 _TOO_LATE = frozenset({124, 137, 143, -1})
@@ -26,9 +26,11 @@ _NOT_STARTED = frozenset({125, 126, 127})
 _SQL_ERROR = re.compile(r"^(?:ERROR (\d+)|\w+:  ([0-9A-Z]{5})$)", re.MULTILINE)
 """The number of an error of MariaDB, or the SQLSTATE of PostgreSQL."""
 _NO_CONNECTION = re.compile(
-    r"^ERROR (1040|1053|2002|2003|2006|2013) |Is the server running|server closed the connection"
-    r"|too many clients|remaining connection slots|the database system is",
+    r"^ERROR (2002|2003|2006|2013) |Is the server running|server closed the connection",
     re.MULTILINE,
+)
+_BUSY = re.compile(
+    r"Too many connections|too many clients|remaining connection slots|the database system is"
 )
 _SLOW_QUERY = frozenset({"1969", "57014"})
 _REFUSED = frozenset(
@@ -87,9 +89,10 @@ def _limit_s(check: ProgramCheck) -> int:
 
 def _command(checked: CheckedGuest, check: ProgramCheck) -> tuple[str, ...]:
     """Return the command. The guest ends it in time, so that hung checks do not add up."""
-    script, limit = 'timeout -k 1 "$@" >/dev/null', str(_limit_s(check))
+    script = 'timeout -k 1 "$@" >/dev/null'
     if isinstance(check, CommandCheck):
-        return ("sh", "-c", f"{script} 2>&1", "sh", limit, *check.words)
+        return ("sh", "-c", f"{script} 2>&1", "sh", str(_limit_s(check)), *check.words)
+    limit = str(_limit_s(check) + 2)  # A working server ends a slow query first.
     return ("sh", "-c", script, "sh", limit, "env", "LC_ALL=C", *_client(checked.engine, check))
 
 
@@ -125,12 +128,15 @@ def _failed_query(check: QueryCheck, errors: str) -> Answer:
     found = _SQL_ERROR.search(errors)
     code = (found[1] or found[2]) if found else ""
     is_forbidden = "Permission denied" in errors or errors.rstrip().endswith("(13)")
+    if _BUSY.search(errors):
+        text = "the database server is starting or stopping, or has too many connections"
+        return Answer(reply=Reply.DECLINED, text=text)
     if _NO_CONNECTION.search(errors) and not is_forbidden:
         return Answer(reply=Reply.WRONG, text="the database server accepts no connection")
     if code in _SLOW_QUERY:
-        return _too_late(check)
+        return Answer(reply=Reply.DECLINED, text=_too_late(check).text)
     if code and code not in _REFUSED and not is_forbidden:
-        return Answer(reply=Reply.WRONG, text=f"the database server answers with error {code}")
+        return Answer(reply=Reply.DECLINED, text=f"the database server answers with error {code}")
     return _unknown("qlop's account can't log in or run the query; `qlop doctor` checks it")
 
 

@@ -1,5 +1,6 @@
 """On a terminal, a drain asks once for all restarts, and for both ways."""
 
+import json
 from dataclasses import replace
 from pathlib import Path
 
@@ -45,3 +46,8 @@ def test_one_yes_empties_the_node_and_fills_it_again(tmp_path: Path) -> None:
             served.wait_until(daemon.is_converged)
             run("revoke pve1", "", 0)
             served.wait_until(lambda: on_node() == 2)
+            served.wait_until(daemon.is_converged)
+            run("drain pve1", "yes", 0)
+            orders = json.loads(daemon.get("/status")[1])["orders"]
+            first = next(one["id"] for one in orders if one["kind"] == "drain")
+            assert site.qlop("revoke", first).stdout.count("Ended: ") == 2

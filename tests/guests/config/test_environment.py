@@ -99,7 +99,10 @@ def test_nothing_starts_a_container_whose_variables_were_not_written(kind):
     virtual_time.run(run())
 
 
-def test_rollback_restores_values_and_keeps_secrets():
+@pytest.mark.parametrize(
+    "key", ["KEY: {localSecret: db, version: 2}", "KYE: {localSecret: db}", "KEY: db"]
+)
+def test_rollback_restores_values_and_secrets(key):
     async def run():
         site = Site(OCI)
         more = "  health: [{http: {port: 80}, startPeriod: 10s}]\n  rollback: {mode: auto, watch: 2m}\n"
@@ -107,7 +110,7 @@ def test_rollback_restores_values_and_keeps_secrets():
         site.manifests = declared("{env: {A: 1, KEY: {localSecret: db}}}") + more
         await site.run(200)
         good = values(site)
-        site.manifests = declared("{env: {A: 2, B: 2, KEY: {localSecret: db, version: 2}}}") + more
+        site.manifests = declared("{env: {A: 2, B: 2, " + key + "}}") + more
         site.manifests = site.manifests.replace("{env:", "{tty: 3, env:")
         commands.do(site.cluster, "guest 10000 app needs tty=", site.cluster.now)
         await site.run(900)
@@ -190,3 +193,14 @@ def test_mistake_is_explained(tmp_path, container, text):
     result = served.run({}, "validate", str(tmp_path))
 
     assert text in " ".join((result.stdout + result.stderr).split())
+
+
+def test_question_about_a_new_tag_names_the_variables():
+    async def run():
+        site = Site(OCI)
+        await site.run(100)
+        site.manifests = site.manifests.replace("app:1", "app:2")
+        await site.run(100)
+        assert "variables that were set by hand are lost" in site.held.message
+
+    virtual_time.run(run())

@@ -1,7 +1,7 @@
 """``qlop revoke``: end orders."""
 
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Annotated
 
 import typer
@@ -59,7 +59,7 @@ def revoke(
     if chosen := [order for order in active if order.id == name]:
         if stay:
             raise typer.BadParameter("--stay needs the name of a node, not the id of an order")
-        return _revoke(chosen, given, as_json=as_json)
+        return _revoke(_with_confirmation(chosen[0], active), given, as_json=as_json)
     state = order_options.state_if_possible(given)
     wanted = _Wanted.named(name, active, state)
     chosen = [] if stay else wanted.chosen(active, state)
@@ -167,6 +167,19 @@ def thaw(*, given: OrderOptions, as_json: options.Json = False) -> int:
 def _in_force(orders: Iterable[Order]) -> str:
     listed = ", ".join(f"{order.id} ({what_text(order)})" for order in orders) or "none"
     return f"in force: {listed}"
+
+
+def _with_confirmation(order: Order, active: Sequence[Order]) -> list[Order]:
+    """Return an order. A drain is given again with its confirmation, and both end together."""
+    if not isinstance(order, kind.Drain):
+        return [order]
+    same = [
+        one
+        for one in active
+        if isinstance(one, kind.Drain)
+        and replace(one, id=order.id, at=order.at, confirmed=order.confirmed) == order
+    ]
+    return [*same] if any(one.confirmed for one in same) else [order]
 
 
 def _revoke(orders: Sequence[Order], given: OrderOptions, *, as_json: bool) -> int:

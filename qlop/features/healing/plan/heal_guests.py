@@ -184,6 +184,8 @@ def _step_or_reason(
     """Return the next step for a guest if it may be taken now, else the reason against it."""
     if held := availability.stuck_hold(builder, unhealthy.guest):
         return replace(held, message=f"{_failure(unhealthy)} {held.message}")
+    if any(check.is_declined for check in unhealthy.health.checks):
+        return _for_people(unhealthy, "The server still answers, so a restart could do harm")
     reason = _untried(builder, unhealthy) or _reason_to_wait(builder, unhealthy, failures)
     if reason:
         return _waiting(unhealthy, reason)

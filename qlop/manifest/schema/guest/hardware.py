@@ -400,7 +400,7 @@ class Container(OptionsModel):
         None,
         description="Variables, added to those of the image: `NAME: text` or `NAME: {secret: db}`."
         " A variable that leaves this mapping is removed, or gets the image's value again; `{}`"
-        " removes the last one. A rollback restores no secret. Needs PVE 9.1.",
+        " removes the last one. A rollback keeps the new value of a secret. Needs PVE 9.1.",
     )
     entrypoint: Entrypoint | None = Field(
         None,

@@ -7,8 +7,18 @@ import pytest
 
 from qlop.model.desired.state import Placement
 from qlop.model.features.healing import HealingMode
-from qlop.model.guest.health import AgentCheck, CommandCheck, QueryCheck, check_text, health_of
+from qlop.model.guest.health import (
+    AgentCheck,
+    Answer,
+    CommandCheck,
+    QueryCheck,
+    Reply,
+    check_text,
+    health_of,
+)
 from qlop.model.verdict import Hold
+from qlop.observer.health import check_state
+from tests import builders as b
 from tests.features.healing.plan.site import BAD, CHECK, GOOD, UNKNOWN, Site, health, rule
 from tests.features.healing.plan.test_heal_guests import (
     ALWAYS,
@@ -92,5 +102,19 @@ def test_move_that_is_held_does_not_prevent_healing(mode, answer):
     desired = site.desired()
     web = replace(desired.guests[WEB], placement=Placement(allowed=frozenset({"pve2"})))
     site.desired = lambda: replace(desired, guests={**desired.guests, WEB: web})
+
+    assert planning.answer(site.plan(), WEB) == answer
+
+
+@pytest.mark.parametrize(
+    ("timeouts", "answer"), [(0, Hold.UNHEALTHY), (2, Hold.UNHEALTHY), (3, ("restart-unit",))]
+)
+def test_server_that_is_full_or_recovers_is_restarted_only_after_it_freezes(timeouts, answer):
+    site, progress = Site(checks=(CHECK, QUERY)), check_state.begin(b.NOW - 9 * MINUTE)
+    for reply in [Reply.DECLINED] * 3 + [Reply.WRONG] * timeouts:
+        progress = check_state.fold(QUERY, progress, Answer(reply=reply), b.NOW - MINUTE)
+    site.health["web"] = health_of(
+        (*site.health["web"].checks, check_state.state_of(QUERY, progress))
+    )
 
     assert planning.answer(site.plan(), WEB) == answer
