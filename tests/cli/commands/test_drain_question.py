@@ -13,6 +13,7 @@ from tests.e2e.pseudo_terminal import PseudoTerminal
 pytestmark = [pytest.mark.real, pytest.mark.slow]  # starts processes
 
 
+@pytest.mark.machine_clock  # A command on a terminal has it, and dates its approvals by it.
 def test_one_yes_empties_the_node_and_fills_it_again(tmp_path: Path) -> None:
     vm = replace(served.managed_vm("db", 10000, vga="std,clipboard=vnc"), running=True)
     keys = {"power": "running", "placement": "{preferred: [pve1]}", "update": "{readyAfter: 0s}"}

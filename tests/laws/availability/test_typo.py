@@ -37,6 +37,7 @@ HARMLESS = {
     "exporters.port access.probePorts": "Only monitoring uses them. A failed check is reported.",
     "cpu.affinity container.devices.?id": "Only root writes them, by hand.",
     "disks.index": "It names another disk. The old one is not deleted.",
+    "container.env": "It is text for the application. A change needs a reboot, which asks.",
     "*.version": "The guest gets the secret that its manifest names again.",
 }
 OWN_RULES = {
@@ -46,7 +47,7 @@ OWN_RULES = {
     "publish.*": "tests/safety/test_balancer_cut_off.py",
 }
 """Keys that are no settings of one running guest, and the tests of their rules."""
-LISTED = 57
+LISTED = 59
 """The number of keys in both lists, so that no new key hides behind a star."""
 ZERO_IS_HARMLESS = {"cpu.limit": "no limit", "balloon": "the VM keeps all its memory"}
 
