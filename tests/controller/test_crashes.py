@@ -41,7 +41,7 @@ async def test_failing_list_is_asked_rarely_and_hides_no_crash(fault):
         assert await site.reaction_s(FIRST) <= 45
         assert await site.reaction_s(FIRST + 1) <= 10
 
-    assert len(failed) == 3
+    assert len(failed) == 2  # The pause doubles.
 
 
 async def test_guest_that_is_stopped_for_a_moment_is_not_started():
