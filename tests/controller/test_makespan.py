@@ -7,4 +7,4 @@ from bench import makespan
 
 @pytest.mark.slow  # creates nine guests
 def test_nodes_clone_in_parallel_and_without_pauses() -> None:
-    assert makespan.measure(guests=9)["ratio"] < 1.15
+    assert makespan.measure(9)[0]["ratio"] < 1.15

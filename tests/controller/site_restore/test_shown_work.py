@@ -118,6 +118,7 @@ def test_command_fetches_only_the_files_of_guests_that_its_plan_builds(empty, fi
 
 
 def test_guest_outside_ha_is_named_with_the_command_that_protects_it(monkeypatch):
+    backups()  # The first site needs its approvals, also if this test runs first.
     monkeypatch.setattr(lost_site, "APPROVED", ("nothing",))
 
     async def restore(site):
