@@ -104,7 +104,7 @@ def test_guest_is_found_and_restarted_by_keyboard(ani: Visit, hospital: Hospital
     page.keyboard.type("slow\n")
 
     changes = page.get_by_role("region", name="Last changes")
-    expect(changes).to_contain_text("restart intranet-1, by ani until")
+    expect(changes).to_contain_text("restart intranet, by ani until")
     expect(changes).to_contain_text("WIB: pages are slow")
     wait_until(lambda: guest.run is not None and guest.run is not before)
 
