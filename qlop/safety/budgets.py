@@ -37,10 +37,12 @@ def check_budgets(source: PlanInput, plan: Plan) -> Iterator[Finding]:
         for want in source.desired.guests.values()
         if want.power is Power.RUNNING
     ]
+    of_service: dict[str, list[ReplicaId]] = defaultdict(list)
+    for replica in replicas:
+        of_service[replica[0]].append(replica)
     for name, service in source.desired.services.items():
-        own = [replica for replica in replicas if replica[0] == name]
         limit = service.update.max_unavailable
-        yield from _over_budget(name, own, available, disrupted, limit)
+        yield from _over_budget(name, of_service[name], available, disrupted, limit)
     if budget.cluster is not None:
         yield from _over_budget("all", replicas, available, disrupted, budget.cluster)
     if budget.node is not None:
