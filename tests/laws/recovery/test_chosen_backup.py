@@ -252,3 +252,15 @@ def test_restore_beside_a_dead_node_names_the_way_on(tmp_path):
     site.lose_node("pve3"), site.qlop("apply", None)
 
     assert site.in_use() == ["new"]
+
+
+def test_confirmation_before_the_first_cycle_says_that_it_must_be_repeated(tmp_path):
+    site = Clinic(tmp_path, vm() + vm("web", ""))
+    site.days("newest"), site.do("guest 10001 destroy"), site.lose_journal(), site.wait(60)
+
+    assert "does not count yet" in site.qlop("confirm-missing --yes")
+    assert "`qlop confirm-missing`" in site.qlop("apply", 3)
+    assert "does not count yet" not in site.qlop("confirm-missing --yes")
+    site.qlop("apply")
+
+    assert sorted(one.config["name"] for one in site.guests()) == ["db", "web"]

@@ -33,6 +33,10 @@ CONFIRMED_FOR = timedelta(hours=1)
 """How long the daemon may take to read the order. The journal then keeps it permanently."""
 
 WORD = "confirmed"
+_TOO_EARLY = (
+    "This confirmation does not count yet: qlop must first record that its journal is incomplete."
+    " Start qlop, or run `qlop apply`. Then run `qlop confirm-missing` again."
+)
 
 
 IgnoresUnreadable = Annotated[
@@ -87,7 +91,10 @@ def confirm_missing(
         replicas=replicas,
         names=frozenset(want.name for want in created if want.replica in replicas),
     )
-    return order_options.give([order], given, as_json=as_json)
+    code = order_options.give([order], given, as_json=as_json)
+    if result.plan is not None and result.plan.seen is not None and result.plan.seen.gap:
+        terminal.show_on_stderr([line(Span(_TOO_EARLY, Tone.WARN))])
+    return code
 
 
 def _check(result: CycleResult) -> None:
