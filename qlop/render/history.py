@@ -196,8 +196,11 @@ def history_lines(entries: Sequence[Entry], *, now: datetime) -> list[Line]:
     return [shown for entry in entries for shown in entry_lines(entry, now=now)]
 
 
-def entry_lines(entry: Entry, *, now: datetime) -> list[Line]:
-    """Return an entry: a line with its result, and below it the reason and the error message."""
+def entry_lines(entry: Entry, *, now: datetime | None) -> list[Line]:
+    """Return an entry: a line with its result, and below it the reason and the error message.
+
+    Without ``now``, it has no age, so it stays true until the entry changes.
+    """
     when = Span(f"{utc_seconds_text(time_of(entry))}  ", Tone.DIM)
     if isinstance(entry, Order):
         return [line(when, Span("order: ", Tone.STRONG), order_text(entry))]
@@ -212,7 +215,8 @@ def entry_lines(entry: Entry, *, now: datetime) -> list[Line]:
     intended, finished = entry.intended, entry.finished
     attempt = f", attempt {intended.attempt}" if intended.attempt > 1 else ""
     if finished is None:
-        result = Span(f"running for {age_text(now - intended.at)}", Tone.CHANGE)
+        age = f" for {age_text(now - intended.at)}" if now is not None else ""
+        result = Span(f"running{age}", Tone.CHANGE)
     else:
         took = duration_text(finished.at - intended.at)
         result = Span(f"{finished.outcome.value} after {took}", _TONES[finished.outcome])

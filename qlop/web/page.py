@@ -123,7 +123,7 @@ class Page:
             entries = history.with_orders(history.entries(view.records(), guest.name), orders)
         except PortError as error:
             return _answer(view, changes=[], problem=str(error))
-        return _answer(view, changes=guests.change_rows(entries, view.now), problem="")
+        return _answer(view, changes=guests.change_rows(entries), problem="")
 
     async def _plots(self, request: web.Request) -> web.Response:
         view, period = self._control.view(), request.query.get("period", "")

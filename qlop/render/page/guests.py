@@ -4,7 +4,6 @@ import re
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
-from datetime import datetime
 from functools import partial
 from ipaddress import ip_address
 from typing import TypeVar
@@ -163,11 +162,11 @@ def applies_to(order: Order, guest: SubjectStatus) -> bool:
     return isinstance(order, Freeze) or subject_of(order) in names
 
 
-def change_rows(entries: Sequence[history.Entry], now: datetime) -> list[Fields]:
+def change_rows(entries: Sequence[history.Entry]) -> list[Fields]:
     """Return the last entries of a guest's history, the newest first."""
     rows: list[Fields] = []
     for entry in reversed(entries[-CHANGES_SHOWN:]):
-        (_time, *summary), *details = history.entry_lines(entry, now=now)
+        (_time, *summary), *details = history.entry_lines(entry, now=None)
         lines = line.document([tuple(summary), *details])
         rows.append({"at": history.time_of(entry), "lines": lines})
     return rows
