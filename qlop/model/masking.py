@@ -91,7 +91,8 @@ class Masker:
         """Return ``text`` with each secret replaced by a mask."""
         text = self._without_known(text)
         for pattern, mask in _LOOKS_SECRET:
-            text = pattern.sub(mask, text)
+            if pattern.search(text):  # Faster than a ``sub`` that finds nothing.
+                text = pattern.sub(mask, text)
         return text
 
     def _without_known(self, text: str) -> str:

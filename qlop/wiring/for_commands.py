@@ -3,7 +3,7 @@
 # ruff: noqa: PLC0415 - commands that only read do not import what changes the cluster
 
 from collections.abc import AsyncIterator, Callable
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, nullcontext
 
 from qlop.controller.manifests.cached import CachedManifests
 from qlop.journal.ledger import Ledger
@@ -47,9 +47,11 @@ async def read_only(
 
 @asynccontextmanager
 async def read_write(
-    settings: Settings, on_event: Callable[[Event], None]
+    settings: Settings, on_event: Callable[[Event], None], *, is_cached: bool = False
 ) -> AsyncIterator[Components]:
     """Yield components that can change the cluster. They hold the lease until the context ends.
+
+    ``is_cached`` is for a command that has just checked the manifests with ``read_only``.
 
     Raises:
         PortError: ``CONFLICT`` if another qlop holds the lease. Other kinds if the journal can't
@@ -78,7 +80,9 @@ async def read_write(
             )
             raise PortError(ErrorKind.DENIED, message)
         async with (
-            manifests_for_command(settings) as manifests,
+            nullcontext(CachedManifests(settings.desired_state))
+            if is_cached and settings.git is None
+            else manifests_for_command(settings) as manifests,
             cluster_lease(settings, metrics) as shared,
             lease_setup.for_command(shared),
         ):

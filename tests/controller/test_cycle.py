@@ -5,6 +5,7 @@ from datetime import timedelta
 
 import pytest
 
+from qlop.controller.prediction.preview import problem_of
 from qlop.model.action import expect
 from qlop.model.action.verb import Verb
 from qlop.model.active_orders import Orders
@@ -20,6 +21,7 @@ from qlop.model.plan.questions import FIRST, Questions
 from qlop.model.reading import Known, Unknown
 from qlop.model.verdict import Converged, Held, Hold
 from qlop.pve.reads.limits import WantedReads
+from qlop.sources.tree_process import hanging
 from tests import builders as b
 from tests.controller.fake_parts import Setup
 
@@ -390,3 +392,11 @@ async def test_journal_is_checked_until_the_old_tasks_were_read() -> None:
     setup.observer.observations = [b.observed()]
     await runner.cycle(read_manifests=True, act=True)
     assert not runner.checks_journal
+
+
+async def test_command_is_told_that_the_read_of_the_manifests_took_too_long() -> None:
+    setup = Setup(None, [ON], findings=(hanging("/srv/site", 60),))
+
+    result = await setup.cycle_runner.cycle(read_manifests=True, act=False)
+
+    assert "/srv/site took more than 60 s" in problem_of(result)

@@ -75,7 +75,7 @@ async def _carry_out(
     settings: Settings, order: MarkOrder, show_done: Callable[[int], None]
 ) -> MarkResult:
     try:
-        async with for_commands.read_write(settings, lambda _: None) as parts:
+        async with for_commands.read_write(settings, lambda _: None, is_cached=True) as parts:
             return await write_marks(parts, order, show_done)
     except PortError as error:
         if error.kind is not ErrorKind.CONFLICT:  # A conflict means that a daemon is running.

@@ -22,7 +22,7 @@ SLOTS = 16
 
 
 class CachedManifests:
-    """The manifests of a command that only reads. The key of the cache is their content."""
+    """The manifests of a command that reads, or writes only owner marks. Their content is the key."""
 
     def __init__(self, source: Source) -> None:
         self._source, self._kept = source, LastGoodManifests()
