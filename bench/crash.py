@@ -7,6 +7,7 @@ import asyncio
 from statistics import median
 from typing import Any
 
+from qlop.observer.cluster import crash_watch
 from tests import virtual_time
 from tests.controller.adopted_site import AdoptedSite
 
@@ -22,8 +23,11 @@ def measure() -> list[dict[str, Any]]:
 async def _measure(vms: int, containers: int) -> dict[str, Any]:
     site = AdoptedSite(vms, containers)
     async with site.running():
-        await asyncio.sleep(120.05)  # So one guest crashes just after its list was read.
-        calls = await site.idle_calls(minutes=15)
+        await asyncio.sleep(120)
+        calls, of_guests = await site.idle_calls(minutes=60)
+        period_s = crash_watch.PERIOD.total_seconds()
+        # So one guest crashes just after its list was read.
+        await asyncio.sleep(-(120 + 3600) % period_s + 0.05)
         seconds = [await site.reaction_s(vmid) for vmid in site.vmids]
     return {
         "vms": vms,
@@ -31,6 +35,7 @@ async def _measure(vms: int, containers: int) -> dict[str, Any]:
         "median_s": median(seconds),
         "longest_s": max(seconds),
         "wanted_s": 10,
-        "idle_calls_a_minute": calls,
+        "idle_calls_a_minute": calls + of_guests,
+        "without_single_guests": calls,
         "wanted_calls": 50,
     }

@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+from collections import Counter
 from collections.abc import AsyncIterator
 from dataclasses import replace
 from datetime import timedelta
@@ -89,11 +90,13 @@ class AdoptedSite:
     def started(self) -> list[Event]:
         return [one for one in self.events if one.kind is EventKind.ACTION_STARTED]
 
-    async def idle_calls(self, minutes: int) -> float:
-        """Return all calls of one minute, as the mean of some minutes."""
-        before = sum(self.api.calls.values())
+    async def idle_calls(self, minutes: int) -> tuple[float, float]:
+        """Return the mean calls of one minute: those for the cluster, and for single guests."""
+        before = Counter(self.api.calls)
         await asyncio.sleep(60 * minutes)
-        return (sum(self.api.calls.values()) - before) / minutes
+        calls = Counter(self.api.calls) - before
+        of_guests = sum(count for route, count in calls.items() if "{vmid}" in str(route))
+        return (calls.total() - of_guests) / minutes, of_guests / minutes
 
     async def reaction_s(self, vmid: int) -> float:
         """Crash a guest, and return the time until its start. Each call meets another phase."""

@@ -25,11 +25,12 @@ from qlop.pve.calls import read_calls
 from qlop.pve.parsers.parse_resources import parse_stopped
 from qlop.pve.reads import api_reads
 
-PERIOD = timedelta(seconds=8)
-CALLS_MAX = 4
-"""The calls in one period, for any size of the cluster."""
+PERIOD = timedelta(seconds=8.7)
+"""With ``RESTART_TIME``, this is just under ten seconds."""
+CALLS_MAX = 6
+"""The calls in one period, for any size of the cluster. Three nodes have so many lists."""
 TIMEOUT_S = 6.0
-RESTART_TIME = timedelta(seconds=1.5)
+RESTART_TIME = timedelta(seconds=1.2)
 """A reboot can stop a guest for a moment. PVE gets this time to start it again."""
 FAILURE_PAUSE, FAILURE_PAUSE_MAX = timedelta(minutes=1), timedelta(hours=1)
 """A node has three workers, so a list that hangs must not be requested in each period."""
