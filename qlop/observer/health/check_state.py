@@ -37,6 +37,13 @@ class CheckProgress:
     """Whether ``message`` comes from an answer, and not from ``begin``."""
     declined_for: int = 0
     """For how many more failures a ``DECLINED`` reply counts."""
+    doubted_for: int = 0
+    """How many more failures must confirm that the check still fails."""
+
+    @property
+    def is_in_doubt(self) -> bool:
+        """Return whether the failure is too old to act on."""
+        return self.condition is Condition.UNHEALTHY and self.doubted_for > 0
 
 
 def begin(
@@ -60,6 +67,11 @@ def begin(
     )
 
 
+def unlocked(check: Check, before: CheckProgress) -> CheckProgress:
+    """Return the state after a lock. A backup may have caused the failures, also one on its way."""
+    return replace(before, doubted_for=max(2, check.failures))
+
+
 def valid_for(check: Check) -> timedelta:
     """Return how long an answer counts: for as long as the check needs to fail."""
     return check.failures * (check.interval + check.timeout)
@@ -70,16 +82,22 @@ def fold(check: Check, before: CheckProgress, answer: Answer, now: datetime) -> 
     is_unknown = before.condition is Condition.UNKNOWN
     if answer.reply is Reply.NOT_SENT:
         if is_unknown or now - before.answered_at > valid_for(check):
-            return _with_condition(before, Condition.UNKNOWN, answer.text, now)
-        return before
+            expired = replace(before, declined_for=0)
+            return _with_condition(expired, Condition.UNKNOWN, answer.text, now)
+        return replace(before, doubted_for=max(1, before.doubted_for))
     if answer.reply is Reply.GOOD:
-        after = replace(before, answered_at=now, good=before.good + 1, bad=0)
+        after = replace(before, answered_at=now, good=before.good + 1, bad=0, doubted_for=1)
         if after.good < check.successes:
             return after
         return _with_condition(replace(after, declined_for=0), Condition.HEALTHY, "", now)
     declined_for = check.failures if answer.reply is Reply.DECLINED else before.declined_for - 1
     after = replace(
-        before, answered_at=now, good=0, bad=before.bad + 1, declined_for=max(0, declined_for)
+        before,
+        answered_at=now,
+        good=0,
+        bad=before.bad + 1,
+        declined_for=max(0, declined_for),
+        doubted_for=max(0, before.doubted_for - 1),
     )
     if is_unknown and now - before.began_at < check.start_period:
         return _with_condition(after, Condition.UNKNOWN, f"starting: {answer.text}", now)
@@ -108,6 +126,7 @@ def state_of(check: Check, progress: CheckProgress) -> CheckState:
         since=progress.since,
         message=progress.message,
         is_declined=progress.declined_for > 0,
+        is_in_doubt=progress.is_in_doubt,
     )
 
 

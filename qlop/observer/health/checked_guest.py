@@ -58,6 +58,7 @@ class CheckedGuest:
     """They prove that a login has reached this guest."""
     engine: str = ""
     """The kind of its database server, as its dump declares it."""
+    is_locked: bool = False
     since: datetime = _LONG_AGO
     """When ``power`` was first seen."""
     recovered_at: datetime | None = None
@@ -174,6 +175,7 @@ def checked_guests(
                 name=want.name,
                 macs=tuple(nic.mac for nic in guest.config.value.nics.values()),
                 engine=engines.get(want.service, ""),
+                is_locked=bool(guest.lock),
             )
     return found
 

@@ -197,6 +197,10 @@ class HealthMonitor:
             known = self._guests.get(vmid)
             if known is not None and known.is_like(checked):
                 known.node, known.name, known.macs = checked.node, checked.name, checked.macs
+                if known.is_locked and not checked.is_locked:
+                    known.progress = [*map(check_state.unlocked, known.checks, known.progress)]
+                    self._stale = True
+                known.is_locked = checked.is_locked
                 if known.power is not checked.power:
                     known.power, known.since = checked.power, self._clock.now()
                     self._stale = True
@@ -265,6 +269,9 @@ class HealthMonitor:
         if after.condition is not before.condition:
             if before.condition is Condition.UNHEALTHY:
                 checked.recovered_at = after.since
+            self._on_change()
+        elif after.is_in_doubt != before.is_in_doubt:
+            self._stale = True
             self._on_change()
 
     def _health(self) -> Mapping[VmId, Health]:

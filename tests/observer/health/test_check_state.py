@@ -137,3 +137,19 @@ def test_only_the_agent_of_a_starting_guest_is_asked_sooner(check, answers, paus
         progress = check_state.fold(check, progress, answer, NOW)
 
     assert check_state.pause_after(check, progress) == timedelta(seconds=pause_s)
+
+
+def test_declined_answer_expires_like_any_other() -> None:
+    answers = [(0, GOOD), (10, GOOD), (20, Answer(reply=Reply.DECLINED, text="busy"))]
+
+    assert check_state.state_of(CHECK, after(*answers, (30, UNASKED))).is_declined
+    assert not check_state.state_of(CHECK, after(*answers, (70, UNASKED))).is_declined
+
+
+@pytest.mark.parametrize("last", [GOOD, UNASKED])
+def test_failure_is_in_doubt_until_the_last_answer_is_a_failure(last) -> None:
+    answers = [(60, WRONG), (70, WRONG), (80, WRONG), (90, last), (100, WRONG)]
+    states = [check_state.state_of(CHECK, after(*answers[:count])) for count in (3, 4, 5)]
+
+    assert {one.condition for one in states} == {Condition.UNHEALTHY}
+    assert [one.is_in_doubt for one in states] == [False, True, False]

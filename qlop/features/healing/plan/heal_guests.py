@@ -205,6 +205,8 @@ def _step_or_reason(
             unhealthy,
             f"qlop made {next_step.STEPS_AN_HOUR} healing steps in an hour. Next step: {until}",
         )
+    if any(check.is_in_doubt for check in unhealthy.health.checks):
+        return _waiting(unhealthy, "it may have recovered, so qlop first checks it again")
     if unhealthy.mode is HealingMode.ACT and being_healed not in {None, unhealthy.want.name}:
         builder.replan_at(builder.source.now)
         return _waiting(unhealthy, f"{being_healed} is being healed first")
