@@ -53,7 +53,7 @@ def plan_guest(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -
 
 def needs(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> Proposal:
     """Return the actions that a managed guest needs to match its manifest, or why it is held."""
-    want = swap.with_ordered_backup(builder, want, guest)
+    want = swap.with_ordered_backup(builder, swap.with_restored_image(want, guest), guest)
     held = (
         _template_hold(builder, want, guest)
         or availability.why_unavailable(builder, want.name, guest)
@@ -355,7 +355,7 @@ def _note(
         notes.append(f"detached volumes: {', '.join(sorted(have.unused.values()))}")
     notes.append(rollback_snapshot.note(builder, want, guest, have))
     notes.append(snippets.note(builder, want, guest, have))
-    notes += (first_boot.note(guest), password.note(want, have))
+    notes += (first_boot.note(guest), password.note(want, have), reboot.note(want, guest, have))
     return "; ".join(note for note in notes if note)
 
 

@@ -69,6 +69,16 @@ def plan_reboot(
     return allowed_changes.apply_policy(builder, want, step, mode)
 
 
+def note(want: DesiredGuest, guest: ObservedGuest, have: GuestConfig) -> str:
+    """Return the pending options that no manifest names, as after a revert. Empty without any."""
+    keys = ",".join(sorted(have.pending.difference(config_diff.managed_pending(want, have))))
+    tool = "qm" if guest.kind is GuestKind.VM else "pct"
+    return keys and (
+        f"the next start applies changes that are not in the manifest; to discard them, run on"
+        f" {guest.node}: `{tool} set {guest.vmid} --revert {keys}`"
+    )
+
+
 def _step(
     want: DesiredGuest, guest: ObservedGuest, have: GuestConfig, pending: tuple[str, ...]
 ) -> ProposedAction:

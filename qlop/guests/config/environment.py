@@ -30,6 +30,13 @@ def after_creation(want: DesiredGuest) -> tuple[str, ...]:
     return (*OPTIONS, "onboot") if want.options.keys() & OPTIONS else ()
 
 
+def left_out(want: DesiredGuest) -> DesiredGuest:
+    """Return a guest without its variables and entry point, which may not fit another image."""
+    return replace(
+        want, options={key: one for key, one in want.options.items() if key not in OPTIONS}
+    )
+
+
 def projected_after_create(
     want: DesiredGuest, vmid: VmId, node: NodeName
 ) -> tuple[ProposedAction, ...]:

@@ -8,12 +8,13 @@ from dataclasses import dataclass
 
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.model.desired.same_source import respelled
-from qlop.model.desired.source_name import source_name, without_version
+from qlop.model.desired.source_name import OLD_IMAGE, source_name, without_version
 from qlop.model.desired.state import DesiredGuest, Identity
 from qlop.model.guest.device import nic_text
 from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.option import render_properties
 from qlop.model.guest.owner_mark import OPEN_HARDWARE_ID, derived_mac, derived_uuid
+from qlop.model.guest.source_file import OCI
 from qlop.model.ids import ClusterName, VmId
 from qlop.model.observed.state import BackupContent
 from qlop.model.plan.questions import Questions
@@ -122,8 +123,11 @@ def kept_build(want: DesiredGuest, content: BackupContent | Held) -> str:
 
     If the guest in the backup was built from another source than the manifest names, the source
     counts as unknown. Otherwise qlop would replace the restored guest, without its data.
+    An OCI image stays known, because only a replacement can update it.
     """
     build = without_version(source_name(want.source))
     mark = content.config.mark if isinstance(content, BackupContent) else None
     old = respelled(mark.build, want.source) if mark is not None else ""
-    return old if without_version(old) == build else ""
+    if without_version(old) == build:
+        return old
+    return old.removesuffix(OLD_IMAGE) + OLD_IMAGE if OCI in old and OCI in build else ""

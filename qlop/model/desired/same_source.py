@@ -3,7 +3,7 @@
 import re
 from urllib.parse import unquote
 
-from qlop.model.desired.source_name import source_name, split_user_data, with_user_data
+from qlop.model.desired.source_name import OLD_IMAGE, source_name, split_user_data, with_user_data
 from qlop.model.desired.state import CloneSource, FileSource, ImageSource, Source, user_data_of
 from qlop.model.guest.source_file import DesiredImage, public
 from qlop.model.observed.last_known import KnownSource
@@ -45,7 +45,7 @@ def respelled(build: str, source: Source, known: KnownSource | None = None) -> s
             build = with_user_data(build, text)
     if isinstance(source, FileSource) and source.image is not None:
         old, new = (split_user_data(one)[0] for one in (build, source_name(source)))
-        kind, _, origin = old.partition(":")
+        kind, _, origin = old.removesuffix(OLD_IMAGE).partition(":")
         url, checksum = (known.url, known.checksum) if known and known.url else (origin, origin)
         if new.startswith(f"{kind}:") and is_same_file(url, checksum, source.image):
             build = build.replace(old, new)

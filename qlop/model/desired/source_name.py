@@ -24,6 +24,8 @@ another installation medium is no reason to replace it."""
 
 _TEMPLATE = "template:"
 _BACKUP, _GUEST = "backup:", "guest:"
+OLD_IMAGE = "+restored"
+"""Ends the source of a container that was restored with another OCI image than its manifest had."""
 
 
 def is_restored(build: str) -> bool:
@@ -89,7 +91,7 @@ def source_text(build: str) -> str:
     if has_version(build):
         name, _, version = name.partition("@")
         return f"version {version.partition('-')[0]} of {kind} {name}"
-    return f"{kind} {name}"
+    return f"{kind} {name.removesuffix(OLD_IMAGE)}"
 
 
 def is_same_source(one: str, other: str, templates: Iterable[tuple[VmId, str]]) -> bool:

@@ -24,7 +24,10 @@ RAW_KEY: Final = "lxc.environment.runtime"
 RECORD: Final = "QLOP_SECRET_RECORD"
 """``NAME/CHECKSUM/SECRET`` for each variable. Programs that list variables often hide such a name."""
 ORIGINAL: Final = "QLOP_ORIGINAL_"
-"""The prefix under which an overridden value, such as the image's ``PATH``, is kept."""
+"""The prefix under which an overridden value, such as the image's ``PATH``, is kept.
+
+This includes a password that a secret overrides: it may be the only copy of a key.
+"""
 
 _CHANGED = "(changed)"
 _ENTRY = re.compile(r'(\w+)=("(?:[^"\\]|\\.)*"|[^\s,}]+)')
@@ -59,24 +62,26 @@ def merged(raw: str, wanted: str, reveal: Callable[[SecretRef], str]) -> str:
     recorded, record = _recorded(values), []
     values.pop(RECORD, None)
     for name in sorted(recorded.keys() - entries.keys()):
-        values.pop(name, None)
         if ORIGINAL + name in values:
             values[name] = values.pop(ORIGINAL + name)
+        else:
+            values.pop(name, None)
     for name, entry in entries.items():
         if name in recorded and entry in {recorded[name][0], _CHANGED}:
             record.append(recorded[name][1])
         elif entry != _CHANGED:
             secret = in_option(entry)
-            if secret is not None:
-                values.pop(ORIGINAL + name, None)  # An old password must not return.
-            elif name in values and name not in recorded:
+            if name in values and name not in recorded:
                 values.setdefault(ORIGINAL + name, values[name])
             # PVE writes and reads its file in Latin-1. Programs expect UTF-8.
             value: str = reveal(secret) if secret else json.loads(entry)
             values[name] = value.encode().decode("latin-1")
             record.append(_record(name, values[name], entry if secret else ""))
     values |= {RECORD: " ".join(record)} if record else {}
-    return "\0".join(f"{name}={value}" for name, value in sorted(values.items()))
+    # The others keep their order, because PVE drops a pending change only for the same text.
+    added = {RECORD, *(ORIGINAL + one if ORIGINAL + one in values else one for one in entries)}
+    names = sorted(values, key=lambda name: name if name in added else "")
+    return "\0".join(f"{name}={values[name]}" for name in names)
 
 
 def difference(old: str, new: str) -> tuple[str, str]:

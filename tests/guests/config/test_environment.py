@@ -204,3 +204,29 @@ def test_question_about_a_new_tag_names_the_variables():
         assert "variables that were set by hand are lost" in site.held.message
 
     virtual_time.run(run())
+
+
+@pytest.mark.parametrize("entry", ["KEY=secret:db@1", 'KEY="new"', 'B="1"', "B=secret:db@1"])
+@pytest.mark.parametrize("others", ["", ', C="1"'])
+def test_revert_restores_the_exact_variables(entry, others):
+    def written(raw, entries):
+        return variables.merged(raw, "{" + entries + "}", lambda _: "hunter2")
+
+    by_hand = "Z=1\0KEY=only-copy\0A=1"
+    before = written(by_hand, others) if others else by_hand
+    changed = written(before, entry + others)
+
+    assert written(changed, others) == before
+    assert written(written(changed, others), entry + others) == changed
+    assert "only-copy" not in variables.public(changed)
+
+
+def test_pending_option_that_has_left_the_manifest_is_named():
+    async def run():
+        site = Site(OCI)
+        for container in ("{}", "{entrypoint: typo}", "{}"):
+            site.manifests = declared(container).replace("reboot: do", "reboot: ask")
+            await site.run(100)
+        return site.last.plan.verdicts["web"].verdict
+
+    assert "`pct set 10000 --revert entrypoint`" in virtual_time.run(run()).note

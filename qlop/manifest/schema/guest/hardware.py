@@ -399,7 +399,8 @@ class Container(OptionsModel):
     env: dict[str, VariableField] | None = Field(
         None,
         description="Variables, added to those of the image: `NAME: text` or `NAME: {secret: db}`."
-        " A variable that leaves this mapping is removed, or gets the image's value again; `{}`"
+        " An overridden value, also a password, stays in `QLOP_ORIGINAL_NAME`, which you may delete."
+        " A variable that leaves this mapping gets that value again, or is removed; `{}`"
         " removes the last one. A rollback keeps the new value of a secret. Needs PVE 9.1.",
     )
     entrypoint: Entrypoint | None = Field(
