@@ -8,12 +8,14 @@ from qlop.controller.prediction.lookahead import has_future, look_ahead
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.model.desired.site_policy import Prune
 from qlop.model.desired.state import Desired
+from qlop.model.finding import Finding
 from qlop.model.guest.impact import Impact
 from qlop.model.history.records import JournalRecord
-from qlop.model.ids import ActionId, ReplicaId
+from qlop.model.ids import ActionId, ReplicaId, ServiceName
 from qlop.model.plan.plan import Plan, PlanInput, Planned
 from qlop.model.plan.preview import Comparison, Preview, Removal
 from qlop.model.reading import Absent, Known, Reading, Unknown
+from qlop.model.text import names_text
 from qlop.model.verdict import held_in
 from qlop.planner import planner
 from qlop.safety.audit import checked
@@ -94,7 +96,10 @@ def _earlier(
     edited = {*_edited(base, source.desired)}
     return Comparison(
         has_base=True,
-        warnings=tuple(one for one in preview.findings if one.service in edited),
+        warnings=(
+            *_ended_protections(base, source.desired),
+            *(one for one in preview.findings if one.service in edited),
+        ),
         earlier_actions=frozenset(
             key[0] for key in same if now[key].action.subject not in interrupted
         ),
@@ -105,6 +110,23 @@ def _earlier(
             if edited.isdisjoint(one.subject.split("/"))
         ),
     )
+
+
+def _ended_protections(base: Desired, desired: Desired) -> Iterator[Finding]:
+    """Yield what no longer protects the services that stay. No action needs to show its end."""
+    before, now = _protections(base), _protections(desired)
+    for what in before:
+        if names := sorted((before[what] - now[what]) & desired.services.keys()):
+            yield Finding.warning("protection-ends", f"The {what} of {names_text(names)} end.")
+
+
+def _protections(desired: Desired) -> dict[str, set[ServiceName]]:
+    services = desired.services.values()
+    return {
+        "backups": {one.name for one in services if one.backup},
+        "database dumps": {desired.guests[one.guest].service for one in desired.dumps},
+        "health checks": {one.name for one in services if one.checks},
+    }
 
 
 def _steps(plan: Plan, later: Sequence[Planned]) -> dict[tuple[ActionId, bool], Planned]:

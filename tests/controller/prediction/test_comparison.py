@@ -7,15 +7,17 @@ import pytest
 
 from qlop.controller.prediction import preview
 from qlop.controller.prediction.comparison import compared
+from qlop.manifest.load import load
 from qlop.model.desired.site_policy import Prune, Pruning
 from qlop.model.observed.node_offers import Site
 from qlop.model.plan.preview import Review
 from qlop.model.plan.questions import NONE, Questions
-from qlop.model.reading import Unknown
+from qlop.model.reading import Known, Unknown
 from qlop.render.preview import preview_document
 from tests import builders as b
 from tests.controller.fake_parts import FixedManifests, Ids, Setup
 from tests.controller.prediction.test_preview import HAVE, WANT, WITH_DB, run_cycle
+from tests.manifest import trees
 
 WEB, DB = b.desired_guest("web"), b.desired_guest("db")
 ONLY_DB = b.desired(DB)
@@ -102,3 +104,26 @@ async def test_daemon_reads_the_pools_for_a_review(review, refused):
     assert preview_document(found)["refused"] == refused
     assert any(one.questions.site for one in setup.observer.interests) == bool(refused)
     assert runner.for_previews == NONE
+
+
+@pytest.mark.parametrize(
+    ("line", "what"),
+    [
+        ("backup: {schedule: '02:30', storage: nas, keep: {last: 2}}", "backups"),
+        ("health: [{running: true}]", "health checks"),
+    ],
+)
+async def test_end_of_a_protection_is_named(line, what):
+    spec = "type: vm\nvmid: 100\nsource: {existing: true}\nmemory: 1GiB\n"
+    with_it, without = (
+        load(trees.tree(trees.cluster(""), trees.service(spec + more, "web"))).desired
+        for more in (f"{line}\n", "")
+    )
+
+    async def comment(base, proposal):
+        last = await run_cycle(Setup(proposal, [HAVE]))
+        found = compared(preview.with_future(last, ()), last.source, Known(base), ())
+        return preview_document(found)["markdown"]
+
+    assert f"**Warning:** The {what} of web end." in await comment(with_it, without)
+    assert "of web end" not in await comment(without, with_it)
