@@ -24,7 +24,7 @@ pytestmark = pytest.mark.slow  # plays stories
 
 CLUSTER = """
 base: hospital
-more_storages: [{name: tank, type: zfspool, content: [images, rootdir], options: {pool: tank}}]
+more_storages: [{name: local-zfs, type: zfspool, content: [images, rootdir], options: {pool: tank}}]
 """
 SSH_KEY = "AAAAC3NzaC1lZDI1NTE5AAAAIOUQSN2lFGLYMcyV0Z/6r1oSGt4RLTyxfXh1hKckkCQ8"
 FILE = "recipe.yaml"
@@ -96,13 +96,13 @@ def test_web_server_has_its_packages_and_moves_to_another_node() -> None:
 
 def test_database_is_backed_up_and_its_dump_is_declared() -> None:
     """Simulated guests have no database server. ``tests/e2e/test_dumps.py`` takes real dumps."""
-    text = recipe("a-database-with-backups-and-dumps").replace("[postgresql]", "[jq]")
+    text = recipe("a-database-with-backups-and-dumps")
     played = play(text.replace("02:30", "15:15"), until=1300)  # Stories begin at 15:00 WIB.
     db = running(played, "db")
     backups = [one for one in played.world.volumes.values() if one.content == "backup"]
 
     for guest in (db, running(played, "db-test")):
-        assert "jq" in packages.installed(power.installed(played.world, guest))
+        assert "postgresql" in packages.installed(power.installed(played.world, guest))
     assert db.config["protection"] == "1"
     assert {(one.volid[:4], one.vmid) for one in backups} == {("nas:", db.vmid)}
     assert [one.name for one in played.last.source.desired.dumps] == ["db"]
@@ -127,6 +127,13 @@ def test_container_goes_back_to_its_snapshot_and_runs_again() -> None:
 
     assert [one.type for one in played.world.tasks.values()][-2:] == ["vzrollback", "vzstart"]
     assert running(played, "wiki").config["features"] == "nesting=1"
+
+
+def test_container_with_snapshots_moves_to_another_node() -> None:
+    steps = (300, "replace", written("placement")), (360, "order", "approve wiki 1h")
+    wiki = running(play(recipe(WIKI), *steps), "wiki")
+
+    assert (wiki.node, bool(wiki.snapshots)) == ("pve2", True)
 
 
 def test_container_stops_after_an_approval() -> None:

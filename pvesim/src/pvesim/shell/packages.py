@@ -33,6 +33,7 @@ _CONTENTS: Mapping[str, tuple[str, ...]] = {
     "nftables": ("nft",),
     "nginx": ("nginx", "nginx.service"),
     "openssl": ("openssl",),
+    "postgresql": (),
     "python3": ("python3",),
     "python3-apt": (),
     "socat": ("socat",),
