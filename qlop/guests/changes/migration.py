@@ -324,7 +324,7 @@ def unmovable_disks_hold(
             why = "is a linked clone on a local storage, so PVE can't move it"
         elif volume in in_snapshots and not keeps:
             why = "has snapshots, and PVE can't move them from this storage"
-            remedy = "Delete the snapshots of the guest, also in its manifest."
+            remedy = "Remove the snapshots from the manifest, then delete them in PVE."
         elif is_container and owner and int(owner[1]) != guest.vmid:
             why = f"belongs to VMID {owner[1]}, so PVE can't move it with this guest"
         else:

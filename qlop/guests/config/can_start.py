@@ -17,6 +17,7 @@ from qlop.guests.ownership.marks import config_of
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest import hotplug, node_device, portability, start_needs
 from qlop.model.guest.guest import GuestKind, Power
+from qlop.model.guest.source_file import CD_NAME
 from qlop.model.guest.start_needs import StartNeeds
 from qlop.model.ids import GuestName, NodeName, ServiceName, StorageId
 from qlop.model.observed.node_offers import Bridge, Site
@@ -360,6 +361,9 @@ def _of_volume(
     elif is_snippet:
         remedy = f"Correct its name, or copy the file to each node. `pvesm path {quote(volume)}` prints its path. A hook script also needs chmod +x."
         yield Obstacle(Hold.NO_TEMPLATE, f"lacks the file {volume}", remedy)
+    elif ":iso/qlop-" in volume and volume.endswith(CD_NAME):
+        remedy = "qlop ejects this CD when the user data of the VM has succeeded."
+        yield Obstacle(Hold.NO_STORAGE, f"lacks the volume {volume}", remedy)
     elif ":iso/" in volume:
         command = download_command(volume, node)
         remedy = (

@@ -197,7 +197,8 @@ def _waiting_actions(state: State, typed: str) -> list[ActionId]:
     else:
         is_clear = len(found) == 1
     if not found:
-        raise CommandError(f"no action waiting for approval matches {name}", _waiting_text(state))
+        remedy = f"{_waiting_text(state)}\nIf it was refused, `qlop status` shows how to be asked again."
+        raise CommandError(f"no action waiting for approval matches {name}", remedy)
     if not is_clear:
         raise CommandError(
             f"several actions waiting for approval match {name}", _waiting_text(state)

@@ -40,10 +40,10 @@ from qlop.model.verdict import Converged, Held, Hold
 WAITS = "Waits for its rule."
 """The comment of a new resource. It tells qlop's ``ignored`` from that of a person."""
 
-FIRST = (
-    "to add the first HA resource of the cluster. From then on, a node with HA guests reboots"
-    " itself when it loses the quorum for a minute"
+_FENCING = (
+    "From then on, a node with HA guests reboots itself when it loses the quorum for a minute"
 )
+FIRST = f"to add the first HA resource of the cluster. {_FENCING}"
 
 _RECENT = timedelta(days=1)
 
@@ -197,7 +197,9 @@ class GuestProtection:
         limits = {"max_restart": str(ha.max_restart), "max_relocate": str(ha.max_relocate)}
         if resource is None:
             options = {"state": ha_objects.IGNORED, COMMENT: WAITS}
-            step = writes.write(builder, subject, None, options, "the guest is not in PVE HA")
+            first = f"{self._want.name} becomes the first guest in PVE HA. {_FENCING}"
+            reason = first if is_first(builder) else "the guest is not in PVE HA"
+            step = writes.write(builder, subject, None, options, reason)
             assert step is not None, "a missing object is added"
             asked = approvals.approval_hold(builder, step, FIRST) if is_first(builder) else None
             return asked or self._first_copy() or writes.send(builder, step)

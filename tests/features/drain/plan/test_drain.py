@@ -68,7 +68,7 @@ def away(home: Home = HOME, orders: Iterable[Order] = (), **more: Any) -> PlanIn
 
 STAYS = {
     "devices of pve1: usb0": checked(devices=("usb0",)),
-    "Delete the snapshots": checked(in_snapshots=(LOCAL,)),
+    "then delete them in PVE": checked(in_snapshots=(LOCAL,)),
     "approval to shut down": checked(mapped_devices=("hostpci0",)),
     "would move vm:7 together": checked(companions=("vm:7",)),
     "has no mapping": checked(refused=dict.fromkeys(b.NODES, "has no mapping")),
