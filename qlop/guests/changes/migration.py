@@ -253,10 +253,16 @@ def migration_step(
     )
     return ProposedAction(
         action=action,
-        reason=reason,
+        reason=reason + (pending_text(have) if mode is MigrationMode.RESTART else ""),
         impact=Impact.DOWNTIME if mode is MigrationMode.RESTART else Impact.HOT,
         precondition=Precondition(mark=have.mark, hardware_id=have.hardware_id, power=guest.power),
     )
+
+
+def pending_text(have: GuestConfig) -> str:
+    """Return the end of the reason for a move with a restart (``vm_start`` in PVE/LXC.pm)."""
+    keys = ", ".join(sorted(have.pending))
+    return keys and f". The restart also applies pending changes of {keys}"
 
 
 def local_device_hold(guest: ObservedGuest, have: GuestConfig, observed: Observed) -> Held | None:

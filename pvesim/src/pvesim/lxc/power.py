@@ -202,7 +202,7 @@ def work(world: World, task: Task, vmid: int, call: Call) -> Worker:
         is_here = world.guests.get(vmid) is guest and guest.node == task.node
         if was_running and is_here and not guest.is_running:
             log.say("start container on source node")
-            power.launch(world, guest)
+            _start_again(world, guest)
         log.say(f"{_ABORTED}: {error}")
         raise TaskError("migration aborted") from error
     _arrive(world, guest, target, moves)
@@ -210,8 +210,15 @@ def work(world: World, task: Task, vmid: int, call: Call) -> Worker:
         log.say("start container on target node")
         yield world.spec.timing.lxc_start_s
         qemu_migrate.check_arrived(world, vmid, target, log)
-        power.launch(world, guest)
+        _start_again(world, guest)
     log.say(f"migration finished successfully (duration {log.duration()})")
+
+
+def _start_again(world: World, guest: Guest) -> None:
+    """Start a container as ``pct start`` does: with its pending changes."""
+    if guest.pending or guest.deletes:
+        power.apply_pending(world, guest)
+    power.launch(world, guest)
 
 
 def _prepare(world: World, guest: Guest, call: Call) -> None:

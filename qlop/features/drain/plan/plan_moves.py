@@ -25,7 +25,7 @@ from qlop.model.guest.guest import GuestKind, MigrationMode, Power
 from qlop.model.guest.impact import Impact
 from qlop.model.ids import NodeName
 from qlop.model.plan.plan import ProposedAction
-from qlop.model.verdict import Held, Hold
+from qlop.model.verdict import Held, Hold, held_in
 
 SHUTDOWN_TIMEOUT = timedelta(seconds=180)
 """How long a container without a manifest may take to shut down: PVE's default."""
@@ -175,6 +175,7 @@ def _allowed(builder: PlanBuilder, move: Move, step: ProposedAction) -> Proposal
     want = move.want
     if (move.not_live or step.impact is Impact.DOWNTIME) and (
         failing := failing_start.move_hold(builder, move.name, move.replica[0], move.guest)
+        or _refusal_hold(builder, move)
     ):
         return Proposal(held=failing)
     if want is None:
@@ -191,7 +192,8 @@ def _allowed(builder: PlanBuilder, move: Move, step: ProposedAction) -> Proposal
         action=power.shutdown(
             want.name, move.guest, want.shutdown_timeout, force_stop=want.may_stop
         ),
-        reason=f"{step.reason}, and the guest can't move live: {move.not_live}",
+        reason=f"{step.reason}, and the guest can't move live: {move.not_live}"
+        + migration.pending_text(config_of(move.guest)),
         impact=Impact.DOWNTIME,
         precondition=precondition_of(config_of(move.guest), Power.RUNNING),
     )
@@ -203,6 +205,18 @@ def _allowed(builder: PlanBuilder, move: Move, step: ProposedAction) -> Proposal
         allowed_changes.apply_policy(builder, want, shutdown, ChangeMode.ASK)
         if proposal.steps
         else proposal
+    )
+
+
+def _refusal_hold(builder: PlanBuilder, move: Move) -> Held | None:
+    """Return the hold of a restart that would apply what a person has refused."""
+    found, pending = builder.verdicts.get(move.name), sorted(config_of(move.guest).pending)
+    held = held_in(found.verdict) if found is not None else None
+    if held is None or not (held.is_refused and pending):
+        return None
+    return blocked(
+        f"The restart would apply pending changes of {', '.join(pending)}, which were refused.",
+        held.remedy,
     )
 
 
