@@ -25,7 +25,7 @@ from qlop.guests.ownership.ownership import generations
 from qlop.guests.placement import choose_node, find_template
 from qlop.guests.preconditions import availability
 from qlop.guests.replacement import handover, predecessor, replace_guest
-from qlop.guests.restore import missing, swap, undo
+from qlop.guests.restore import missing, old_tag, swap, undo
 from qlop.guests.rollback import bad_revision, rollback_snapshot, trial
 from qlop.model.action import expect
 from qlop.model.action.action import RegenerateCloudInit, ShutdownGuest
@@ -53,7 +53,7 @@ def plan_guest(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -
 
 def needs(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> Proposal:
     """Return the actions that a managed guest needs to match its manifest, or why it is held."""
-    want = swap.with_ordered_backup(builder, swap.with_restored_image(want, guest), guest)
+    want = swap.with_ordered_backup(builder, old_tag.with_question(want, guest), guest)
     held = (
         _template_hold(builder, want, guest)
         or availability.why_unavailable(builder, want.name, guest)
@@ -105,6 +105,8 @@ def _until_replaced(
         changes = _changes(
             builder, replace_guest.until_replaced(builder, want, guest, have), guest, have
         )
+        if waiting is not None and old_tag.warning(want, guest):
+            waiting = replace(waiting, is_no_repair=True)
         holds = [held for held in (waiting, changes.held) if held is not None]
         warnings = (*changes.warnings, *replacement.warnings)
         changes = replace(changes, held=_merged(holds), warnings=warnings)
@@ -150,7 +152,10 @@ def _changes(
     if is_new := interrupted_creation.never_started(builder, want, guest):
         start_hold = root_only.start_hold(want, have)
         want = predecessor.with_onboot(builder, replace(want, change_policy=UNUSED_GUEST_POLICY))
+    other_image = old_tag.warning(want, guest)
+    want = environment.left_out(want) if other_image else want
     parts = allowed_changes.plan_writes(builder, want, guest, have)
+    parts.warnings += filter(None, [other_image])
     for step in _cloud_init(builder, want, guest, have, parts.steps):
         parts.add(allowed_changes.apply_policy(builder, want, step, want.change_policy.hot))
     parts.add(_no_repair(migration.plan_migration(builder, want, guest, have)))

@@ -49,7 +49,7 @@ from qlop.model.desired.change_policy import (
     ChangeMode,
     ReplacementOrder,
 )
-from qlop.model.desired.source_name import OLD_IMAGE, has_version, source_name, source_text
+from qlop.model.desired.source_name import has_version, source_name, source_text
 from qlop.model.desired.state import BackupSource, DesiredGuest
 from qlop.model.guest.guest import Power
 from qlop.model.guest.impact import Impact
@@ -144,7 +144,7 @@ def until_replaced(
         return want
     mode = want.change_policy.of(REPLACE, max(change.impact for change in why.changes))
     stays = mode in {ChangeMode.WARN, ChangeMode.IGNORE} or why.only_follows
-    if not stays or mark_of(guest).build.endswith(OLD_IMAGE):
+    if not stays:
         want = environment.left_out(want)
     options = {key: value for key, value in want.options.items() if key not in why.options}
     return replace(want, options=options)

@@ -10,10 +10,9 @@ from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.config import environment
 from qlop.guests.creation import restored_options
 from qlop.guests.ownership.marks import config_of, mark_of
-from qlop.model.desired.change_policy import REPLACE, ChangeMode, strictest
+from qlop.model.desired.change_policy import REPLACE, ChangeMode
 from qlop.model.desired.source_name import OLD_IMAGE
 from qlop.model.desired.state import BackupSource, DesiredGuest, Identity
-from qlop.model.guest.impact import Impact
 from qlop.model.ids import StorageId
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.orders import Restore
@@ -45,15 +44,3 @@ def with_ordered_backup(
     policy = want.change_policy
     fields = {**policy.fields, REPLACE: ChangeMode.DO}
     return replace(want, source=source, vmid=None, change_policy=replace(policy, fields=fields))
-
-
-def with_restored_image(want: DesiredGuest, guest: ObservedGuest) -> DesiredGuest:
-    """Return the desired guest after a restore has brought back another OCI image.
-
-    The restore may have undone a bad update, so only an approval repeats that.
-    """
-    mark, policy = mark_of(guest), want.change_policy
-    if not mark.build.endswith(OLD_IMAGE):
-        return want
-    mode = strictest(policy.of(REPLACE, Impact.DOWNTIME), ChangeMode.ASK)
-    return replace(want, change_policy=replace(policy, fields={**policy.fields, REPLACE: mode}))

@@ -1,0 +1,41 @@
+"""Protect a container that a restore or its undo has brought back with another OCI image.
+
+The person may have undone a bad update, so only an approval repeats it. Until then the container
+keeps its variables, because those in the manifest may fit only the other image.
+"""
+
+from dataclasses import replace
+
+from qlop.guests.ownership.marks import mark_of
+from qlop.model.desired.change_policy import REPLACE, ChangeMode, strictest
+from qlop.model.desired.source_name import OLD_IMAGE, source_name, source_text
+from qlop.model.desired.state import DesiredGuest
+from qlop.model.guest.impact import Impact
+from qlop.model.guest.source_file import OCI
+from qlop.model.observed.state import ObservedGuest
+
+
+def warning(want: DesiredGuest, guest: ObservedGuest) -> str:
+    """Return the warning for such a container, empty for all other guests."""
+    mark = mark_of(guest)
+    if OCI not in mark.build or source_name(want.source) in {
+        "",
+        mark.build.removesuffix(OLD_IMAGE),
+    }:
+        return ""
+    has_returned = sum(turn.vmid == guest.vmid for turn in mark.line) > 1
+    if not (has_returned or mark.build.endswith(OLD_IMAGE)):
+        return ""
+    return (
+        f"A restore has brought back {source_text(mark.build)}. Its variables and its entry point"
+        " are not changed. To keep this image, write its tag and its variables in the manifest."
+    )
+
+
+def with_question(want: DesiredGuest, guest: ObservedGuest) -> DesiredGuest:
+    """Return the desired guest. No policy replaces such a container without an approval."""
+    if not warning(want, guest):
+        return want
+    policy = want.change_policy
+    mode = strictest(policy.of(REPLACE, Impact.DOWNTIME), ChangeMode.ASK)
+    return replace(want, change_policy=replace(policy, fields={**policy.fields, REPLACE: mode}))

@@ -1,0 +1,43 @@
+"""A container that a person has brought back keeps its OCI image and its variables."""
+
+from dataclasses import replace
+
+import pytest
+
+from qlop.model.verdict import held_in
+from tests.scenarios import stage, story
+from tests.scenarios.story import Expectation, Step
+
+pytestmark = pytest.mark.slow  # plays stories
+
+RESTORED_S, REVERTED_S = 460, 700
+
+
+def in_use_after(until_s, *more):
+    whole = story.read("oci-update-is-undone-by-a-restore")
+    steps = [one for one in whole.script if one.at <= until_s]
+    steps += (Step(at=at, verb=verb, what=what) for at, verb, what in more)
+    script = tuple(sorted(steps, key=lambda one: one.at))
+    played = stage.play(replace(whole, script=script, expect=Expectation()))
+    assert not played.broken
+    (guest,) = (one for one in played.world.guests.values() if one.is_running and one.vmid > 9999)
+    assert not guest.pending
+    return set(guest.config["env"].split("\0")), played.last.plan.verdicts["db"]
+
+
+@pytest.mark.parametrize("mode", ["do", "ask", "report", "ignore"])
+def test_no_policy_gives_the_old_image_new_variables(mode):
+    edit = ["changes: {", f"changes: {{fields: {{replace: {mode}}}, "]
+    variables, found = in_use_after(RESTORED_S, (350, "replace", {"site.yaml": edit}))
+    held = held_in(found.verdict)
+
+    assert {"APP_VERSION=17.5", "PGDATA=/data/pg"} <= variables
+    assert "postgres:17.5. Its variables" in " ".join(found.warnings)
+    assert held is None or held.allows_healing
+
+
+def test_undo_is_not_followed_by_a_downgrade():
+    variables, found = in_use_after(REVERTED_S, (800, "order", "undo-restore db 1h"))
+
+    assert {"APP_VERSION=18.0", "PGDATA=/data/18"} <= variables
+    assert held_in(found.verdict).approval
