@@ -347,5 +347,7 @@ class CycleRunner:
         before = self.last.status if self.last is not None else None
         for event in status_events.events_between(before, result.status):
             self.on_event(event)
+        if self.health_monitor is not None and result.plan is not None:
+            self.health_monitor.recheck(result.plan.recheck)
         self.last = result
         return result

@@ -95,6 +95,7 @@ class PlanBuilder(PlanFacts):
         """Whether a removal waits until the manifests are read again."""
         self.reread: set[VmId] = set()
         """Guests to read in every cycle, because PVE does not report the expected change."""
+        self.recheck: set[VmId] = set()
         self._next_vmid: dict[int, int] = {}
         self._reconsider_at: datetime | None = None
         self._replan_for_orders(source)
@@ -293,6 +294,7 @@ class PlanBuilder(PlanFacts):
             seen=self.seen,
             awaits_manifests=self.awaits_manifests,
             reread=frozenset(self.reread),
+            recheck=frozenset(self.recheck),
             questions=self.questions.joined(self.capacity.questions()),
         )
 

@@ -149,7 +149,7 @@ class CheckState:
     is_declined: bool = field(default=False, repr=False)
     """One of the last ``failures`` replies was ``DECLINED``."""
     is_in_doubt: bool = field(default=False, repr=False)
-    """It is unhealthy, but may have recovered: the last try did not fail, or a lock has just ended."""
+    """It is unhealthy, but may have recovered: see ``HealthMonitor.recheck``."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

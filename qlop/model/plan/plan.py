@@ -294,6 +294,8 @@ class Plan:
     """What the rebalancing does, or why it does nothing. Empty if nobody asks for it."""
     rebalanced: GuestName | None = None
     """The guest that moves to balance the nodes."""
+    recheck: frozenset[VmId] = field(default=frozenset(), repr=False)
+    """Guests with a healing step that is due. Only a check that begins after this allows it."""
 
     @property
     def all_verdicts(self) -> tuple[SubjectVerdict, ...]:

@@ -67,9 +67,14 @@ def begin(
     )
 
 
+def doubted(before: CheckProgress, failures: int = 1) -> CheckProgress:
+    """Return the state of a check whose failure must be confirmed by new ``failures``."""
+    return replace(before, doubted_for=max(failures, before.doubted_for))
+
+
 def unlocked(check: Check, before: CheckProgress) -> CheckProgress:
-    """Return the state after a lock. A backup may have caused the failures, also one on its way."""
-    return replace(before, doubted_for=max(2, check.failures))
+    """Return the state after a lock. A backup may have caused the failures so far."""
+    return doubted(before, check.failures)
 
 
 def valid_for(check: Check) -> timedelta:
@@ -84,7 +89,7 @@ def fold(check: Check, before: CheckProgress, answer: Answer, now: datetime) -> 
         if is_unknown or now - before.answered_at > valid_for(check):
             expired = replace(before, declined_for=0)
             return _with_condition(expired, Condition.UNKNOWN, answer.text, now)
-        return replace(before, doubted_for=max(1, before.doubted_for))
+        return doubted(before)
     if answer.reply is Reply.GOOD:
         after = replace(before, answered_at=now, good=before.good + 1, bad=0, doubted_for=1)
         if after.good < check.successes:

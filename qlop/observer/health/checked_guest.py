@@ -59,6 +59,8 @@ class CheckedGuest:
     engine: str = ""
     """The kind of its database server, as its dump declares it."""
     is_locked: bool = False
+    is_rechecked: bool = False
+    """Whether a healing step is due. Until then, no failure is new enough for one."""
     since: datetime = _LONG_AGO
     """When ``power`` was first seen."""
     recovered_at: datetime | None = None
@@ -91,7 +93,9 @@ class CheckedGuest:
             tuple(
                 self._running(check)
                 if isinstance(check, RunningCheck) or self.power is not Power.RUNNING
-                else check_state.state_of(check, progress)
+                else check_state.state_of(
+                    check, progress if self.is_rechecked else check_state.doubted(progress)
+                )
                 for check, progress in zip(self.checks, self.progress, strict=True)
             )
         )

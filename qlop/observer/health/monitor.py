@@ -148,6 +148,19 @@ class HealthMonitor:
         if checked is not None:
             self._begin(checked, acted_at)
 
+    def recheck(self, vmids: frozenset[VmId]) -> None:
+        """Check the guests at once for which a healing step has just become due.
+
+        Their failures are in doubt until the new answers arrive. Those of other guests always are.
+        """
+        for vmid, checked in self._guests.items():
+            if checked.is_rechecked != (vmid in vmids):
+                checked.is_rechecked, self._stale = vmid in vmids, True
+                if checked.is_rechecked:
+                    checked.turn += 1
+                    checked.progress = [*map(check_state.doubted, checked.progress)]
+                    self._schedule(checked, self._clock.now())
+
     def note_end(self, intended: AnyIntended) -> None:
         """Check a guest again after an action that may have changed its health.
 
@@ -215,6 +228,9 @@ class HealthMonitor:
         now = self._clock.now()
         checked.begin(now, acted_at)
         self._stale = True
+        self._schedule(checked, now)
+
+    def _schedule(self, checked: CheckedGuest, now: datetime) -> None:
         if checked.power is Power.RUNNING:
             for number, check in enumerate(checked.checks):
                 if not isinstance(check, RunningCheck):
@@ -270,7 +286,7 @@ class HealthMonitor:
             if before.condition is Condition.UNHEALTHY:
                 checked.recovered_at = after.since
             self._on_change()
-        elif after.is_in_doubt != before.is_in_doubt:
+        elif checked.is_rechecked and after.is_in_doubt != before.is_in_doubt:
             self._stale = True
             self._on_change()
 

@@ -74,12 +74,15 @@ def heal_guests(builder: PlanBuilder) -> None:
         held = _step_or_reason(builder, unhealthy, failures, being_healed)
         if isinstance(held, Held):
             _hold_guest(builder, unhealthy, held)
-        elif unhealthy.mode is HealingMode.OBSERVE:
-            _note_due(builder, unhealthy, held)
         elif paused := suspend.hold_of_guest(
             builder.orders, unhealthy.want, (unhealthy.guest.node,)
         ):
             _hold_guest(builder, unhealthy, paused)
+        elif not _still_fails(builder, unhealthy):
+            again = "it may have recovered, so qlop first checks it again"
+            _hold_guest(builder, unhealthy, _waiting(unhealthy, again))
+        elif unhealthy.mode is HealingMode.OBSERVE:
+            _note_due(builder, unhealthy, held)
         else:
             step = healing_action(unhealthy.want, unhealthy.guest, unhealthy.health, held)
             replica = unhealthy.want.replica
@@ -88,6 +91,12 @@ def heal_guests(builder: PlanBuilder) -> None:
             )
             if unhealthy.want.name in builder.actions:  # A step in backoff takes no turn.
                 being_healed = unhealthy.want.name
+
+
+def _still_fails(builder: PlanBuilder, unhealthy: UnhealthyGuest) -> bool:
+    """Ask for new checks, and return whether they have failed. Any wait may have outlasted the fault."""
+    builder.recheck.add(unhealthy.guest.vmid)
+    return not any(check.is_in_doubt for check in unhealthy.health.checks)
 
 
 def _note_recoveries(builder: PlanBuilder) -> None:
@@ -205,8 +214,6 @@ def _step_or_reason(
             unhealthy,
             f"qlop made {next_step.STEPS_AN_HOUR} healing steps in an hour. Next step: {until}",
         )
-    if any(check.is_in_doubt for check in unhealthy.health.checks):
-        return _waiting(unhealthy, "it may have recovered, so qlop first checks it again")
     if unhealthy.mode is HealingMode.ACT and being_healed not in {None, unhealthy.want.name}:
         builder.replan_at(builder.source.now)
         return _waiting(unhealthy, f"{being_healed} is being healed first")
@@ -261,7 +268,8 @@ def _reason_to_wait(
         return f"{changing} of the same service is being changed"
     dependency = failures.unhealthy_dependency(want)
     if dependency is not None:
-        return f"it depends on {dependency}, which is not healthy"
+        builder.replan_at(source.now)
+        return f"it depends on {dependency}, which is not healthy, or has only just recovered"
     group = failures.group_of(want)
     if group:
         builder.replan_at(source.now)
@@ -371,13 +379,8 @@ def _hold_guest(builder: PlanBuilder, unhealthy: UnhealthyGuest, held: Held) -> 
 
 
 def _note_due(builder: PlanBuilder, unhealthy: UnhealthyGuest, chosen: NextStep) -> None:
-    """Record a step that is due in the mode ``observe``, unless somebody suspended the guest."""
-    want, orders = unhealthy.want, builder.orders
-    if orders.freezes or any(
-        order.scope.covers(want.name, want.service, (unhealthy.guest.node,))
-        for order in orders.suspensions
-    ):
-        return
+    """Record a step that is due in the mode ``observe``."""
+    want = unhealthy.want
     builder.journal_notes.append(
         StepDue(
             at=builder.source.now,

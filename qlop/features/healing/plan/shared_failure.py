@@ -29,6 +29,9 @@ from qlop.model.reading import Known
 COOLDOWN = timedelta(minutes=5)
 """How long a guest still counts as unhealthy for its groups after it has recovered."""
 
+RECONNECT = timedelta(minutes=1)
+"""How long an application may need to notice that its dependency works again."""
+
 Network = tuple[str, str]
 """A bridge and a VLAN."""
 
@@ -70,7 +73,7 @@ class SharedFailures:
             seen.add(name)
             rest += sorted(services[name].depends_on)
             for guest in services[name].guests:
-                if guest in self._checked and not self._is_healthy(guest, timedelta()):
+                if guest in self._checked and not self._is_healthy(guest, RECONNECT):
                     return guest
         return None
 

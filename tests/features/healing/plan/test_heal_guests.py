@@ -238,6 +238,11 @@ def test_dependency_is_healed_first() -> None:
     assert planning.answer(plan, GuestName("db")) == ("restart-unit",)
     assert "it depends on db" in planning.held(plan, WEB).message
 
+    site.health["db"] = replace(RECOVERED, recovered_at=b.NOW)
+    assert "only just recovered" in planning.held(site.plan(), WEB).message
+    site.health["db"] = RECOVERED
+    assert planning.answer(site.plan(), WEB) == ("restart-unit",)
+
 
 def test_one_guest_is_healed_at_a_time() -> None:
     site = Site(rules={name: (rule(),) for name in ("web", "lis")})
