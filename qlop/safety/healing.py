@@ -65,7 +65,9 @@ def _objection(source: PlanInput, planned: PlannedAction) -> str:
     if (
         health is None
         or health.condition is not Condition.UNHEALTHY
-        or any(one.is_declined or one.is_in_doubt for one in health.checks)
+        or any(
+            one.is_declined or (one.is_in_doubt and one.check == check) for one in health.checks
+        )
     ):
         return "heals a guest that is not known to be unhealthy"
     if guest is None or not _ha_allows(source, planned, guest, health):

@@ -21,6 +21,7 @@ from qlop.guests.ownership.marks import config_of
 from qlop.guests.preconditions import availability, suspend
 from qlop.model import windows
 from qlop.model.action import expect
+from qlop.model.action.action_id import action_id
 from qlop.model.action.traits import RESTARTING_TASKS
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.features.healing import (
@@ -74,11 +75,9 @@ def heal_guests(builder: PlanBuilder) -> None:
         held = _step_or_reason(builder, unhealthy, failures, being_healed)
         if isinstance(held, Held):
             _hold_guest(builder, unhealthy, held)
-        elif paused := suspend.hold_of_guest(
-            builder.orders, unhealthy.want, (unhealthy.guest.node,)
-        ):
+        elif paused := _pause(builder, unhealthy, held):
             _hold_guest(builder, unhealthy, paused)
-        elif not _still_fails(builder, unhealthy):
+        elif not _still_fails(builder, unhealthy, held):
             again = "it may have recovered, so qlop first checks it again"
             _hold_guest(builder, unhealthy, _waiting(unhealthy, again))
         elif unhealthy.mode is HealingMode.OBSERVE:
@@ -89,14 +88,23 @@ def heal_guests(builder: PlanBuilder) -> None:
             builder.add_actions(
                 unhealthy.want.name, unhealthy.guest.vmid, replica, Proposal(steps=(step,))
             )
-            if unhealthy.want.name in builder.actions:  # A step in backoff takes no turn.
-                being_healed = unhealthy.want.name
+            being_healed = unhealthy.want.name
 
 
-def _still_fails(builder: PlanBuilder, unhealthy: UnhealthyGuest) -> bool:
-    """Ask for new checks, and return whether they have failed. Any wait may have outlasted the fault."""
+def _pause(builder: PlanBuilder, unhealthy: UnhealthyGuest, chosen: NextStep) -> Held | None:
+    """Return the suspension or the backoff that delays a step."""
+    want, guest = unhealthy.want, unhealthy.guest
+    step = healing_action(want, guest, unhealthy.health, chosen)
+    suspended = suspend.hold_of_guest(builder.orders, want, (guest.node,))
+    return suspended or builder.backoff_hold(action_id(step.action))
+
+
+def _still_fails(builder: PlanBuilder, unhealthy: UnhealthyGuest, chosen: NextStep) -> bool:
+    """Ask for a new check, and return whether it has failed. Any wait may have outlasted the fault."""
     builder.recheck.add(unhealthy.guest.vmid)
-    return not any(check.is_in_doubt for check in unhealthy.health.checks)
+    return not any(
+        one.is_in_doubt and one.check == chosen.rule.check for one in unhealthy.health.checks
+    )
 
 
 def _note_recoveries(builder: PlanBuilder) -> None:
