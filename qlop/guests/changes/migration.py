@@ -17,7 +17,7 @@ from qlop.guests.ownership.marks import config_of
 from qlop.guests.placement import choose_node
 from qlop.model.action.action import Action, MigrateGuest
 from qlop.model.action.action_id import action_id
-from qlop.model.desired.change_policy import PLACEMENT
+from qlop.model.desired.change_policy import PLACEMENT, ChangeMode, rank, strictest
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.device import is_cloud_init_drive, is_local_path
 from qlop.model.guest.guest import Disk, GuestKind, MigrationMode, Power
@@ -54,9 +54,7 @@ def plan_migration(
     step = migration_step(
         want.name, guest, want.shutdown_timeout, observed=observed, target=target, reason=reason
     )
-    proposal = allowed_changes.apply_policy(
-        builder, want, step, want.change_policy.of(PLACEMENT, step.impact)
-    )
+    proposal = allowed_changes.apply_policy(builder, want, step, policy_of(want, guest, step))
     if not proposal.steps:
         return proposal
     if ha.is_own(builder, guest) and (failed := builder.backoff_hold(action_id(step.action))):
@@ -257,6 +255,14 @@ def migration_step(
         impact=Impact.DOWNTIME if mode is MigrationMode.RESTART else Impact.HOT,
         precondition=Precondition(mark=have.mark, hardware_id=have.hardware_id, power=guest.power),
     )
+
+
+def policy_of(want: DesiredGuest, guest: ObservedGuest, step: ProposedAction) -> ChangeMode:
+    """Return when a move is allowed. A restart also needs what a reboot for the pending changes needs."""
+    policy = want.change_policy
+    pending = config_of(guest).pending if step.impact is Impact.DOWNTIME else ()
+    reboots = (min(policy.of(key, Impact.REBOOT), ChangeMode.ASK, key=rank) for key in pending)
+    return strictest(policy.of(PLACEMENT, step.impact), *reboots)
 
 
 def pending_text(have: GuestConfig) -> str:

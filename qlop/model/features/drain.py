@@ -132,6 +132,8 @@ class GuestMove:
     hold: Hold | None = None
     approval: str = ""
     """The id for ``qlop approve``, if the move waits for an approval."""
+    pending: tuple[str, ...] = ()
+    """The options whose pending changes the restart of this move applies."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -177,6 +179,14 @@ class MaintenanceStep:
     """The nodes for which ``without_spare`` is true."""
     warnings: tuple[str, ...] = ()
     """What may go wrong, each with the way to prevent it."""
+
+    def has_shown(self, move: GuestMove) -> bool:
+        """Return whether a move is in this plan. Only the way out applies the changes in it."""
+        return any(
+            (one.vmid, one.mode) == (move.vmid, move.mode)
+            and {*move.pending} <= {*(one.pending if move.target != self.node else ())}
+            for one in self.guests
+        )
 
     @property
     def restarted(self) -> frozenset[VmId]:

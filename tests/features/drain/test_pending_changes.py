@@ -1,7 +1,11 @@
 """A move with a restart applies the pending changes of a guest, so a person must know them."""
 
+from dataclasses import replace
+
 import pytest
 
+from qlop.model.features.drain import GuestMove, MaintenanceStep, MoveState
+from qlop.model.guest.guest import MigrationMode
 from tests.laws.recovery.clinic import Clinic
 
 pytestmark = pytest.mark.slow  # runs commands
@@ -37,9 +41,49 @@ def test_question_names_the_changes_that_the_move_applies(site):
     assert [(one.node, one.config["tty"]) for one in site.guests()] == [("pve3", "3")]
 
 
-def test_refused_change_holds_the_move_until_it_is_undone(site):
-    site.qlop("approve db --refuse")
+@pytest.mark.parametrize("cause", ["drain", "placement"])
+@pytest.mark.parametrize("state", ["waits", "refused", "removed"])
+def test_policy_for_moves_does_not_approve_other_changes(site, cause, state):
+    if state != "waits":
+        site.qlop("approve db --refuse")
+    if state == "removed":
+        site.edit("container: {tty: 3}", "")
+    site.edit("  memory:", "  changes: {fields: {placement: do}}\n  memory:")
+    if cause == "drain":
+        site.qlop("drain pve2 --no-wait", None)
+    else:
+        site.edit("preferred: [pve2]", "nodes: [pve3]")
 
-    assert "changes of tty, which were refused" in site.qlop("drain pve2 --dry-run", None)
-    site.edit("tty: 3", "tty: 2"), site.qlop("apply")
-    assert "refused" not in site.qlop("drain pve2 --dry-run", None)
+    asked = site.qlop("apply", None) + site.qlop("status", None)
+
+    assert [(one.node, one.config.get("tty", "2")) for one in site.guests()] == [("pve2", "2")]
+    assert "pending changes of tty" in asked
+
+
+def test_plan_of_a_maintenance_names_the_changes(site):
+    assert "pending changes are applied: db (tty)" in site.qlop("maintain pve2 --dry-run", None)
+
+
+@pytest.mark.parametrize(
+    ("target", "pending", "is_approved"),
+    [
+        ("pve3", ("tty",), True),
+        ("pve3", ("env",), False),
+        ("pve2", (), True),
+        ("pve2", ("tty",), False),
+    ],
+)
+def test_maintenance_approves_only_the_changes_in_its_plan(target, pending, is_approved):
+    shown = GuestMove(
+        name="db",
+        vmid=10000,
+        is_managed=True,
+        state=MoveState.BLOCKED,
+        mode=MigrationMode.RESTART,
+        pending=("tty",),
+    )
+    step = MaintenanceStep(
+        node="pve2", guests=(shown,), expected_s=0, runs_qlop=False, obstacles=(), without_spare=()
+    )
+
+    assert step.has_shown(replace(shown, target=target, pending=pending)) == is_approved

@@ -20,12 +20,12 @@ from qlop.model.action import expect
 from qlop.model.action.action import MigrateGuest
 from qlop.model.action.action_id import action_id
 from qlop.model.action.verb import Verb
-from qlop.model.desired.change_policy import PLACEMENT, POWER, ChangeMode
+from qlop.model.desired.change_policy import POWER, ChangeMode
 from qlop.model.guest.guest import GuestKind, MigrationMode, Power
 from qlop.model.guest.impact import Impact
 from qlop.model.ids import NodeName
 from qlop.model.plan.plan import ProposedAction
-from qlop.model.verdict import Held, Hold, held_in
+from qlop.model.verdict import Held, Hold
 
 SHUTDOWN_TIMEOUT = timedelta(seconds=180)
 """How long a container without a manifest may take to shut down: PVE's default."""
@@ -175,7 +175,6 @@ def _allowed(builder: PlanBuilder, move: Move, step: ProposedAction) -> Proposal
     want = move.want
     if (move.not_live or step.impact is Impact.DOWNTIME) and (
         failing := failing_start.move_hold(builder, move.name, move.replica[0], move.guest)
-        or _refusal_hold(builder, move)
     ):
         return Proposal(held=failing)
     if want is None:
@@ -185,7 +184,9 @@ def _allowed(builder: PlanBuilder, move: Move, step: ProposedAction) -> Proposal
         held = approval_hold(builder, planned, "to restart the container on another node")
         return Proposal(held=held) if held is not None else Proposal(steps=(step,))
     policy = want.change_policy
-    proposal = allowed_changes.apply_policy(builder, want, step, policy.of(PLACEMENT, step.impact))
+    proposal = allowed_changes.apply_policy(
+        builder, want, step, migration.policy_of(want, move.guest, step)
+    )
     if not move.not_live or not proposal.steps:
         return proposal
     shutdown = ProposedAction(
@@ -205,18 +206,6 @@ def _allowed(builder: PlanBuilder, move: Move, step: ProposedAction) -> Proposal
         allowed_changes.apply_policy(builder, want, shutdown, ChangeMode.ASK)
         if proposal.steps
         else proposal
-    )
-
-
-def _refusal_hold(builder: PlanBuilder, move: Move) -> Held | None:
-    """Return the hold of a restart that would apply what a person has refused."""
-    found, pending = builder.verdicts.get(move.name), sorted(config_of(move.guest).pending)
-    held = held_in(found.verdict) if found is not None else None
-    if held is None or not (held.is_refused and pending):
-        return None
-    return blocked(
-        f"The restart would apply pending changes of {', '.join(pending)}, which were refused.",
-        held.remedy,
     )
 
 

@@ -310,10 +310,8 @@ class Maintenance:
         if approved.intersection(view.asks):
             return False
         for action in view.asks:
-            guests = {
-                (one.vmid, one.mode) for one in drain.guests if one.approval == approval_id(action)
-            }
-            if guests and guests <= _moves(step):
+            guests = [one for one in drain.guests if one.approval == approval_id(action)]
+            if guests and all(map(step.has_shown, guests)):
                 self.site.give([Approve(**self._head(), action=action)])
                 approved.add(action)
                 return True

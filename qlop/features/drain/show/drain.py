@@ -59,6 +59,12 @@ def step_lines(steps: Sequence[MaintenanceStep]) -> list[Line]:
         )
         if names := [guest.name for guest in step.guests if guest.vmid in step.restarted]:
             lines.append(line(Span(f"   restarted twice: {', '.join(names)}", Tone.WARN)))
+        if names := [
+            f"{one.name} ({', '.join(one.pending)})" for one in step.guests if one.pending
+        ]:
+            lines.append(
+                line(Span(f"   pending changes are applied: {', '.join(names)}", Tone.WARN))
+            )
         if names := [guest.name for guest in step.guests if not guest.is_managed]:
             lines.append(line(Span(f"   unmanaged: {', '.join(names)}", Tone.WARN)))
         lines += [line(Span(f"   {text}", Tone.WARN)) for text in step.warnings]
@@ -77,10 +83,13 @@ def guest_lines(guest: GuestMove) -> list[Line]:
 
 def guest_text(guest: GuestMove) -> str:
     """Return where a guest moves and how, and why it has not moved yet."""
+    text = guest.message
+    if guest.pending and not (guest.approval and guest.target):  # Its own request names them.
+        text = f"The restart applies pending changes of {', '.join(guest.pending)}. {text}"
     if guest.target is None:
-        return guest.message
+        return text.strip()
     size = f", {rounded_size(guest.copy_bytes)}" if guest.copy_bytes else ""
-    return f"to {guest.target}, {_MODES[guest.mode]}{size}. {guest.message}".strip()
+    return f"to {guest.target}, {_MODES[guest.mode]}{size}. {text}".strip()
 
 
 def summary_text(drain: NodeDrain) -> str:

@@ -70,6 +70,8 @@ class Consent:
     confirmed: frozenset[tuple[VmId, str]] = frozenset()
     _approved: set[tuple[VmId, str]] = field(default_factory=set)
     """A step that has failed is not approved again, because each attempt interrupts users."""
+    _with_changes: set[tuple[VmId, tuple[str, ...]]] = field(default_factory=set)
+    """The pending changes that the person has seen. The way back asks again for new ones."""
     _unread: dict[ActionId, float] = field(default_factory=dict)
 
     def approve(self, drain: NodeDrain, asks: Sequence[ActionId]) -> bool:
@@ -81,19 +83,23 @@ class Consent:
             for guest in drain.guests
             if guest.approval == approval_id(action)
         }
-        is_new = any(_move(guest) not in self.confirmed for guest in waiting.values())
+        is_new = not all(map(self._covers, waiting.values()))
         if is_new and self.may_ask and sys.stdin.isatty() and sys.stdout.isatty():
             self._ask([one for one in drain.guests if one in waiting.values() or _restarts(one)])
             return True  # The answer can take long, so the status is read again.
         for action, guest in waiting.items():
             step = guest.vmid, action_name(action).word
-            if _move(guest) in self.confirmed and step not in self._approved:
+            if self._covers(guest) and step not in self._approved:
                 head = order_options.head(self.given, default=APPROVED_FOR)
                 order_options.deliver([Approve(**head, action=action)], self.given)
                 self._approved.add(step)
                 self._unread[action] = time.monotonic() + REPEAT_S
         self._unread = {one: end for one, end in self._unread.items() if one in waiting}
         return any(time.monotonic() < end for end in self._unread.values())
+
+    def _covers(self, guest: GuestMove) -> bool:
+        is_seen = not guest.pending or (guest.vmid, guest.pending) in self._with_changes
+        return is_seen and _move(guest) in self.confirmed
 
     def _ask(self, guests: Sequence[GuestMove]) -> None:
         terminal.say("These moves need your approval. A restart interrupts the users of a guest.")
@@ -105,6 +111,7 @@ class Consent:
         if not self.may_ask:
             return
         self.confirmed |= {*map(_move, guests)}
+        self._with_changes |= {(one.vmid, one.pending) for one in guests}
         if self.order and any(
             one.id == self.order.id for one in order_options.active_orders(self.given)
         ):
