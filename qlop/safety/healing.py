@@ -66,7 +66,8 @@ def _objection(source: PlanInput, planned: PlannedAction) -> str:
         health is None
         or health.condition is not Condition.UNHEALTHY
         or any(
-            one.is_declined or (one.is_in_doubt and one.check == check) for one in health.checks
+            one.is_declined or one.is_awaited or (one.is_in_doubt and one.check == check)
+            for one in health.checks
         )
     ):
         return "heals a guest that is not known to be unhealthy"

@@ -150,6 +150,8 @@ class CheckState:
     """One of the last ``failures`` replies was ``DECLINED``."""
     is_in_doubt: bool = field(default=False, repr=False)
     """It is unhealthy, but may have recovered: see ``HealthMonitor.recheck``."""
+    is_awaited: bool = field(default=False, repr=False)
+    """It is a query without a reply to that recheck. The reply may be ``DECLINED``."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

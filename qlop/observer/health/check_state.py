@@ -9,6 +9,7 @@ from qlop.model.guest.health import (
     Check,
     CheckState,
     Condition,
+    QueryCheck,
     Reply,
     check_text,
 )
@@ -39,6 +40,8 @@ class CheckProgress:
     """For how many more failures a ``DECLINED`` reply counts."""
     doubted_for: int = 0
     """How many more failures must confirm that the check still fails."""
+    is_awaited: bool = False
+    """Whether a healing step waits for its next reply, whatever that is."""
 
     @property
     def is_in_doubt(self) -> bool:
@@ -72,6 +75,11 @@ def doubted(before: CheckProgress, failures: int = 1) -> CheckProgress:
     return replace(before, doubted_for=max(failures, before.doubted_for))
 
 
+def rechecked(check: Check, before: CheckProgress) -> CheckProgress:
+    """Return the state when a healing step is due. Only a query can show that a server still answers."""
+    return replace(doubted(before), is_awaited=isinstance(check, QueryCheck))
+
+
 def unlocked(check: Check, before: CheckProgress) -> CheckProgress:
     """Return the state after a lock. A backup may have caused the failures so far."""
     return doubted(before, check.failures)
@@ -84,6 +92,7 @@ def valid_for(check: Check) -> timedelta:
 
 def fold(check: Check, before: CheckProgress, answer: Answer, now: datetime) -> CheckProgress:
     """Return the state of a check after one more answer."""
+    before = replace(before, is_awaited=False) if before.is_awaited else before
     is_unknown = before.condition is Condition.UNKNOWN
     if answer.reply is Reply.NOT_SENT:
         if is_unknown or now - before.answered_at > valid_for(check):
@@ -132,6 +141,7 @@ def state_of(check: Check, progress: CheckProgress) -> CheckState:
         message=progress.message,
         is_declined=progress.declined_for > 0,
         is_in_doubt=progress.is_in_doubt,
+        is_awaited=progress.is_awaited,
     )
 
 

@@ -158,7 +158,9 @@ class HealthMonitor:
                 checked.is_rechecked, self._stale = vmid in vmids, True
                 if checked.is_rechecked:
                     checked.turn += 1
-                    checked.progress = [*map(check_state.doubted, checked.progress)]
+                    checked.progress = [
+                        *map(check_state.rechecked, checked.checks, checked.progress)
+                    ]
                     self._schedule(checked, self._clock.now())
 
     def note_end(self, intended: AnyIntended) -> None:
@@ -286,7 +288,9 @@ class HealthMonitor:
             if before.condition is Condition.UNHEALTHY:
                 checked.recovered_at = after.since
             self._on_change()
-        elif checked.is_rechecked and after.is_in_doubt != before.is_in_doubt:
+        elif before.is_awaited or (
+            checked.is_rechecked and after.is_in_doubt != before.is_in_doubt
+        ):
             self._stale = True
             self._on_change()
 

@@ -2,11 +2,12 @@
 
 import asyncio
 from dataclasses import replace
+from datetime import timedelta
 
 import pytest
 
 from qlop.model.guest.guest import GuestKind, Power
-from qlop.model.guest.health import AgentCheck, CommandCheck, Condition, QueryCheck, Reply
+from qlop.model.guest.health import AgentCheck, Answer, CommandCheck, Condition, QueryCheck, Reply
 from qlop.model.reading import Known
 from qlop.observer.health.ask import CheckRunner
 from qlop.observer.health.checked_guest import CheckedGuest, without_logins
@@ -97,3 +98,24 @@ async def test_original_never_answers_for_its_copy(kind, check):
     assert ((await runner.ask(copy, check)).reply, logins) == (Reply.NOT_SENT, [])
     assert without_logins((check, HTTP), kind) == (HTTP,)
     assert check in without_logins((check, AgentCheck()), kind)
+
+
+async def test_recheck_waits_for_a_query_that_was_healthy(monkeypatch):
+    replies = [Reply.GOOD, Reply.DECLINED]
+
+    async def ask(*_):
+        await asyncio.sleep(2)
+        return Answer(reply=replies.pop(0))
+
+    monkeypatch.setattr(CheckRunner, "ask", ask)
+    setup = MonitorSetup(replace(QUERY, interval=timedelta(minutes=1)))
+    async with setup.running():
+        await asyncio.sleep(10)
+        setup.monitor.recheck(frozenset({10001}))
+        (before,), changes = setup.health().checks, setup.changes
+        await asyncio.sleep(3)
+        (after,) = setup.health().checks
+
+    assert (before.is_awaited, before.is_declined) == (True, False)
+    assert (after.is_awaited, after.is_declined) == (False, True)
+    assert setup.changes == changes + 1

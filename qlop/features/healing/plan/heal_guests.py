@@ -39,7 +39,7 @@ from qlop.model.ids import GuestName, VmId
 from qlop.model.local_time import utc_clock_text
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.text import sentence
-from qlop.model.verdict import Act, Converged, Held, Hold
+from qlop.model.verdict import Converged, Held, Hold
 
 SILENCE = timedelta(minutes=2)
 """How long a VM must have written and sent nothing before it is reset."""
@@ -103,7 +103,8 @@ def _still_fails(builder: PlanBuilder, unhealthy: UnhealthyGuest, chosen: NextSt
     """Ask for a new check, and return whether it has failed. Any wait may have outlasted the fault."""
     builder.recheck.add(unhealthy.guest.vmid)
     return not any(
-        one.is_in_doubt and one.check == chosen.rule.check for one in unhealthy.health.checks
+        one.is_awaited or (one.is_in_doubt and one.check == chosen.rule.check)
+        for one in unhealthy.health.checks
     )
 
 
@@ -323,13 +324,12 @@ def _ready_at(builder: PlanBuilder, unhealthy: UnhealthyGuest) -> datetime | Non
 
 
 def _changing_guest(builder: PlanBuilder, want: DesiredGuest) -> GuestName | None:
-    """Return a guest of the same service that is being changed."""
+    """Return a guest of the same service that is being changed.
+
+    A planned change does not count: a gate may hold it, even until this guest is healthy.
+    """
     for name in builder.source.desired.services[want.service].guests:
-        other = builder.source.desired.guests[name]
-        is_changing = other.replica in builder.in_flight or (
-            isinstance(builder.verdicts[name].verdict, Act)
-        )
-        if name != want.name and is_changing:
+        if name != want.name and builder.source.desired.guests[name].replica in builder.in_flight:
             return name
     return None
 

@@ -11,6 +11,7 @@ from functools import cached_property
 
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.existence import passed_checks
+from qlop.guests.preconditions.readiness import readiness_of
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Nic, Power
 from qlop.model.guest.health import (
@@ -73,9 +74,17 @@ class SharedFailures:
             seen.add(name)
             rest += sorted(services[name].depends_on)
             for guest in services[name].guests:
-                if guest in self._checked and not self._is_healthy(guest, RECONNECT):
+                if not self._serves(guest):
                     return guest
         return None
+
+    def _serves(self, name: GuestName) -> bool:
+        """Return whether a dependency works. One without checks must run, if it should."""
+        if name in self._checked:
+            return self._is_healthy(name, RECONNECT)
+        want = self._builder.source.desired.guests[name]
+        is_ready = readiness_of(self._builder, want)[0] is Condition.HEALTHY
+        return is_ready or want.power is not Power.RUNNING
 
     def is_own_fault(self, want: DesiredGuest) -> bool:
         """Return whether the checks of a guest alone show that the network is not the cause.

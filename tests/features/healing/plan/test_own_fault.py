@@ -118,3 +118,11 @@ def test_server_that_is_full_or_recovers_is_restarted_only_after_it_freezes(time
     )
 
     assert planning.answer(site.plan(), WEB) == answer
+
+
+def test_step_waits_for_the_new_reply_of_each_query():
+    site = site_with((QUERY, GOOD, MINUTE))
+    failed, query = site.health["web"].checks
+    site.health["web"] = health_of((failed, replace(query, is_awaited=True)))
+
+    assert "checks it again" in planning.held(site.plan(), WEB).message
