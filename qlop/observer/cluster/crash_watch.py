@@ -32,7 +32,7 @@ CALLS_MAX = 6
 TIMEOUT_S = 6.0
 RESTART_TIME = timedelta(seconds=1.2)
 """A reboot can stop a guest for a moment. PVE gets this time to start it again."""
-FAILURE_PAUSE, FAILURE_PAUSE_MAX = timedelta(minutes=1), timedelta(hours=1)
+FAILURE_PAUSE, FAILURE_PAUSE_MAX = timedelta(minutes=1), timedelta(minutes=5)
 """A node has three workers, so a list that hangs must not be requested in each period."""
 
 
