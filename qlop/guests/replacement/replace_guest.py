@@ -142,10 +142,7 @@ def until_replaced(
     why = replacement_reason.reason_for(builder, want, guest, have)
     if why is None:
         return want
-    mode = want.change_policy.of(REPLACE, max(change.impact for change in why.changes))
-    stays = mode in {ChangeMode.WARN, ChangeMode.IGNORE} or why.only_follows
-    if not stays:
-        want = environment.left_out(want)
+    want = environment.left_out(want)
     options = {key: value for key, value in want.options.items() if key not in why.options}
     return replace(want, options=options)
 

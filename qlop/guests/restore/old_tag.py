@@ -1,7 +1,8 @@
-"""Protect a container that a restore or its undo has brought back with another OCI image.
+"""Protect a container that may have another OCI image than its manifest.
 
-The person may have undone a bad update, so only an approval repeats it. Until then the container
-keeps its variables, because those in the manifest may fit only the other image.
+It keeps its variables, because those in the manifest may fit only the other image. The image of an
+adopted container is unknown. A restore or its undo may have undone a bad update, so only an
+approval repeats that.
 """
 
 from dataclasses import replace
@@ -18,6 +19,12 @@ from qlop.model.observed.state import ObservedGuest
 def warning(want: DesiredGuest, guest: ObservedGuest) -> str:
     """Return the warning for such a container, empty for all other guests."""
     mark = mark_of(guest)
+    if not mark.build and OCI in source_name(want.source):
+        return (
+            "qlop does not know the image of this container. So it applies no other tag, variables"
+            " or entry point. To change variables and entry point, write source: {existing: true}"
+            f" and vmid: {guest.vmid}. For another image, create a second service."
+        )
     if OCI not in mark.build or source_name(want.source) in {
         "",
         mark.build.removesuffix(OLD_IMAGE),

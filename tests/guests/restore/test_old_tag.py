@@ -41,3 +41,28 @@ def test_undo_is_not_followed_by_a_downgrade():
 
     assert {"APP_VERSION=18.0", "PGDATA=/data/18"} <= variables
     assert held_in(found.verdict).approval
+
+
+UPDATED_S = 100
+
+
+def test_reported_update_leaves_the_variables_alone():
+    edit = ["changes: {", "changes: {fields: {replace: report}, "]
+    variables, _ = in_use_after(UPDATED_S, (60, "replace", {"site.yaml": edit}))
+
+    assert {"APP_VERSION=17.5", "PGDATA=/data/pg"} <= variables
+
+
+@pytest.mark.parametrize("follows_remedy", [False, True])
+def test_adopted_container_gets_no_variables_of_a_tag_that_is_not_applied(follows_remedy):
+    source = 'archive: {url: "docker://docker.io/library/postgres:18.0"}'
+    variables, found = in_use_after(
+        UPDATED_S,
+        (55, "replace", {"site.yaml": ["  type:", "  vmid: 10000\n  type:"]}),
+        (60, "order", "release db 1h"),
+        (80, "order", "adopt db 1h"),
+        *[(300, "replace", {"site.yaml": [source, "existing: true"]})] * follows_remedy,
+    )
+
+    assert {"APP_VERSION=17.5", f"PGDATA=/data/{'18' if follows_remedy else 'pg'}"} <= variables
+    assert ("does not know the image" in " ".join(found.warnings)) != follows_remedy
