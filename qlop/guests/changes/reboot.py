@@ -11,6 +11,7 @@ Other causes have their own rules: ``healing/`` for failed health checks and ``q
 """
 
 from collections.abc import Collection, Iterator
+from hashlib import sha256
 
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal, on_guest, precondition_of
@@ -25,6 +26,7 @@ from qlop.model.guest.impact import Impact
 from qlop.model.guest.option import change_impact, property_default, render_properties
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.plan.plan import Change, ProposedAction
+from qlop.model.reading import Known
 
 
 def plan_reboot(
@@ -173,6 +175,14 @@ def _nic_change(want: DesiredGuest, now: Nic, later: Nic | None) -> Iterator[Cha
     if change_impact(want.kind, now.slot, wanted, now.properties) is Impact.DISCONNECT:
         new = nic_text(want.kind, later.mac, later.properties)
         yield Change(field=now.slot, old=old, new=new, impact=Impact.DISCONNECT)
+
+
+def pending_digest(guest: ObservedGuest) -> str:
+    """Return a digest of the changes that the next start of a guest applies, empty without any."""
+    if not isinstance(guest.config, Known) or not (have := guest.config.value).pending:
+        return ""
+    values = [(key, _next_value(guest.kind, have, key)) for key in sorted(have.pending)]
+    return sha256(repr(values).encode()).hexdigest()[:12]
 
 
 def _next_value(kind: GuestKind, have: GuestConfig, key: str) -> str:

@@ -151,6 +151,8 @@ class ShutdownGuest(_OnGuest):
 
     grace_s: int
     force_stop: bool
+    pending: str = field(default="", repr=False)
+    """As in ``MigrateGuest``, if the guest is shut down for a move."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -252,6 +254,8 @@ class MigrateGuest(_OnGuest):
     grace_s: int
     with_conntrack: bool = False
     """Copy the connections that the firewall of the node tracks."""
+    pending: str = field(default="", repr=False)
+    """A digest of the pending changes that a restart applies. Other ones need another approval."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

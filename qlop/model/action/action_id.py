@@ -16,7 +16,7 @@ _BY_WORD = {verb.value: verb for verb in Verb}
 _LEFT_OUT = frozenset({"digest", "writes", "with_conntrack", "older", "format"})
 """Fields that depend on the time of the decision. Ids depend only on what the action does.
 The format of a clone follows from its manifest, and stored plans and approvals don't have it."""
-_ONLY_IF_SET = frozenset({"leaves"})
+_ONLY_IF_SET = frozenset({"leaves", "pending"})
 """Fields that ids contain only if they are set, so that stored approvals stay valid."""
 _NAMES_IN_IDS = {"successor": "heir", "moved_disks": "carries"}
 """Former names of fields. Ids keep them, so that stored approvals and journals stay valid."""

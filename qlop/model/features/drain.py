@@ -134,6 +134,8 @@ class GuestMove:
     """The id for ``qlop approve``, if the move waits for an approval."""
     pending: tuple[str, ...] = ()
     """The options whose pending changes the restart of this move applies."""
+    pending_digest: str = ""
+    """It changes with their values."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -184,7 +186,7 @@ class MaintenanceStep:
         """Return whether a move is in this plan. Only the way out applies the changes in it."""
         return any(
             (one.vmid, one.mode) == (move.vmid, move.mode)
-            and {*move.pending} <= {*(one.pending if move.target != self.node else ())}
+            and move.pending_digest in {"", one.pending_digest if move.target != self.node else ""}
             for one in self.guests
         )
 

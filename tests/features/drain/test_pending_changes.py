@@ -1,5 +1,6 @@
 """A move with a restart applies the pending changes of a guest, so a person must know them."""
 
+import re
 from dataclasses import replace
 
 import pytest
@@ -67,10 +68,10 @@ def test_plan_of_a_maintenance_names_the_changes(site):
 @pytest.mark.parametrize(
     ("target", "pending", "is_approved"),
     [
-        ("pve3", ("tty",), True),
-        ("pve3", ("env",), False),
-        ("pve2", (), True),
-        ("pve2", ("tty",), False),
+        ("pve3", "tty=3", True),
+        ("pve3", "tty=4", False),
+        ("pve2", "", True),
+        ("pve2", "tty=3", False),
     ],
 )
 def test_maintenance_approves_only_the_changes_in_its_plan(target, pending, is_approved):
@@ -80,10 +81,20 @@ def test_maintenance_approves_only_the_changes_in_its_plan(target, pending, is_a
         is_managed=True,
         state=MoveState.BLOCKED,
         mode=MigrationMode.RESTART,
-        pending=("tty",),
+        pending_digest="tty=3",
     )
     step = MaintenanceStep(
         node="pve2", guests=(shown,), expected_s=0, runs_qlop=False, obstacles=(), without_spare=()
     )
 
-    assert step.has_shown(replace(shown, target=target, pending=pending)) == is_approved
+    assert step.has_shown(replace(shown, target=target, pending_digest=pending)) == is_approved
+
+
+@pytest.mark.parametrize("value", ["3", "4"])
+def test_approval_of_a_move_covers_only_the_changes_that_it_named(site, value):
+    site.qlop("drain pve2 --no-wait", None)
+    asked = re.search(r"(\w{8}) migrate db", site.qlop("plan", None))
+    site.qlop(f"approve {asked[1]}")
+    site.edit("tty: 3", f"tty: {value}"), site.wait(120), site.qlop("apply", None)
+
+    assert [one.node == "pve2" for one in site.guests()] == [value != "3"]

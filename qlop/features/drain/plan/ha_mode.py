@@ -108,9 +108,15 @@ def _left_to_ha(builder: PlanBuilder, about: Subject) -> Held:
 
 
 def _switch(about: Subject, mode: str, moves: Sequence[Move]) -> PlannedObject:
-    """Return the action. It names the guests, so an approval is only for these."""
-    restarted = [move.title for move in moves if move.mode is MigrationMode.RESTART]
-    vmids = ",".join(str(move.guest.vmid) for move in moves)
+    """Return the action. It names the guests and their pending changes, for its approval."""
+    restarted = [
+        f"{move.title} (with pending changes of {', '.join(move.pending)})"
+        if move.pending
+        else move.title
+        for move in moves
+        if move.mode is MigrationMode.RESTART
+    ]
+    vmids = ",".join(f"{move.guest.vmid}:{move.pending_digest}".rstrip(":") for move in moves)
     action = EditObject(about=about, options={HA_MODE: mode, "guests": vmids})
     reason = (
         f"node {about.name} is being drained"

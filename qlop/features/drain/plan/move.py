@@ -4,8 +4,9 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field
 
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.changes import migration, power, replication_targets
+from qlop.guests.changes import migration, power, reboot, replication_targets
 from qlop.guests.ownership import ownership
+from qlop.guests.ownership.marks import config_of
 from qlop.guests.preconditions.readiness import readiness_of
 from qlop.model.active_orders import in_force
 from qlop.model.cluster_object import DISABLE
@@ -76,6 +77,16 @@ class Move:
             if stays_off or self.guest.ha_state in {"stopped", "disabled"}:
                 return MigrationMode.OFFLINE
         return MigrationMode.RESTART if self.not_live else migration.mode_of(self.guest)
+
+    @property
+    def pending(self) -> tuple[str, ...]:
+        """Return the options whose pending changes the move applies."""
+        return tuple(sorted(config_of(self.guest).pending)) if self.pending_digest else ()
+
+    @property
+    def pending_digest(self) -> str:
+        """Return a digest of these changes, empty without any."""
+        return reboot.pending_digest(self.guest) if self.mode is MigrationMode.RESTART else ""
 
     def copy_bytes(self, observed: Observed, target: NodeName | None = None) -> int:
         """Return the size of the disks that a target lacks and, if it moves live, of the memory."""

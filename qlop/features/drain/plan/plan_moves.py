@@ -189,10 +189,9 @@ def _allowed(builder: PlanBuilder, move: Move, step: ProposedAction) -> Proposal
     )
     if not move.not_live or not proposal.steps:
         return proposal
+    stop = power.shutdown(want.name, move.guest, want.shutdown_timeout, force_stop=want.may_stop)
     shutdown = ProposedAction(
-        action=power.shutdown(
-            want.name, move.guest, want.shutdown_timeout, force_stop=want.may_stop
-        ),
+        action=replace(stop, pending=move.pending_digest),
         reason=f"{step.reason}, and the guest can't move live: {move.not_live}"
         + migration.pending_text(config_of(move.guest)),
         impact=Impact.DOWNTIME,

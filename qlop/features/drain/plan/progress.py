@@ -7,13 +7,12 @@ from qlop.features.drain.plan import homes, move_order
 from qlop.features.drain.plan.move import Move, is_starting, waiting
 from qlop.guests.builder.plan_builder import REPLAN_AFTER, PlanBuilder
 from qlop.model.features.drain import BY_MANIFEST, DrainState, GuestMove, MoveState, NodeDrain
-from qlop.model.guest.guest import MigrationMode, Power
+from qlop.model.guest.guest import Power
 from qlop.model.ids import NodeName
 from qlop.model.observed.ceph import PLUGINS
 from qlop.model.plan.plan import (
     PlanInput,
 )
-from qlop.model.reading import Known
 from qlop.model.units import MIB
 from qlop.model.verdict import Held, Hold
 
@@ -143,8 +142,6 @@ def _guest(builder: PlanBuilder, move: Move) -> GuestMove:
         )
     elif held is None or _ends_by_itself(builder, move, held):
         state = MoveState.WAITING
-    config = move.guest.config
-    pending = config.value.pending if isinstance(config, Known) else ()
     return GuestMove(
         name=move.title,
         vmid=move.guest.vmid,
@@ -157,7 +154,8 @@ def _guest(builder: PlanBuilder, move: Move) -> GuestMove:
         remedy=held.remedy if held is not None and state is MoveState.BLOCKED else "",
         hold=held.reason if held is not None else None,
         approval=held.approval if held is not None else "",
-        pending=tuple(sorted(pending)) if move.mode is MigrationMode.RESTART else (),
+        pending=move.pending,
+        pending_digest=move.pending_digest,
     )
 
 

@@ -70,7 +70,7 @@ class Consent:
     confirmed: frozenset[tuple[VmId, str]] = frozenset()
     _approved: set[tuple[VmId, str]] = field(default_factory=set)
     """A step that has failed is not approved again, because each attempt interrupts users."""
-    _with_changes: set[tuple[VmId, tuple[str, ...]]] = field(default_factory=set)
+    _with_changes: set[tuple[VmId, str]] = field(default_factory=set)
     """The pending changes that the person has seen. The way back asks again for new ones."""
     _unread: dict[ActionId, float] = field(default_factory=dict)
 
@@ -98,7 +98,7 @@ class Consent:
         return any(time.monotonic() < end for end in self._unread.values())
 
     def _covers(self, guest: GuestMove) -> bool:
-        is_seen = not guest.pending or (guest.vmid, guest.pending) in self._with_changes
+        is_seen = not guest.pending or (guest.vmid, guest.pending_digest) in self._with_changes
         return is_seen and _move(guest) in self.confirmed
 
     def _ask(self, guests: Sequence[GuestMove]) -> None:
@@ -111,7 +111,7 @@ class Consent:
         if not self.may_ask:
             return
         self.confirmed |= {*map(_move, guests)}
-        self._with_changes |= {(one.vmid, one.pending) for one in guests}
+        self._with_changes |= {(one.vmid, one.pending_digest) for one in guests}
         if self.order and any(
             one.id == self.order.id for one in order_options.active_orders(self.given)
         ):
