@@ -73,12 +73,14 @@ def removal_code(reply: DaemonReply) -> int:
     return 3 if removed else 0
 
 
-def commit_in(clone: Path, revision: str) -> SourceTree:
+def commit_in(clone: Path, revision: str, base: str = "") -> SourceTree:
     """Return the manifests of a commit. ``clone`` is a directory in a clone of the repository."""
     from qlop.sources import git_tree
 
     return git_tree.load(
-        git_tree.GitSource(repository=clone, path="./", revision=revision, is_of_user=True)
+        git_tree.GitSource(
+            repository=clone, path="./", revision=revision, is_of_user=True, base=base
+        )
     )
 
 

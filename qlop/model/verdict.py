@@ -143,12 +143,17 @@ class Held:
     """The subject is a route through which no request works, and no down guest explains this."""
     is_no_repair: bool = field(default=False, repr=False)
     """Only work waits that can't repair the guest, such as a move. So it is still healed."""
+    is_routine: bool = field(default=False, repr=False)
+    """The hold is a normal step of a change, although its reason usually needs a correction."""
 
     @property
     def allows_healing(self) -> bool:
         """Return whether no change will come that could make a restart needless."""
         return self.is_refused or self.is_no_repair
 
+
+KEEPING = frozenset({Hold.ORPHANED, Hold.PROTECTED, Hold.REPLACEMENT, Hold.TOMBSTONED})
+"""The holds of a replaced guest that is only kept."""
 
 Verdict = Converged | Act | Held
 

@@ -3,6 +3,7 @@
 from collections.abc import Iterable, Iterator, Mapping
 
 from qlop.model.action.action_id import approval_key
+from qlop.model.desired.commit import BEHIND
 from qlop.model.desired.site_policy import Prune
 from qlop.model.finding import Severity
 from qlop.model.guest.impact import Impact
@@ -57,6 +58,9 @@ def _markdown(preview: Preview) -> str:
     if preview.plan is None or preview.problem or not preview.is_seen_whole:
         reason = preview.problem or "; ".join(preview.gaps) or "the cluster could not be read"
         return _text([*lines, f"**The impact is unknown:** {escaped(reason)}."])
+    for one in preview.findings:
+        if one.code == BEHIND:
+            lines += [f"**Old branch:** {escaped(f'{one.text} {one.hint}')}", ""]
     return _text([*lines, *_plan(preview, preview.plan)])
 
 
@@ -163,7 +167,7 @@ def _held_lines(plan: Plan, verdicts: Iterable[SubjectVerdict]) -> list[str]:
         if held is None or held.repeats_request or (held.reason is Hold.FUSE and plan.fuses):
             continue
         text = f"{sentence(held.message)} {held.remedy}".rstrip()
-        shared.setdefault((refuses(held.reason), text), []).append(one.subject)
+        shared.setdefault((refuses(held), text), []).append(one.subject)
     lines = []
     for is_refused, title in ((True, "Held, and needs a correction"), (False, "Held for now")):
         rows = [

@@ -20,6 +20,7 @@ ASK_S: Final = 60.0
 ASKED_BYTES_MAX: Final = 256 * 1024**2
 """The copy for other revisions is deleted if it is larger. It is fetched again when needed."""
 _ASKED: Final = "refs/qlop/asked"
+_BASE: Final = "refs/qlop/base"
 _REVISION: Final = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_./@+=,#-]{0,250}")
 
 
@@ -80,10 +81,11 @@ class GitMirror:
         async with self._copy.locked():
             if self._copy.size() > ASKED_BYTES_MAX:
                 await self._copy.start_again()
-            found = await self._asked(revision)
-        return GitSource(
-            repository=self._copy.repository, path=self.settings.path or "", revision=found
-        )
+            found, base = await self._asked(revision), ""
+            with contextlib.suppress(GitError):  # The branch may not exist yet.
+                await self._copy.fetch(f"+{self.settings.ref}:{_BASE}", ASK_S)
+                base = await self._commit(_BASE) or ""
+        return replace(self.source, revision=found, base=base)
 
     async def _asked(self, revision: str) -> str:
         """Fetch any revision, and return the id of its commit."""

@@ -10,7 +10,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Final
 
-from qlop.model.desired.commit import Commit
+from qlop.model.desired.commit import BEHIND, Commit
 from qlop.model.desired.manifest_files import (
     MAX_FILE_BYTES,
     MAX_FILES,
@@ -20,6 +20,7 @@ from qlop.model.desired.manifest_files import (
 )
 from qlop.model.finding import Finding
 from qlop.model.fleet_report import NOT_FETCHED
+from qlop.model.units import counted
 from qlop.sources import files, git_command, lookalikes
 from qlop.sources.git_command import GitError
 
@@ -45,6 +46,8 @@ class GitSource:
     revision: str = NEWEST
     is_of_user: bool = False
     """Whether the repository belongs to the user who runs a command, and not to the daemon."""
+    base: str = ""
+    """The revision into which this one would be merged, if any."""
 
     @property
     def name(self) -> str:
@@ -65,9 +68,29 @@ def load(source: GitSource) -> SourceTree:
     """Return the manifests of the commit. The rules are the same as for a directory."""
     try:
         commit = commit_of(source)
-        return replace(_load(source, commit), commit=commit)
+        tree = _load(source, commit)
+        return replace(tree, commit=commit, findings=(*tree.findings, *_behind(source, commit)))
     except GitError as error:
         return refused(source, error)
+
+
+def _behind(source: GitSource, commit: Commit) -> Iterator[Finding]:
+    """Yield a warning if the base has changes of the manifests that a commit lacks."""
+    if not source.base:
+        return
+    paths = [source.path] if source.path and not files.includes_shared(_root(source)) else []
+    count = int(_git(source, "rev-list", "--count", source.base, f"^{commit.id}", "--", *paths))
+    if count:
+        yield Finding.warning(
+            BEHIND,
+            f"This revision lacks {counted(count, 'newer commit')}. The plan undoes these changes,"
+            " but a merge keeps them.",
+            hint="To see the impact of a merge, update the branch first.",
+        )
+
+
+def _root(source: GitSource) -> Path:
+    return source.repository.resolve() if source.is_of_user else Path(source.path)
 
 
 def refused(source: GitSource, error: GitError) -> SourceTree:
@@ -159,7 +182,7 @@ def _lookalikes(source: GitSource, entries: Mapping[str, _Entry]) -> tuple[Findi
 
 def _shared(source: GitSource, commit: Commit) -> Mapping[str, _Entry]:
     """Return the files that many clusters share, with paths from the directory of this cluster."""
-    root = source.repository.resolve() if source.is_of_user else Path(source.path)
+    root = _root(source)
     if not files.includes_shared(root):
         return {}
     parent = f"{commit.id}:{'../' if source.is_of_user else root.parent}"

@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from qlop.cli import daemon_plan
 from qlop.settings.git import GitSettings
 from qlop.sources import git_copy, git_tree
 from qlop.sources.git_command import GitError
@@ -311,3 +312,18 @@ def test_any_revision_can_be_read_without_using_it(tmp_path: Path, clone: Clone)
     for wrong in ("no-such-branch", "--upload-pack=touch x", "a:b", ""):
         with pytest.raises(GitError):
             asyncio.run(mirror.ask(wrong))
+
+
+@pytest.mark.parametrize(("file", "is_behind"), [("site/a.yaml", True), ("README.md", False)])
+def test_revision_without_newer_manifests_gets_a_warning(tmp_path, clone, file, is_behind):
+    mirror = mirror_of(tmp_path, clone.origin, path="site")
+    old = clone.push({"site/cluster.yaml": CLUSTER})
+    new = clone.push({file: "a: 1\n"})
+
+    def codes(revision):
+        asked = git_tree.load(asyncio.run(mirror.ask(revision)))
+        local = daemon_plan.commit_in(clone.directory / "site", revision, base="HEAD")
+        return [one.code for one in (*asked.findings, *local.findings)]
+
+    assert codes(old) == ["git-behind", "git-behind"] * is_behind
+    assert codes(new) == []

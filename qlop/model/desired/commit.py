@@ -5,6 +5,8 @@ from datetime import datetime
 
 SHORT_ID_LENGTH = 10
 """The number of digits of a commit id that people see."""
+BEHIND = "git-behind"
+"""The code of the warning about a revision that lacks newer commits with manifests."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

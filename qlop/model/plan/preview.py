@@ -114,13 +114,15 @@ def refused(plan: Plan) -> list[SubjectVerdict]:
     return [
         one
         for one in plan.all_verdicts
-        if (held := held_in(one.verdict)) is not None and refuses(held.reason)
+        if (held := held_in(one.verdict)) is not None and refuses(held)
     ]
 
 
-def refuses(hold: Hold) -> bool:
+def refuses(held: Held) -> bool:
     """Return whether a hold lasts until somebody corrects the manifests or the cluster."""
-    match hold:
+    if held.is_routine:
+        return False
+    match held.reason:
         case (  # These can end with time.
             Hold.POWER_UNKNOWN | Hold.IN_FLIGHT | Hold.AMBIGUOUS | Hold.TASK_RUNNING | Hold.LOCKED
             | Hold.BACKOFF | Hold.BUDGET | Hold.ROLLOUT | Hold.ROLLOUT_STALLED | Hold.LOAD_BALANCER

@@ -8,7 +8,9 @@ import pytest
 from qlop.controller.prediction import preview
 from qlop.controller.prediction.comparison import compared
 from qlop.manifest.load import load
+from qlop.model.desired.commit import BEHIND
 from qlop.model.desired.site_policy import Prune, Pruning
+from qlop.model.finding import Finding
 from qlop.model.observed.node_offers import Site
 from qlop.model.plan.preview import Review
 from qlop.model.plan.questions import NONE, Questions
@@ -127,3 +129,11 @@ async def test_end_of_a_protection_is_named(line, what):
 
     assert f"**Warning:** The {what} of web end." in await comment(with_it, without)
     assert "of web end" not in await comment(without, with_it)
+
+
+async def test_old_branch_is_named_before_the_changes_that_it_seems_to_undo():
+    last = await run_cycle(Setup(WANT, [HAVE]))
+    behind = Finding.warning(BEHIND, "This revision lacks 1 commit of main")
+    found = replace(preview.with_future(last, ()), findings=(behind,))
+
+    assert preview_document(found)["markdown"].splitlines()[2].startswith("**Old branch:** This")

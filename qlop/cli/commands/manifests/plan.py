@@ -82,7 +82,12 @@ def plan(
         tree = None
         if is_local:
             root = options.manifests_of(directory, config, overrides)
-            tree = daemon_plan.commit_in(root, revision) if revision else tree_process.load(root)
+            base = "HEAD" if directory is None else ""
+            tree = (
+                daemon_plan.commit_in(root, revision, base)
+                if revision
+                else tree_process.load(root)
+            )
         reply = daemon_plan.ask(socket, tree, revision, review)
     # A daemon of an older version does not say what is refused or removed.
     needed = "removed" if fail_on_removal else "refused" if strict else "error"
@@ -112,7 +117,7 @@ def manifests_at(settings: "Settings", revision: str) -> "SourceTree":
     from qlop.wiring import manifest_sources
 
     if settings.git is None:
-        return daemon_plan.commit_in(settings.desired_state, revision)
+        return daemon_plan.commit_in(settings.desired_state, revision, "HEAD")
     return asyncio.run(manifest_sources.fetched_manifests(settings.git, revision))
 
 
