@@ -140,15 +140,15 @@ def _next_step(builder: PlanBuilder, orphan: _Orphan) -> Proposal | _Deletion:
     undelete = builder.orders.undeleted.get(orphan.replica)
     if undelete is not None:
         return _undeleted(orphan, undelete)
+    mode = builder.source.desired.cluster.policy.prune.mode_of(orphan.replica[0])
+    if mode is Prune.NEVER:
+        return _kept(orphan)
     if orphan.have.options.get("protection") == "1":
         return Proposal.hold(
             Hold.PROTECTED,
             message=f"The guest was {orphan.why}. Its protection flag is set.",
             remedy="To delete the guest, clear the flag in PVE.",
         )
-    mode = builder.source.desired.cluster.policy.prune.mode_of(orphan.replica[0])
-    if mode is Prune.NEVER:
-        return _kept(orphan)
     held = ownership.unread_hold(
         builder.ownership,
         "Guests that were removed from the manifests are not touched until then.",
@@ -291,6 +291,8 @@ def _kept(orphan: _Orphan) -> Proposal:
     remedy = "Restore its manifest, destroy it by hand, or set policy.prune."
     if orphan.was_replaced:
         remedy = "Destroy it by hand when it is no longer needed, or set policy.prune."
+    if orphan.have.options.get("protection") == "1":
+        remedy += " Its protection flag in PVE prevents each deletion."
     return Proposal.hold(
         Hold.ORPHANED,
         message=f"The guest was {orphan.why}. The policy keeps it (policy.prune).",

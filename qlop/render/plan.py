@@ -27,7 +27,7 @@ from qlop.model.orders import approval_id
 from qlop.model.plan.plan import Change, Plan, Planned, PlannedAction, TrippedFuse
 from qlop.model.text import names_text
 from qlop.model.units import counted
-from qlop.model.verdict import Act, Converged, Held, Hold, SubjectVerdict, held_in
+from qlop.model.verdict import KEEPING, Act, Converged, Held, Hold, SubjectVerdict, held_in
 from qlop.render.action import action_text
 from qlop.render.finding import finding_document, findings_lines
 from qlop.text.json_value import Document, json_value
@@ -117,7 +117,11 @@ def summary_line(plan: Plan, later: Sequence[Planned] = ()) -> Line:
         parts.append("changes are held")
     summary = f"{', '.join(parts) or 'nothing to do'}."
     if not plan.actions:
-        guests = [one for name, one in plan.verdicts.items() if not template_in_name(name)]
+        guests = [
+            one
+            for name, one in plan.verdicts.items()
+            if not (template_in_name(name) or _is_kept(one))
+        ]
         ready = sum(isinstance(one.verdict, Converged) for one in guests)
         return line(Span("Plan: ", Tone.STRONG), f"{summary} {matching_text(ready, len(guests))}.")
     worst = max(planned.impact for planned in (*plan.actions, *later))
@@ -127,6 +131,12 @@ def summary_line(plan: Plan, later: Sequence[Planned] = ()) -> Line:
         Span(IMPACT_WORDS[worst], IMPACT_TONES[worst]),
         ".",
     )
+
+
+def _is_kept(one: SubjectVerdict) -> bool:
+    """Return whether a guest was replaced, and is only kept. Its name then ends with its VMID."""
+    is_held = isinstance(one.verdict, Held) and one.verdict.reason in KEEPING
+    return is_held and one.subject.endswith(f"@{one.vmid}")
 
 
 def matching_text(ready: int, guests: int) -> str:

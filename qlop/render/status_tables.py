@@ -156,7 +156,7 @@ def verdict_spans(subject: SubjectStatus | ObjectStatus) -> tuple[Span, Span]:
     match subject.verdict:
         case Converged(note=note):
             if isinstance(subject, SubjectStatus) and subject.warnings:
-                return Span("differs", Tone.WARN), Span(note, Tone.DIM)
+                return Span("warning", Tone.WARN), Span(note, Tone.DIM)
             is_sick = isinstance(subject, SubjectStatus) and subject.is_unhealthy
             return Span("matches", Tone.PLAIN if is_sick else Tone.GOOD), Span(note, Tone.DIM)
         case Act(actions=actions, held=held):

@@ -392,7 +392,7 @@ PROTECTED = b.guest(power=Power.STOPPED, config=b.config(b.mark(), options={"pro
         pytest.param(Prune.STOP, b.observed(OFF), Hold.ORPHANED, id="policy-stop"),
         pytest.param(NO_BACKUP_NEEDED, b.observed(PROTECTED), Hold.PROTECTED, id="protected"),
         pytest.param(
-            Prune.NEVER, b.observed(PROTECTED), Hold.PROTECTED, id="protected-and-policy-never"
+            Prune.NEVER, b.observed(PROTECTED), Hold.ORPHANED, id="protected-and-policy-never"
         ),
         pytest.param(
             NO_BACKUP_NEEDED, b.observed(replace(OFF, lock="backup")), Hold.LOCKED, id="locked"

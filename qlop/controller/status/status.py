@@ -28,11 +28,9 @@ from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.reading import Known
 from qlop.model.renames import former_names
 from qlop.model.status import BEFORE_FIRST_CYCLE, NodeStatus, ObjectStatus, Status, SubjectStatus
-from qlop.model.verdict import Act, Held, Hold, SubjectVerdict
+from qlop.model.verdict import KEEPING, Act, Held, SubjectVerdict
 from qlop.model.windows import Opening, next_opening
 from qlop.observer.health.monitor import HealthMonitor
-
-_KEEPING = frozenset({Hold.ORPHANED, Hold.PROTECTED, Hold.REPLACEMENT, Hold.TOMBSTONED})
 
 
 def subjects(
@@ -54,7 +52,7 @@ def subjects(
 
 def _rests(guest: SubjectStatus) -> bool:
     """Return whether a guest without a manifest is stopped, and only waits."""
-    is_held = isinstance(guest.verdict, Held) and guest.verdict.reason in _KEEPING
+    is_held = isinstance(guest.verdict, Held) and guest.verdict.reason in KEEPING
     return guest.orphan and guest.power is Power.STOPPED and is_held
 
 

@@ -51,7 +51,8 @@ def begin_hold(
             f" {guest.vmid}. Two guests can't have the same VMID. Reason: {reason}.",
             remedy="Write another vmid together with the change, or remove vmid.",
         )
-    if have.options.get("protection") == "1":
+    # A person has confirmed a restore, and it takes nothing from the old guest.
+    if have.options.get("protection") == "1" and not isinstance(want.source, BackupSource):
         return Held(
             reason=Hold.PROTECTED,
             message="The guest has to be replaced, but its protection flag is set."

@@ -211,4 +211,6 @@ def retire(
 def _waiting(want: DesiredGuest, state: str, why: str) -> Proposal:
     message = sentence(f"{state} until its successor is healthy: {why}")
     remedy = f"For details: `qlop explain {want.name}`."
-    return Proposal.hold(Hold.REPLACEMENT, message=message, remedy=remedy)
+    return Proposal(
+        held=Held(reason=Hold.REPLACEMENT, message=message, remedy=remedy, is_routine=True)
+    )

@@ -1,0 +1,29 @@
+"""PVE's protection flag keeps a guest from deletion. It stops no restore, and no pipeline."""
+
+import pytest
+
+from tests.laws.recovery.clinic import BACKUP, Clinic, vm
+
+pytestmark = pytest.mark.slow  # runs commands
+
+PROTECTED = vm(more=f"{BACKUP} protection: true,")
+
+
+def test_swap_keeps_the_protected_guest_and_counts_only_the_new_one(tmp_path):
+    site = Clinic(tmp_path, PROTECTED)
+    site.days("monday")
+
+    site.qlop("restore db --swap --yes --wait")
+
+    assert site.in_use() == ["monday"]
+    assert [one.config["protection"] for one in site.guests()] == ["1", "1"]
+    assert "1/1 guests match" in site.qlop("plan --strict")
+    site.wait(600)
+    assert "1/1 guests match" in site.qlop("plan --strict")
+
+
+def test_removed_guest_that_the_policy_keeps_needs_no_correction(tmp_path):
+    site = Clinic(tmp_path, PROTECTED + vm("web"))
+    site.edit(PROTECTED, "")
+
+    assert "The policy keeps it" in site.qlop("plan --strict")
