@@ -111,4 +111,6 @@ def is_confirmed(word: str, question: str, *, flag: str) -> bool:
         return False
     question = output.fitted(sys.stdout, SITE_ZONE.shown(question))
     typed: str = typer.prompt(question, default="", show_default=False)
+    if typed not in {word, "", "n", "no"}:
+        show_note(f"Not confirmed: the answer must be `{word}`.")
     return typed == word

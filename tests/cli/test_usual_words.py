@@ -23,7 +23,8 @@ ROOT = Path(__file__).parents[2]
         ("list", "`qlop status`"),
         ("diff", "`qlop plan`"),
         ("logs web", "`qlop history`"),
-        ("stop web", "`power: stopped`"),
+        ("stop web", "`power: stopped` and `onBoot: false`"),
+        ("vm list", "`qlop status`"),
         ("delete web", "remove its manifest"),
         ("destory web", "remove its manifest"),
         ("rollback", "`git revert`"),
@@ -52,6 +53,7 @@ def test_usual_word_gets_advice_and_runs_nothing(capsys, typed, right):
         "train",
         "sleep",
         "drop",
+        "remote",
     ],
 )
 def test_word_that_only_looks_like_a_command_gets_no_guess(word):
@@ -105,6 +107,8 @@ def test_help_has_one_word_for_a_guest_that_matches():
         ("node: pve1", ".*placement.nodes.*"),
         ("snapshots: {keep: {last: 3}}", ".*retain.*"),
         ("backup: {retain: {last: 3}}", ".*`keep`.*"),
+        ("command: nginx", ".*container.entrypoint.*health.*"),
+        ("protect: true", ".*protection.*"),
         ("owner: ani", ""),
         ("domain: example.org", ""),
     ],
@@ -118,4 +122,9 @@ def test_command_before_setup_names_setup(capsys, monkeypatch, tmp_path):
     monkeypatch.setenv("QLOP_SOCKET", str(tmp_path / "qlop.sock"))
 
     assert main.outcome(["status"]) == 1
+    assert "`qlop setup`" in capsys.readouterr().err
+
+
+def test_missing_file_of_settings_names_setup(capsys, tmp_path):
+    assert main.outcome(["status", "--config", str(tmp_path / "qlop.yaml")]) == 1
     assert "`qlop setup`" in capsys.readouterr().err

@@ -5,7 +5,7 @@ from qlop.model.text import misspelled
 
 _RECIPES = "docs/recipes.md#stop-move-or-roll-back-a-guest"
 _ADVICE = {
-    "list ls ps get guests vms nodes services top watch state stat": (
+    "list ls ps get guest guests vm vms ct qm pct nodes services top watch state stat": (
         "`qlop status` lists the nodes and guests.",
     ),
     "show describe info why health": (
@@ -17,7 +17,7 @@ _ADVICE = {
         "The log of the daemon: `journalctl -u qlop`",
     ),
     "stop shutdown halt poweroff down kill": (
-        "To stop a guest, write `power: stopped` in its manifest.",
+        "To stop a guest, write `power: stopped` and `onBoot: false` in its manifest.",
         "To stop all changes by qlop: `qlop suspend --all --for 2h`",
     ),
     "start boot poweron": (
@@ -43,6 +43,7 @@ _ADVICE = {
     ),
     "migrate move mv evacuate cordon maintenance": (
         "To move one guest, write `placement: {nodes: [pve2]}` in its manifest.",
+        "Remove this line afterwards, or the guest can't leave pve2 in a drain.",
         "To move all guests away from a node: `qlop drain NODE`",
     ),
     "sync deploy up reconcile refresh reload": (
@@ -69,6 +70,7 @@ _ADVICE = {
     ),
     "ssh exec shell console": ("qlop opens no shell. Use SSH, or the console of PVE.",),
     "uninstall": ("See docs/recipes.md#leave-qlop.",),
+    "remote": ("see: qlop --help",),  # Not a slip for "remove".
     "help man": ("`qlop --help` lists the commands.",),
     "version": ("`qlop --version` shows the version.",),
 }

@@ -44,7 +44,9 @@ def read(file: Path) -> SourceFile | Finding:
             content = stream.read(BYTES_MAX + 1)
     except OSError as error:
         message = f"{file}: the settings can't be read: {error.strerror}"
-        return Finding.error("settings-unreadable", message)
+        is_missing = isinstance(error, FileNotFoundError)
+        hint = "Correct the path, or run `qlop setup`." if is_missing else ""
+        return Finding.error("settings-unreadable", message, hint=hint)
     if len(content) > BYTES_MAX:
         return Finding.error("settings-too-large", f"{file}: the settings are larger than 256 KiB")
     return SourceFile(path=str(file), content=content, size_bytes=len(content))

@@ -28,7 +28,6 @@ _PVE_WORDS: Mapping[str, str] = {
     "cpulimit": "cpu.limit",
     "cpuunits": "cpu.units",
     "efidisk0": "efiDisk",
-    "command": "container.entrypoint",
     "entrypoint": "container.entrypoint",
     "env": "container.env",
     "environment": "container.env",
@@ -81,6 +80,8 @@ _USUAL_WORDS: Mapping[str, str] = {
     "packages package apt install software": "list packages in a Template, install them with"
     " `provision`, or at the first boot with `cloudInit.userData`. See docs/recipes.md",
     "runcmd run commands ansible playbook": "`provision` runs playbooks and scripts",
+    "command cmd": "a container starts with `container.entrypoint`. Checks are in `health`",
+    "protect protected": "did you mean `protection`?",
     "ram mem": "did you mean `memory`?",
     "cpus resources": "write `cpu.cores` and `memory`",
     "volumes storage size": "VMs have `disks`, containers have `rootfs` and `mountPoints`",
@@ -128,9 +129,8 @@ def hint_for_key(top: type[ManifestModel], path: Path) -> str:
     for name in _RETENTION if key in _RETENTION else [_loose(key)]:
         if name in here:
             return f"did you mean `{here[name]}`?"
-    if _loose(key) in USUAL_KEYS and (
-        ("provision" in here and "power" in here) or (key == "packages" and "userdata" in here)
-    ):
+    is_guest = ("provision" in here and "power" in here) or "entrypoint" in here
+    if _loose(key) in USUAL_KEYS and (is_guest or (key == "packages" and "userdata" in here)):
         return USUAL_KEYS[_loose(key)]
     if key.lower().rstrip("0123456789").partition(".")[0] in _ONLY_IN_PVE:
         return f"{key} is not supported in manifests. Set it in PVE: qlop leaves it as it is."

@@ -33,3 +33,12 @@ def test_token_is_created_once_for_a_name(
 
 def test_name_with_a_path_is_refused(tmp_path: Path) -> None:
     assert main.outcome(["token", "../ani", "--set", f"web.tokens={tmp_path}"]) == 64
+
+
+@pytest.mark.parametrize("word", ["list", "help", "revoke", "Delete"])
+def test_guessed_subcommand_creates_no_token(tmp_path, capsys, word):
+    directory = tmp_path / "tokens"
+
+    assert main.outcome(["token", word, "--set", f"web.tokens={directory}"]) == 1
+    assert f"ls {directory}" in capsys.readouterr().err
+    assert not directory.exists()

@@ -16,6 +16,10 @@ from qlop.web.authorization import Right
 TOKEN_BYTES = 24
 MODE = 0o644
 """The file only contains a hash. The daemon's user must be able to read it."""
+_VERBS = frozenset(
+    {"add", "create", "delete", "help", "list", "ls", "new", "remove", "revoke", "rm", "show"}
+)
+"""People guess these subcommands. A first token would lock the page."""
 
 Name = Annotated[
     str, typer.Argument(help="Name of the person or program. `qlop history` shows it.")
@@ -32,12 +36,17 @@ def token(
 ) -> int:
     """Create a token for a person or program. It is shown only once.
 
-    To withdraw the token, delete its file. If any token exists, all requests need one, also on
-    this machine. Only metrics and health do not.
+    To withdraw the token, delete its file. From the first token on, all requests need one, also on
+    this machine. Only metrics and health do not. To end this, delete the directory and restart qlop.
     """
     if tokens.NAME.fullmatch(name) is None:
         raise typer.BadParameter(f"{name}: use letters, digits and . _ -")
     directory = options.path_of("web.tokens", config, overrides) or paths.TOKENS
+    if name.lower() in _VERBS:
+        raise CommandError(
+            f"`qlop token` only creates a token, and {name} is not the name of a person",
+            f"To list the tokens: ls {directory}\nTo withdraw one, delete its file there.",
+        )
     text = secrets.token_hex(TOKEN_BYTES)
     right = Right.OPERATE if operate else Right.READ
     try:
