@@ -227,6 +227,12 @@ def test_pending_option_that_has_left_the_manifest_is_named():
         for container in ("{}", "{entrypoint: typo}", "{}"):
             site.manifests = declared(container).replace("reboot: do", "reboot: ask")
             await site.run(100)
-        return site.last.plan.verdicts["web"].verdict
+        named, guest = site.last.plan.verdicts["web"].verdict, site.cluster.world.guests[10_000]
+        await site.hand("PUT", f"/nodes/{guest.node}/lxc/10000/config", revert="entrypoint")
+        await site.run(100)
+        return named.note, site.last.plan.verdicts["web"].verdict.note
 
-    assert "`pct set 10000 --revert entrypoint`" in virtual_time.run(run()).note
+    before, after_revert = virtual_time.run(run())
+
+    assert "`pct set 10000 --revert entrypoint`" in before
+    assert "--revert" not in after_revert
