@@ -51,8 +51,11 @@ def begin_hold(
             f" {guest.vmid}. Two guests can't have the same VMID. Reason: {reason}.",
             remedy="Write another vmid together with the change, or remove vmid.",
         )
-    # A person has confirmed a restore, and it takes nothing from the old guest.
-    if have.options.get("protection") == "1" and not isinstance(want.source, BackupSource):
+    # A person has confirmed a restore. It takes only existing volumes from the old guest.
+    stays_whole = isinstance(want.source, BackupSource) and not any(
+        one.existing_volume for one in want.disks
+    )
+    if have.options.get("protection") == "1" and not stays_whole:
         return Held(
             reason=Hold.PROTECTED,
             message="The guest has to be replaced, but its protection flag is set."

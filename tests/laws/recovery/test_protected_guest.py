@@ -27,3 +27,14 @@ def test_removed_guest_that_the_policy_keeps_needs_no_correction(tmp_path):
     site.edit(PROTECTED, "")
 
     assert "The policy keeps it" in site.qlop("plan --strict")
+
+
+def test_swap_does_not_begin_if_the_flag_keeps_a_volume_from_the_new_guest(tmp_path):
+    site = Clinic(tmp_path, PROTECTED)
+    volume = {"vmid": "999", "filename": "vm-999-disk-0.raw", "size": "1G"}
+    site.call("POST", "/nodes/pve1/storage/nas/content", **volume)
+    site.edit("disks: [", 'disks: [{slot: scsi2, volume: "nas:999/vm-999-disk-0.raw"}, ')
+    site.qlop("apply"), site.days("monday")
+
+    assert "protection flag" in site.qlop("restore db --swap --yes --wait", 3)
+    assert [one.is_running for one in site.guests()] == [True]
