@@ -79,8 +79,8 @@ def _behind(source: GitSource, commit: Commit) -> Iterator[Finding]:
     if not source.base:
         return
     paths = [source.path] if source.path and not files.includes_shared(_root(source)) else []
-    count = int(_git(source, "rev-list", "--count", source.base, f"^{commit.id}", "--", *paths))
-    if count:
+    listed = ("--count", "--ignore-missing", source.base, f"^{commit.id}")  # HEAD may be unborn.
+    if count := int(_git(source, "rev-list", *listed, "--", *paths)):
         yield Finding.warning(
             BEHIND,
             f"This revision lacks {counted(count, 'newer commit')}. The plan undoes these changes,"

@@ -51,10 +51,9 @@ def begin_hold(
             f" {guest.vmid}. Two guests can't have the same VMID. Reason: {reason}.",
             remedy="Write another vmid together with the change, or remove vmid.",
         )
-    # A person has confirmed a restore. It takes only existing volumes from the old guest.
-    stays_whole = isinstance(want.source, BackupSource) and not any(
-        one.existing_volume for one in want.disks
-    )
+    # A person has confirmed a swap. It takes only existing volumes from the old guest.
+    is_swap = isinstance(want.source, BackupSource) and want.source.replaces is not None
+    stays_whole = is_swap and not any(one.existing_volume for one in want.disks)
     if have.options.get("protection") == "1" and not stays_whole:
         return Held(
             reason=Hold.PROTECTED,

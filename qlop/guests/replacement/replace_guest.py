@@ -142,7 +142,10 @@ def until_replaced(
     why = replacement_reason.reason_for(builder, want, guest, have)
     if why is None:
         return want
-    want = environment.left_out(want)
+    mode = want.change_policy.of(REPLACE, max(change.impact for change in why.changes))
+    has_other_source = any(one.field == replacement_reason.SOURCE for one in why.changes)
+    if has_other_source or mode not in {ChangeMode.WARN, ChangeMode.IGNORE}:
+        want = environment.left_out(want)
     options = {key: value for key, value in want.options.items() if key not in why.options}
     return replace(want, options=options)
 

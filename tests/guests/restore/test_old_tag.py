@@ -66,3 +66,14 @@ def test_adopted_container_gets_no_variables_of_a_tag_that_is_not_applied(follow
 
     assert {"APP_VERSION=17.5", f"PGDATA=/data/{'18' if follows_remedy else 'pg'}"} <= variables
     assert ("does not know the image" in " ".join(found.warnings)) != follows_remedy
+
+
+def test_reported_replacement_with_the_same_image_delays_no_variable():
+    variables, _ = in_use_after(
+        0,
+        (60, "replace", {"site.yaml": ["changes: {", "changes: {fields: {replace: report}, "]}),
+        (70, "replace", {"site.yaml": ["  container:", "  container:\n    unprivileged: false"]}),
+        (200, "replace", {"site.yaml": ["TZ: UTC", "TZ: CET"]}),
+    )
+
+    assert "TZ=CET" in variables

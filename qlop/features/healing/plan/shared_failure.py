@@ -79,12 +79,12 @@ class SharedFailures:
         return None
 
     def _serves(self, name: GuestName) -> bool:
-        """Return whether a dependency works. One without checks must run, if it should."""
+        """Return whether a dependency works. One without checks must run, if it exists."""
         if name in self._checked:
             return self._is_healthy(name, RECONNECT)
         want = self._builder.source.desired.guests[name]
         is_ready = readiness_of(self._builder, want)[0] is Condition.HEALTHY
-        return is_ready or want.power is not Power.RUNNING
+        return is_ready or want.replica not in self._builder.ownership.owned
 
     def is_own_fault(self, want: DesiredGuest) -> bool:
         """Return whether the checks of a guest alone show that the network is not the cause.

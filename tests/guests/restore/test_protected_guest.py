@@ -1,5 +1,7 @@
 """PVE's protection flag keeps a guest from deletion. It stops no restore, and no pipeline."""
 
+import re
+
 import pytest
 
 from tests.laws.recovery.clinic import BACKUP, Clinic, vm
@@ -38,3 +40,12 @@ def test_swap_does_not_begin_if_the_flag_keeps_a_volume_from_the_new_guest(tmp_p
 
     assert "protection flag" in site.qlop("restore db --swap --yes --wait", 3)
     assert [one.is_running for one in site.guests()] == [True]
+
+
+def test_backup_in_a_manifest_does_not_pass_the_flag(tmp_path):
+    site = Clinic(tmp_path, PROTECTED.replace(", persistent: true", ""))
+    site.days("monday")
+    volume = re.search(r"pbs:backup/\S+Z", site.qlop("backups db --json"))[0]
+    site.edit("clone: {template: debian-12-cloud, storage: local-lvm}", f'backup: "{volume}"')
+
+    assert "protection flag" in site.qlop("plan --strict", 3)
