@@ -88,7 +88,11 @@ class _Threads:
     """The threads and descendants that this process gets from now on."""
 
     def __init__(self) -> None:
-        threads, children = _members(os.getpid())
+        while True:
+            with contextlib.suppress(FileNotFoundError, ProcessLookupError):  # A thread has ended.
+                threads, children = _members(os.getpid())
+                break
+            _read(os.getpid(), "children")  # Fails if the kernel has no such files.
         self._older = {*threads, *children, threading.get_native_id()}
         self._known: dict[int, tuple[int, list[int], list[int]]] = {}
         self._last_busy = 0

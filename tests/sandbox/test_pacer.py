@@ -4,6 +4,7 @@ import asyncio
 import os
 import subprocess
 import sys
+import threading
 
 import pytest
 
@@ -39,3 +40,25 @@ def test_hours_of_waiting_are_skipped_and_work_causes_no_timeout(tmp_path_factor
             runner.run(asyncio.sleep(1))
 
         assert process.stdout.read() == "2.0\n"
+
+
+def test_thread_that_ends_while_the_pacer_begins_is_no_error(tmp_path_factory, monkeypatch):
+    may_end, list_directory = threading.Event(), os.listdir
+    thread = threading.Thread(target=may_end.wait)
+    thread.start()
+
+    def list_and_end_thread(path):
+        names = list_directory(path)
+        may_end.set()
+        while str(thread.native_id) in list_directory(path):
+            os.sched_yield()
+        return names
+
+    directory = tmp_path_factory.mktemp("clock")
+    monkeypatch.setattr(os, "listdir", list_and_end_thread)
+    pacer = Pacer(directory)
+
+    with asyncio.Runner(loop_factory=lambda: pacer.loop) as runner:
+        runner.run(asyncio.sleep(3))
+
+    assert pacer.clock.monotonic() >= 3
