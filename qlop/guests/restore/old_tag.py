@@ -18,24 +18,25 @@ from qlop.model.observed.state import ObservedGuest
 
 def warning(want: DesiredGuest, guest: ObservedGuest) -> str:
     """Return the warning for such a container, empty for all other guests."""
-    mark = mark_of(guest)
-    if not mark.build and OCI in source_name(want.source):
+    mark, wanted = mark_of(guest), source_name(want.source)
+    if not mark.build and OCI in wanted:
         return (
             "qlop does not know the image of this container. So it applies no other tag, variables"
             " or entry point. To change variables and entry point, write source: {existing: true}"
             f" and vmid: {guest.vmid}. For another image, create a second service."
         )
-    if OCI not in mark.build or source_name(want.source) in {
-        "",
-        mark.build.removesuffix(OLD_IMAGE),
-    }:
+    if OCI not in mark.build + wanted or wanted in {"", mark.build.removesuffix(OLD_IMAGE)}:
         return ""
     has_returned = sum(turn.vmid == guest.vmid for turn in mark.line) > 1
-    if not (has_returned or mark.build.endswith(OLD_IMAGE)):
-        return ""
+    if OCI in mark.build and (has_returned or mark.build.endswith(OLD_IMAGE)):
+        cause = "A restore has brought back"
+    elif want.change_policy.of_field(REPLACE) is ChangeMode.IGNORE:
+        cause = "Because of replace: ignore, the container keeps"
+    else:
+        return ""  # The replacement is planned or reported, and ``until_replaced`` keeps them.
     return (
-        f"A restore has brought back {source_text(mark.build)}. Its variables and its entry point"
-        " are not changed. To keep this image, write its tag and its variables in the manifest."
+        f"{cause} {source_text(mark.build)}. Its variables and its entry point are not changed."
+        " To keep this image, write its tag and its variables in the manifest."
     )
 
 

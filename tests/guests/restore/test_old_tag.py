@@ -46,11 +46,13 @@ def test_undo_is_not_followed_by_a_downgrade():
 UPDATED_S = 100
 
 
-def test_reported_update_leaves_the_variables_alone():
-    edit = ["changes: {", "changes: {fields: {replace: report}, "]
-    variables, _ = in_use_after(UPDATED_S, (60, "replace", {"site.yaml": edit}))
+@pytest.mark.parametrize("mode", ["ask", "report", "ignore"])
+def test_update_that_is_not_made_leaves_the_variables_alone_and_says_so(mode):
+    edit = ["changes: {", f"changes: {{fields: {{replace: {mode}}}, "]
+    variables, found = in_use_after(UPDATED_S, (60, "replace", {"site.yaml": edit}))
 
     assert {"APP_VERSION=17.5", "PGDATA=/data/pg"} <= variables
+    assert "postgres:17.5" in str(found)
 
 
 @pytest.mark.parametrize("follows_remedy", [False, True])
@@ -68,10 +70,15 @@ def test_adopted_container_gets_no_variables_of_a_tag_that_is_not_applied(follow
     assert ("does not know the image" in " ".join(found.warnings)) != follows_remedy
 
 
-def test_reported_replacement_with_the_same_image_delays_no_variable():
+@pytest.mark.parametrize("mode", ["report", "ignore"])
+def test_replacement_with_the_same_image_delays_no_variable(mode):
     variables, _ = in_use_after(
         0,
-        (60, "replace", {"site.yaml": ["changes: {", "changes: {fields: {replace: report}, "]}),
+        (
+            60,
+            "replace",
+            {"site.yaml": ["changes: {", f"changes: {{fields: {{replace: {mode}}}, "]},
+        ),
         (70, "replace", {"site.yaml": ["  container:", "  container:\n    unprivileged: false"]}),
         (200, "replace", {"site.yaml": ["TZ: UTC", "TZ: CET"]}),
     )
