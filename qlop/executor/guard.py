@@ -2,7 +2,7 @@
 
 A plan is some seconds old when an action is sent. In this time a person may have locked,
 stopped, migrated or replaced the guest. PVE's ``digest`` protects configuration writes; this
-check protects all others.
+check protects all others. A configuration may be minutes old, because PVE logs only some edits.
 """
 
 import asyncio
@@ -18,6 +18,7 @@ from qlop.model.action.action import (
     RestoreGuest,
     StartGuest,
 )
+from qlop.model.action.traits import applies_pending
 from qlop.model.archives import Verification
 from qlop.model.guest.guest import Power
 from qlop.model.ids import NodeName, VmId
@@ -81,6 +82,9 @@ def relies_on_digest(planned: Planned) -> bool:
 async def _object_change(api: PveApi, planned: PlannedObject) -> str:
     """Return how an object differs from the plan, empty if it does not."""
     kind, subject = planned.action.about.kind, planned.action.subject
+    for one in planned.restarts:
+        if (await live_guest.config_of(api, one.kind, one.node, one.vmid)).digest != one.digest:
+            return f"the configuration of guest {one.vmid} has changed since it was last read"
     if kind is SubjectKind.NODE:
         return ""  # PVE HA ignores a request for the mode that a node has already.
     if kind is SubjectKind.IMAGE:
@@ -110,6 +114,8 @@ async def _guest_change(api: PveApi, action: GuestAction, precondition: Precondi
     power = Power.STOPPED if is_final else precondition.power
     if change := await _power_change(api, action, power):
         return f"the guest {change}"
+    if applies_pending(action) and config.digest != precondition.digest:
+        return "the configuration has changed since it was last read"
     other = precondition.other_guest
     if other is not None and (change := await _other_guest_change(api, other)):
         return f"the other guest, {other.vmid}, {change}"

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from datetime import datetime
 
 from qlop.model.finding import Origin
-from qlop.model.ids import ClusterName, ObjectId
+from qlop.model.ids import ClusterName, ObjectId, VmId
 from qlop.model.reading import Reading
 from qlop.model.subject import Subject
 
@@ -18,6 +18,18 @@ HA_MODE = "maintenance"
 """The option of a node for the maintenance mode of PVE HA: ``enable`` or ``disable``."""
 
 ENABLE, DISABLE = "enable", "disable"
+
+
+def ha_mode_options(mode: str, guests: Mapping[VmId, str]) -> dict[str, str]:
+    """Return the options that switch the mode. ``guests`` move, with these pending changes."""
+    listed = (f"{vmid}:{digest}".rstrip(":") for vmid, digest in guests.items())
+    return {HA_MODE: mode, "guests": ",".join(listed)}
+
+
+def moved_by_ha(options: Mapping[str, str]) -> list[VmId]:
+    """Return the guests in ``ha_mode_options``. Other options have none."""
+    listed = options.get("guests", "") if HA_MODE in options else ""
+    return [VmId(int(one.partition(":")[0])) for one in listed.split(",") if one]
 
 
 COMMENT = "comment"

@@ -15,6 +15,7 @@ from typing import NoReturn
 from qlop.model.action import expect
 from qlop.model.action.traits import TRAITS, Aim
 from qlop.model.action.verb import Verb
+from qlop.model.cluster_object import moved_by_ha
 from qlop.model.guest.impact import Impact
 from qlop.model.history.records import AnyIntended, ObjectIntended
 from qlop.model.ids import VmId
@@ -110,6 +111,8 @@ class Observer:
                 self._answers.firewalls.forget(service)
             self._answers.forget_objects()
             self._ha_modes.forget()
+            for vmid in moved_by_ha(intended.options):
+                self._reader.memory.mark_due(vmid)
             return
         if intended.verb is Verb.CONFIGURE and intended.impact is Impact.NONE:
             self._reader.memory.mark_due(intended.vmid)

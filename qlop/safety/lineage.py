@@ -1,13 +1,13 @@
 """Check that only the guest in use starts, and that it changes only when this was decided.
 
-This uses only the lineages in the owner marks (``model.guest.lineage``) and the orders.
+This uses only the lineages in the owner marks (``model.guest.lineage``), the orders and the sources.
 """
 
 from collections.abc import Iterable, Iterator
 
 from qlop.model.action.action import ConfigureGuest, ResumeGuest, StartGuest
 from qlop.model.active_orders import in_force
-from qlop.model.desired.source_name import is_restored
+from qlop.model.desired.source_name import is_restored, source_name
 from qlop.model.finding import Finding
 from qlop.model.guest.guest import Power
 from qlop.model.guest.lineage import Turn
@@ -86,10 +86,12 @@ def _refusal(
         is_ordered = own.guest.vmid in orders.claims or replica in orders.recreations
         return "" if is_ordered else "puts a guest into use without an order"
     is_stopped = planned.precondition is not None and planned.precondition.power is Power.STOPPED
+    build, want = own.mark.next_build, source.desired.guests.get(planned.action.subject)
+    is_declared = want is not None and source_name(want.source) == build
     is_decided = (
         own.guest.vmid == last.vmid
-        and own.mark.next_build
-        and (not is_restored(own.mark.next_build) or is_ordered_swap(source, planned))
+        and build
+        and (not is_restored(build) or is_declared or is_ordered_swap(source, planned))
     )
     return "" if is_stopped and is_decided else "ends the turn of a guest that has to stay in use"
 

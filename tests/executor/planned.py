@@ -394,6 +394,7 @@ def planned(
         mark=MARK,
         hardware_id=HARDWARE_ID,
         power=POWERS.get(verb),
+        digest="d1",
         other_guest=successor if verb is Verb.HAND_OVER else None,
     )
     return PlannedAction(

@@ -416,3 +416,22 @@ async def test_object_is_written_only_if_it_has_not_changed(comment, writes):
     await harness.carry_out(on_object(EditObject, pool.subject, pool, {"comment": "new"}))
 
     assert len(cluster.mutations) == writes
+
+
+@pytest.mark.parametrize(
+    ("verb", "is_sent"),
+    [
+        (Verb.REBOOT, False),
+        (Verb.RESTART, False),
+        (Verb.SHUTDOWN, False),
+        (Verb.RESET, True),
+        (Verb.START, True),
+    ],
+)
+async def test_unread_edit_stops_an_action_that_ends_the_process_of_a_guest(verb, is_sent):
+    harness = Harness(cluster := cluster_for(verb))
+    only(cluster).config["digest"] = "d2"
+
+    end = await harness.carry_out(planned(verb))
+
+    assert end.outcome is (Outcome.SUCCEEDED if is_sent else Outcome.SUPERSEDED)

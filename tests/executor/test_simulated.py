@@ -159,6 +159,7 @@ async def simulated(kind: GuestKind, verb: Verb) -> Simulated:
             mark=MARKS[kind],
             hardware_id=MARKS[kind].hardware_id,
             power=precondition.power,
+            digest=digest,
             other_guest=other_guest or None,
         )
     planned_action = replace(planned(verb), action=action, precondition=precondition)

@@ -116,7 +116,7 @@ def answer(plan: Plan, subject: str = "web") -> Answer:
 
 def precondition(mark: OwnerMark, power: Power | None = None) -> Precondition:
     """Return the precondition of an action on a managed guest with this mark."""
-    return Precondition(mark=mark, hardware_id=mark.hardware_id, power=power)
+    return Precondition(mark=mark, hardware_id=mark.hardware_id, power=power, digest="d1")
 
 
 def known(config: GuestConfig) -> Known[GuestConfig]:

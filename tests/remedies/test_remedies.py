@@ -311,6 +311,13 @@ CASES = {
     "healing/ordered_restarts: qlop revoke": Case(
         "node-bulk-start-by-hand", ((20, "order", ("restart files 1h", {"reset": True})),)
     ),
+    "software/os_updates: qlop restart": Case(
+        "update-breaks-the-second-replica",
+        (
+            (10, "hand", "PUT /nodes/pve1/qemu/10000/config vga=none"),
+            add("osUpdates: {window: {cron: '0 * * * *', duration: 59m}}", 60),
+        ),
+    ),
     "load_tests/gate: qlop approve --emergency": Case("load-test-fails-then-passes"),
     "load_tests/gate: qlop load-test": Case("load-test-fails-then-passes", returns=True),
     "placement/choose_node: commands": replace(
@@ -397,6 +404,7 @@ IN_THE_LAW_OF_DATA = (
     "ownership/catalogue: qlop claim",
     "ownership/ownership: qlop restore",
     "preconditions/suspend: qlop restore",
+    "replacement/blockers: qlop restore",
     "restore/missing: qlop revoke",
 )
 """Pinned cases of ``tests/laws/data_safety/test_data.py`` and ``tests/laws/recovery`` run these commands."""

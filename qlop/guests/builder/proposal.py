@@ -60,7 +60,11 @@ def precondition_of(
     """Return what must still be true of a managed guest when an action is sent."""
     assert config.mark is not None, "only managed guests are changed"
     return Precondition(
-        mark=config.mark, hardware_id=config.hardware_id, power=power, backup=backup
+        mark=config.mark,
+        hardware_id=config.hardware_id,
+        power=power,
+        backup=backup,
+        digest=config.digest,
     )
 
 

@@ -254,7 +254,9 @@ def migration_step(
         action=action,
         reason=reason + (pending_text(have) if mode is MigrationMode.RESTART else ""),
         impact=Impact.DOWNTIME if mode is MigrationMode.RESTART else Impact.HOT,
-        precondition=Precondition(mark=have.mark, hardware_id=have.hardware_id, power=guest.power),
+        precondition=Precondition(
+            mark=have.mark, hardware_id=have.hardware_id, power=guest.power, digest=have.digest
+        ),
     )
 
 

@@ -157,6 +157,14 @@ def strictest_pending_mode(
     return strictest(ChangeMode.DO, *(modes - {ChangeMode.WARN, ChangeMode.IGNORE}))
 
 
+def unapproved(want: DesiredGuest, have: GuestConfig) -> list[str]:
+    """Return the pending options that need an approval or their own window."""
+    impacts = dict.fromkeys(have.pending, Impact.REBOOT)
+    impacts |= {one.field: one.impact for one in disconnecting_pending(want, have)}
+    waiting = {ChangeMode.ASK, ChangeMode.WINDOW}
+    return sorted(key for key in impacts if want.change_policy.of(key, impacts[key]) in waiting)
+
+
 def _nic_change(want: DesiredGuest, now: Nic, later: Nic | None) -> Iterator[Change]:
     """Yield the change of a NIC if properties that are not in the manifest disconnect users."""
     old = nic_text(want.kind, now.mac, now.properties)

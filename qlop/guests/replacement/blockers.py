@@ -62,7 +62,10 @@ def begin_hold(
             remedy="To have it replaced, set protection: false first.",
         )
     held = (
-        ha_hold(builder, guest) or _unused_hold(builder, want) or _lost_hold(builder, want, guest)
+        _declared_backup_hold(want, have)
+        or ha_hold(builder, guest)
+        or _unused_hold(builder, want)
+        or _lost_hold(builder, want, guest)
     )
     if held is not None:
         return held
@@ -76,6 +79,20 @@ def begin_hold(
     slots = replacement_reason.moved_disks(want, guest, have)
     return _disks_hold(builder, guest, have, slots, reason) or _template_hold(
         builder, want, slots, reason
+    )
+
+
+def _declared_backup_hold(want: DesiredGuest, have: GuestConfig) -> Held | None:
+    """Return the hold if a backup in the manifest would take the place of a persistent disk."""
+    slots = sorted(one.slot for one in want.disks if one.persistent and one.slot in have.disks)
+    if not slots or not isinstance(want.source, BackupSource) or want.source.replaces is not None:
+        return None
+    return _blocked(
+        "The guest has to be replaced, but a guest from source.backup has only the disks of the"
+        f" backup. It can't get the persistent {', '.join(slots)}.",
+        "Restore the manifest. For a backup of this guest, then run"
+        f" `qlop restore {want.name} --swap`, with --at TIME for an older one. For another backup,"
+        " remove persistent: true instead.",
     )
 
 

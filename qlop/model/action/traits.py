@@ -420,6 +420,13 @@ def takes_down(action: GuestAction, impact: Impact) -> bool:
     return downtime is Downtime.ALWAYS or _cuts_off(action, impact)
 
 
+def applies_pending(action: GuestAction) -> bool:
+    """Return whether an action ends the process of a guest. The next one has the pending changes."""
+    if isinstance(action, MigrateGuest):
+        return action.mode is MigrationMode.RESTART
+    return traits_of(action).boot is Boot.IN_NEW_PROCESS or verb_of(action) is Verb.SHUTDOWN
+
+
 def disruption_of(action: GuestAction, impact: Impact) -> Disruption | None:
     """Return the fuse that counts an action, or None."""
     if isinstance(action, DeleteSnapshot) and impact is Impact.DATA_LOSS:

@@ -130,6 +130,18 @@ class Precondition:
     power: Power | None = None
     backup: ObservedBackup | None = None
     other_guest: OtherGuest | None = None
+    digest: str = ""
+    """The digest of the configuration. An action that ``applies_pending`` is sent only with it."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class RestartedGuest:
+    """A guest that PVE restarts after an action on an object. It must still have ``digest``."""
+
+    vmid: VmId
+    kind: GuestKind
+    node: NodeName
+    digest: str
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -215,6 +227,7 @@ class PlannedObject:
     """The guests whose backups would be deleted sooner. The fuse counts them."""
     image: DesiredImage | None = field(default=None, repr=False)
     """The file, if the action fetches one."""
+    restarts: tuple[RestartedGuest, ...] = field(default=(), repr=False)
 
     def disconnected(self, observed: Observed) -> list[ObservedGuest]:
         """Return the guests whose users may be cut off by firewall rules. The fuse counts them."""

@@ -135,7 +135,7 @@ def test_start_requires_the_observed_guest() -> None:
     (start,) = planning.plan_one(ON, guest_with(Power.STOPPED)).on_guests
 
     assert start.precondition == Precondition(
-        mark=b.mark(), hardware_id=b.mark().hardware_id, power=Power.STOPPED
+        mark=b.mark(), hardware_id=b.mark().hardware_id, power=Power.STOPPED, digest="d1"
     )
     assert (start.impact, start.queues, start.after) == (Impact.HOT, ("node:pve1",), ())
 

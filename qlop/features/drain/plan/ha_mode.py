@@ -13,14 +13,16 @@ from qlop.guests.builder.approvals import approval_hold
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.changes.power import ha_id
 from qlop.guests.gates import budgets, dependency
+from qlop.guests.ownership.marks import config_of
 from qlop.model.action.action import EditObject
 from qlop.model.action.action_id import action_id
-from qlop.model.cluster_object import DISABLE, ENABLE, HA_MODE
+from qlop.model.cluster_object import DISABLE, ENABLE, HA_MODE, ha_mode_options
 from qlop.model.desired.change_policy import PLACEMENT, ChangeMode
 from qlop.model.guest.guest import MigrationMode
 from qlop.model.guest.impact import Impact
 from qlop.model.ids import NodeName
-from qlop.model.plan.plan import PlannedObject
+from qlop.model.observed.state import ObservedGuest
+from qlop.model.plan.plan import PlannedObject, RestartedGuest
 from qlop.model.subject import Subject, SubjectKind
 from qlop.model.verdict import Held, Hold
 
@@ -116,8 +118,8 @@ def _switch(about: Subject, mode: str, moves: Sequence[Move]) -> PlannedObject:
         for move in moves
         if move.mode is MigrationMode.RESTART
     ]
-    vmids = ",".join(f"{move.guest.vmid}:{move.pending_digest}".rstrip(":") for move in moves)
-    action = EditObject(about=about, options={HA_MODE: mode, "guests": vmids})
+    pending = {move.guest.vmid: move.pending_digest for move in moves}
+    action = EditObject(about=about, options=ha_mode_options(mode, pending))
     reason = (
         f"node {about.name} is being drained"
         if mode == ENABLE
@@ -129,7 +131,17 @@ def _switch(about: Subject, mode: str, moves: Sequence[Move]) -> PlannedObject:
         reason=reason + (f"; PVE HA will restart {', '.join(restarted)}" if restarted else ""),
         found=None,
         impact=Impact.DOWNTIME if restarted else Impact.HOT,
+        restarts=tuple(
+            _as_read(one.guest)
+            for one in moves
+            if one.mode is MigrationMode.RESTART and one.held is None
+        ),
     )
+
+
+def _as_read(guest: ObservedGuest) -> RestartedGuest:
+    digest = config_of(guest).digest
+    return RestartedGuest(vmid=guest.vmid, kind=guest.kind, node=guest.node, digest=digest)
 
 
 def _order_hold(builder: PlanBuilder, node: NodeName, moves: Sequence[Move]) -> Held | None:

@@ -51,10 +51,10 @@ def plan_update(
         return Proposal(held=held)
     last = one.runs.get(RunKind.UPDATE)
     is_installed = last is not None and last.basis == check.id
-    if is_installed or not (check.changes or (check.needs_reboot and updates.may_reboot)):
+    may_reboot = updates.may_reboot and not one.unapproved
+    if is_installed or not (check.changes or (check.needs_reboot and may_reboot)):
         newest = last if last is not None and is_installed else check
-        waits = newest.needs_reboot and not updates.may_reboot
-        return Proposal(note=f"a reboot was required at {utc_text(newest.at)}" if waits else "")
+        return _without_reboot(builder, one, updates, newest)
     reason = (
         f"{counted(check.changes, 'update')} found" if check.changes else "a reboot is required"
     )
@@ -63,6 +63,25 @@ def plan_update(
     if waiting := _turn_hold(builder, guests):
         return Proposal(held=waiting)
     return _as_trial(builder, one, updates, run_step(one, RunKind.UPDATE, reason, basis=check.id))
+
+
+def _without_reboot(
+    builder: PlanBuilder, one: RunGuest, updates: OsUpdates, run: GuestRun
+) -> Proposal:
+    """Return why a guest does not get the reboot that its packages require, if they do."""
+    if not run.needs_reboot:
+        return Proposal()
+    if not updates.may_reboot:
+        return Proposal(note=f"a reboot was required at {utc_text(run.at)}")
+    if not one.unapproved or builder.last_starts.get(one.want.name, run.at) > run.at:
+        return Proposal()
+    return Proposal.hold(
+        Hold.ROLLOUT_STALLED,
+        message="The updated packages require a reboot. It would also apply pending changes of"
+        f" {', '.join(one.unapproved)}.",
+        remedy=f"To apply both: `qlop restart {one.want.name}`. Or revert these changes, and qlop"
+        " reboots the guest in a later window.",
+    )
 
 
 def hold_further_updates(builder: PlanBuilder) -> None:

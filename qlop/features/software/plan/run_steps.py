@@ -5,6 +5,7 @@ from datetime import timedelta
 
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal, on_guest, precondition_of
+from qlop.guests.changes import reboot
 from qlop.guests.ownership.marks import config_of
 from qlop.guests.preconditions.readiness import is_unprovisioned
 from qlop.guests.rollback import rollback_snapshot
@@ -50,6 +51,11 @@ class RunGuest:
     def is_busy(self) -> bool:
         """Return whether a run is in progress in the guest."""
         return any(run.state is RunState.RUNNING for run in self.runs.values())
+
+    @property
+    def unapproved(self) -> list[str]:
+        """Return the pending options that a reboot for updates must not apply."""
+        return reboot.unapproved(self.want, config_of(self.guest))
 
     @property
     def place(self) -> RunPlace:

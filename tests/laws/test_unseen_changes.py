@@ -1,0 +1,79 @@
+"""No restart applies a pending change that nobody has agreed to, even if qlop has not read it.
+
+PVE logs no change of a container, and no edit of a file. So the daemon reads these minutes later.
+"""
+
+from dataclasses import replace
+
+import pytest
+
+from tests.scenarios import stage, story
+from tests.scenarios.story import Expectation, Step
+
+pytestmark = pytest.mark.slow  # plays stories
+
+SITE = """
+apiVersion: qlop/v1
+kind: Cluster
+metadata: {name: hospital}
+spec: {nodes: [pve1, pve2, pve3], vmidRange: 10000-10099}
+---
+apiVersion: qlop/v1
+kind: Service
+metadata: {name: db}
+spec:
+  type: container
+  source: {archive: debian-13}
+  memory: 1GiB
+  rootfs: {storage: local-lvm, size: 2GiB}
+  networks: [{bridge: vmbr0, address: 10.0.20.14/24}]
+  placement: {preferred: [pve2]}
+  container: {tty: 2}
+"""
+BY_HAND = "PUT /nodes/pve2/lxc/10000/config cmode=shell"
+DRAIN = (200, "order", "drain pve2 1m")
+CAUSES = {
+    "reboot": ("db", [(200, "replace", {"site.yaml": ["tty: 2", "tty: 3"]})]),
+    "placement": ("db", [(200, "replace", {"site.yaml": ["preferred: [pve2]", "nodes: [pve3]"]})]),
+    "drain": ("db", [DRAIN]),
+    "ha": ("node/pve2", [(100, "hand", "POST /cluster/ha/resources sid=ct:10000"), DRAIN]),
+}
+
+
+def play(steps, name="oci-update-is-undone-by-a-restore", **more):
+    steps = sorted(steps, key=lambda one: one[0])
+    script = tuple(Step(at=at, verb=verb, what=what) for at, verb, what in steps)
+    played = stage.play(replace(story.read(name), script=script, expect=Expectation(), **more))
+    assert not played.broken
+    return played, played.world.guests[10000]
+
+
+@pytest.mark.parametrize("approvals", [[300], [300, 340]])
+@pytest.mark.parametrize("cause", CAUSES)
+def test_change_right_before_an_approval_needs_another_one(cause, approvals):
+    subject, steps = CAUSES[cause]
+    orders = [(at, "order", f"approve {subject} 1h") for at in approvals]
+
+    played, guest = play(
+        [*steps, (299.9, "hand", BY_HAND), *orders], manifests={"site.yaml": SITE}, node_ssh=True
+    )
+
+    assert guest.is_running
+    assert ("cmode" in guest.config) == (len(approvals) == 2)
+    assert "pending changes of cmode" in played.transcript
+
+
+@pytest.mark.parametrize(("mode", "is_applied"), [("ask", False), ("do", True)])
+def test_update_of_packages_follows_the_policy_for_other_pending_changes(mode, is_applied):
+    name = "update-breaks-the-second-replica"
+    steps = [(one.at, one.verb, one.what) for one in story.read(name).script[:-1]]
+    policy = ["changes: {", f"changes: {{impact: {{reboot: {mode}}}, "]
+    steps += [
+        (5, "replace", {"web.yaml": policy}),
+        (10, "hand", "PUT /nodes/pve1/qemu/10000/config vga=none"),
+    ]
+
+    played, guest = play(steps, name)
+
+    assert (guest.config.get("vga") == "none") == is_applied
+    assert ("would also apply pending changes of vga" in played.transcript) != is_applied
