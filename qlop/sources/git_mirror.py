@@ -10,6 +10,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Final
 
+from qlop.model.reading import Unknown
 from qlop.settings.git import GitSettings
 from qlop.sources.git_command import GitError
 from qlop.sources.git_copy import FETCHED, GitCopy
@@ -81,11 +82,18 @@ class GitMirror:
         async with self._copy.locked():
             if self._copy.size() > ASKED_BYTES_MAX:
                 await self._copy.start_again()
-            found, base = await self._asked(revision), ""
-            with contextlib.suppress(GitError):  # The branch may not exist yet.
-                await self._copy.fetch(f"+{self.settings.ref}:{_BASE}", ASK_S)
-                base = await self._commit(_BASE) or ""
-        return replace(self.source, revision=found, base=base)
+            found = await self._asked(revision)
+            return replace(self.source, revision=found, base=await self._base())
+
+    async def _base(self) -> str | Unknown:
+        """Fetch the branch or tag in the settings, and return the id of its commit."""
+        with contextlib.suppress(
+            GitError
+        ):  # Its text may name the server, and comments are public.
+            await self._copy.fetch(f"+{self.settings.ref}:{_BASE}", ASK_S)
+            if found := await self._commit(_BASE):
+                return found
+        return Unknown(f"the {self.settings.ref_text} can't be fetched")
 
     async def _asked(self, revision: str) -> str:
         """Fetch any revision, and return the id of its commit."""

@@ -20,6 +20,8 @@ from qlop.model.desired.manifest_files import (
 )
 from qlop.model.finding import Finding
 from qlop.model.fleet_report import NOT_FETCHED
+from qlop.model.reading import Unknown
+from qlop.model.text import sentence
 from qlop.model.units import counted
 from qlop.sources import files, git_command, lookalikes
 from qlop.sources.git_command import GitError
@@ -46,7 +48,7 @@ class GitSource:
     revision: str = NEWEST
     is_of_user: bool = False
     """Whether the repository belongs to the user who runs a command, and not to the daemon."""
-    base: str = ""
+    base: str | Unknown = ""
     """The revision into which this one would be merged, if any."""
 
     @property
@@ -76,17 +78,29 @@ def load(source: GitSource) -> SourceTree:
 
 def _behind(source: GitSource, commit: Commit) -> Iterator[Finding]:
     """Yield a warning if the base has changes of the manifests that a commit lacks."""
-    if not source.base:
-        return
-    paths = [source.path] if source.path and not files.includes_shared(_root(source)) else []
-    listed = ("--count", "--ignore-missing", source.base, f"^{commit.id}")  # HEAD may be unborn.
-    if count := int(_git(source, "rev-list", *listed, "--", *paths)):
+    hint = "To see the impact of a merge, update the branch first."
+    if isinstance(source.base, Unknown):
+        text = f"It is unknown whether this revision lacks newer manifests: {source.base.reason}"
+        yield Finding.warning(BEHIND, sentence(text), hint=hint)
+    elif source.base and (names := _lacking(source, source.base, commit)):
         yield Finding.warning(
             BEHIND,
-            f"This revision lacks {counted(count, 'newer commit')}. The plan undoes these changes,"
-            " but a merge keeps them.",
-            hint="To see the impact of a merge, update the branch first.",
+            f"This revision lacks newer changes of {counted(len(names), 'file')}. The plan undoes"
+            " them, but a merge keeps them.",
+            hint=hint,
         )
+
+
+def _lacking(source: GitSource, base: str, commit: Commit) -> set[bytes]:
+    """Return the files that newer commits change, and that still differ. A squash has none."""
+    paths = [source.path] if source.path and not files.includes_shared(_root(source)) else []
+    newer = _git(source, "rev-list", "--ignore-missing", base, f"^{commit.id}")
+    if not newer:  # Also if HEAD is unborn.
+        return set()
+    names = ("diff-tree", "-r", "-z", "--name-only", "--no-commit-id")
+    changed = _git(source, *names, "--root", "-c", "--stdin", "--", *paths, sent=newer.decode())
+    differing = _git(source, *names, base, commit.id, "--", *paths)
+    return {*changed.split(b"\0")} & {*differing.split(b"\0")} - {b""}
 
 
 def _root(source: GitSource) -> Path:

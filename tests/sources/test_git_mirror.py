@@ -327,3 +327,32 @@ def test_revision_without_newer_manifests_gets_a_warning(tmp_path, clone, file, 
 
     assert codes(old) == ["git-behind", "git-behind"] * is_behind
     assert codes(new) == []
+
+
+def findings_of(mirror, revision):
+    return [one.text for one in git_tree.load(asyncio.run(mirror.ask(revision))).findings]
+
+
+def test_newer_commits_with_the_same_manifests_cause_no_warning(tmp_path, clone):
+    old = clone.push({"cluster.yaml": CLUSTER})
+    clone.push({"cluster.yaml": f"{CLUSTER}# a note\n"})
+    clone.push({"cluster.yaml": CLUSTER})
+
+    assert findings_of(mirror_of(tmp_path, clone.origin), old) == []
+
+
+def test_branch_that_cannot_be_fetched_is_not_taken_for_one_without_news(tmp_path, clone):
+    commit = clone.push({"cluster.yaml": CLUSTER})
+
+    (warning,) = findings_of(mirror_of(tmp_path, clone.origin, branch="gone"), commit)
+
+    assert "unknown whether this revision lacks" in warning
+
+
+def test_clone_without_a_checked_out_commit_plans_a_revision(clone):
+    commit = clone.push({"cluster.yaml": CLUSTER})
+    (clone.directory / ".git" / "HEAD").write_text("ref: refs/heads/unborn\n")
+
+    tree = daemon_plan.commit_in(clone.directory, commit, base="HEAD")
+
+    assert (tree.commit.id, tree.findings) == (commit, ())
