@@ -7,11 +7,11 @@ due. At most one guest in the cluster is healed at a time.
 
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
-from datetime import datetime, timedelta
+from datetime import timedelta
 
 from qlop.features.healing.plan import next_step
 from qlop.features.healing.plan.next_step import NextStep, healing_action
-from qlop.features.healing.plan.shared_failure import COOLDOWN, SharedFailures
+from qlop.features.healing.plan.shared_failure import COOLDOWN, SharedFailures, starting_until
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal
 from qlop.guests.changes import power
@@ -268,7 +268,7 @@ def _reason_to_wait(
             return f"PVE HA controls this guest, and has the state {unhealthy.guest.ha_state}"
         if not is_own_fault:
             return f"PVE HA controls this guest. {_NO_PROOF}"
-    ready_at = _ready_at(builder, unhealthy)
+    ready_at = starting_until(source, unhealthy.guest, unhealthy.rules[0].wait)
     if ready_at is not None:
         builder.replan_at(source.now)
         return f"it was started a short time ago, and has until {utc_clock_text(ready_at)} to get ready"
@@ -310,17 +310,6 @@ def _doubt_about_path(
         builder.replan_at(source.now)
         return "qlop first checks whether it can reach other guests"
     return ""
-
-
-def _ready_at(builder: PlanBuilder, unhealthy: UnhealthyGuest) -> datetime | None:
-    """Return until when a guest may be starting after a task in PVE, None if it is not."""
-    source = builder.source
-    ends = [
-        (task.ended_at or task.started_at) - source.cluster_ahead + unhealthy.rules[0].wait
-        for task in source.observed.tasks
-        if task.vmid == unhealthy.guest.vmid and task.verb in RESTARTING_TASKS
-    ]
-    return max((end for end in ends if end > source.now), default=None)
 
 
 def _changing_guest(builder: PlanBuilder, want: DesiredGuest) -> GuestName | None:

@@ -6,12 +6,13 @@ connection. Restarts would not help then, and would take down what still works.
 
 from collections import Counter
 from collections.abc import Iterator
-from datetime import timedelta
+from datetime import datetime, timedelta
 from functools import cached_property
 
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.existence import passed_checks
 from qlop.guests.preconditions.readiness import readiness_of
+from qlop.model.action.traits import RESTARTING_TASKS
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Nic, Power
 from qlop.model.guest.health import (
@@ -25,6 +26,7 @@ from qlop.model.guest.health import (
 )
 from qlop.model.ids import GuestName, ServiceName
 from qlop.model.observed.state import ObservedGuest
+from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Known
 
 COOLDOWN = timedelta(minutes=5)
@@ -82,9 +84,14 @@ class SharedFailures:
         """Return whether a dependency works. One without checks must run, if it exists."""
         if name in self._checked:
             return self._is_healthy(name, RECONNECT)
-        want = self._builder.source.desired.guests[name]
-        is_ready = readiness_of(self._builder, want)[0] is Condition.HEALTHY
-        return is_ready or want.replica not in self._builder.ownership.owned
+        source = self._builder.source
+        want = source.desired.guests[name]
+        guest = self._builder.ownership.owned.get(want.replica)
+        wait = source.desired.services[want.service].update.ready_after + RECONNECT
+        return guest is None or (
+            readiness_of(self._builder, want)[0] is Condition.HEALTHY
+            and starting_until(source, guest, wait) is None
+        )
 
     def is_own_fault(self, want: DesiredGuest) -> bool:
         """Return whether the checks of a guest alone show that the network is not the cause.
@@ -165,6 +172,16 @@ class SharedFailures:
             and health.condition is Condition.HEALTHY
             and (health.recovered_at is None or source.now - health.recovered_at >= at_least)
         )
+
+
+def starting_until(source: PlanInput, guest: ObservedGuest, wait: timedelta) -> datetime | None:
+    """Return until when a guest may be starting after a task in PVE, None if it is not."""
+    ends = [
+        (task.ended_at or task.started_at) - source.cluster_ahead + wait
+        for task in source.observed.tasks
+        if task.vmid == guest.vmid and task.verb in RESTARTING_TASKS
+    ]
+    return max((end for end in ends if end > source.now), default=None)
 
 
 def _time_to_fail(check: Check) -> timedelta:

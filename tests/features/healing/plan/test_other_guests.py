@@ -1,14 +1,17 @@
 """Other guests delay a healing step only if they may be the cause of the failure."""
 
 from dataclasses import replace
+from datetime import timedelta
 
 import pytest
 
 from qlop.model.guest.guest import Power
 from qlop.model.ids import ServiceName
 from qlop.model.verdict import Hold
+from tests.builders import NOW
 from tests.features.healing.plan.site import Site
 from tests.features.healing.plan.test_heal_guests import WEB, planning
+from tests.planner.test_existing_guest import task
 from tests.scenarios import stage, story
 from tests.scenarios.story import Expectation, Step
 
@@ -48,17 +51,42 @@ def test_held_change_of_another_replica_does_not_prevent_healing(steps):
     assert played.last.source.history.healing["web", 1].recovered_at is not None
 
 
-@pytest.mark.parametrize("power", [Power.RUNNING, Power.STOPPED])
-def test_stopped_dependency_delays_healing_although_it_has_no_checks(power):
-    class WithoutChecks(Site):
-        def desired(self):
-            found = super().desired()
-            db = replace(found.services[ServiceName("db")], checks=())
-            return replace(found, services={**found.services, db.name: db})
+class WithoutChecks(Site):
+    db_power = Power.RUNNING
 
+    def desired(self):
+        found = super().desired()
+        db = replace(found.services[ServiceName("db")], checks=())
+        guests = {**found.guests, "db": replace(found.guests["db"], power=self.db_power)}
+        return replace(found, services={**found.services, db.name: db}, guests=guests)
+
+
+@pytest.fixture
+def site():
     site = WithoutChecks(depends_on={"web": "db"})
     del site.health["db"]
-    site.changed["db"] = replace(site.guest("db"), power=power)
+    return site
 
-    expected = ("restart-unit",) if power is Power.RUNNING else Hold.HEALING
+
+@pytest.mark.parametrize(
+    ("wanted", "power", "expected"),
+    [
+        (Power.RUNNING, Power.RUNNING, ("restart-unit",)),
+        (Power.RUNNING, Power.STOPPED, Hold.HEALING),
+        (Power.STOPPED, Power.STOPPED, Hold.HEALING),
+    ],
+)
+def test_stopped_dependency_delays_healing_although_it_has_no_checks(
+    site, wanted, power, expected
+):
+    site.db_power, site.changed["db"] = wanted, replace(site.guest("db"), power=power)
+
+    assert planning.answer(site.plan(), WEB) == expected
+
+
+@pytest.mark.parametrize(("ago_s", "expected"), [(50, Hold.HEALING), (600, ("restart-unit",))])
+def test_dependency_that_a_person_has_started_gets_time_to_recover(site, ago_s, expected):
+    start = task("qmstart", "OK", site.guest("db").vmid)
+    site.tasks = (replace(start, started_at=NOW - timedelta(seconds=ago_s)),)
+
     assert planning.answer(site.plan(), WEB) == expected
