@@ -3,10 +3,12 @@
 PVE logs no change of a container, and no edit of a file. So the daemon reads these minutes later.
 """
 
+import re
 from dataclasses import replace
 
 import pytest
 
+from tests.laws.recovery.clinic import Clinic
 from tests.scenarios import stage, story
 from tests.scenarios.story import Expectation, Step
 
@@ -77,3 +79,23 @@ def test_update_of_packages_follows_the_policy_for_other_pending_changes(mode, i
 
     assert (guest.config.get("vga") == "none") == is_applied
     assert ("would also apply pending changes of vga" in played.transcript) != is_applied
+
+
+@pytest.mark.parametrize("verb", ["reboot", "migrate"])
+@pytest.mark.parametrize("by_hand", ["", "\0DEBUG=hunter2"])
+def test_approval_of_new_variables_does_not_cover_one_that_is_added_by_hand(
+    tmp_path, verb, by_hand
+):
+    site = Clinic(tmp_path, SITE[SITE.index("---") :].replace("tty: 2", "env: {TZ: UTC}"))
+    site.edit("UTC", "CET"), site.wait(120), site.qlop("apply", 3)
+    if verb == "migrate":
+        site.qlop("drain pve2 --no-wait", None)
+    site.qlop("approve " + re.search(rf"(\w{{8}}) {verb} db", site.qlop("plan", None))[1])
+    (guest,) = site.guests()
+    site.call("PUT", "/nodes/pve2/lxc/10000/config", env=guest.pending["env"] + by_hand)
+
+    said = site.qlop("apply", None)
+
+    assert ("TZ=UTC" in site.guests()[0].config["env"]) == bool(by_hand)
+    assert ("DEBUG" in said) == bool(by_hand)
+    assert "hunter2" not in said

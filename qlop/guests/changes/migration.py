@@ -270,7 +270,7 @@ def policy_of(want: DesiredGuest, guest: ObservedGuest, step: ProposedAction) ->
 
 def pending_text(have: GuestConfig) -> str:
     """Return the end of the reason for a move with a restart (``vm_start`` in PVE/LXC.pm)."""
-    keys = ", ".join(sorted(have.pending))
+    keys = ", ".join(reboot.pending_names(have))
     return keys and f". The restart also applies pending changes of {keys}"
 
 

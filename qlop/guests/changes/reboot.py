@@ -20,6 +20,7 @@ from qlop.guests.config.config_diff import MAC_KEYS
 from qlop.model.action.action import RebootGuest
 from qlop.model.desired.change_policy import ChangeMode, ChangePolicy, strictest
 from qlop.model.desired.state import DesiredGuest
+from qlop.model.guest import variables
 from qlop.model.guest.device import nic_text
 from qlop.model.guest.guest import GuestKind, Nic, OptionValue, Power
 from qlop.model.guest.impact import Impact
@@ -90,8 +91,7 @@ def _step(
     too.
     """
     reason = f"{', '.join(pending)} will take effect with a reboot"
-    others = sorted(have.pending - {*pending})
-    if others:
+    if others := pending_names(have, pending):
         reason += f". The reboot also applies pending changes of {', '.join(others)}"
     changes = disconnecting_pending(want, have)
     if changes:
@@ -131,9 +131,24 @@ def _wanted(want: DesiredGuest, key: str) -> str:
 
 def applied_values(want: DesiredGuest, have: GuestConfig, known: Collection[str]) -> list[str]:
     """Return the pending options except ``known``, with their new values."""
-    return [
-        f"{key}={_next_value(want.kind, have, key)}" for key in sorted(have.pending - {*known})
-    ]
+    return [f"{key}={value}" for key, value in _next_values(want.kind, have, known)]
+
+
+def pending_names(have: GuestConfig, known: Collection[str] = ()) -> tuple[str, ...]:
+    """Return the pending options except ``known``, and the variables that were changed by hand."""
+    return (*sorted(have.pending - {*known}), *(f"variable {one}" for one in _by_hand(have)))
+
+
+def _by_hand(have: GuestConfig) -> tuple[str, ...]:
+    return have.pending_variables if variables.OPTION in have.pending else ()
+
+
+def _next_values(
+    kind: GuestKind, have: GuestConfig, known: Collection[str]
+) -> list[tuple[str, str]]:
+    """Return what an approval covers. A variable may be a secret, so only its name counts."""
+    values = [(key, _next_value(kind, have, key)) for key in sorted(have.pending - {*known})]
+    return [*values, *((variables.OPTION, f"{one} (by hand)") for one in _by_hand(have))]
 
 
 def disconnecting_pending(want: DesiredGuest, have: GuestConfig) -> tuple[Change, ...]:
@@ -189,8 +204,7 @@ def pending_digest(guest: ObservedGuest) -> str:
     """Return a digest of the changes that the next start of a guest applies, empty without any."""
     if not isinstance(guest.config, Known) or not (have := guest.config.value).pending:
         return ""
-    values = [(key, _next_value(guest.kind, have, key)) for key in sorted(have.pending)]
-    return sha256(repr(values).encode()).hexdigest()[:12]
+    return sha256(repr(_next_values(guest.kind, have, ())).encode()).hexdigest()[:12]
 
 
 def _next_value(kind: GuestKind, have: GuestConfig, key: str) -> str:

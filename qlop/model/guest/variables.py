@@ -84,6 +84,14 @@ def merged(raw: str, wanted: str, reveal: Callable[[SecretRef], str]) -> str:
     return "\0".join(f"{name}={values[name]}" for name in names)
 
 
+def changed_by_hand(running: str, pending: str) -> tuple[str, ...]:
+    """Return the names of the variables that differ in two values of PVE, except those of qlop."""
+    old, new = _values(running), _values(pending)
+    own = {*_recorded(old), *_recorded(new)}
+    others = (old.keys() | new.keys()) - {RECORD, *own, *(ORIGINAL + name for name in own)}
+    return tuple(sorted(name for name in others if old.get(name) != new.get(name)))
+
+
 def difference(old: str, new: str) -> tuple[str, str]:
     """Return the entries that differ, for people. A value that becomes a secret is hidden."""
     before, after = entries_of(old), entries_of(new)

@@ -53,6 +53,8 @@ class GuestConfig:
     """The same for ``hotplug.SIZE_OPTIONS``."""
     pending_new: frozenset[str] = frozenset()
     """The pending options and devices that the running guest does not have at all."""
+    pending_variables: tuple[str, ...] = field(default=(), repr=False)
+    """The names of the variables with a pending change by hand. ``options`` has only qlop's."""
 
     @property
     def in_effect(self) -> Mapping[str, OptionValue]:

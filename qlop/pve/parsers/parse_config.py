@@ -94,9 +94,11 @@ def _with_pending(kind: GuestKind, config: GuestConfig, rows: Sequence[Row]) -> 
         for key, row in changing.items()
         if "value" in row and key in SIZE_OPTIONS
     }
+    env = changing.get(variables.OPTION, {})
     return replace(
         config,
         pending=frozenset(changing),
+        pending_variables=variables.changed_by_hand(text(env, "value"), text(env, "pending")),
         pending_new=frozenset(key for key, row in changing.items() if "value" not in row),
         running_nics=nics,
         running_options=options,

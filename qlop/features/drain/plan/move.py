@@ -81,7 +81,7 @@ class Move:
     @property
     def pending(self) -> tuple[str, ...]:
         """Return the options whose pending changes the move applies."""
-        return tuple(sorted(config_of(self.guest).pending)) if self.pending_digest else ()
+        return reboot.pending_names(config_of(self.guest)) if self.pending_digest else ()
 
     @property
     def pending_digest(self) -> str:
