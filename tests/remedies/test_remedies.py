@@ -400,6 +400,7 @@ CASES = {
 
 IN_THE_LAW_OF_DATA = (
     "data/disk_data: qlop restore",
+    "existence/journal_gap: qlop restore",
     "existence/own_backups: qlop restore",
     "ownership/catalogue: qlop claim",
     "ownership/ownership: qlop restore",

@@ -252,7 +252,7 @@ def migration_step(
     )
     return ProposedAction(
         action=action,
-        reason=reason + (pending_text(have) if mode is MigrationMode.RESTART else ""),
+        reason=reason + (reboot.pending_text(have) if mode is MigrationMode.RESTART else ""),
         impact=Impact.DOWNTIME if mode is MigrationMode.RESTART else Impact.HOT,
         precondition=Precondition(
             mark=have.mark, hardware_id=have.hardware_id, power=guest.power, digest=have.digest
@@ -266,12 +266,6 @@ def policy_of(want: DesiredGuest, guest: ObservedGuest, step: ProposedAction) ->
     pending = config_of(guest).pending if step.impact is Impact.DOWNTIME else ()
     reboots = (min(policy.of(key, Impact.REBOOT), ChangeMode.ASK, key=rank) for key in pending)
     return strictest(policy.of(PLACEMENT, step.impact), *reboots)
-
-
-def pending_text(have: GuestConfig) -> str:
-    """Return the end of the reason for a move with a restart (``vm_start`` in PVE/LXC.pm)."""
-    keys = ", ".join(reboot.pending_names(have))
-    return keys and f". The restart also applies pending changes of {keys}"
 
 
 def local_device_hold(guest: ObservedGuest, have: GuestConfig, observed: Observed) -> Held | None:

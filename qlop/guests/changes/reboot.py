@@ -139,6 +139,12 @@ def pending_names(have: GuestConfig, known: Collection[str] = ()) -> tuple[str, 
     return (*sorted(have.pending - {*known}), *(f"variable {one}" for one in _by_hand(have)))
 
 
+def pending_text(have: GuestConfig) -> str:
+    """Return the end of the reason for a restart, also in a move (``vm_start`` in PVE/LXC.pm)."""
+    keys = ", ".join(pending_names(have))
+    return keys and f". The restart also applies pending changes of {keys}"
+
+
 def _by_hand(have: GuestConfig) -> tuple[str, ...]:
     return have.pending_variables if variables.OPTION in have.pending else ()
 

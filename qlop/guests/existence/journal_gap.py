@@ -73,8 +73,26 @@ def hold_final_actions(builder: PlanBuilder) -> None:
     gap = _incomplete_journal(evidence) if evidence and not _is_confirmed(builder, rest) else None
     gap = gap or (_storage_hold(builder) if waiting and not evidence else None)
     for subject, first in waiting.items():
-        if held := doubts.get(subject) or gap or _unsearched(builder, first):
+        if (
+            held := doubts.get(subject)
+            or _with_restore(builder, first, gap)
+            or _unsearched(builder, first)
+        ):
             builder.hold_from(subject, first.id, held)
+
+
+def _with_restore(builder: PlanBuilder, first: PlannedAction, gap: Held | None) -> Held | None:
+    """Return the hold for a gap. For a missing guest with a backup, it names the restore first."""
+    replica = (first.service, first.index)
+    if (
+        gap is None
+        or gap.reason is not Hold.JOURNAL_INCOMPLETE
+        or not _never_seen(builder, replica)
+    ):
+        return gap
+    restore = f"This guest has a backup. To restore it: `qlop restore {first.action.subject}`."
+    has_backup = replica in builder.catalogue.lost
+    return replace(gap, remedy=f"{restore} {gap.remedy}") if has_backup else gap
 
 
 def _storage_hold(builder: PlanBuilder) -> Held | None:

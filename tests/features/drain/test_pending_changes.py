@@ -98,3 +98,9 @@ def test_approval_of_a_move_covers_only_the_changes_that_it_named(site, value):
     site.edit("tty: 3", f"tty: {value}"), site.wait(120), site.qlop("apply", None)
 
     assert [one.node == "pve2" for one in site.guests()] == [value != "3"]
+
+
+def test_history_of_an_ordered_restart_names_the_changes_that_it_applied(site):
+    site.qlop("restart db --wait")
+
+    assert "also applies pending changes of tty" in site.qlop("history db --json")

@@ -264,3 +264,12 @@ def test_confirmation_before_the_first_cycle_says_that_it_must_be_repeated(tmp_p
     site.qlop("apply")
 
     assert sorted(one.config["name"] for one in site.guests()) == ["db", "web"]
+
+
+def test_first_explanation_with_a_new_journal_leads_to_the_backup(tmp_path):
+    site = Clinic(tmp_path)
+    site.days("monday"), site.do("guest 10000 destroy"), site.lose_journal()
+
+    site.follow(site.qlop("explain db", None), "restore db", "--wait")
+
+    assert site.in_use() == ["monday"]

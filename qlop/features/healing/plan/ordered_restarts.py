@@ -3,6 +3,8 @@
 from qlop.features.healing.plan.next_step import restart_action
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal
+from qlop.guests.changes import reboot
+from qlop.guests.ownership.marks import config_of
 from qlop.guests.preconditions import availability
 from qlop.model.action import expect
 from qlop.model.features.healing import HealingStep, StepKind
@@ -29,11 +31,12 @@ def plan_restarts(builder: PlanBuilder) -> None:
         if order.reset and guest.kind is GuestKind.CONTAINER:
             builder.hold(want.name, _no_reset(order))
             continue
+        reason = f"ordered by {order.by}" + (f": {order.reason}" if order.reason else "")
         step = restart_action(
             want,
             guest,
             HealingStep(kind=StepKind.RESET if order.reset else StepKind.RESTART),
-            reason=f"ordered by {order.by}" + (f": {order.reason}" if order.reason else ""),
+            reason=reason if order.reset else reason + reboot.pending_text(config_of(guest)),
             expects=expect.ORDER.of(order.id),
             order=order.id,
         )

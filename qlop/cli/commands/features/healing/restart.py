@@ -35,6 +35,7 @@ def restart(
 
     The guests of a service restart in turn, as its `maxUnavailable` allows.
     The order is valid for one restart, within ten minutes for each guest.
+    A restart applies all pending changes, also refused ones.
     """
     state = order_options.read_state(given)
     name = state.one_guest(name) if reset else state.name_of(name)
