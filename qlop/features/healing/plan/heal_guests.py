@@ -248,7 +248,10 @@ def _start_hold(builder: PlanBuilder, unhealthy: UnhealthyGuest) -> Held | None:
 def _untried(builder: PlanBuilder, unhealthy: UnhealthyGuest) -> str:
     untried = passed_checks.untried(builder, unhealthy.want, unhealthy.guest)
     edited = min(untried & {rule.check for rule in unhealthy.rules}, default="")
-    return edited and f"the check {edited} has never passed in this form, so it may be wrong"
+    return (
+        edited
+        and f"qlop has no record that the check {edited} has passed in this form, so it may be wrong"
+    )
 
 
 def _reason_to_wait(
@@ -278,7 +281,7 @@ def _reason_to_wait(
     dependency = failures.unhealthy_dependency(want)
     if dependency is not None:
         builder.replan_at(source.now)
-        return f"it depends on {dependency}, which is not healthy, or has only just recovered"
+        return f"it depends on {dependency}, which is stopped or not healthy, or has only just recovered"
     group = failures.group_of(want)
     if group:
         builder.replan_at(source.now)

@@ -81,14 +81,16 @@ class SharedFailures:
         return None
 
     def _serves(self, name: GuestName) -> bool:
-        """Return whether a dependency works. One without checks must run, if it exists."""
+        """Return whether a dependency works. One without checks must run, if it exists or should."""
         if name in self._checked:
             return self._is_healthy(name, RECONNECT)
         source = self._builder.source
         want = source.desired.guests[name]
         guest = self._builder.ownership.owned.get(want.replica)
+        if guest is None:
+            return want.power is not Power.RUNNING
         wait = source.desired.services[want.service].update.ready_after + RECONNECT
-        return guest is None or (
+        return (
             readiness_of(self._builder, want)[0] is Condition.HEALTHY
             and starting_until(source, guest, wait) is None
         )

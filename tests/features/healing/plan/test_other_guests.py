@@ -7,6 +7,7 @@ import pytest
 
 from qlop.model.guest.guest import Power
 from qlop.model.ids import ServiceName
+from qlop.model.reading import Known
 from qlop.model.verdict import Hold
 from tests.builders import NOW
 from tests.features.healing.plan.site import Site
@@ -88,5 +89,16 @@ def test_stopped_dependency_delays_healing_although_it_has_no_checks(
 def test_dependency_that_a_person_has_started_gets_time_to_recover(site, ago_s, expected):
     start = task("qmstart", "OK", site.guest("db").vmid)
     site.tasks = (replace(start, started_at=NOW - timedelta(seconds=ago_s)),)
+
+    assert planning.answer(site.plan(), WEB) == expected
+
+
+@pytest.mark.parametrize(
+    ("wanted", "expected"), [(Power.RUNNING, Hold.HEALING), (Power.STOPPED, ("restart-unit",))]
+)
+def test_dependency_without_a_guest_delays_healing_if_it_should_run(site, wanted, expected):
+    guest = site.guest("db")
+    unmarked = Known(replace(guest.config.value, mark=None))
+    site.db_power, site.changed["db"] = wanted, replace(guest, config=unmarked)
 
     assert planning.answer(site.plan(), WEB) == expected

@@ -20,7 +20,7 @@ def journal(site):
 
 def heals(records, checks=(CHECK,)):
     verdict = Site(records=records, checks=checks).plan().verdicts["web"].verdict
-    assert isinstance(verdict, Act) or "has never passed" in verdict.message
+    assert isinstance(verdict, Act) or "has no record" in verdict.message
     return isinstance(verdict, Act)
 
 
