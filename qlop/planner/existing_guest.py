@@ -153,7 +153,7 @@ def _changes(
         start_hold = root_only.start_hold(want, have)
         want = predecessor.with_onboot(builder, replace(want, change_policy=UNUSED_GUEST_POLICY))
     other_image = old_tag.warning(want, guest)
-    want = environment.left_out(want) if other_image else want
+    want = environment.as_running(want, have) if other_image else want
     parts = allowed_changes.plan_writes(builder, want, guest, have)
     parts.warnings += filter(None, [other_image])
     for step in _cloud_init(builder, want, guest, have, parts.steps):

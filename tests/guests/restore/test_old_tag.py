@@ -84,3 +84,18 @@ def test_replacement_with_the_same_image_delays_no_variable(mode):
     )
 
     assert "TZ=CET" in variables
+
+
+@pytest.mark.parametrize("mode", ["ask", "report", "ignore"])
+def test_new_tag_takes_back_the_pending_values_of_an_earlier_commit(mode):
+    edits = [
+        (60, "{impact: {reboot: do, downtime: do}}", f"{{fields: {{replace: {mode}}}}}"),
+        (150, "/data/pg", "/data/18, NEW: x"),
+        (150, "-N, 200", "-N, 300"),
+        (200, ":17.5", ":18.0"),
+    ]
+    steps = [(at, "replace", {"site.yaml": [old, new]}) for at, old, new in edits]
+
+    variables, _ = in_use_after(0, *steps)
+
+    assert {"APP_VERSION=17.5", "PGDATA=/data/pg"} <= variables
