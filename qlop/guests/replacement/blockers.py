@@ -15,7 +15,7 @@ from qlop.guests.replacement import replacement_reason
 from qlop.guests.replacement.replacement_reason import ReplacementReason
 from qlop.model.action.action import ReassignDisk
 from qlop.model.desired.change_policy import REPLACE, ChangeMode
-from qlop.model.desired.source_name import is_restored
+from qlop.model.desired.source_name import is_restored, source_name
 from qlop.model.desired.state import BackupSource, CloneSource, DesiredGuest
 from qlop.model.guest.guest import Disk, GuestKind, Power
 from qlop.model.guest.impact import Impact
@@ -83,9 +83,17 @@ def begin_hold(
 
 
 def _declared_backup_hold(want: DesiredGuest, have: GuestConfig) -> Held | None:
-    """Return the hold if a backup in the manifest would take the place of a persistent disk."""
+    """Return the hold if the backup in a manifest can't become the guest that it describes."""
+    if not isinstance(want.source, BackupSource) or want.source.replaces is not None:
+        return None
+    if want.kind is GuestKind.VM and have.mark and have.mark.build == source_name(want.source):
+        return _blocked(
+            "The guest has to be replaced, but its backup gives the same machine and bios again.",
+            "Restore the manifest. If the system supports the change, allow it in changes.fields,"
+            " such as machine: ask.",
+        )
     slots = sorted(one.slot for one in want.disks if one.persistent and one.slot in have.disks)
-    if not slots or not isinstance(want.source, BackupSource) or want.source.replaces is not None:
+    if not slots:
         return None
     return _blocked(
         "The guest has to be replaced, but a guest from source.backup has only the disks of the"

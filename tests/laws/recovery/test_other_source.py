@@ -56,3 +56,14 @@ def test_backup_in_a_manifest_takes_no_persistent_disk_out_of_use(tmp_path):
 
     site.edit(sources["monday"], CLONE), site.follow(refusal, "restore db")
     assert [one.is_running for one in site.guests()] == [False, True]
+
+
+def test_same_backup_is_not_restored_again_for_another_machine_type(tmp_path):
+    site, sources = site_with_backups(tmp_path, is_persistent=False)
+    replace_source(site, CLONE, sources["monday"])
+    site.edit("memory:", "machine: q35, memory:")
+
+    assert "changes.fields" in site.qlop("plan --strict", 3)
+
+    site.edit("memory:", "changes: {fields: {machine: do}}, memory:"), site.qlop("apply", None)
+    assert [one.config.get("machine") for one in site.guests()] == [None, "q35"]
