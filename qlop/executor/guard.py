@@ -23,7 +23,14 @@ from qlop.model.archives import Verification
 from qlop.model.guest.guest import Power
 from qlop.model.ids import NodeName, VmId
 from qlop.model.observed.state import GuestConfig, ObservedBackup
-from qlop.model.plan.plan import OtherGuest, Planned, PlannedAction, PlannedObject, Precondition
+from qlop.model.plan.plan import (
+    OtherGuest,
+    Planned,
+    PlannedAction,
+    PlannedObject,
+    Precondition,
+    RestartedGuest,
+)
 from qlop.model.subject import SubjectKind
 from qlop.ports import Clock, ErrorKind, PortError, PveApi
 from qlop.pve.calls import objects, read_calls
@@ -83,7 +90,8 @@ async def _object_change(api: PveApi, planned: PlannedObject) -> str:
     """Return how an object differs from the plan, empty if it does not."""
     kind, subject = planned.action.about.kind, planned.action.subject
     for one in planned.restarts:
-        if (await live_guest.config_of(api, one.kind, one.node, one.vmid)).digest != one.digest:
+        config = await live_guest.config_of(api, one.kind, one.node, one.vmid)
+        if await _has_unread_pending(api, one, config, one.digest):
             return f"the configuration of guest {one.vmid} has changed since it was last read"
     if kind is SubjectKind.NODE:
         return ""  # PVE HA ignores a request for the mode that a node has already.
@@ -114,7 +122,9 @@ async def _guest_change(api: PveApi, action: GuestAction, precondition: Precondi
     power = Power.STOPPED if is_final else precondition.power
     if change := await _power_change(api, action, power):
         return f"the guest {change}"
-    if applies_pending(action) and config.digest != precondition.digest:
+    if applies_pending(action) and await _has_unread_pending(
+        api, action, config, precondition.digest
+    ):
         return "the configuration has changed since it was last read"
     other = precondition.other_guest
     if other is not None and (change := await _other_guest_change(api, other)):
@@ -122,6 +132,16 @@ async def _guest_change(api: PveApi, action: GuestAction, precondition: Precondi
     if precondition.backup is not None:
         return await _backup_change(api, precondition.backup, action.vmid)
     return ""
+
+
+async def _has_unread_pending(
+    api: PveApi, guest: GuestAction | RestartedGuest, config: GuestConfig, digest: str
+) -> bool:
+    """Return whether a guest may have other pending changes than it had with ``digest``."""
+    if config.digest == digest:
+        return False
+    found = await live_guest.with_pending(api, guest.kind, guest.node, guest.vmid, config)
+    return bool(found.pending)
 
 
 def _config_change(action: GuestAction, precondition: Precondition, config: GuestConfig) -> str:

@@ -47,6 +47,7 @@ class FakeGuest:
     running: bool = False
     since_s: float = -1000.0
     pressure: float = 0.0
+    pending: tuple[str, ...] = ()
     snapshots: set[str] = field(default_factory=set)
 
 
@@ -155,8 +156,10 @@ class FakeCluster:
             case "log":
                 lines = self.task_log[: int(str(call.params["limit"])) or None]
                 return [{"n": n, "t": line} for n, line in enumerate(lines, 1)]
-            case "config":
-                return dict(self._guest(call).config)
+            case "config" | "pending" as tail:
+                guest = self._guest(call)
+                pending = [{"key": key, "pending": "1"} for key in guest.pending]
+                return dict(guest.config) if tail == "config" else pending
             case "exec-status":
                 output = self.outputs[int(call.params["pid"]) - 1]
                 return {"exited": 1, "exitcode": 0, "out-data": output}

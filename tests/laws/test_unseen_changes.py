@@ -65,7 +65,7 @@ def test_change_right_before_an_approval_needs_another_one(cause, approvals):
     assert "pending changes of cmode" in played.transcript
 
 
-@pytest.mark.parametrize(("mode", "is_applied"), [("ask", False), ("do", True)])
+@pytest.mark.parametrize(("mode", "is_applied"), [("ask", False), ("report", False), ("do", True)])
 def test_update_of_packages_follows_the_policy_for_other_pending_changes(mode, is_applied):
     name = "update-breaks-the-second-replica"
     steps = [(one.at, one.verb, one.what) for one in story.read(name).script[:-1]]
@@ -79,6 +79,36 @@ def test_update_of_packages_follows_the_policy_for_other_pending_changes(mode, i
 
     assert (guest.config.get("vga") == "none") == is_applied
     assert ("would also apply pending changes of vga" in played.transcript) != is_applied
+    assert ("update the packages in web-1" in played.transcript) == is_applied
+
+
+def test_change_during_an_update_holds_its_reboot():
+    name = "update-breaks-the-second-replica"
+    steps = [(one.at, one.verb, one.what) for one in story.read(name).script[:-1]]
+
+    played, guest = play(
+        [*steps, (62, "hand", "PUT /nodes/pve1/qemu/10000/config vga=none")], name
+    )
+
+    assert "vga" in guest.pending
+    assert "update the packages in web-1" in played.transcript
+    assert "would also apply pending changes of vga" in played.transcript
+
+
+@pytest.mark.parametrize("is_pending", [False, True])
+@pytest.mark.parametrize("cause", ["drain", "ha"])
+def test_harmless_edit_keeps_the_approval_and_blocks_no_drain(cause, is_pending):
+    subject, steps = CAUSES[cause]
+    earlier = [(150, "hand", BY_HAND), (151, "qlop", "stop"), (160, "qlop", "start")] * is_pending
+    edit = (299.9, "hand", BY_HAND.replace("cmode=shell", "cpuunits=50"))
+    steps = [*steps, *earlier, edit, (300, "order", f"approve {subject} 1h")]
+
+    played, guest = play(steps, manifests={"site.yaml": SITE}, node_ssh=True)
+
+    later = played.transcript.partition("cpuunits=50")[2]
+    assert guest.node != "pve2"
+    assert ("has changed since" in later) == is_pending
+    assert "drain-blocked" not in later
 
 
 @pytest.mark.parametrize("verb", ["reboot", "migrate"])

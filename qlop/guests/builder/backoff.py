@@ -1,6 +1,7 @@
 """Hold an action after failures, longer each time."""
 
 import re
+from dataclasses import replace
 from datetime import datetime, timedelta
 from shlex import quote
 
@@ -61,7 +62,8 @@ def pause_of(
         at, message = max(waits)
         advice = agent_limits.remedy(message) or _snippet_remedy(message)
         remedy = f"{advice} Next attempt: {utc_seconds_text(at)}."
-        return _paused(sentence(message), remedy.lstrip()), at
+        is_routine = failure is None and unsent is not None and unsent.count == 1
+        return replace(_paused(sentence(message), remedy.lstrip()), is_routine=is_routine), at
     repetition = history.repetitions.get(action)
     if repetition is None:
         return None

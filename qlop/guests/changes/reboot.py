@@ -139,9 +139,9 @@ def pending_names(have: GuestConfig, known: Collection[str] = ()) -> tuple[str, 
     return (*sorted(have.pending - {*known}), *(f"variable {one}" for one in _by_hand(have)))
 
 
-def pending_text(have: GuestConfig) -> str:
+def pending_text(have: GuestConfig, known: Collection[str] = ()) -> str:
     """Return the end of the reason for a restart, also in a move (``vm_start`` in PVE/LXC.pm)."""
-    keys = ", ".join(pending_names(have))
+    keys = ", ".join(pending_names(have, known))
     return keys and f". The restart also applies pending changes of {keys}"
 
 
@@ -179,11 +179,11 @@ def strictest_pending_mode(
 
 
 def unapproved(want: DesiredGuest, have: GuestConfig) -> list[str]:
-    """Return the pending options that need an approval or their own window."""
+    """Return the pending options that the manifest does not allow to apply at any time."""
     impacts = dict.fromkeys(have.pending, Impact.REBOOT)
     impacts |= {one.field: one.impact for one in disconnecting_pending(want, have)}
-    waiting = {ChangeMode.ASK, ChangeMode.WINDOW}
-    return sorted(key for key in impacts if want.change_policy.of(key, impacts[key]) in waiting)
+    policy = want.change_policy
+    return sorted(key for key in impacts if policy.of(key, impacts[key]) is not ChangeMode.DO)
 
 
 def _nic_change(want: DesiredGuest, now: Nic, later: Nic | None) -> Iterator[Change]:

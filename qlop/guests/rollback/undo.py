@@ -4,7 +4,7 @@ from dataclasses import replace
 
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal, on_guest, precondition_of
-from qlop.guests.changes import power
+from qlop.guests.changes import power, reboot
 from qlop.guests.config import config_actions
 from qlop.guests.ownership.marks import config_of
 from qlop.model.action import expect
@@ -134,8 +134,9 @@ def _restart(
     is_applied = trial.applied_at is not None and not trial.failed
     if not is_pending and not (written and is_applied):
         return ()
-    reboot = _reboot(want, guest, trial)
-    return (_step(reboot, trial, Impact.REBOOT, precondition_of(have, Power.RUNNING)),)
+    action = _reboot(want, guest, trial)
+    step = _step(action, trial, Impact.REBOOT, precondition_of(have, Power.RUNNING))
+    return (replace(step, reason=step.reason + reboot.pending_text(have, trial.before)),)
 
 
 def _reboot(want: DesiredGuest, guest: ObservedGuest, trial: Trial) -> RebootGuest | ShutdownGuest:

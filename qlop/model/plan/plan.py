@@ -131,12 +131,12 @@ class Precondition:
     backup: ObservedBackup | None = None
     other_guest: OtherGuest | None = None
     digest: str = ""
-    """The digest of the configuration. An action that ``applies_pending`` is sent only with it."""
+    """The digest of the configuration. With another one, no action may apply pending changes."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RestartedGuest:
-    """A guest that PVE restarts after an action on an object. It must still have ``digest``."""
+    """A guest that PVE restarts after an action on an object. See ``Precondition.digest``."""
 
     vmid: VmId
     kind: GuestKind

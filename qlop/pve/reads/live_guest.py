@@ -38,6 +38,14 @@ async def config_of(api: PveApi, kind: GuestKind, node: NodeName, vmid: VmId) ->
     return value_of(parse_config.parse_config(kind, answer))
 
 
+async def with_pending(
+    api: PveApi, kind: GuestKind, node: NodeName, vmid: VmId, config: GuestConfig
+) -> GuestConfig:
+    """Return a configuration with its pending changes. Errors are as in ``config_of``."""
+    answer = await api.call(read_calls.guest_pending(kind, node, vmid))
+    return value_of(parse_config.add_pending(kind, config, answer))
+
+
 async def variables_of(api: PveApi, node: NodeName, vmid: VmId) -> tuple[str, str]:
     """Return a container's ``env`` with its secrets, and the digest. Errors are as in ``config_of``."""
     answer = await api.call(read_calls.guest_config(GuestKind.CONTAINER, node, vmid))

@@ -161,6 +161,8 @@ def _guest(builder: PlanBuilder, move: Move) -> GuestMove:
 
 def _ends_by_itself(builder: PlanBuilder, move: Move, held: Held) -> bool:
     """Return whether a hold only waits for a task, or for a guest that is starting."""
+    if held.reason is Hold.BACKOFF:
+        return held.is_routine  # The first attempt was not sent, as after an edit in PVE.
     if held.reason is Hold.CONFIG_UNREAD and builder.ownership.unread:
         return not builder.ownership.unreadable
     if held.reason not in {Hold.BUDGET, Hold.DEPENDENCY} or move.want is None:

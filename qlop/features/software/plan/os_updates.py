@@ -51,13 +51,14 @@ def plan_update(
         return Proposal(held=held)
     last = one.runs.get(RunKind.UPDATE)
     is_installed = last is not None and last.basis == check.id
-    may_reboot = updates.may_reboot and not one.unapproved
-    if is_installed or not (check.changes or (check.needs_reboot and may_reboot)):
+    if is_installed or not (check.changes or (check.needs_reboot and updates.may_reboot)):
         newest = last if last is not None and is_installed else check
         return _without_reboot(builder, one, updates, newest)
     reason = (
         f"{counted(check.changes, 'update')} found" if check.changes else "a reboot is required"
     )
+    if updates.may_reboot and one.unapproved:
+        return _pending_hold(one, f"The update waits ({reason}).")
     if not is_open:
         return Proposal(held=_missed_hold(reason, check))
     if waiting := _turn_hold(builder, guests):
@@ -75,12 +76,15 @@ def _without_reboot(
         return Proposal(note=f"a reboot was required at {utc_text(run.at)}")
     if not one.unapproved or builder.last_starts.get(one.want.name, run.at) > run.at:
         return Proposal()
+    return _pending_hold(one, "The updated packages require a reboot.")
+
+
+def _pending_hold(one: RunGuest, lead: str) -> Proposal:
     return Proposal.hold(
         Hold.ROLLOUT_STALLED,
-        message="The updated packages require a reboot. It would also apply pending changes of"
-        f" {', '.join(one.unapproved)}.",
-        remedy=f"To apply both: `qlop restart {one.want.name}`. Or revert these changes, and qlop"
-        " reboots the guest in a later window.",
+        message=f"{lead} A reboot would also apply pending changes of {', '.join(one.unapproved)}.",
+        remedy="Revert these changes, and qlop continues in its window. To apply them now, without"
+        f" a rollback: `qlop restart {one.want.name}`.",
     )
 
 
