@@ -153,9 +153,9 @@ def _changes(
         start_hold = root_only.start_hold(want, have)
         want = predecessor.with_onboot(builder, replace(want, change_policy=UNUSED_GUEST_POLICY))
     other_image = old_tag.warning(want, guest)
-    want = environment.as_running(want, have) if other_image else want
+    want = environment.left_out(want) if other_image else want
     parts = allowed_changes.plan_writes(builder, want, guest, have)
-    parts.warnings += filter(None, [other_image])
+    parts.warnings += filter(None, [other_image, reboot.warning(want, guest, have)])
     for step in _cloud_init(builder, want, guest, have, parts.steps):
         parts.add(allowed_changes.apply_policy(builder, want, step, want.change_policy.hot))
     parts.add(_no_repair(migration.plan_migration(builder, want, guest, have)))

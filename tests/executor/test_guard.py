@@ -428,7 +428,9 @@ async def test_object_is_written_only_if_it_has_not_changed(comment, writes):
         (Verb.START, True),
     ],
 )
-async def test_unread_pending_change_stops_an_action_that_ends_the_process_of_a_guest(verb, is_sent):
+async def test_unread_pending_change_stops_an_action_that_ends_the_process_of_a_guest(
+    verb, is_sent
+):
     harness = Harness(cluster := cluster_for(verb))
     only(cluster).config["digest"], only(cluster).pending = "d2", ("cores",)
 

@@ -65,11 +65,22 @@ def test_change_right_before_an_approval_needs_another_one(cause, approvals):
     assert "pending changes of cmode" in played.transcript
 
 
-@pytest.mark.parametrize(("mode", "is_applied"), [("ask", False), ("report", False), ("do", True)])
-def test_update_of_packages_follows_the_policy_for_other_pending_changes(mode, is_applied):
+@pytest.mark.parametrize(
+    ("mode", "hour", "is_applied"),
+    [
+        ("ask", 8, False),
+        ("report", 8, False),
+        ("window", 3, False),
+        ("window", 8, True),
+        ("ignore", 3, True),
+        ("do", 3, True),
+    ],
+)
+def test_update_of_packages_follows_the_policy_for_other_pending_changes(mode, hour, is_applied):
     name = "update-breaks-the-second-replica"
     steps = [(one.at, one.verb, one.what) for one in story.read(name).script[:-1]]
-    policy = ["changes: {", f"changes: {{impact: {{reboot: {mode}}}, "]
+    windows = f"windows: [{{cron: '0 {hour} * * *', duration: 1h}}]"
+    policy = ["changes: {fields: {", f"{windows}\n  changes: {{fields: {{vga: {mode}, "]
     steps += [
         (5, "replace", {"web.yaml": policy}),
         (10, "hand", "PUT /nodes/pve1/qemu/10000/config vga=none"),
@@ -129,3 +140,14 @@ def test_approval_of_new_variables_does_not_cover_one_that_is_added_by_hand(
     assert ("TZ=UTC" in site.guests()[0].config["env"]) == bool(by_hand)
     assert ("DEBUG" in said) == bool(by_hand)
     assert "hunter2" not in said
+
+
+def test_no_reboot_is_offered_for_a_value_that_is_not_written_yet(tmp_path):
+    site = Clinic(tmp_path, SITE[SITE.index("---") :] + "  changes: {fields: {tty: ask}}\n")
+    site.edit("tty: 2", "tty: 3"), site.wait(120), site.qlop("approve db"), site.qlop("apply", 3)
+    site.edit("tty: 3", "tty: 4")
+
+    assert "reboot db" not in site.qlop("plan", None)
+
+    site.qlop("approve db"), site.qlop("apply", 3), site.qlop("approve db"), site.qlop("apply")
+    assert [one.config["tty"] for one in site.guests()] == ["4"]

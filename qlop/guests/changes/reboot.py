@@ -15,7 +15,7 @@ from hashlib import sha256
 
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal, on_guest, precondition_of
-from qlop.guests.config import allowed_changes, can_start, config_diff, vm_hotplug
+from qlop.guests.config import allowed_changes, can_start, config_diff, environment, vm_hotplug
 from qlop.guests.config.config_diff import MAC_KEYS
 from qlop.model.action.action import RebootGuest
 from qlop.model.desired.change_policy import ChangeMode, ChangePolicy, strictest
@@ -28,6 +28,7 @@ from qlop.model.guest.option import change_impact, property_default, render_prop
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.plan.plan import Change, ProposedAction
 from qlop.model.reading import Known
+from qlop.model.text import sentence
 
 
 def plan_reboot(
@@ -46,9 +47,9 @@ def plan_reboot(
     if want.power is not Power.RUNNING or guest.power not in {Power.RUNNING, Power.UNKNOWN}:
         return Proposal()
     policy, reverted = want.change_policy, have.reverted_by(want.options) & writes.rebooting
+    pending = {*config_diff.managed_pending(want, have)} - _unwritten(want, guest, have, writes)
     modes = {
-        name: policy.of(name, Impact.REBOOT)
-        for name in {*config_diff.managed_pending(want, have), *writes.rebooting} - reverted
+        name: policy.of(name, Impact.REBOOT) for name in (pending | writes.rebooting) - reverted
     }
     warned = {name for name, mode in modes.items() if mode is ChangeMode.WARN}
     ignored = {name for name, mode in modes.items() if mode is ChangeMode.IGNORE}
@@ -72,6 +73,20 @@ def plan_reboot(
     return allowed_changes.apply_policy(builder, want, step, mode)
 
 
+def _unwritten(
+    want: DesiredGuest,
+    guest: ObservedGuest,
+    have: GuestConfig,
+    writes: allowed_changes.AllowedWrites,
+) -> set[str]:
+    """Return the options whose new value still waits. A reboot would apply an outdated one."""
+    if not (have.pending and writes.holds):
+        return set()
+    diff = config_diff.config_diff(allowed_changes.without_ignored(want, have), guest, have)
+    written = {one.field for step in writes.steps for one in step.changes}
+    return {*diff.set, *diff.delete} - written
+
+
 def note(want: DesiredGuest, guest: ObservedGuest, have: GuestConfig) -> str:
     """Return the pending options that no manifest names, as after a revert. Empty without any."""
     keys = ",".join(sorted(have.pending.difference(config_diff.managed_pending(want, have))))
@@ -80,6 +95,12 @@ def note(want: DesiredGuest, guest: ObservedGuest, have: GuestConfig) -> str:
         f"the next start applies changes that are not in the manifest; to discard them, run on"
         f" {guest.node}: `{tool} set {guest.vmid} --revert {keys}`"
     )
+
+
+def warning(want: DesiredGuest, guest: ObservedGuest, have: GuestConfig) -> str:
+    """Return the ``note`` if it concerns variables or the entry point, which can misplace data."""
+    unwanted = have.pending.intersection(environment.OPTIONS) - want.options.keys()
+    return sentence(note(want, guest, have)) if unwanted else ""
 
 
 def _step(
@@ -178,12 +199,15 @@ def strictest_pending_mode(
     return strictest(ChangeMode.DO, *(modes - {ChangeMode.WARN, ChangeMode.IGNORE}))
 
 
-def unapproved(want: DesiredGuest, have: GuestConfig) -> list[str]:
-    """Return the pending options that the manifest does not allow to apply at any time."""
+def unapproved(builder: PlanBuilder, want: DesiredGuest, have: GuestConfig) -> list[str]:
+    """Return the pending options that the manifest does not allow to apply now."""
     impacts = dict.fromkeys(have.pending, Impact.REBOOT)
     impacts |= {one.field: one.impact for one in disconnecting_pending(want, have)}
-    policy = want.change_policy
-    return sorted(key for key in impacts if policy.of(key, impacts[key]) is not ChangeMode.DO)
+    modes = {key: want.change_policy.of(key, impact) for key, impact in impacts.items()}
+    allowed = {ChangeMode.DO, ChangeMode.IGNORE}
+    if ChangeMode.WINDOW in modes.values() and builder.window(want.windows)[0]:
+        allowed.add(ChangeMode.WINDOW)
+    return sorted(key for key, mode in modes.items() if mode not in allowed)
 
 
 def _nic_change(want: DesiredGuest, now: Nic, later: Nic | None) -> Iterator[Change]:

@@ -15,14 +15,14 @@ from qlop.model.desired.state import BackupSource, DesiredGuest
 from qlop.model.guest.guest import Power
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.option import is_met
-from qlop.model.guest.variables import ENTRYPOINT, OPTION, entries_of, without_pending
+from qlop.model.guest.variables import OPTION, entries_of
 from qlop.model.ids import NodeName, VmId
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.secret import in_option
 from qlop.model.verdict import Held, Hold
 
-OPTIONS = (ENTRYPOINT, OPTION)
+OPTIONS = ("entrypoint", OPTION)
 
 
 def after_creation(want: DesiredGuest) -> tuple[str, ...]:
@@ -35,21 +35,6 @@ def left_out(want: DesiredGuest) -> DesiredGuest:
     return replace(
         want, options={key: one for key, one in want.options.items() if key not in OPTIONS}
     )
-
-
-def as_running(want: DesiredGuest, have: GuestConfig) -> DesiredGuest:
-    """Return a guest that keeps its variables and its entry point, also at its next start.
-
-    Pending values of an earlier commit are taken back. An adopted container got none.
-    """
-    running = have.running_environment if have.mark is not None and have.mark.build else {}
-    options = dict(left_out(want).options)
-    for key in sorted(running.keys() & want.options.keys() & have.pending & have.options.keys()):
-        pending = str(have.options[key])
-        kept = without_pending(running[key], pending) if key == OPTION else running[key]
-        if kept != pending:
-            options[key] = kept
-    return replace(want, options=options)
 
 
 def projected_after_create(

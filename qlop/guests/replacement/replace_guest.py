@@ -145,7 +145,7 @@ def until_replaced(
     mode = want.change_policy.of(REPLACE, max(change.impact for change in why.changes))
     has_other_source = any(one.field == replacement_reason.SOURCE for one in why.changes)
     if has_other_source or mode not in {ChangeMode.WARN, ChangeMode.IGNORE}:
-        want = environment.as_running(want, have)
+        want = environment.left_out(want)
     options = {key: value for key, value in want.options.items() if key not in why.options}
     return replace(want, options=options)
 

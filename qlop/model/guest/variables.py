@@ -17,7 +17,6 @@ from typing import Final
 from qlop.model.secret import SecretRef, in_option
 
 OPTION: Final = "env"
-ENTRYPOINT: Final = "entrypoint"
 EMPTY: Final = "{}"
 RAW_KEY: Final = "lxc.environment.runtime"
 """The key of each variable in a configuration file."""
@@ -114,12 +113,6 @@ def restorable(old: str, now: str) -> str:
         elif name in present:
             entries[name] = present[name]
     return now if entries == present else text_of(entries)
-
-
-def without_pending(running: str, pending: str) -> str:
-    """Return the public text that takes back qlop's pending values. Those of a person stay."""
-    by_hand = {name: one for name, one in entries_of(pending).items() if one == _CHANGED}
-    return text_of(entries_of(restorable(running, pending)) | by_hand)
 
 
 def _values(raw: str) -> dict[str, str]:

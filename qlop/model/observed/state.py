@@ -55,8 +55,6 @@ class GuestConfig:
     """The pending options and devices that the running guest does not have at all."""
     pending_variables: tuple[str, ...] = field(default=(), repr=False)
     """The names of the variables with a pending change by hand. ``options`` has only qlop's."""
-    running_environment: Mapping[str, str] = field(default_factory=dict, repr=False)
-    """The current entry point and variables, if they have a pending change. They are not shown."""
 
     @property
     def in_effect(self) -> Mapping[str, OptionValue]:
@@ -69,8 +67,7 @@ class GuestConfig:
 
         PVE then removes the pending change (``cleanup_pending``, PVE/AbstractConfig.pm).
         """
-        running = {**self.running_options, **self.running_environment}
-        return {key for key, value in running.items() if options.get(key) == value}
+        return {key for key, value in self.running_options.items() if options.get(key) == value}
 
     @property
     def volumes(self) -> tuple[str, ...]:

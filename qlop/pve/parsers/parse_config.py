@@ -95,13 +95,9 @@ def _with_pending(kind: GuestKind, config: GuestConfig, rows: Sequence[Row]) -> 
         if "value" in row and key in SIZE_OPTIONS
     }
     env = changing.get(variables.OPTION, {})
-    environment = {variables.OPTION: variables.public(text(env, "value"))} if env else {}
-    if entrypoint := text(changing.get(variables.ENTRYPOINT, {}), "value"):
-        environment[variables.ENTRYPOINT] = entrypoint
     return replace(
         config,
         pending=frozenset(changing),
-        running_environment=environment,
         pending_variables=variables.changed_by_hand(text(env, "value"), text(env, "pending")),
         pending_new=frozenset(key for key, row in changing.items() if "value" not in row),
         running_nics=nics,

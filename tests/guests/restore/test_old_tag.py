@@ -13,7 +13,7 @@ pytestmark = pytest.mark.slow  # plays stories
 RESTORED_S, REVERTED_S = 460, 700
 
 
-def in_use_after(until_s, *more):
+def in_use_after(until_s, *more, pending=frozenset()):
     whole = story.read("oci-update-is-undone-by-a-restore")
     steps = [one for one in whole.script if one.at <= until_s]
     steps += (Step(at=at, verb=verb, what=what) for at, verb, what in more)
@@ -21,7 +21,7 @@ def in_use_after(until_s, *more):
     played = stage.play(replace(whole, script=script, expect=Expectation()))
     assert not played.broken
     (guest,) = (one for one in played.world.guests.values() if one.is_running and one.vmid > 9999)
-    assert not guest.pending
+    assert guest.pending.keys() == pending
     return set(guest.config["env"].split("\0")), played.last.plan.verdicts["db"]
 
 
@@ -87,15 +87,19 @@ def test_replacement_with_the_same_image_delays_no_variable(mode):
 
 
 @pytest.mark.parametrize("mode", ["ask", "report", "ignore"])
-def test_new_tag_takes_back_the_pending_values_of_an_earlier_commit(mode):
+def test_pending_values_of_an_earlier_commit_are_named_beside_a_new_tag(mode):
     edits = [
         (60, "{impact: {reboot: do, downtime: do}}", f"{{fields: {{replace: {mode}}}}}"),
-        (150, "/data/pg", "/data/18, NEW: x"),
+        (150, "/data/pg", "/data/18"),
         (150, "-N, 200", "-N, 300"),
         (200, ":17.5", ":18.0"),
     ]
     steps = [(at, "replace", {"site.yaml": [old, new]}) for at, old, new in edits]
+    revert = (300, "hand", "PUT /nodes/pve1/lxc/10000/config revert=entrypoint,env")
 
-    variables, _ = in_use_after(0, *steps)
+    _, before = in_use_after(0, *steps, pending={"entrypoint", "env"})
+    variables, after = in_use_after(0, *steps, revert)
 
-    assert {"APP_VERSION=17.5", "PGDATA=/data/pg"} <= variables
+    assert "`pct set 10000 --revert entrypoint,env`" in " ".join(before.warnings)
+    assert "PGDATA=/data/pg" in variables
+    assert "--revert" not in str(after)

@@ -281,7 +281,7 @@ def _reason_to_wait(
     dependency = failures.unhealthy_dependency(want)
     if dependency is not None:
         builder.replan_at(source.now)
-        return f"it depends on {dependency}, which is stopped or not healthy, or has only just recovered"
+        return f"it depends on {dependency}, which is missing, stopped or not healthy, or has only just recovered"
     group = failures.group_of(want)
     if group:
         builder.replan_at(source.now)

@@ -57,8 +57,8 @@ def plan_update(
     reason = (
         f"{counted(check.changes, 'update')} found" if check.changes else "a reboot is required"
     )
-    if updates.may_reboot and one.unapproved:
-        return _pending_hold(one, f"The update waits ({reason}).")
+    if updates.may_reboot and (keys := one.unapproved(builder)):
+        return _pending_hold(one, f"The update waits ({reason}).", keys)
     if not is_open:
         return Proposal(held=_missed_hold(reason, check))
     if waiting := _turn_hold(builder, guests):
@@ -70,20 +70,19 @@ def _without_reboot(
     builder: PlanBuilder, one: RunGuest, updates: OsUpdates, run: GuestRun
 ) -> Proposal:
     """Return why a guest does not get the reboot that its packages require, if they do."""
-    if not run.needs_reboot:
+    is_rebooted = builder.last_starts.get(one.want.name, run.at) > run.at
+    if not run.needs_reboot or (updates.may_reboot and is_rebooted):
         return Proposal()
-    if not updates.may_reboot:
-        return Proposal(note=f"a reboot was required at {utc_text(run.at)}")
-    if not one.unapproved or builder.last_starts.get(one.want.name, run.at) > run.at:
-        return Proposal()
-    return _pending_hold(one, "The updated packages require a reboot.")
+    if updates.may_reboot and (keys := one.unapproved(builder)):
+        return _pending_hold(one, "The updated packages require a reboot.", keys)
+    return Proposal(note=f"a reboot was required at {utc_text(run.at)}")
 
 
-def _pending_hold(one: RunGuest, lead: str) -> Proposal:
+def _pending_hold(one: RunGuest, lead: str, keys: Sequence[str]) -> Proposal:
     return Proposal.hold(
         Hold.ROLLOUT_STALLED,
-        message=f"{lead} A reboot would also apply pending changes of {', '.join(one.unapproved)}.",
-        remedy="Revert these changes, and qlop continues in its window. To apply them now, without"
+        message=f"{lead} A reboot would also apply pending changes of {', '.join(keys)}.",
+        remedy="Revert these changes, and qlop continues in a later window. To apply them now, without"
         f" a rollback: `qlop restart {one.want.name}`.",
     )
 

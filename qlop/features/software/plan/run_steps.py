@@ -52,10 +52,9 @@ class RunGuest:
         """Return whether a run is in progress in the guest."""
         return any(run.state is RunState.RUNNING for run in self.runs.values())
 
-    @property
-    def unapproved(self) -> list[str]:
+    def unapproved(self, builder: PlanBuilder) -> list[str]:
         """Return the pending options that a reboot for updates must not apply."""
-        return reboot.unapproved(self.want, config_of(self.guest))
+        return reboot.unapproved(builder, self.want, config_of(self.guest))
 
     @property
     def place(self) -> RunPlace:

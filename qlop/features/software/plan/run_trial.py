@@ -71,7 +71,7 @@ def _watch(builder: PlanBuilder, one: RunGuest, trial: Trial, run: RunOnTrial) -
     if record is not None and record.needs_reboot and not run.is_rebooted:
         updates = one.service.os_updates
         may_reboot = updates and updates.may_reboot and builder.window(updates.windows)[0]
-        if may_reboot and one.guest.power is Power.RUNNING and not one.unapproved:
+        if may_reboot and one.guest.power is Power.RUNNING and not one.unapproved(builder):
             return Proposal(steps=(_reboot(one, run),))
     is_unhealthy = condition_of(builder, one.want)[0] is Condition.UNHEALTHY
     if record is None and trial.failed and not is_unhealthy and not _is_late(builder, one, run):
