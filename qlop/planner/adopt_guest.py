@@ -15,7 +15,7 @@ from qlop.guests.builder.proposal import Proposal
 from qlop.guests.config.config_diff import change_of
 from qlop.guests.existence import missing_guest
 from qlop.guests.ownership.marks import config_of
-from qlop.model.action.action import ConfigureGuest
+from qlop.model.action.action import BackUpGuest, ConfigureGuest
 from qlop.model.desired.change_policy import ChangeMode, ChangePolicy
 from qlop.model.desired.state import DesiredGuest, ExistingSource
 from qlop.model.guest.guest import OptionValue, Power
@@ -152,7 +152,7 @@ def _preview(
     needed = existing_guest.needs(
         builder, _without_waits(want), replace(guest, config=Known(marked))
     )
-    if not needed.steps and needed.held is None:
+    if needed.held is None and all(map(_is_live_backup, needed.steps)):
         step = _marking(want, guest, have, marked)
         return replace(preview, writes=step.changes), step
     changes = tuple(change for step in needed.steps for change in step.changes)
@@ -165,6 +165,11 @@ def _preview(
         texts = [change.difference for change in changes]
         held = _differs(want, guest, [*texts, *reasons])
     return replace(preview, held=held, changes=changes, reasons=reasons), None
+
+
+def _is_live_backup(step: ProposedAction) -> bool:
+    """Return whether a step is a backup that does not stop the guest."""
+    return isinstance(step.action, BackUpGuest) and step.impact <= Impact.HOT
 
 
 def _with_mark(
