@@ -151,3 +151,16 @@ def test_no_reboot_is_offered_for_a_value_that_is_not_written_yet(tmp_path):
 
     site.qlop("approve db"), site.qlop("apply", 3), site.qlop("approve db"), site.qlop("apply")
     assert [one.config["tty"] for one in site.guests()] == ["4"]
+
+
+@pytest.mark.parametrize("cause", ["drain", "ha"])
+def test_outdated_approval_of_a_move_does_not_allow_the_next_drain(cause):
+    subject, steps = CAUSES[cause]
+    approvals = [(at, "order", f"approve {subject} 24h") for at in (300, 340, 600)]
+    again = [(550, "order", "undrain pve2 1m"), (900, *DRAIN[1:])]
+    steps = [*steps, (299.9, "hand", BY_HAND), *approvals, *again]
+
+    played, guest = play(steps, manifests={"site.yaml": SITE}, node_ssh=True, until=1200)
+
+    assert (guest.node, guest.config["cmode"]) == ("pve2", "shell")
+    assert played.last.plan.awaiting_approval

@@ -9,14 +9,18 @@ from datetime import datetime
 
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.model.action.action import Action
-from qlop.model.action.action_id import action_id, approval_key
+from qlop.model.action.action_id import action_id, action_name, approval_key, does
+from qlop.model.action.verb import Verb
 from qlop.model.active_orders import Orders
 from qlop.model.history.records import History
 from qlop.model.local_time import utc_text
 from qlop.model.orders import Approve, approval_id
 from qlop.model.plan.plan import Planned
+from qlop.model.subject import SubjectKind
 from qlop.model.text import sentence
 from qlop.model.verdict import Held, Hold
+
+_RESTARTS = frozenset({Verb.MIGRATE, Verb.REBOOT, Verb.SHUTDOWN})
 
 
 def approval_of(orders: Orders, history: History, action: Action) -> Approve | None:
@@ -85,6 +89,20 @@ def later_hold(approval: Approve, what: str) -> Held:
 
 
 def is_used(approval: Approve, history: History) -> bool:
-    """Return whether the approved action was attempted after the approval."""
+    """Return whether the approved action, or one in its place, was attempted after the approval."""
     tried = history.tried.get(approval.action)
-    return tried is not None and tried >= approval.at
+    return (tried is not None and tried >= approval.at) or _is_overtaken(approval, history)
+
+
+def _is_overtaken(approval: Approve, history: History) -> bool:
+    """Return whether the interruption has taken place under another id.
+
+    Its id depends on the target and the pending changes, and the old one can return in a later drain.
+    """
+    name = action_name(approval.action)
+    is_ha_mode = does(approval.action, Verb.EDIT, SubjectKind.NODE)
+    if approval.is_refusal or not (is_ha_mode or name.verb in _RESTARTS):
+        return False
+    since = max(approval.at, approval.since or approval.at)
+    later = (action_name(action) for action, at in history.tried.items() if at > since)
+    return any((one.subject, one.word) == (name.subject, name.word) for one in later)
