@@ -86,5 +86,6 @@ def add_git(
         return None
     from qlop.controller.fleet_member import FleetMember  # noqa: PLC0415 - few sites use it
 
-    parts.tasks.append(member := FleetMember(parts.settings, watch))
+    member = FleetMember(parts.settings, watch)
+    parts.sources.insert(0, member)  # Its reports must not wait for the first fetch.
     return member

@@ -67,7 +67,7 @@ def _cluster(before: Status | None, after: Status) -> Iterator[Event]:
     old = before.findings if before is not None else ()
     if after.findings != old:
         errors = [found for found in after.findings if found.severity is Severity.ERROR]
-        if errors:
+        if errors and errors != [found for found in old if found.severity is Severity.ERROR]:
             first = errors[0]
             origin = f"{first.origin}: " if first.origin is not None else ""
             more = f" (and {len(errors) - 1} more)" if len(errors) > 1 else ""

@@ -45,13 +45,15 @@ def test_bad_commit_stays_in_the_first_ring(tmp_path: Path, guide: Guide) -> Non
             sites.append(site)
         lab, hospital = sites
         assert "Only the daemon waits" in hospital.qlop("apply").stderr
-        daemons = [stack.enter_context(run_daemon(site)) for site in sites]
-        later = daemons[1]
+        later = stack.enter_context(run_daemon(hospital))
+        wait_until(lambda: "waits for its first commit" in later.get("/status")[1], why=later.log)
+        assert "can't be read" not in hospital.qlop("status").stdout
+        first = stack.enter_context(run_daemon(lab))
         wait_until(lambda: "onboot: 1" in hospital.cluster.files()[10_010][1], why=later.log)
         assert "onboot: 1" in lab.cluster.files()[10_010][1]
 
         bad = work.push({SHARED: service("app", onBoot="true", networks="[{bridge: vmbr77}]")})
-        wait_until(lambda: "app is held" in later.get("/status")[1], why=daemons[0].log)
+        wait_until(lambda: "app is held" in later.get("/status")[1], why=first.log)
         table = hospital.qlop(*guide.take("status").split()[1:]).stdout
         assert f"1 lab attention 0/1 {bad[:10]} 2 hospital" in " ".join(table.split())
         assert (good in later.get("/metrics")[1], later.metric("qlop_commit_waiting")) == (True, 1)
