@@ -5,10 +5,11 @@ from pathlib import Path
 
 from qlop.cli import daemon_client, terminal
 from qlop.cli.daemon_client import DaemonReply, Refusal
+from qlop.model.desired.commit import BEHIND
 from qlop.model.desired.manifest_files import SourceTree
 from qlop.sources import transfer
 from qlop.text.duration import age_text
-from qlop.text.json_value import Document, Plain, texts_in
+from qlop.text.json_value import Document, Plain, documents_in, texts_in
 
 FETCH_S = 120.0
 """How long the daemon may take to fetch a revision and plan it."""
@@ -69,6 +70,8 @@ def removal_code(reply: DaemonReply) -> int:
         return 1
     if names := ", ".join(str(one["service"]) for one in removed if isinstance(one, dict)):
         remedy = "If this is intended, run it without --fail-on-removal."
+        if any(one.get("code") == BEHIND for one in documents_in(document.get("findings"))):
+            remedy = f"Update the branch first: it may only lack newer services.\n{remedy}"
         terminal.show_error(f"Guests of these services are removed: {names}.", remedy)
     return 3 if removed else 0
 

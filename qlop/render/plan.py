@@ -123,7 +123,11 @@ def summary_line(plan: Plan, later: Sequence[Planned] = ()) -> Line:
             if not (template_in_name(name) or _is_kept(one))
         ]
         ready = sum(isinstance(one.verdict, Converged) for one in guests)
-        return line(Span("Plan: ", Tone.STRONG), f"{summary} {matching_text(ready, len(guests))}.")
+        unmanaged = {one.vmid for one in plan.unmanaged}
+        new = sum(why.reason is Hold.ADOPTION and one.vmid in unmanaged for one, why in held)
+        return line(
+            Span("Plan: ", Tone.STRONG), f"{summary} {matching_text(ready, len(guests), new)}."
+        )
     worst = max(planned.impact for planned in (*plan.actions, *later))
     return line(
         Span("Plan: ", Tone.STRONG),
@@ -139,9 +143,13 @@ def _is_kept(one: SubjectVerdict) -> bool:
     return is_held and one.subject.endswith(f"@{one.vmid}")
 
 
-def matching_text(ready: int, guests: int) -> str:
+def matching_text(ready: int, guests: int, not_adopted: int) -> str:
     """Return how many guests match their manifests. Plan and status count the same guests."""
-    return f"{ready}/{guests} guests match their manifests" if guests else "No guests are managed"
+    managed = guests - not_adopted
+    text = (
+        f"{ready}/{managed} guests match their manifests" if managed else "No guests are managed"
+    )
+    return f"{text}, {not_adopted} not adopted" if not_adopted else text
 
 
 def _held_lines(held: Sequence[tuple[SubjectVerdict, Held]], plan: Plan) -> list[Line]:

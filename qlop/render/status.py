@@ -129,7 +129,7 @@ def _headlines(situation: Situation, count: int, stale_after: timedelta) -> list
 def _summary(situation: Situation, count: int) -> Line:
     """Return in one line whether all is well. ``count`` is the number of problems."""
     status = situation.status
-    matching = f"{matching_text(status.ready, status.wanted)}."
+    matching = f"{matching_text(status.ready, status.wanted, len(situation.not_adopted()))}."
     if situation.outages:
         nouns = {Cause.NODE_OFFLINE: "node", Cause.ROUTE_DOWN: "route"}
         down = Counter(nouns.get(one.cause, "guest") for one in situation.outages.values())

@@ -119,7 +119,7 @@ class Page:
         if guest is None:
             raise web.HTTPNotFound
         try:
-            orders = [order for order in view.orders() if guests.applies_to(order, guest)]
+            orders = guests.orders_for(view.orders(), guest)
             entries = history.with_orders(history.entries(view.records(), guest.name), orders)
         except PortError as error:
             return _answer(view, changes=[], problem=str(error))

@@ -51,6 +51,8 @@ def test_commit_is_told_from_a_reboot_that_waits(tmp_path: Path) -> None:
         check(by_daemon=False)
 
         clone.git("switch", "--quiet", "main")
+        clone.push({"late.yaml": service("late")})
+        assert "Update the branch" in plan("backup", "--fail-on-removal").stderr
         clone.push({"db.yaml": "kind: ["})
         unknown = plan("backup", "--fail-on-removal")
 

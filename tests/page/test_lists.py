@@ -1,6 +1,7 @@
 """The order of guests, their totals, and the commits of approvals."""
 
 from dataclasses import replace
+from datetime import timedelta
 
 import pytest
 
@@ -12,10 +13,13 @@ from qlop.model.history.commits import CommitActive
 from qlop.model.history.folds.fold import fold
 from qlop.model.observed.migration import MigrationCheck
 from qlop.model.observed.usage import Load, Usage
-from qlop.model.orders import Drain
+from qlop.model.orders import Approve, Drain, Revoke
 from qlop.model.reading import Known
-from qlop.render.page.guests import Filter
+from qlop.render.page.guests import Filter, orders_for
 from qlop.render.page.overview import overview
+from qlop.render.plan import plan_lines
+from qlop.render.status import status_lines
+from qlop.text.line import Span
 from tests import builders as b
 from tests.page.clinic import view_of
 from tests.page.fixed_daemon import QUIET
@@ -75,6 +79,12 @@ def test_guest_before_its_adoption_does_not_count_as_different():
 
     assert totals["converged"] == (1, 2), "the missing guest still counts"
     assert totals["not_adopted"] == 1
+    for lines in (
+        status_lines(view.status, now=view.status.at, stale_after=timedelta(hours=1)),
+        plan_lines(view.plan),
+    ):
+        text = " ".join("".join(span.text for one in lines for span in (*one, Span(" "))).split())
+        assert "1/2 guests match their manifests, 1 not adopted" in text
 
 
 @pytest.mark.parametrize("is_drain", [True, False])
@@ -94,3 +104,20 @@ def test_move_has_a_commit_only_if_the_manifest_asks_for_it(is_drain):
     (row,) = overview(situation(view), Filter())["approvals"]["rows"]
 
     assert (row["commit"] is None) is is_drain
+
+
+def test_last_changes_of_a_guest_include_the_end_of_its_approval():
+    (guest,) = view_of(
+        b.plan_input(b.desired(b.desired_guest()), b.observed(b.guest()))
+    ).status.subjects
+    head = {"at": b.NOW, "by": "ani", "reason": "", "until": b.NOW}
+    orders = [
+        order
+        for name in (guest.name, "other")
+        for order in (
+            Approve(**head, id=name, action=f"{name}/reboot/a1"),
+            Revoke(**head, id=f"end-{name}", order=name),
+        )
+    ]
+
+    assert orders_for(orders, guest) == orders[:2]

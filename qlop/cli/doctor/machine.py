@@ -38,7 +38,8 @@ def check_service(settings: Settings) -> list[CheckResult]:
             return [
                 warning(
                     "The daemon is not running, so nothing is applied automatically.",
-                    "Start it: systemctl enable --now qlop. `qlop setup` installs the service.",
+                    "Start it: systemctl enable --now qlop. `qlop setup` installs the service,"
+                    " except with --read-only. `qlop plan` needs no daemon.",
                 )
             ]
         case Refusal(message=message):

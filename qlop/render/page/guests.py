@@ -13,7 +13,7 @@ from qlop.features.survive.show.outlook import outlook_document
 from qlop.model.features.backups import BackupState
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest_addresses import desired_addresses, observed_addresses
-from qlop.model.orders import BreakGlass, Freeze, Order, Suspend
+from qlop.model.orders import BreakGlass, Freeze, Order, Revoke, Suspend
 from qlop.model.status import SubjectStatus
 from qlop.model.verdict import Converged, Held, held_in
 from qlop.model.view import View
@@ -160,6 +160,12 @@ def applies_to(order: Order, guest: SubjectStatus) -> bool:
         return order.scope.covers(guest.name, guest.service, [guest.node or ""])
     names = {guest.name, f"{guest.service}-{guest.index}"}
     return isinstance(order, Freeze) or subject_of(order) in names
+
+
+def orders_for(orders: Sequence[Order], guest: SubjectStatus) -> list[Order]:
+    """Return the orders that concern a guest, with those that have ended them."""
+    ids = {one.id for one in orders if applies_to(one, guest)}
+    return [one for one in orders if (one.order if isinstance(one, Revoke) else one.id) in ids]
 
 
 def change_rows(entries: Sequence[history.Entry]) -> list[Fields]:
