@@ -6,7 +6,7 @@ from qlop.features.backups.plan import ordered_backups, routine_copies
 from qlop.features.software.plan import run_trial
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal, on_guest, precondition_of
-from qlop.guests.changes import migration, power, reboot, snapshots, snippets
+from qlop.guests.changes import migration, pending_changes, power, reboot, snapshots, snippets
 from qlop.guests.config import (
     allowed_changes,
     config_actions,
@@ -155,7 +155,7 @@ def _changes(
     other_image = old_tag.warning(want, guest)
     want = environment.left_out(want) if other_image else want
     parts = allowed_changes.plan_writes(builder, want, guest, have)
-    parts.warnings += filter(None, [other_image, reboot.warning(want, guest, have)])
+    parts.warnings += filter(None, [other_image, pending_changes.warning(want, guest, have)])
     for step in _cloud_init(builder, want, guest, have, parts.steps):
         parts.add(allowed_changes.apply_policy(builder, want, step, want.change_policy.hot))
     parts.add(_no_repair(migration.plan_migration(builder, want, guest, have)))
@@ -360,7 +360,11 @@ def _note(
         notes.append(f"detached volumes: {', '.join(sorted(have.unused.values()))}")
     notes.append(rollback_snapshot.note(builder, want, guest, have))
     notes.append(snippets.note(builder, want, guest, have))
-    notes += (first_boot.note(guest), password.note(want, have), reboot.note(want, guest, have))
+    notes += (
+        first_boot.note(guest),
+        password.note(want, have),
+        pending_changes.note(want, guest, have),
+    )
     return "; ".join(note for note in notes if note)
 
 

@@ -414,7 +414,7 @@ IN_FAULT_TRIALS = ("placement/find_template: pct unlock",)
 """``tests/faults/trial.py`` runs it after a clone was killed."""
 
 NOT_HOLDS = (
-    "changes/reboot: qm set",  # tests/guests/config/test_environment.py runs it.
+    "changes/pending_changes: qm set",  # tests/guests/config/test_environment.py runs it.
     "changes/snapshot_support: commands",  # test_storage_warnings.py runs it.
     "changes/power: ha-manager crm-command",  # tests/features/survive/test_ready.py runs it.
     "existence/deleted_guests: qlop rename",

@@ -10,7 +10,7 @@ from qlop.guests.builder import backoff
 from qlop.guests.builder.capacity import Capacity, promised_bytes, storage_on
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal, on_guest
-from qlop.guests.changes import ha_move, power, reboot, replication_targets
+from qlop.guests.changes import ha_move, pending_changes, power, replication_targets
 from qlop.guests.config import allowed_changes, can_start, device_check
 from qlop.guests.ownership import ha, ownership
 from qlop.guests.ownership.marks import config_of
@@ -248,11 +248,12 @@ def migration_step(
         mode=mode,
         with_local_disks=any(is_local(disk, guest.node, observed) for disk in volumes(have)),
         grace_s=int(grace.total_seconds()),
-        pending=reboot.pending_digest(guest) if mode is MigrationMode.RESTART else "",
+        pending=pending_changes.pending_digest(guest) if mode is MigrationMode.RESTART else "",
     )
     return ProposedAction(
         action=action,
-        reason=reason + (reboot.pending_text(have) if mode is MigrationMode.RESTART else ""),
+        reason=reason
+        + (pending_changes.pending_text(have) if mode is MigrationMode.RESTART else ""),
         impact=Impact.DOWNTIME if mode is MigrationMode.RESTART else Impact.HOT,
         precondition=Precondition(
             mark=have.mark, hardware_id=have.hardware_id, power=guest.power, digest=have.digest

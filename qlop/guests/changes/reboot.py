@@ -10,25 +10,18 @@ Other causes have their own rules: ``healing/`` for failed health checks and ``q
 ``software/run_trial.py`` for updates, and ``rollback/undo.py`` for a change that is undone.
 """
 
-from collections.abc import Collection, Iterator
-from hashlib import sha256
-
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal, on_guest, precondition_of
-from qlop.guests.config import allowed_changes, can_start, config_diff, environment, vm_hotplug
-from qlop.guests.config.config_diff import MAC_KEYS
+from qlop.guests.changes import pending_changes
+from qlop.guests.config import allowed_changes, can_start, config_diff, vm_hotplug
 from qlop.model.action.action import RebootGuest
-from qlop.model.desired.change_policy import ChangeMode, ChangePolicy, strictest
+from qlop.model.desired.change_policy import ChangeMode, strictest
 from qlop.model.desired.state import DesiredGuest
-from qlop.model.guest import variables
-from qlop.model.guest.device import nic_text
-from qlop.model.guest.guest import GuestKind, Nic, OptionValue, Power
+from qlop.model.guest.guest import OptionValue, Power
 from qlop.model.guest.impact import Impact
-from qlop.model.guest.option import change_impact, property_default, render_properties
+from qlop.model.guest.option import render_properties
 from qlop.model.observed.state import GuestConfig, ObservedGuest
-from qlop.model.plan.plan import Change, ProposedAction
-from qlop.model.reading import Known
-from qlop.model.text import sentence
+from qlop.model.plan.plan import ProposedAction
 
 
 def plan_reboot(
@@ -58,7 +51,7 @@ def plan_reboot(
         return Proposal()
     step = _step(want, guest, have, tuple(sorted(names)))
     mode = strictest(
-        strictest_pending_mode(policy, have, names),
+        pending_changes.strictest_pending_mode(policy, have, names),
         *(modes[name] for name in names),
         *(policy.of(change.field, change.impact) for change in step.changes),
     )
@@ -87,22 +80,6 @@ def _unwritten(
     return {*diff.set, *diff.delete} - written
 
 
-def note(want: DesiredGuest, guest: ObservedGuest, have: GuestConfig) -> str:
-    """Return the pending options that no manifest names, as after a revert. Empty without any."""
-    keys = ",".join(sorted(have.pending.difference(config_diff.managed_pending(want, have))))
-    tool = "qm" if guest.kind is GuestKind.VM else "pct"
-    return keys and (
-        f"the next start applies changes that are not in the manifest; to discard them, run on"
-        f" {guest.node}: `{tool} set {guest.vmid} --revert {keys}`"
-    )
-
-
-def warning(want: DesiredGuest, guest: ObservedGuest, have: GuestConfig) -> str:
-    """Return the ``note`` if it concerns variables or the entry point, which can misplace data."""
-    unwanted = have.pending.intersection(environment.OPTIONS) - want.options.keys()
-    return sentence(note(want, guest, have)) if unwanted else ""
-
-
 def _step(
     want: DesiredGuest, guest: ObservedGuest, have: GuestConfig, pending: tuple[str, ...]
 ) -> ProposedAction:
@@ -112,9 +89,9 @@ def _step(
     too.
     """
     reason = f"{', '.join(pending)} will take effect with a reboot"
-    if others := pending_names(have, pending):
+    if others := pending_changes.pending_names(have, pending):
         reason += f". The reboot also applies pending changes of {', '.join(others)}"
-    changes = disconnecting_pending(want, have)
+    changes = pending_changes.disconnecting_pending(want, have)
     if changes:
         slots = ", ".join(change.field for change in changes)
         reason += f". Users would be disconnected: no manifest asks for the new {slots}"
@@ -123,7 +100,7 @@ def _step(
         grace_s=int(want.shutdown_timeout.total_seconds()),
         applies=(
             *(f"{key}={_wanted(want, key)}" for key in pending),
-            *applied_values(want, have, pending),
+            *pending_changes.applied_values(want, have, pending),
         ),
     )
     return ProposedAction(
@@ -141,106 +118,4 @@ def _wanted(want: DesiredGuest, key: str) -> str:
     devices: dict[str, OptionValue] = {disk.slot: disk.properties for disk in want.disks}
     devices |= {nic.slot: nic.properties for nic in want.nics}
     value = {**devices, **want.options}.get(key, "")
-    return value if isinstance(value, str) else render_properties(value)
-
-
-# Find pending changes that a reboot would apply although no manifest asks for them.
-#
-# PVE applies all pending changes at a reboot, including those that somebody made in the web
-# interface and forgot.
-
-
-def applied_values(want: DesiredGuest, have: GuestConfig, known: Collection[str]) -> list[str]:
-    """Return the pending options except ``known``, with their new values."""
-    return [f"{key}={value}" for key, value in _next_values(want.kind, have, known)]
-
-
-def pending_names(have: GuestConfig, known: Collection[str] = ()) -> tuple[str, ...]:
-    """Return the pending options except ``known``, and the variables that were changed by hand."""
-    return (*sorted(have.pending - {*known}), *(f"variable {one}" for one in _by_hand(have)))
-
-
-def pending_text(have: GuestConfig, known: Collection[str] = ()) -> str:
-    """Return the end of the reason for a restart, also in a move (``vm_start`` in PVE/LXC.pm)."""
-    keys = ", ".join(pending_names(have, known))
-    return keys and f". The restart also applies pending changes of {keys}"
-
-
-def _by_hand(have: GuestConfig) -> tuple[str, ...]:
-    return have.pending_variables if variables.OPTION in have.pending else ()
-
-
-def _next_values(
-    kind: GuestKind, have: GuestConfig, known: Collection[str]
-) -> list[tuple[str, str]]:
-    """Return what an approval covers. A variable may be a secret, so only its name counts."""
-    values = [(key, _next_value(kind, have, key)) for key in sorted(have.pending - {*known})]
-    return [*values, *((variables.OPTION, f"{one} (by hand)") for one in _by_hand(have))]
-
-
-def disconnecting_pending(want: DesiredGuest, have: GuestConfig) -> tuple[Change, ...]:
-    """Return the pending changes of NICs that disconnect users and are in no manifest."""
-    return tuple(
-        change
-        for slot in sorted(have.running_nics.keys() & have.pending)
-        if want.change_policy.of(slot, Impact.DISCONNECT) is not ChangeMode.IGNORE
-        for change in _nic_change(want, have.running_nics[slot], have.nics.get(slot))
-    )
-
-
-def strictest_pending_mode(
-    policy: ChangePolicy, have: GuestConfig, known: Collection[str]
-) -> ChangeMode:
-    """Return the strictest policy of all pending options except ``known``.
-
-    Options with ``warn`` or ``ignore`` never prevent a reboot.
-    """
-    modes = {policy.of(key, Impact.REBOOT) for key in have.pending - {*known}}
-    return strictest(ChangeMode.DO, *(modes - {ChangeMode.WARN, ChangeMode.IGNORE}))
-
-
-def unapproved(builder: PlanBuilder, want: DesiredGuest, have: GuestConfig) -> list[str]:
-    """Return the pending options that the manifest does not allow to apply now."""
-    impacts = dict.fromkeys(have.pending, Impact.REBOOT)
-    impacts |= {one.field: one.impact for one in disconnecting_pending(want, have)}
-    modes = {key: want.change_policy.of(key, impact) for key, impact in impacts.items()}
-    allowed = {ChangeMode.DO, ChangeMode.IGNORE}
-    if ChangeMode.WINDOW in modes.values() and builder.window(want.windows)[0]:
-        allowed.add(ChangeMode.WINDOW)
-    return sorted(key for key, mode in modes.items() if mode not in allowed)
-
-
-def _nic_change(want: DesiredGuest, now: Nic, later: Nic | None) -> Iterator[Change]:
-    """Yield the change of a NIC if properties that are not in the manifest disconnect users."""
-    old = nic_text(want.kind, now.mac, now.properties)
-    if later is None:
-        yield Change(field=now.slot, old=old, new="", impact=Impact.DISCONNECT)
-        return
-    declared = next((nic for nic in want.nics if nic.slot == now.slot), None)
-    in_manifest = declared.properties if declared is not None else {}
-    wanted = {
-        name: later.properties.get(name, property_default(want.kind, now.slot, name))
-        for name in sorted(now.properties.keys() | later.properties.keys())
-        if name not in in_manifest
-    }
-    if later.mac != now.mac and (declared is None or declared.mac is None):
-        wanted[MAC_KEYS[want.kind]] = later.mac
-    if change_impact(want.kind, now.slot, wanted, now.properties) is Impact.DISCONNECT:
-        new = nic_text(want.kind, later.mac, later.properties)
-        yield Change(field=now.slot, old=old, new=new, impact=Impact.DISCONNECT)
-
-
-def pending_digest(guest: ObservedGuest) -> str:
-    """Return a digest of the changes that the next start of a guest applies, empty without any."""
-    if not isinstance(guest.config, Known) or not (have := guest.config.value).pending:
-        return ""
-    return sha256(repr(_next_values(guest.kind, have, ())).encode()).hexdigest()[:12]
-
-
-def _next_value(kind: GuestKind, have: GuestConfig, key: str) -> str:
-    if key in have.nics:
-        return nic_text(kind, have.nics[key].mac, have.nics[key].properties)
-    if key in have.disks:
-        return render_properties(have.disks[key].properties)
-    value = have.options.get(key, "")
     return value if isinstance(value, str) else render_properties(value)

@@ -4,7 +4,7 @@ from dataclasses import replace
 
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal, on_guest, precondition_of
-from qlop.guests.changes import power, reboot
+from qlop.guests.changes import pending_changes, power
 from qlop.guests.config import config_actions
 from qlop.guests.ownership.marks import config_of
 from qlop.model.action import expect
@@ -136,7 +136,7 @@ def _restart(
         return ()
     action = _reboot(want, guest, trial)
     step = _step(action, trial, Impact.REBOOT, precondition_of(have, Power.RUNNING))
-    return (replace(step, reason=step.reason + reboot.pending_text(have, trial.before)),)
+    return (replace(step, reason=step.reason + pending_changes.pending_text(have, trial.before)),)
 
 
 def _reboot(want: DesiredGuest, guest: ObservedGuest, trial: Trial) -> RebootGuest | ShutdownGuest:

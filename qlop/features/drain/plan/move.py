@@ -4,7 +4,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field
 
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.changes import migration, power, reboot, replication_targets
+from qlop.guests.changes import migration, pending_changes, power, replication_targets
 from qlop.guests.ownership import ownership
 from qlop.guests.ownership.marks import config_of
 from qlop.guests.preconditions.readiness import readiness_of
@@ -81,12 +81,16 @@ class Move:
     @property
     def pending(self) -> tuple[str, ...]:
         """Return the options whose pending changes the move applies."""
-        return reboot.pending_names(config_of(self.guest)) if self.pending_digest else ()
+        return pending_changes.pending_names(config_of(self.guest)) if self.pending_digest else ()
 
     @property
     def pending_digest(self) -> str:
         """Return a digest of these changes, empty without any."""
-        return reboot.pending_digest(self.guest) if self.mode is MigrationMode.RESTART else ""
+        return (
+            pending_changes.pending_digest(self.guest)
+            if self.mode is MigrationMode.RESTART
+            else ""
+        )
 
     def copy_bytes(self, observed: Observed, target: NodeName | None = None) -> int:
         """Return the size of the disks that a target lacks and, if it moves live, of the memory."""

@@ -10,7 +10,7 @@ from qlop.guests.builder import approvals
 from qlop.guests.builder.approvals import approval_hold
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal, in_sequence, precondition_of
-from qlop.guests.changes import ha_move, migration, power, reboot
+from qlop.guests.changes import ha_move, migration, pending_changes, power
 from qlop.guests.config import allowed_changes, can_start
 from qlop.guests.gates import failing_start
 from qlop.guests.ownership.marks import config_of
@@ -193,7 +193,7 @@ def _allowed(builder: PlanBuilder, move: Move, step: ProposedAction) -> Proposal
     shutdown = ProposedAction(
         action=replace(stop, pending=move.pending_digest),
         reason=f"{step.reason}, and the guest can't move live: {move.not_live}"
-        + reboot.pending_text(config_of(move.guest)),
+        + pending_changes.pending_text(config_of(move.guest)),
         impact=Impact.DOWNTIME,
         precondition=precondition_of(config_of(move.guest), Power.RUNNING),
     )

@@ -3,7 +3,7 @@
 from qlop.features.healing.plan.next_step import restart_action
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal
-from qlop.guests.changes import reboot
+from qlop.guests.changes import pending_changes
 from qlop.guests.ownership.marks import config_of
 from qlop.guests.preconditions import availability
 from qlop.model.action import expect
@@ -36,7 +36,9 @@ def plan_restarts(builder: PlanBuilder) -> None:
             want,
             guest,
             HealingStep(kind=StepKind.RESET if order.reset else StepKind.RESTART),
-            reason=reason if order.reset else reason + reboot.pending_text(config_of(guest)),
+            reason=reason
+            if order.reset
+            else reason + pending_changes.pending_text(config_of(guest)),
             expects=expect.ORDER.of(order.id),
             order=order.id,
         )

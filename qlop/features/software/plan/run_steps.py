@@ -5,7 +5,7 @@ from datetime import timedelta
 
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal, on_guest, precondition_of
-from qlop.guests.changes import reboot
+from qlop.guests.changes import pending_changes
 from qlop.guests.ownership.marks import config_of
 from qlop.guests.preconditions.readiness import is_unprovisioned
 from qlop.guests.rollback import rollback_snapshot
@@ -54,7 +54,7 @@ class RunGuest:
 
     def unapproved(self, builder: PlanBuilder) -> list[str]:
         """Return the pending options that a reboot for updates must not apply."""
-        return reboot.unapproved(builder, self.want, config_of(self.guest))
+        return pending_changes.unapproved(builder, self.want, config_of(self.guest))
 
     @property
     def place(self) -> RunPlace:
