@@ -8,7 +8,7 @@ from dataclasses import replace
 
 import pytest
 
-from tests.laws.recovery.clinic import Clinic
+from tests.laws.recovery.clinic import Clinic, vm
 from tests.scenarios import stage, story
 from tests.scenarios.story import Expectation, Step
 
@@ -164,3 +164,40 @@ def test_outdated_approval_of_a_move_does_not_allow_the_next_drain(cause):
 
     assert (guest.node, guest.config["cmode"]) == ("pve2", "shell")
     assert played.last.plan.awaiting_approval
+
+
+def test_reboot_under_a_wrong_clock_ends_no_later_approval():
+    steps = [(150, "clock", 7 * 3600), *CAUSES["reboot"][1], (400, "clock", -7 * 3600)]
+    steps.append((500, "replace", {"site.yaml": ["tty: 3", "tty: 4"]}))
+    steps += [(at, "order", "approve db 1h") for at in (250, 600)]
+
+    _, guest = play(steps, manifests={"site.yaml": SITE})
+
+    assert guest.config["tty"] == "4"
+
+
+def test_window_for_one_option_does_not_apply_the_withdrawn_value_of_another():
+    policy = "changes: {impact: {reboot: window}}, windows: [{cron: '10 8 * * *', duration: 1h}],"
+    site = SITE.partition("---")[0] + vm(more=f"{policy} cpu: {{cores: 1}},")
+    edits = [(200, "cores: 1", "cores: 2"), (200, "y: 1GiB", "y: 3GiB"), (300, "3GiB", "100GiB")]
+    steps = [(at, "replace", {"site.yaml": [old, new]}) for at, old, new in edits]
+
+    played, guest = play(steps, manifests={"site.yaml": site})
+
+    assert guest.pending.keys() == {"cores", "memory"}
+    assert played.last.plan.awaiting_approval
+
+
+def test_update_of_packages_disconnects_no_ignored_network():
+    name = "update-breaks-the-second-replica"
+    steps = [(one.at, one.verb, one.what) for one in story.read(name).script[:-1]]
+    steps += [
+        (5, "replace", {"web.yaml": ["fields: {", "fields: {net0: ignore, "]}),
+        (8, "hand", "PUT /nodes/pve1/qemu/10000/config hotplug=disk"),
+        (10, "hand", "PUT /nodes/pve1/qemu/10000/config net0=virtio,bridge=vmbr0,link_down=1"),
+    ]
+
+    played, _ = play(steps, name)
+
+    assert "would also apply pending changes of net0" in played.transcript
+    assert "status/reboot" not in played.transcript

@@ -80,7 +80,7 @@ def _is_used(order: Order, source: PlanInput) -> bool:  # noqa: C901, PLR0912 - 
     history = source.history
     match order:
         case kind.Approve():
-            return is_used(order, history)
+            return is_used(order, history, source.now)
         case kind.Restore(replaces=vmid) | kind.UndoRestore(vmid=vmid) if vmid is not None:
             is_gone = vmid not in source.observed.guests and source.observed.complete
             return is_gone or _is_replaced(order, source.observed)

@@ -23,24 +23,24 @@ from qlop.model.verdict import Held, Hold
 _RESTARTS = frozenset({Verb.MIGRATE, Verb.REBOOT, Verb.SHUTDOWN})
 
 
-def approval_of(orders: Orders, history: History, action: Action) -> Approve | None:
+def approval_of(orders: Orders, history: History, action: Action, now: datetime) -> Approve | None:
     """Return the unused approval of ``action``, or None. The approval may start later."""
     if not orders.approvals:
         return None
     for key in (approval_key(action), action_id(action)):
         approval = orders.approvals.get(key)
-        if approval is not None and not is_used(approval, history):
+        if approval is not None and not is_used(approval, history, now):
             return approval
     for approval in orders.approvals_before_rename(action):
         carried = replace(approval, action=approval_key(action))
-        if not (is_used(approval, history) or is_used(carried, history)):
+        if not (is_used(approval, history, now) or is_used(carried, history, now)):
             return carried
     return None
 
 
 def is_approved(orders: Orders, history: History, action: Action, now: datetime) -> bool:
     """Return whether ``action`` has an unused approval that is valid at ``now``."""
-    approval = approval_of(orders, history, action)
+    approval = approval_of(orders, history, action, now)
     return approval is not None and (approval.since is None or approval.since <= now)
 
 
@@ -52,7 +52,7 @@ def require(builder: PlanBuilder, planned: Planned, what: str, request: Held) ->
     source = builder.source
     if is_approved(builder.orders, source.history, planned.action, source.now):
         return None
-    if later := approval_of(builder.orders, source.history, planned.action):
+    if later := approval_of(builder.orders, source.history, planned.action, source.now):
         return later_hold(later, what)
     builder.awaiting_approval[planned.id] = planned
     return request
@@ -88,13 +88,13 @@ def later_hold(approval: Approve, what: str) -> Held:
     )
 
 
-def is_used(approval: Approve, history: History) -> bool:
+def is_used(approval: Approve, history: History, now: datetime) -> bool:
     """Return whether the approved action, or one in its place, was attempted after the approval."""
     tried = history.tried.get(approval.action)
-    return (tried is not None and tried >= approval.at) or _is_overtaken(approval, history)
+    return (tried is not None and tried >= approval.at) or _is_overtaken(approval, history, now)
 
 
-def _is_overtaken(approval: Approve, history: History) -> bool:
+def _is_overtaken(approval: Approve, history: History, now: datetime) -> bool:
     """Return whether the interruption has taken place under another id.
 
     Its id depends on the target and the pending changes, and the old one can return in a later drain.
@@ -103,6 +103,8 @@ def _is_overtaken(approval: Approve, history: History) -> bool:
     is_ha_mode = does(approval.action, Verb.EDIT, SubjectKind.NODE)
     if approval.is_refusal or not (is_ha_mode or name.verb in _RESTARTS):
         return False
-    since = max(approval.at, approval.since or approval.at)
-    later = (action_name(action) for action, at in history.tried.items() if at > since)
+    # A time in the future is from a wrong clock, so that attempt came before the approval.
+    later = (
+        action_name(action) for action, at in history.tried.items() if approval.at < at <= now
+    )
     return any((one.subject, one.word) == (name.subject, name.word) for one in later)

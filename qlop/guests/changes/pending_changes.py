@@ -95,7 +95,9 @@ def unapproved(builder: PlanBuilder, want: DesiredGuest, have: GuestConfig) -> l
     allowed = {ChangeMode.DO, ChangeMode.IGNORE}
     if ChangeMode.WINDOW in modes.values() and builder.window(want.windows)[0]:
         allowed.add(ChangeMode.WINDOW)
-    return sorted(key for key, mode in modes.items() if mode not in allowed)
+    # qlop does not judge an ignored NIC, so its change may disconnect users.
+    unjudged = {key for key in have.running_nics if modes.get(key) is ChangeMode.IGNORE}
+    return sorted(key for key, mode in modes.items() if mode not in allowed or key in unjudged)
 
 
 def _nic_change(want: DesiredGuest, now: Nic, later: Nic | None) -> Iterator[Change]:

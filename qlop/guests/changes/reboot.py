@@ -40,7 +40,8 @@ def plan_reboot(
     if want.power is not Power.RUNNING or guest.power not in {Power.RUNNING, Power.UNKNOWN}:
         return Proposal()
     policy, reverted = want.change_policy, have.reverted_by(want.options) & writes.rebooting
-    pending = {*config_diff.managed_pending(want, have)} - _unwritten(want, guest, have, writes)
+    outdated = _unwritten(want, guest, have, writes) & have.pending
+    pending = {*config_diff.managed_pending(want, have)} - outdated
     modes = {
         name: policy.of(name, Impact.REBOOT) for name in (pending | writes.rebooting) - reverted
     }
@@ -51,6 +52,7 @@ def plan_reboot(
         return Proposal()
     step = _step(want, guest, have, tuple(sorted(names)))
     mode = strictest(
+        ChangeMode.ASK if outdated else ChangeMode.DO,
         pending_changes.strictest_pending_mode(policy, have, names),
         *(modes[name] for name in names),
         *(policy.of(change.field, change.impact) for change in step.changes),

@@ -253,7 +253,8 @@ def _ask_before_cuts(
         part = _part(want, have, modes | asking, ChangeMode.ASK)
         steps = _steps(builder, part, guest, have, _difference(builder, part, guest, have))
         is_cut = any(
-            approvals.approval_of(builder.orders, source.history, one.action) for one in steps
+            approvals.approval_of(builder.orders, source.history, one.action, source.now)
+            for one in steps
         )
     if is_cut:
         modes |= asking
@@ -365,7 +366,7 @@ def _window_hold(builder: PlanBuilder, want: DesiredGuest, step: ProposedAction)
 
 def _approval_hold(builder: PlanBuilder, want: DesiredGuest, step: ProposedAction) -> Held:
     history = builder.source.history
-    approval = approvals.approval_of(builder.orders, history, step.action)
+    approval = approvals.approval_of(builder.orders, history, step.action, builder.source.now)
     if approval is not None and approval.since is not None:
         return approvals.later_hold(approval, _action_text(step))
     (planned,) = in_sequence([step], want.service, want.index)

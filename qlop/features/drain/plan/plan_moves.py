@@ -102,7 +102,8 @@ def _is_approved(builder: PlanBuilder, move: Move, node: NodeName) -> bool:
     if not builder.orders.approvals:
         return False
     action = migration_to(builder, move, node, "").action
-    return approvals.approval_of(builder.orders, builder.source.history, action) is not None
+    source = builder.source
+    return approvals.approval_of(builder.orders, source.history, action, source.now) is not None
 
 
 def _plan(builder: PlanBuilder, move: Move, target: NodeName) -> None:

@@ -243,7 +243,7 @@ def _joined(builder: PlanBuilder, chain: Sequence[PlannedAction]) -> Iterator[Pl
         write = planned.action
         # An approval is valid for one attempt, which only an own entry in the journal shows.
         if not isinstance(write, WriteFile) or approval_of(
-            builder.orders, builder.source.history, write
+            builder.orders, builder.source.history, write, builder.source.now
         ):
             group = []
         else:

@@ -130,7 +130,7 @@ def ask_for_approval(
 def _is_outdated(builder: PlanBuilder, planned: PlannedObject) -> bool:
     """Return whether a job was changed after the approval, so that other backups may be in it."""
     history = builder.source.history
-    approval = approvals.approval_of(builder.orders, history, planned.action)
+    approval = approvals.approval_of(builder.orders, history, planned.action, builder.source.now)
     return approval is not None and any(
         at > approval.at and action_name(action).subject == planned.action.subject
         for action, at in history.tried.items()
