@@ -126,8 +126,12 @@ def _restart(
 def _attempt(
     order: BackUp | Restart, source: PlanInput, records: Records
 ) -> tuple[datetime, Finished] | None:
-    """Return the beginning and the end of the action for an order, None if it has not ended."""
-    if order.id in source.history.restarted:
+    """Return the beginning and the end of the action for an order, once a cycle has seen its end.
+
+    ``records`` can be newer than ``source``, from which the next command gets its answer.
+    """
+    unseen = {expect.ORDER.get(one.intended) for one in source.history.inflight.values()}
+    if order.id in source.history.restarted - unseen:
         for entry in reversed(history.entries(records(), order.service)):
             if (
                 isinstance(entry, history.Attempt)

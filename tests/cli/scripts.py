@@ -22,6 +22,7 @@ from qlop.observer.observer import ObserverCache
 from qlop.settings.connections import ApiSettings
 from qlop.settings.settings import Settings
 from qlop.settings.values import Address
+from qlop.telemetry.clock import SystemClock
 from qlop.wiring.components import Components
 from tests.render import worlds
 
@@ -111,6 +112,7 @@ class Script:
     results: Sequence[CycleResult]
     journal: Sequence[JournalRecord] = ()
     executor: None = None
+    clock: SystemClock = field(default_factory=SystemClock)
     crash: Exception | None = None
     started: list[ActionId] = field(default_factory=list)
     cycles: int = 0

@@ -63,15 +63,32 @@ async def test_adoption_ends_after_a_minute_without_progress() -> None:
     assert script.cycles == 3 + TIMEOUT_S / 10 + 1
 
 
-async def test_progress_of_a_daemon_is_read_from_its_journal() -> None:
+async def test_marks_of_a_daemon_are_done_after_its_next_look() -> None:
     script = Script(results=[result()], journal=[INTENDED, FINISHED])
     one = replace(order({}), vmids=frozenset({VmId(100)}))
+    looks = [FINISHED.at + timedelta(seconds=seconds) for seconds in (-5, -0.001, 0.1)]
 
-    outcome = await run_adoption.await_daemon(script.parts, one, lambda _: None)
+    outcome = await run_adoption.await_daemon(
+        script.parts, one, lambda _: None, lambda: looks.pop(0)
+    )
 
+    assert looks == []
     assert outcome.done == {100}
     assert outcome.last is None
-    assert script.cycles == 0
+    assert script.cycle_runner.cycles == 0
+
+
+@pytest.mark.parametrize("look", [None, FINISHED.at - timedelta(seconds=1)])
+@pytest.mark.parametrize("found", [0, 1])
+async def test_command_looks_itself_if_the_daemon_does_not(look, found) -> None:
+    results, counts = observations(found)
+    script = Script(results=results, journal=[INTENDED, FINISHED])
+    one = replace(order(counts), vmids=frozenset({VmId(100)}))
+
+    outcome = await run_adoption.await_daemon(script.parts, one, lambda _: None, lambda: look)
+
+    assert script.observer.touched == [100]
+    assert outcome.done == set(VMIDS[:found])
 
 
 @pytest.mark.parametrize(
@@ -99,4 +116,4 @@ async def test_progress_of_a_daemon_is_read_from_its_journal() -> None:
 def test_journal_shows_which_marks_were_written(
     records: Sequence[JournalRecord], done: set[int]
 ) -> None:
-    assert run_adoption.marked(records, order({})) == done
+    assert run_adoption.marked(records, order({})) == dict.fromkeys(done, FINISHED.at)

@@ -101,3 +101,20 @@ def test_guests_are_imported_adopted_and_managed_by_the_daemon(site: Site) -> No
 def _without_notes(text: str) -> list[str]:
     """Return the lines of a configuration, except for its notes."""
     return [line for line in text.splitlines() if not line.startswith(("#", "description"))]
+
+
+SLOW_CYCLES = "from qlop.controller import loop; loop.MIN_GAP *= 25"
+"""The result of an action is in the journal seconds before a cycle has seen it."""
+
+
+def test_next_command_sees_an_adoption_and_a_release(site: Site) -> None:
+    site.declare()
+    assert site.qlop("import", "--all", "--out", str(site.desired)).returncode == 0
+    with served.run_daemon(site, bug=SLOW_CYCLES) as daemon:
+        served.wait_until(lambda: held(daemon), why=daemon.log)
+
+        assert site.qlop("adopt", "--all").returncode == 0
+        assert "Plan: nothing to do. 2/2 guests match" in site.qlop("plan").stdout
+
+        assert site.qlop("release", "web").returncode == 0
+        assert held(daemon) == {"web": "adoption"}

@@ -13,7 +13,7 @@ from qlop.model.features.restore_tests import CopyChecked, CopyRun, RestoreTeste
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import AgentCheck, Condition, Health
 from qlop.model.guest.purpose import Purpose
-from qlop.model.history.records import Failure, Finished, History, JournalRecord, Outcome
+from qlop.model.history.records import Failure, Finished, History, Inflight, JournalRecord, Outcome
 from qlop.model.ids import ActionId, GuestName, OrderId, ServiceName, VmId
 from qlop.model.orders import BackUp, DeleteCopy, Head, MakeCopy, Restart, Restore
 from qlop.model.status import BEFORE_FIRST_CYCLE, SubjectStatus
@@ -124,6 +124,10 @@ def test_backup_ends_as_its_action_does(outcome: Outcome, stage: Stage) -> None:
     history = History(restarted=frozenset({BACKUP.id}))
 
     assert found(BACKUP, history=history, records=(intended, finished)).stage is stage
+
+    unseen = replace(history, inflight={intended.subject: Inflight(intended=intended)})
+    busy = replace(GUEST, verdict=Held(reason=Hold.IN_FLIGHT, message="Running."))
+    assert found(BACKUP, busy, unseen, (intended, finished)).stage is Stage.WORKING
 
 
 @pytest.mark.parametrize("result", TestResult)

@@ -5,8 +5,10 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from functools import partial
+from pathlib import Path
 
-from qlop.cli import terminal
+from qlop.cli import daemon_client, terminal
+from qlop.cli.daemon_client import DaemonReply
 from qlop.cli.progress import count_bar
 from qlop.controller.background import in_background
 from qlop.controller.cycle import CycleResult
@@ -81,7 +83,8 @@ async def _carry_out(
         if error.kind is not ErrorKind.CONFLICT:  # A conflict means that a daemon is running.
             raise
     async with for_commands.read_only(settings) as parts:
-        return await await_daemon(parts, order, show_done)
+        last_look = partial(_last_look, settings.socket_file)
+        return await await_daemon(parts, order, show_done, last_look)
 
 
 async def write_marks(
@@ -132,19 +135,27 @@ def only_marks(plan: Plan, vmids: frozenset[VmId]) -> Plan:
 
 
 async def await_daemon(
-    parts: Components, order: MarkOrder, show_done: Callable[[int], None]
+    parts: Components,
+    order: MarkOrder,
+    show_done: Callable[[int], None],
+    last_look: Callable[[], datetime | None],
 ) -> MarkResult:
-    """Wait until the daemon's journal shows that all guests are done.
+    """Wait until the daemon has written all marks, and has read the cluster afterwards.
 
-    The cluster is read only if the daemon stops making progress. PVE does not record when the
-    notes of a container change, so each guest would have to be read.
+    Before that look, ``qlop plan`` and ``qlop status`` would still show the old owners.
+    This command reads the cluster only if the daemon does not answer or makes no progress. PVE
+    does not record when the notes of a container change, so each guest has to be read then.
     """
     deadline = _Deadline(at=_now())
     while True:
         done = marked(parts.records(), order)
         show_done(len(done))
-        if done == order.vmids:
-            return MarkResult(done=done, last=None)
+        if done.keys() == order.vmids:
+            looked_at = last_look()
+            if looked_at is None:
+                break
+            if all(written_at <= looked_at for written_at in done.values()):
+                return MarkResult(done=order.vmids, last=None)
         if deadline.is_over(len(done), _now()):
             break
         await parts.clock.sleep(POLL_INTERVAL)
@@ -155,10 +166,19 @@ async def await_daemon(
     return MarkResult(done=order.done(result), last=result)
 
 
-def marked(records: Iterable[JournalRecord], order: MarkOrder) -> frozenset[VmId]:
-    """Return the guests whose owner mark was written or removed after the order was given."""
+def _last_look(socket: Path) -> datetime | None:
+    """Return when the daemon's last complete observation began, None if it does not tell."""
+    match daemon_client.ask(socket, "status"):
+        case DaemonReply(document={"observed_at": str() as at}):
+            return datetime.fromisoformat(at)
+        case _:
+            return None
+
+
+def marked(records: Iterable[JournalRecord], order: MarkOrder) -> dict[VmId, datetime]:
+    """Return when owner marks were written or removed, after the order was given."""
     intended: dict[tuple[ActionId, int], VmId] = {}
-    done: set[VmId] = set()
+    done: dict[VmId, datetime] = {}
     for record in records:
         if record.at < order.at:
             continue
@@ -168,10 +188,10 @@ def marked(records: Iterable[JournalRecord], order: MarkOrder) -> frozenset[VmId
             case Finished(outcome=Outcome.SUCCEEDED):
                 vmid = intended.get((record.action, record.attempt))
                 if vmid in order.vmids:
-                    done.add(vmid)
+                    done[vmid] = record.at
             case _:
                 pass
-    return frozenset(done)
+    return done
 
 
 def _now() -> float:
