@@ -1,7 +1,7 @@
 """Turn differences between a guest and its manifest into actions."""
 
 import re
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import replace
 
 from qlop.guests.builder.proposal import on_guest, on_vmid, precondition_of
@@ -150,20 +150,31 @@ def value_of(kind: GuestKind, key: str, have: GuestConfig) -> str:
     return render(kind, key, value) if value is not None else ""
 
 
+def values_in_effect(kind: GuestKind, keys: Iterable[str], have: GuestConfig) -> dict[str, str]:
+    """Return the values with which a guest runs, as far as a rollback may restore them.
+
+    A pending value was never in effect. Secrets are left out. So are new disks, and those that get
+    another volume, because their removal could lose data.
+    """
+    found = {}
+    for key in keys:
+        running = have.running if key in have.pending and have.running is not None else have
+        old, new = running.disks.get(key), have.disks.get(key)
+        is_same_disk = old is not None and new is not None and old.volume == new.volume
+        if key not in SECRET and (is_same_disk or base_of(key) not in DISK_BASES[kind]):
+            found[key] = value_of(kind, key, running)
+    return found
+
+
 def values_before(
     write: ConfigureGuest, have: GuestConfig, predecessor: Mapping[str, str]
 ) -> Mapping[str, str]:
     """Return the values that would undo a write.
 
     ``predecessor`` has the values from before earlier writes of the same trial. They take
-    precedence. Secrets are left out, and new disks, because their removal could lose data.
+    precedence.
     """
-    before = dict(predecessor)
-    for key in (*write.set, *write.delete):
-        value = value_of(write.kind, key, have)
-        is_new_disk = base_of(key) in DISK_BASES[write.kind] and not value
-        if key not in before and key not in SECRET and not is_new_disk:
-            before[key] = value
+    before = {**values_in_effect(write.kind, (*write.set, *write.delete), have), **predecessor}
     notes = before.get("description", "")
     if PASSWORD_OPTION in write.set and (mark := parse_mark(notes)) is not None:
         # The old password does not come back, so the owner mark must not name it.

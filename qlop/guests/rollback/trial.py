@@ -7,7 +7,7 @@ manifest allows it). The revision is then bad for the service, and is not applie
 the manifest changes.
 """
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import replace
 from datetime import timedelta
 
@@ -17,9 +17,9 @@ from qlop.guests.config import config_actions, config_diff
 from qlop.guests.gates.rollout import is_visible
 from qlop.guests.preconditions.readiness import condition_of
 from qlop.guests.rollback import bad_revision, rollback_snapshot, undo
-from qlop.model.action.action import ConfigureGuest
+from qlop.model.action.action import ConfigureGuest, RebootGuest
 from qlop.model.action.traits import takes_down
-from qlop.model.desired.change_policy import RollbackMode
+from qlop.model.desired.change_policy import ChangeMode, RollbackMode
 from qlop.model.desired.state import DesiredGuest, DesiredService
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition
@@ -168,7 +168,7 @@ def as_trial(
     condition, why = condition_of(builder, want)
     if condition is Condition.UNHEALTHY and watched is None:
         return list(steps), None  # The change may repair the guest.
-    steps = _with_previous_values(steps, have, trial, is_watched=watched is not None)
+    steps = _with_previous_values(steps, want, have, trial, is_watched=watched is not None)
     risky = next((i for i, step in enumerate(steps) if _is_risky(step)), None)
     if risky is None:
         return _unless_watched(builder, want, steps, watched)
@@ -205,26 +205,43 @@ def _is_risky(step: ProposedAction) -> bool:
 
 
 def _with_previous_values(
-    steps: Sequence[ProposedAction], have: GuestConfig, trial: Trial | None, *, is_watched: bool
+    steps: Sequence[ProposedAction],
+    want: DesiredGuest,
+    have: GuestConfig,
+    trial: Trial | None,
+    *,
+    is_watched: bool,
 ) -> list[ProposedAction]:
     """Return the actions; each write remembers the previous values.
 
-    Pending values never took effect, so the values before them count. The same applies to a
-    running trial.
+    The values from before a running trial, or before a pending write, take precedence. A reboot
+    adds those that no write has recorded: after a change by hand, or with a new journal.
     """
-    before = {
-        key: value
-        for key, value in (trial.before if trial is not None else {}).items()
-        if is_watched or key in have.pending
-    }
+    recorded = trial.before if trial is not None else {}
+    before = {key: value for key, value in recorded.items() if is_watched or key in have.pending}
     found: list[ProposedAction] = []
     for step in steps:
         if isinstance(step.action, ConfigureGuest):
-            before = dict(config_actions.values_before(step.action, have, before))
+            recorded = before = dict(config_actions.values_before(step.action, have, before))
             found.append(replace(step, before=before, role=TrialRole.WRITE))
+        elif isinstance(step.action, RebootGuest) and (more := _unrecorded(want, have, recorded)):
+            found.append(replace(step, before={**recorded, **more}))
         else:
             found.append(step)
     return found
+
+
+def _unrecorded(
+    want: DesiredGuest, have: GuestConfig, recorded: Collection[str]
+) -> dict[str, str]:
+    """Return the values in effect of the other pending options that qlop may write."""
+    never_written = {ChangeMode.WARN, ChangeMode.IGNORE}
+    keys = [
+        key
+        for key in config_diff.managed_pending(want, have)
+        if key not in recorded and want.change_policy.of(key, Impact.REBOOT) not in never_written
+    ]
+    return config_actions.values_in_effect(want.kind, keys, have)
 
 
 def verifying(message: str) -> Proposal:

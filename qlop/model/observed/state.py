@@ -55,6 +55,8 @@ class GuestConfig:
     """The pending options and devices that the running guest does not have at all."""
     pending_variables: tuple[str, ...] = field(default=(), repr=False)
     """The names of the variables with a pending change by hand. ``options`` has only qlop's."""
+    running: "GuestConfig | None" = field(default=None, repr=False)
+    """Only the pending options, with the values that are still in effect. Predictions have None."""
 
     @property
     def in_effect(self) -> Mapping[str, OptionValue]:

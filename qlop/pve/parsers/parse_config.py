@@ -32,7 +32,6 @@ from qlop.pve.parsers.payload import (
     text,
 )
 
-_NIC = re.compile(r"net\d+")
 _TAG = re.compile(r"[^;,\s]+")
 _MAC = re.compile(r"(?:[0-9A-Fa-f]{2}:){5}[0-9A-Fa-f]{2}")
 _STORAGE = re.compile(r"([A-Za-z][A-Za-z0-9._-]*):.+")
@@ -84,24 +83,16 @@ def _with_pending(kind: GuestKind, config: GuestConfig, rows: Sequence[Row]) -> 
     }
     if not changing and not config.pending:
         return config
-    nics = {
-        key: parse_nic(kind, key, text(row, "value"))
-        for key, row in changing.items()
-        if _NIC.fullmatch(key) and "value" in row
-    }
-    options = {
-        key: option.canonical(kind, key, text(row, "value"))
-        for key, row in changing.items()
-        if "value" in row and key in SIZE_OPTIONS
-    }
+    running = _config(kind, {key: row["value"] for key, row in changing.items() if "value" in row})
     env = changing.get(variables.OPTION, {})
     return replace(
         config,
         pending=frozenset(changing),
         pending_variables=variables.changed_by_hand(text(env, "value"), text(env, "pending")),
         pending_new=frozenset(key for key, row in changing.items() if "value" not in row),
-        running_nics=nics,
-        running_options=options,
+        running=running if changing else None,
+        running_nics=running.nics,
+        running_options={key: one for key, one in running.options.items() if key in SIZE_OPTIONS},
     )
 
 
