@@ -49,7 +49,10 @@ def pending_names(have: GuestConfig, known: Collection[str] = ()) -> tuple[str, 
 
 
 def pending_text(have: GuestConfig, known: Collection[str] = ()) -> str:
-    """Return the end of the reason for a restart, also in a move (``vm_start`` in PVE/LXC.pm)."""
+    """Return a sentence that names the pending changes, to append to the reason for a restart.
+
+    The move of a container applies them too (``vm_start`` in PVE/LXC.pm).
+    """
     keys = ", ".join(pending_names(have, known))
     return keys and f". The restart also applies pending changes of {keys}"
 

@@ -31,7 +31,7 @@ def warning(want: DesiredGuest, guest: ObservedGuest) -> str:
     if OCI in mark.build and (has_returned or mark.build.endswith(OLD_IMAGE)):
         cause = "A restore has brought back"
     elif want.change_policy.of_field(REPLACE) is ChangeMode.IGNORE:
-        cause = "Because of replace: ignore, the container keeps"
+        cause = "The manifest has `replace: ignore`, so the container keeps"
     else:
         return ""  # The replacement is planned or reported, and ``until_replaced`` keeps them.
     return (

@@ -6,6 +6,7 @@ from datetime import UTC, datetime
 import pytest
 
 from qlop.controller.status import status_events
+from qlop.model.finding import Finding, Severity
 from qlop.model.ids import CycleId, GuestName, NodeName, ServiceName
 from qlop.model.status import NodeStatus, Status, SubjectStatus
 from qlop.model.verdict import Act, Converged, Held, Hold, Verdict
@@ -118,3 +119,14 @@ def test_new_reason_of_a_stall_is_reported(then: str, events: list[str]) -> None
     stalled = replace(status(OK), stalled="no answer, again in 12 s")
 
     assert events_between(stalled, replace(stalled, stalled=then)) == events
+
+
+def test_error_in_the_manifests_is_not_reported_again_for_a_new_warning() -> None:
+    error = Finding(severity=Severity.ERROR, code="syntax", message="no YAML")
+    warning = replace(error, severity=Severity.WARNING)
+    rejected = replace(status(OK), findings=(error,))
+    (event,) = events_between(status(OK), rejected)
+
+    assert events_between(rejected, replace(rejected, findings=(error, warning))) == []
+    other = replace(error, message="no name")
+    assert events_between(rejected, replace(rejected, findings=(other,))) == [event]

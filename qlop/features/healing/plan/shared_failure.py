@@ -81,7 +81,11 @@ class SharedFailures:
         return None
 
     def _serves(self, name: GuestName) -> bool:
-        """Return whether a dependency works. One without checks must run, if it exists or should."""
+        """Return whether a dependency works.
+
+        Without health checks, it must have finished starting. A missing guest counts as failed if
+        its manifest wants it to run.
+        """
         if name in self._checked:
             return self._is_healthy(name, RECONNECT)
         source = self._builder.source
