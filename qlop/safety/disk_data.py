@@ -27,7 +27,9 @@ def check_disk_data(source: PlanInput, plan: Plan) -> Iterator[Finding]:
         if want is None:
             continue
         if isinstance(action, ConfigureGuest):
-            why = _write(source, want, planned, action)
+            why = (
+                _undo(source, action) if planned.undoes else _write(source, want, planned, action)
+            )
         elif isinstance(action, Creation) and not is_ordered(source, planned):
             why = _creation(source, want)
         elif isinstance(action, DeleteBackup):
@@ -46,12 +48,22 @@ def is_approved_loss(source: PlanInput, planned: PlannedAction) -> bool:
     return is_declared and is_approved(source, in_force(source.orders, source.now), planned)
 
 
+def _undo(source: PlanInput, action: ConfigureGuest) -> str:
+    """Return which disk a rollback would take from its guest. No approval includes that."""
+    config = known_config(source.observed.guests.get(action.vmid))
+    for slot, disk in sorted(config.disks.items()) if config is not None else ():
+        volume = action.set.get(slot, disk.volume).partition(",")[0]
+        if not disk.is_cdrom and (slot in action.delete or volume != disk.volume):
+            return f"detaches {disk.volume} to undo a change"
+    return ""
+
+
 def _write(
     source: PlanInput, want: DesiredGuest, planned: PlannedAction, action: ConfigureGuest
 ) -> str:
     config = known_config(source.observed.guests.get(action.vmid))
     known = source.history.last_known.get(action.vmid)
-    if config is None or config.mark is None or planned.undoes:
+    if config is None or config.mark is None:
         return ""
     had = {*config.mark.moved_disks, *(known.disks.used if known else ())}
     gone = {slot for slot in had - config.disks.keys() if is_data(want, slot)}

@@ -6,6 +6,7 @@ from qlop.model.action.action import ConfigureGuest, CreateGuest, DeleteBackup
 from qlop.model.archives import Archive, Archives
 from qlop.model.desired.state import DesiredDisk, WhenMissing
 from qlop.model.guest.impact import Impact
+from qlop.model.history.trial import TrialRole
 from qlop.model.observed.last_known import KnownDisks
 from qlop.model.orders import Approve, Claim, Recreate
 from qlop.model.plan.plan import Change
@@ -126,3 +127,14 @@ def test_backup_stays_while_it_may_be_the_last_one_with_a_disk():
 
     assert codes(("scsi1", EARLIER)) == ["audit-disk-data"]
     assert codes(("scsi1", EARLIER - SECOND)) == codes() == []
+
+
+def test_rollback_takes_no_disk_from_its_guest():
+    disks = [b.disk("scsi1", volume="nas:new"), b.disk("ide0", volume="nas:a.iso", media="cdrom")]
+    undo = Case(steps=[step(ConfigureGuest, role=TrialRole.UNDO)], guests=[vm(disks=disks)])
+    assert_refusals(
+        property=undo.but(last={"set": {"scsi1": "nas:new,cache=none"}}),
+        other_cd=undo.but(last={"set": {"ide0": "none,media=cdrom"}}),
+        other_volume=undo.but("disk-data", last={"set": {"scsi1": "nas:old"}}),
+        detached=undo.but("disk-data", last={"delete": ("scsi1",)}),
+    )

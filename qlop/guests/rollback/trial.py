@@ -7,19 +7,18 @@ manifest allows it). The revision is then bad for the service, and is not applie
 the manifest changes.
 """
 
-from collections.abc import Collection, Sequence
+from collections.abc import Sequence
 from dataclasses import replace
 from datetime import timedelta
 
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal
-from qlop.guests.config import config_actions, config_diff
+from qlop.guests.config import config_diff
 from qlop.guests.gates.rollout import is_visible
 from qlop.guests.preconditions.readiness import condition_of
-from qlop.guests.rollback import bad_revision, rollback_snapshot, undo
-from qlop.model.action.action import ConfigureGuest, RebootGuest
+from qlop.guests.rollback import bad_revision, previous_values, rollback_snapshot, undo
 from qlop.model.action.traits import takes_down
-from qlop.model.desired.change_policy import ChangeMode, RollbackMode
+from qlop.model.desired.change_policy import RollbackMode
 from qlop.model.desired.state import DesiredGuest, DesiredService
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition
@@ -45,7 +44,7 @@ def plan_trial(
         return None
     service = builder.source.desired.services[want.service]
     if trial.bad is not None:
-        return _undo(builder, want, guest, trial)
+        return _undo(builder, want, guest, have, trial)
     if trial.applied_at is None:
         if not bad_revision.is_bad(builder, want.service, trial.fingerprint):
             return None
@@ -92,7 +91,7 @@ def watch(
 
 
 def _undo(
-    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, trial: Trial
+    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, have: GuestConfig, trial: Trial
 ) -> Proposal:
     """Return the actions that undo a bad change. After them, judge whether the guest recovered."""
     assert trial.bad is not None
@@ -100,6 +99,9 @@ def _undo(
     undoing = undo.undo_actions(builder, want, guest, trial, service)
     if undoing.steps or undoing.held is not None:
         return undoing
+    if left := ", ".join(undo.not_undone(builder, want, have, trial)):
+        reason = f"{trial.bad.reason}; not undone: {left}"
+        trial = replace(trial, bad=replace(trial.bad, reason=reason))
     return await_recovery(builder, want, trial, service)
 
 
@@ -168,7 +170,7 @@ def as_trial(
     condition, why = condition_of(builder, want)
     if condition is Condition.UNHEALTHY and watched is None:
         return list(steps), None  # The change may repair the guest.
-    steps = _with_previous_values(steps, want, have, trial, is_watched=watched is not None)
+    steps = previous_values.added_to(steps, want, have, trial, service.fingerprint)
     risky = next((i for i, step in enumerate(steps) if _is_risky(step)), None)
     if risky is None:
         return _unless_watched(builder, want, steps, watched)
@@ -202,46 +204,6 @@ def _unless_watched(
 def _is_risky(step: ProposedAction) -> bool:
     """Return whether an action interrupts the guest, or its effect needs an interruption."""
     return is_visible(step) and step.impact >= Impact.REBOOT
-
-
-def _with_previous_values(
-    steps: Sequence[ProposedAction],
-    want: DesiredGuest,
-    have: GuestConfig,
-    trial: Trial | None,
-    *,
-    is_watched: bool,
-) -> list[ProposedAction]:
-    """Return the actions; each write remembers the previous values.
-
-    The values from before a running trial, or before a pending write, take precedence. A reboot
-    adds those that no write has recorded: after a change by hand, or with a new journal.
-    """
-    recorded = trial.before if trial is not None else {}
-    before = {key: value for key, value in recorded.items() if is_watched or key in have.pending}
-    found: list[ProposedAction] = []
-    for step in steps:
-        if isinstance(step.action, ConfigureGuest):
-            recorded = before = dict(config_actions.values_before(step.action, have, before))
-            found.append(replace(step, before=before, role=TrialRole.WRITE))
-        elif isinstance(step.action, RebootGuest) and (more := _unrecorded(want, have, recorded)):
-            found.append(replace(step, before={**recorded, **more}))
-        else:
-            found.append(step)
-    return found
-
-
-def _unrecorded(
-    want: DesiredGuest, have: GuestConfig, recorded: Collection[str]
-) -> dict[str, str]:
-    """Return the values in effect of the other pending options that qlop may write."""
-    never_written = {ChangeMode.WARN, ChangeMode.IGNORE}
-    keys = [
-        key
-        for key in config_diff.managed_pending(want, have)
-        if key not in recorded and want.change_policy.of(key, Impact.REBOOT) not in never_written
-    ]
-    return config_actions.values_in_effect(want.kind, keys, have)
 
 
 def verifying(message: str) -> Proposal:

@@ -5,7 +5,7 @@ from dataclasses import replace
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal, on_guest, precondition_of
 from qlop.guests.changes import pending_changes, power
-from qlop.guests.config import config_actions
+from qlop.guests.config import config_actions, root_only
 from qlop.guests.ownership.marks import config_of
 from qlop.model.action import expect
 from qlop.model.action.action import (
@@ -20,6 +20,8 @@ from qlop.model.desired.state import DesiredGuest, DesiredService
 from qlop.model.guest.device import CLOUD_INIT_VOLUME, is_cloud_init
 from qlop.model.guest.guest import Power
 from qlop.model.guest.impact import Impact
+from qlop.model.guest.option import base_of
+from qlop.model.guest.option_table import DISK_BASES
 from qlop.model.history.trial import Trial, TrialRole
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.plan.plan import Change, Precondition, ProposedAction
@@ -57,7 +59,7 @@ def undo_actions(
         rollback = _rollback(want, guest, have, trial)
         if rollback is not None:
             return rollback
-    writes = _configure(want, guest, have, trial)
+    writes = _configure(builder, want, guest, have, trial)
     return Proposal(steps=(*writes, *_restart(want, guest, have, trial, written=bool(writes))))
 
 
@@ -85,11 +87,38 @@ def _rollback(
     return Proposal(steps=(_step(action, trial, Impact.DATA_LOSS, precondition_of(have)),))
 
 
+def not_undone(
+    builder: PlanBuilder, want: DesiredGuest, have: GuestConfig, trial: Trial
+) -> list[str]:
+    """Return the changed options that a rollback leaves as they are.
+
+    A disk that was moved or detached since would get outdated data. And PVE refuses a whole write
+    for one option that only root@pam may set.
+    """
+    options = config_actions.differing(want.kind, trial.before, have)
+    return [
+        key
+        for key, value in options.items()
+        if (base_of(key) in DISK_BASES[want.kind] and _is_other_disk(key, value, have))
+        or root_only.is_refused(want, key, value, have)
+        or root_only.by_version({key}, builder.capacity)
+    ]
+
+
+def _is_other_disk(slot: str, value: str, have: GuestConfig) -> bool:
+    disk, (volume, *properties) = have.disks.get(slot), value.split(",")
+    if "media=cdrom" in properties:
+        return disk is not None and not disk.is_cdrom
+    return disk is None or disk.volume != volume
+
+
 def _configure(
-    want: DesiredGuest, guest: ObservedGuest, have: GuestConfig, trial: Trial
+    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, have: GuestConfig, trial: Trial
 ) -> tuple[ProposedAction, ...]:
     """Return the write that restores the options which still differ."""
     options = config_actions.differing(want.kind, trial.before, have)
+    for key in not_undone(builder, want, have, trial):
+        del options[key]
     if not options:
         return ()
     expects = expect.DIGEST.of(have.digest)

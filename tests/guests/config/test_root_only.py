@@ -174,3 +174,25 @@ def test_ignored_option_does_not_prevent_the_first_start() -> None:
         )
         is None
     )
+
+
+@pytest.mark.parametrize(
+    ("key", "text", "is_refused"),
+    [
+        ("tty", "2", False),
+        ("features", "keyctl=1", False),
+        ("features", "nesting=1", True),
+        ("features", "", True),
+        ("dev0", "", True),
+        ("mp0", "/srv/data,mp=/old", True),
+        ("mp1", "nas:subvol-100-disk-1,mp=/old", False),
+    ],
+)
+def test_old_value_that_only_root_may_restore(key: str, text: str, *, is_refused: bool) -> None:
+    have = b.config(
+        b.mark(),
+        options={"unprivileged": "1", "features": {"keyctl": "1", "nesting": "1"}},
+        disks=[b.disk("mp0", volume="/srv/data"), b.disk("mp1", volume="nas:subvol-100-disk-1")],
+    )
+
+    assert root_only.is_refused(container({}), key, text, have) == is_refused

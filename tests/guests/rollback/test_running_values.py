@@ -67,3 +67,56 @@ def test_rollback_names_other_pending_changes():
     played, _ = play(steps, manifests={"site.yaml": SITE}, until=700)
 
     assert "answers 500. The restart also applies pending changes of vga" in played.transcript
+
+
+WITH_DISK = SITE + "  disks: [{slot: scsi1, storage: local-lvm, size: 1GiB, cache: none}]\n"
+REBOOT = (130, "hand", "POST /nodes/pve1/qemu/10000/status/reboot")
+
+
+def edit(at, old, new):
+    return (at, "replace", {"site.yaml": [old, new]})
+
+
+@pytest.mark.parametrize("case", ["nothing", "journal-lost"])
+def test_rollback_does_not_attach_the_old_copy_of_a_moved_disk(case):
+    move = "POST /nodes/pve1/qemu/10000/move_disk disk=scsi1 storage=nas format=qcow2"
+    steps = [*BAD_CHANGE, *CASES[case], edit(200, "none", "writeback"), (320, "hand", move)]
+
+    played, guest = play(steps, manifests={"site.yaml": WITH_DISK}, until=700)
+
+    assert guest.config["scsi1"].startswith("nas:")
+    assert guest.config["memory"] == "2048"
+    assert "not undone: scsi1" in played.transcript
+
+
+def test_option_for_root_does_not_prevent_the_rollback_of_the_others():
+    by_root = (230, "sim", "root pve1 qm set 10000 --args '-k de'")
+    steps = [*BAD_CHANGE, edit(200, "type: vm", "type: vm\n  args: '-k de'"), by_root]
+
+    played, guest = play(steps, manifests={"site.yaml": SITE}, until=700)
+
+    assert (guest.config["memory"], guest.config["args"]) == ("2048", "-k de")
+    assert "not undone: args" in played.transcript
+
+
+@pytest.mark.parametrize(
+    ("old", "new"), [("memory: 1GiB", "memory: 2GiB"), ("cores: 2", "cores: 1")]
+)
+def test_rollback_keeps_an_earlier_change_that_a_person_has_rebooted_for(old, new):
+    needs = (170, *BAD_CHANGE[0][1:])
+    steps = [edit(110, old, new), REBOOT, needs, *BAD_CHANGE[1:], *CASES["same-value-before"]]
+
+    _, guest = play(steps, manifests={"site.yaml": SITE.replace(new, old)}, until=700)
+
+    assert (guest.config["memory"], guest.config["cores"]) == ("2048", "1")
+
+
+@pytest.mark.parametrize("mode", ["ignore", "report"])
+def test_rollback_keeps_a_property_that_qlop_must_not_write(mode):
+    site = WITH_DISK + f"  changes: {{fields: {{scsi1.cache: {mode}}}}}\n"
+    cache = by_hand(230, "scsi1=local-lvm:vm-10000-disk-1,cache=writeback,size=1G")
+
+    _, guest = play([*BAD_CHANGE, *cache], manifests={"site.yaml": site}, until=700)
+
+    assert "cache=writeback" in guest.config["scsi1"]
+    assert guest.config["memory"] == "2048"
