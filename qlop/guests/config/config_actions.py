@@ -1,6 +1,5 @@
 """Turn differences between a guest and its manifest into actions."""
 
-import re
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
 
@@ -10,7 +9,7 @@ from qlop.model.action import expect
 from qlop.model.action.action import AssignPool, ConfigureGuest
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest import variables
-from qlop.model.guest.device import disk_text, is_cloud_init, nic_text, pve_size
+from qlop.model.guest.device import disk_text, is_cloud_init, nic_text
 from qlop.model.guest.guest import Disk, GuestKind
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.option import base_of, is_met, merged, render
@@ -137,7 +136,7 @@ def projected_after_clone(
 SECRET = frozenset({"cipassword", "password"})
 """Options whose values are never recorded. They can't be restored."""
 
-_SIZE = re.compile(r"(^|,)size=[^,]*")
+_KEPT = frozenset({"size", "backup", "replicate"})
 
 
 def value_of(kind: GuestKind, key: str, have: GuestConfig) -> str:
@@ -185,16 +184,22 @@ def values_before(
 def differing(kind: GuestKind, before: Mapping[str, str], have: GuestConfig) -> dict[str, str]:
     """Return the values of ``before`` that the guest no longer has.
 
-    Disks keep their current size.
+    Disks keep their size. What guards data stays too: protection, backups and replication.
     """
-    found = {key: _with_size(value, have.disks.get(key)) for key, value in sorted(before.items())}
+    found = {key: _as_now(value, have.disks.get(key)) for key, value in sorted(before.items())}
+    if have.options.get("protection") == "1":
+        found.pop("protection", None)
     if (old := found.get(variables.OPTION)) is not None:
         found[variables.OPTION] = variables.restorable(old, value_of(kind, variables.OPTION, have))
     return {key: value for key, value in found.items() if value_of(kind, key, have) != value}
 
 
-def _with_size(value: str, disk: Disk | None) -> str:
-    """Return the value of a disk with its current size, because PVE does not check the size."""
-    if disk is None or disk.size_bytes is None:
+def _as_now(value: str, disk: Disk | None) -> str:
+    """Return the old value of a disk with its present size and flags. PVE does not check the size."""
+    if disk is None:
         return value
-    return _SIZE.sub(rf"\g<1>size={pve_size(disk.size_bytes)}", value)
+    volume, *parts = value.split(",")
+    old = dict(part.partition("=")[::2] for part in parts)
+    kept = {name: text for name, text in disk.properties.items() if name in _KEPT}
+    restored = {name: text for name, text in old.items() if name not in _KEPT}
+    return disk_text(volume, disk.size_bytes if volume == disk.volume else None, restored | kept)

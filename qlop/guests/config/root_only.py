@@ -137,7 +137,10 @@ def refused_at_creation(want: DesiredGuest) -> tuple[str, ...]:
 def is_refused(want: DesiredGuest, key: str, text: str, have: GuestConfig) -> bool:
     """Return whether only root@pam may write this text. It keeps the volume of a disk."""
     if (disk := have.disks.get(key)) is not None:
-        return not disk.is_cdrom and node_device.owner_of(disk.volume) is None
+        is_declared = any(one.existing_volume == disk.volume for one in want.disks)
+        return disk.volume.startswith("/") or (
+            is_declared and not node_device.owner_of(disk.volume)
+        )
     value = text and canonical(want.kind, key, text)
     removes = key == "features" and _changes_more_than_nesting(have.options.get(key, ""), value)
     return removes or _is_reserved(want, key, value, have)

@@ -7,6 +7,7 @@ from qlop.guests.config import config_actions, config_diff
 from qlop.model.action.action import ConfigureGuest, RebootGuest
 from qlop.model.desired.change_policy import ChangeMode
 from qlop.model.desired.state import DesiredGuest
+from qlop.model.guest.device import is_cloud_init
 from qlop.model.guest.impact import Impact
 from qlop.model.history.trial import Trial, TrialRole
 from qlop.model.observed.state import GuestConfig
@@ -27,7 +28,10 @@ def added_to(
     """
     recorded = _still_valid(want, have, trial, revision) if trial is not None else {}
     is_watched = trial is not None and trial.applied_at is not None
-    before = {key: value for key, value in recorded.items() if is_watched or key in have.pending}
+    waiting = have.pending & recorded.keys()
+    if waiting:  # PVE does not list these as pending, but they wait for the same reboot.
+        waiting |= {key for key in recorded if is_cloud_init(key)}
+    before = {key: value for key, value in recorded.items() if is_watched or key in waiting}
     found: list[ProposedAction] = []
     for step in steps:
         if isinstance(step.action, ConfigureGuest):

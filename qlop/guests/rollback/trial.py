@@ -17,6 +17,7 @@ from qlop.guests.config import config_diff
 from qlop.guests.gates.rollout import is_visible
 from qlop.guests.preconditions.readiness import condition_of
 from qlop.guests.rollback import bad_revision, previous_values, rollback_snapshot, undo
+from qlop.model.action.action_id import action_id
 from qlop.model.action.traits import takes_down
 from qlop.model.desired.change_policy import RollbackMode
 from qlop.model.desired.state import DesiredGuest, DesiredService
@@ -44,7 +45,7 @@ def plan_trial(
         return None
     service = builder.source.desired.services[want.service]
     if trial.bad is not None:
-        return _undo(builder, want, guest, have, trial)
+        return _undo(builder, want, guest, trial)
     if trial.applied_at is None:
         if not bad_revision.is_bad(builder, want.service, trial.fingerprint):
             return None
@@ -91,15 +92,23 @@ def watch(
 
 
 def _undo(
-    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, have: GuestConfig, trial: Trial
+    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, trial: Trial
 ) -> Proposal:
     """Return the actions that undo a bad change. After them, judge whether the guest recovered."""
     assert trial.bad is not None
     service = builder.source.desired.services[want.service]
     undoing = undo.undo_actions(builder, want, guest, trial, service)
+    if any(action_id(step.action) in builder.source.history.failures for step in undoing.steps):
+        if service.rollback.mode is RollbackMode.NONE:
+            judge(builder, want, trial, TrialResult.LOST, f"not undone: {trial.bad.reason}")
+            return verifying("The manifest no longer asks for the rollback, which has failed.")
+        way_out = (
+            "The rollback has failed, and qlop tries again. To end it: rollback: {mode: none}."
+        )
+        return replace(undoing, warnings=(way_out,))
     if undoing.steps or undoing.held is not None:
         return undoing
-    if left := ", ".join(undo.not_undone(builder, want, have, trial)):
+    if left := ", ".join(undo.not_undone(builder, want, guest, trial)):
         reason = f"{trial.bad.reason}; not undone: {left}"
         trial = replace(trial, bad=replace(trial.bad, reason=reason))
     return await_recovery(builder, want, trial, service)

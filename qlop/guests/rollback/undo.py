@@ -5,7 +5,7 @@ from dataclasses import replace
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal, on_guest, precondition_of
 from qlop.guests.changes import pending_changes, power
-from qlop.guests.config import config_actions, root_only
+from qlop.guests.config import can_start, config_actions, root_only
 from qlop.guests.ownership.marks import config_of
 from qlop.model.action import expect
 from qlop.model.action.action import (
@@ -18,7 +18,7 @@ from qlop.model.action.action import (
 )
 from qlop.model.desired.state import DesiredGuest, DesiredService
 from qlop.model.guest.device import CLOUD_INIT_VOLUME, is_cloud_init
-from qlop.model.guest.guest import Power
+from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.option import base_of
 from qlop.model.guest.option_table import DISK_BASES
@@ -88,27 +88,31 @@ def _rollback(
 
 
 def not_undone(
-    builder: PlanBuilder, want: DesiredGuest, have: GuestConfig, trial: Trial
+    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, trial: Trial
 ) -> list[str]:
     """Return the changed options that a rollback leaves as they are.
 
     A disk that was moved or detached since would get outdated data. And PVE refuses a whole write
-    for one option that only root@pam may set.
+    for one option that only root@pam may set, or for one drive.
     """
+    have = config_of(guest)
     options = config_actions.differing(want.kind, trial.before, have)
     return [
         key
         for key, value in options.items()
-        if (base_of(key) in DISK_BASES[want.kind] and _is_other_disk(key, value, have))
+        if (base_of(key) in DISK_BASES[want.kind] and _keeps_drive(builder, guest, key, value))
         or root_only.is_refused(want, key, value, have)
         or root_only.by_version({key}, builder.capacity)
     ]
 
 
-def _is_other_disk(slot: str, value: str, have: GuestConfig) -> bool:
-    disk, (volume, *properties) = have.disks.get(slot), value.split(",")
-    if "media=cdrom" in properties:
-        return disk is not None and not disk.is_cdrom
+def _keeps_drive(builder: PlanBuilder, guest: ObservedGuest, slot: str, old: str) -> bool:
+    have, (volume, *properties) = config_of(guest), old.split(",")
+    disk = have.disks.get(slot)
+    if guest.kind is GuestKind.CONTAINER and have.options.get("protection") == "1":
+        return True  # ``update_pct_config`` (pve-container)
+    if "media=cdrom" in properties and (disk is None or disk.is_cdrom):
+        return can_start.lacks_iso(volume, guest.node, builder.capacity)
     return disk is None or disk.volume != volume
 
 
@@ -117,7 +121,7 @@ def _configure(
 ) -> tuple[ProposedAction, ...]:
     """Return the write that restores the options which still differ."""
     options = config_actions.differing(want.kind, trial.before, have)
-    for key in not_undone(builder, want, have, trial):
+    for key in not_undone(builder, want, guest, trial):
         del options[key]
     if not options:
         return ()

@@ -185,14 +185,14 @@ def test_ignored_option_does_not_prevent_the_first_start() -> None:
         ("features", "", True),
         ("dev0", "", True),
         ("mp0", "/srv/data,mp=/old", True),
-        ("mp1", "nas:subvol-100-disk-1,mp=/old", False),
+        ("mp1", "linstor:pm-12cf742a_100,mp=/old", False),
     ],
 )
 def test_old_value_that_only_root_may_restore(key: str, text: str, *, is_refused: bool) -> None:
     have = b.config(
         b.mark(),
         options={"unprivileged": "1", "features": {"keyctl": "1", "nesting": "1"}},
-        disks=[b.disk("mp0", volume="/srv/data"), b.disk("mp1", volume="nas:subvol-100-disk-1")],
+        disks=[b.disk("mp0", volume="/srv/data"), b.disk("mp1", volume="linstor:pm-12cf742a_100")],
     )
 
     assert root_only.is_refused(container({}), key, text, have) == is_refused

@@ -2,6 +2,7 @@
 
 import pytest
 
+from tests.laws.test_unseen_changes import SITE as CONTAINER
 from tests.laws.test_unseen_changes import play
 
 pytestmark = pytest.mark.slow  # plays stories
@@ -120,3 +121,70 @@ def test_rollback_keeps_a_property_that_qlop_must_not_write(mode):
 
     assert "cache=writeback" in guest.config["scsi1"]
     assert guest.config["memory"] == "2048"
+
+
+def test_rollback_keeps_the_protection_the_backups_and_the_replication():
+    disk = "scsi1=local-lvm:vm-10000-disk-1,size=1G"
+    steps = [
+        *by_hand(120, f"{disk},cache=none,backup=0,replicate=0"),
+        edit(200, "none}]", "writeback}]\n  protection: true"),
+        *by_hand(320, f"{disk},cache=writeback"),
+    ]
+
+    _, guest = play([*BAD_CHANGE, *steps], manifests={"site.yaml": WITH_DISK}, until=700)
+
+    assert guest.config["scsi1"] == "local-lvm:vm-10000-disk-1,cache=none,size=1G"
+    assert guest.config["protection"] == "1"
+
+
+@pytest.mark.parametrize(("protection", "path"), [("true", "/srv"), ("false", "/data")])
+def test_container_is_rolled_back_with_its_backup_flag_and_its_protection(protection, path):
+    volume = "  mountPoints: [{storage: local-lvm, size: 1GiB, path: /data, backup: false}]\n"
+    site = CONTAINER + SITE[SITE.index("  health") :] + volume
+    steps = [
+        (100, "sim", "guest 10000 app needs tty=2"),
+        edit(200, "tty: 2", "tty: 3"),
+        edit(200, "/data, backup: false}]", f"/srv, backup: true}}]\n  protection: {protection}"),
+        (300, "order", "approve db 1h"),
+    ]
+
+    played, guest = play(steps, manifests={"site.yaml": site}, until=700)
+
+    assert "trial of db: restored" in played.transcript
+    assert {"backup=1", f"mp={path}"} <= {*guest.config["mp0"].split(",")}
+
+
+@pytest.mark.parametrize("is_deleted", [False, True])
+def test_rollback_inserts_the_old_cd_only_if_it_exists(is_deleted):
+    iso = "nas:iso/debian-12.8.0-amd64-netinst.iso"
+    site = SITE + f"  cdDrives: [{{slot: ide0, iso: '{iso}'}}]\n"
+    steps = [(250, "hand", f"DELETE /nodes/pve1/storage/nas/content/{iso}")] * is_deleted
+    steps += [*BAD_CHANGE, edit(200, "nas:iso", "local:iso")]
+
+    played, guest = play(steps, manifests={"site.yaml": site}, until=900)
+
+    assert "trial of web: restored" in played.transcript
+    assert guest.config["ide0"].startswith("local:" if is_deleted else "nas:")
+
+
+def test_second_edit_before_the_reboot_keeps_the_old_values_of_cloud_init():
+    steps = [*BAD_CHANGE, edit(200, "user: admin", "user: bob"), edit(230, "cores: 1", "cores: 2")]
+
+    _, guest = play(steps, manifests={"site.yaml": SITE}, until=700)
+
+    assert [guest.config[key] for key in ("ciuser", "cores")] == ["admin", "1"]
+
+
+@pytest.mark.parametrize("follows_the_remedy", [False, True])
+def test_rollback_that_pve_refuses_can_be_ended(follows_the_remedy):
+    steps = [*BAD_CHANGE, *by_hand(320, "balloon=3072")]
+    steps += [edit(500, "auto, watch: 3m", "none")] * follows_the_remedy
+    steps.append((600, "hand", "POST /nodes/pve1/qemu/10000/status/stop"))
+
+    played, guest = play(steps, manifests={"site.yaml": SITE}, until=900)
+
+    assert "balloon value too large" in played.transcript
+    assert guest.is_running == follows_the_remedy
+    assert guest.snapshots
+    (web,) = played.last.status.subjects
+    assert any("rollback: {mode: none}" in one for one in web.warnings) != follows_the_remedy
