@@ -8,6 +8,7 @@ import pytest
 
 from pvesim.real.machine import Machine
 from pvesim.real.network import closed_network
+from qlop.model.features.firewall import AccessProbed
 from qlop.model.guest.health import Reply
 from qlop.remote import tcp_probe
 from qlop.settings.connections import ProbeSshSettings
@@ -83,7 +84,14 @@ def test_service_is_reported_then_enforced_and_proved(guide: Guide, tmp_path: Pa
                 why=daemon.log,
                 within_s=180,
             )
-            wait_until(lambda: "accessprobed" in daemon.log().rpartition("before and after")[2])
+            enforced_at = real.site.actions()[-1].at
+            wait_until(  # The log leaves out this line if it has had the same one shortly before.
+                lambda: any(
+                    isinstance(one, AccessProbed) and one.at > enforced_at
+                    for one in real.site.records()
+                ),
+                why=daemon.log,
+            )
             proved = 'qlop_access_internet_blocked_timestamp_seconds{service="simrs"}'
             wait_until(lambda: daemon.metric(proved) > 0, why=daemon.log)
             report = shell.run("qlop access simrs")
