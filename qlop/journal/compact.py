@@ -176,10 +176,16 @@ def _needed(attempts: Sequence[_Attempt]) -> Iterator[_Attempt]:
                 in_a_row.clear()
             in_a_row.append(attempt)
         elif attempt.outcome is Outcome.SUCCEEDED:
+            if in_a_row and _undoes(in_a_row[-1].intended):  # Its trial keeps that failure.
+                last["failure ended", attempt.intended.subject, attempt.intended.verb] = attempt
             in_a_row.clear()
     yield from last.values()
     for in_a_row in failures.values():
         yield from in_a_row
+
+
+def _undoes(intended: AnyIntended) -> bool:
+    return isinstance(intended, Intended) and intended.role is TrialRole.UNDO
 
 
 def _entries(attempt: _Attempt) -> Iterator[tuple[object, ...]]:

@@ -136,8 +136,6 @@ def projected_after_clone(
 SECRET = frozenset({"cipassword", "password"})
 """Options whose values are never recorded. They can't be restored."""
 
-_KEPT = frozenset({"size", "backup", "replicate"})
-
 
 def value_of(kind: GuestKind, key: str, have: GuestConfig) -> str:
     """Return the value of an option, disk or NIC as PVE accepts it, empty if it is not set."""
@@ -184,7 +182,7 @@ def values_before(
 def differing(kind: GuestKind, before: Mapping[str, str], have: GuestConfig) -> dict[str, str]:
     """Return the values of ``before`` that the guest no longer has.
 
-    Disks keep their size. What guards data stays too: protection, backups and replication.
+    Disks keep their size. Protection, backups and replication are never switched off.
     """
     found = {key: _as_now(value, have.disks.get(key)) for key, value in sorted(before.items())}
     if have.options.get("protection") == "1":
@@ -194,12 +192,20 @@ def differing(kind: GuestKind, before: Mapping[str, str], have: GuestConfig) -> 
     return {key: value for key, value in found.items() if value_of(kind, key, have) != value}
 
 
+def runs_with(kind: GuestKind, before: Mapping[str, str], have: GuestConfig) -> bool:
+    """Return whether those values of ``before`` that have a pending change are in effect."""
+    pending = {key: value for key, value in before.items() if key in have.pending}
+    return not pending or (have.running is not None and not differing(kind, pending, have.running))
+
+
 def _as_now(value: str, disk: Disk | None) -> str:
-    """Return the old value of a disk with its present size and flags. PVE does not check the size."""
+    """Return the old value of a disk with its present size, which PVE does not check."""
     if disk is None:
         return value
     volume, *parts = value.split(",")
     old = dict(part.partition("=")[::2] for part in parts)
-    kept = {name: text for name, text in disk.properties.items() if name in _KEPT}
-    restored = {name: text for name, text in old.items() if name not in _KEPT}
-    return disk_text(volume, disk.size_bytes if volume == disk.volume else None, restored | kept)
+    old.pop("size", None)
+    for flag in ("backup", "replicate"):
+        values = (old.get(flag, ""), disk.properties.get(flag, ""))
+        old[flag] = max(values, key=lambda one: (one != "0", one))  # Off, the default, on.
+    return disk_text(volume, disk.size_bytes if volume == disk.volume else None, old)

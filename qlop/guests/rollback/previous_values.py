@@ -54,10 +54,10 @@ def _still_valid(
     """Return the recorded values. A reboot by hand can have applied their change long ago."""
     if trial.applied_at is not None or have.running is None:
         return trial.before
-    pending = sorted(have.pending & trial.before.keys())
-    if not pending and trial.fingerprint != revision:
-        return {}
-    return {**trial.before, **config_actions.values_in_effect(want.kind, pending, have)}
+    waits = trial.fingerprint == revision or not have.pending.isdisjoint(trial.before)
+    return (
+        trial.before if waits and config_actions.runs_with(want.kind, trial.before, have) else {}
+    )
 
 
 def _may_write(want: DesiredGuest, key: str) -> bool:

@@ -103,7 +103,8 @@ def _undo(
             judge(builder, want, trial, TrialResult.LOST, f"not undone: {trial.bad.reason}")
             return verifying("The manifest no longer asks for the rollback, which has failed.")
         way_out = (
-            "The rollback has failed, and qlop tries again. To end it: rollback: {mode: none}."
+            "The rollback has failed, and qlop tries again. To end it, revert the bad change in the"
+            " manifest, and set rollback: {mode: none} in the same commit. The snapshot is kept."
         )
         return replace(undoing, warnings=(way_out,))
     if undoing.steps or undoing.held is not None:

@@ -163,7 +163,7 @@ def _restart(
     if guest.power is Power.STOPPED:
         start = StartGuest(**on_guest(want.name, guest))
         return (_step(start, trial, Impact.HOT, precondition_of(have, Power.STOPPED)),)
-    is_pending = bool(have.pending & trial.before.keys())
+    is_pending = not config_actions.runs_with(want.kind, trial.before, have)
     is_applied = trial.applied_at is not None and not trial.failed
     if not is_pending and not (written and is_applied):
         return ()

@@ -178,7 +178,9 @@ def test_second_edit_before_the_reboot_keeps_the_old_values_of_cloud_init():
 @pytest.mark.parametrize("follows_the_remedy", [False, True])
 def test_rollback_that_pve_refuses_can_be_ended(follows_the_remedy):
     steps = [*BAD_CHANGE, *by_hand(320, "balloon=3072")]
-    steps += [edit(500, "auto, watch: 3m", "none")] * follows_the_remedy
+    if follows_the_remedy:
+        steps += [edit(500, "auto, watch: 3m", "none"), edit(500, "4GiB", "2GiB")]
+        steps += by_hand(550, "balloon=1024")
     steps.append((600, "hand", "POST /nodes/pve1/qemu/10000/status/stop"))
 
     played, guest = play(steps, manifests={"site.yaml": SITE}, until=900)
@@ -188,3 +190,52 @@ def test_rollback_that_pve_refuses_can_be_ended(follows_the_remedy):
     assert guest.snapshots
     (web,) = played.last.status.subjects
     assert any("rollback: {mode: none}" in one for one in web.warnings) != follows_the_remedy
+
+
+def test_rollback_puts_a_disk_back_into_the_backups():
+    steps = [*BAD_CHANGE, edit(200, "none", "none, backup: false, replicate: false")]
+
+    played, guest = play(steps, manifests={"site.yaml": WITH_DISK}, until=700)
+
+    assert "action-started: configure web (10000): scsi1" in played.transcript
+    assert guest.config["scsi1"] == "local-lvm:vm-10000-disk-1,cache=none,size=1G"
+
+
+@pytest.mark.parametrize("protection", ["true", "false"])
+def test_replica_that_still_runs_with_the_old_values_is_not_rebooted(protection):
+    site = CONTAINER.replace("10.0.20.14/24", "[10.0.20.14/24, 10.0.20.15/24]")
+    site += SITE[SITE.index("  health") :] + "  update: {batchSize: 2, maxUnavailable: 2}\n"
+    site += "  replicas: 2\n"
+    site += "  mountPoints: [{storage: local-lvm, size: 1GiB, path: /data, backup: false}]\n"
+    steps = [
+        (100, "sim", "guest 10000 app needs tty=2"),
+        edit(200, "tty: 2", "tty: 3"),
+        edit(200, "/data, backup: false}]", f"/srv, backup: true}}]\n  protection: {protection}"),
+        (300, "order", "approve db-1 1h"),
+    ]
+
+    played, _ = play(steps, manifests={"site.yaml": site}, until=700)
+
+    assert "trial of db-2: restored" in played.transcript
+    assert "10001/status/reboot" not in played.transcript
+    assert "tty" not in played.world.guests[10001].pending
+
+
+def test_new_pending_value_does_not_revive_the_record_of_a_completed_change():
+    steps = [edit(110, "1GiB", "2GiB"), edit(110, "user: admin", "user: bob"), REBOOT]
+    steps += [(170, *BAD_CHANGE[0][1:]), *BAD_CHANGE[1:], *CASES["other-value-before"]]
+
+    _, guest = play(steps, manifests={"site.yaml": SITE.replace("2GiB", "1GiB")}, until=700)
+
+    assert (guest.config["memory"], guest.config["ciuser"]) == ("2048", "bob")
+
+
+def test_journal_can_be_compacted_after_a_rollback_was_ended():
+    steps = [*BAD_CHANGE, *by_hand(320, "balloon=3072"), edit(500, "auto, watch: 3m", "none")]
+    steps += [*by_hand(540, "balloon=1024"), edit(550, "4GiB", "2GiB")]
+    steps.append((600, "order", "approve web 1h"))
+
+    played, guest = play(steps, manifests={"site.yaml": SITE}, until=900)
+
+    assert guest.config["memory"] == "2048"
+    assert not played.broken  # Each story checks the compaction of its journal.
