@@ -2,6 +2,7 @@
 
 import asyncio
 import random
+import threading
 
 
 async def test_simultaneous_timers_run_in_order_of_creation() -> None:
@@ -16,3 +17,13 @@ async def test_simultaneous_timers_run_in_order_of_creation() -> None:
     await asyncio.sleep(10)
 
     assert order == [*range(50)]
+
+
+async def test_loop_waits_for_its_threads_in_real_time() -> None:
+    loop = asyncio.get_running_loop()
+    work = loop.run_in_executor(None, threading.Event().wait, 0.01)
+
+    await loop.shutdown_default_executor(300)
+
+    assert work.done()
+    assert loop.time() == 0
