@@ -222,6 +222,8 @@ def _change_policy(part: Changes) -> ChangePolicy:
     return ChangePolicy(
         **{name: ChangeMode(mode) for name, mode in by_impact.items()},
         fields={name: ChangeMode(mode) for name, mode in sorted((part.fields or {}).items())},
+        restores_removed=part.removed == "restore",
+        writes_ahead=bool(part.write_ahead),
     )
 
 

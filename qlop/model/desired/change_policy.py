@@ -54,6 +54,10 @@ class ChangePolicy:
     fields: Mapping[str, ChangeMode] = field(default_factory=dict)
     new_version: ChangeMode = field(default=ChangeMode.ASK, repr=False)
     """The mode for replacing a guest that follows its template, if no data stays behind."""
+    restores_removed: bool = field(default=False, repr=False)
+    """A key that is removed from the manifest gets its earlier value."""
+    writes_ahead: bool = field(default=False, repr=False)
+    """A change that needs a reboot is written before the reboot is permitted."""
 
     def of_impact(self, impact: Impact) -> ChangeMode:
         """Return the mode for a change with this impact.
@@ -91,8 +95,8 @@ class ChangePolicy:
     def of_write(self, name: str, impact: Impact) -> ChangeMode:
         """Return the mode for writing an option.
 
-        If the option needs a reboot, PVE keeps the new value pending. Writing it has no impact,
-        and only the reboot needs an approval. With ``WARN``, the option is not even written.
+        If the option needs a reboot, the approval of the reboot includes the write. With ``WARN``,
+        the option is never written.
         """
         by_field = self.of_field(name)
         if by_field is not None:

@@ -132,3 +132,15 @@ class Changes(ManifestModel):
         " (moving), `pool`, `provision` (playbooks)"
         " and `replace` (creating a new guest in its place).",
     )
+    removed: Literal["keep", "restore"] | None = Field(
+        None,
+        description="What happens if a key is removed from the manifest, as by `git revert`."
+        " `restore`: the guest gets the value that it had before the key was added."
+        " `keep` (default): the value stays, and qlop names it.",
+    )
+    write_ahead: bool | None = Field(
+        None,
+        description="Write a change that needs a reboot at once, so that a reboot in PVE applies"
+        " it. A crash then applies it too, without an approval. Default: `false`, the change is"
+        " written right before its reboot.",
+    )
