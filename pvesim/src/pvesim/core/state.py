@@ -163,6 +163,8 @@ class Run:
     """The used share of ``cpu``, ``memory`` and ``disk``, where a command has set it."""
     addresses: Mapping[str, str] | None = None
     """``Software.addresses`` at the boot. They replace those of the configuration."""
+    booted_with: dict[str, str] = field(default_factory=dict)
+    """``Guest.on_drive`` at the boot. cloud-init does not read its drive again until the next."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -232,6 +234,11 @@ class Guest:
     def is_running(self) -> bool:
         """Return whether the guest has a process."""
         return self.run is not None
+
+    @property
+    def on_drive(self) -> dict[str, str]:
+        """Return the configuration with the cloud-init options that the generated drive has."""
+        return {key: value for key, value in (self.config | self.cloudinit).items() if value}
 
     @property
     def conf_path(self) -> str:

@@ -72,7 +72,7 @@ def addresses(guest: Guest) -> Iterator[tuple[str, str, int]]:
         elif guest.run is not None and guest.run.addresses is not None:
             wanted = guest.run.addresses.get(f"eth{number}", "dhcp")
         else:
-            wanted = option_rules.ipconfig(guest, number).get("ip", "dhcp")
+            wanted = option_rules.ipconfig(guest, number, booted=True).get("ip", "dhcp")
         ip, _, prefix = wanted.partition("/")
         if not prefix:
             ip = f"10.{guest.vmid // 62500 % 250}.{guest.vmid // 250 % 250}.{guest.vmid % 250 + 2}"

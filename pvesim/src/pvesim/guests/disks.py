@@ -231,21 +231,25 @@ def _move(call: Call, task: Task, key: str) -> Worker:
 
 
 def cloudinit(call: Call) -> Json:
-    """Answer ``GET …/cloudinit``: the options on the cloud-init drive, and pending changes."""
+    """Answer ``GET …/cloudinit``: the options on the cloud-init drive, and pending changes.
+
+    ``ipconfigN``, ``netN`` and ``name`` are listed only if they were added or deleted, not if they
+    were changed (``cloudinit_pending``, PVE/API2/Qemu.pm).
+    """
     guest = call.guest()
     rows: list[Json] = []
     for key in sorted({*guest.config, *guest.cloudinit}):
-        if key not in qemu_options.CLOUDINIT:
+        new, old = guest.config.get(key), guest.cloudinit.get(key)
+        if key not in qemu_options.CLOUDINIT and old != "" and new is not None:
             continue
         hide = key == "cipassword"
-        new, old = guest.config.get(key), guest.cloudinit.get(key)
         shown = qemu_options.HIDDEN if hide else new
         if old is None:
             rows.append({"key": key, "value": shown})
         elif not old:
             rows.append({"key": key, "pending": shown})
         elif new is None:
-            rows.append({"key": key, "value": qemu_options.HIDDEN if hide else old, "delete": 1})
+            rows.append({"key": key, "delete": 1})
         else:
             before = qemu_options.HIDDEN if hide else old
             rows.append({"key": key, "value": before, "pending": shown})

@@ -61,9 +61,13 @@ def check_tpm(old: str, new: str) -> None:
         raise ApiError("cannot change TPM state version after creation")
 
 
-def ipconfig(guest: Guest, number: str) -> dict[str, str]:
-    """Return the addresses of a NIC that reach a VM: none if a gateway has no fixed address."""
-    keys = drives.parse(guest.config.get(f"ipconfig{number}", ""), "ip")
+def ipconfig(guest: Guest, number: str, *, booted: bool = False) -> dict[str, str]:
+    """Return the addresses of a NIC that reach a VM: none if a gateway has no fixed address.
+
+    With ``booted``, return those that a running VM got at its boot.
+    """
+    config = guest.run.booted_with if booted and guest.run is not None else guest.config
+    keys = drives.parse(config.get(f"ipconfig{number}", ""), "ip")
     pairs = (("gw", "ip"), ("gw6", "ip6"))
     return {} if any(gw in keys and "/" not in keys.get(ip, "") for gw, ip in pairs) else keys
 

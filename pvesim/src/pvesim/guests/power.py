@@ -61,6 +61,7 @@ def process(world: World, guest: Guest, *, started_at: float, booted_at: float) 
         started_at=started_at,
         booted_at=booted_at if os is not Os.NONE else float("inf"),
         devices=dict(guest.config),
+        booted_with=dict(guest.config),
         work=work if os is not Os.NONE else work.stopped(started_at),
         has_agent=os is Os.AGENT,
     )
@@ -161,6 +162,7 @@ def restart_system(world: World, guest: Guest, *, boot_s: float) -> None:
     run.booted_at = world.now + boot_s
     run.frozen = run.hung = run.shuts_down = False
     run.has_agent = installed(world, guest).os is Os.AGENT
+    run.booted_with = guest.on_drive  # Only a new process gets a new drive.
     run.units.clear()
     run.processes.clear()
     if guest.kind is Kind.QEMU:
@@ -238,7 +240,10 @@ def start_vm(world: World, task: Task, guest: Guest) -> Worker:
     if any("cloudinit" in value for value in guest.config.values()):
         task.say("generating cloud-init ISO")
     yield world.spec.timing.start_s
-    launch(world, guest, boot_s=0.0 if resumes else None)
+    on_drive = guest.on_drive
+    run = launch(world, guest, boot_s=0.0 if resumes else None)
+    if resumes:
+        run.booted_with = on_drive
     if resumes:
         task.say("Resumed VM, removing state")
         forget_state(world, guest)

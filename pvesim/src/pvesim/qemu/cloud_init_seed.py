@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Iterator, Mapping
+from dataclasses import replace
 from hashlib import sha256
 
 from pvesim.core.engine import World
@@ -26,7 +27,7 @@ def find(world: World, guest: Guest, *, with_drive: bool) -> Mapping[str, bytes]
             on_cd = _cd_files(volume.data)
             found = on_cd if {"user-data", "meta-data"} <= on_cd.keys() else found
         elif with_drive and qemu_disks.is_cloudinit(volid):
-            found = _drive_files(guest)
+            found = _drive_files(replace(guest, config=guest.on_drive))
     return found
 
 

@@ -48,10 +48,12 @@ def apply_hot(world: World, guest: Guest, selected: set[str]) -> tuple[dict[str,
             seconds += _try(option, errors, functools.partial(_unset, world, guest, option))
             if option not in errors and option not in guest.deletes and guest.run is not None:
                 guest.run.devices.pop(option, None)
+                if option.startswith("net"):
+                    guest.run.booted_with.pop(f"ipconfig{option[3:]}", None)
     for option in sorted(guest.pending):
         if option in selected:
             seconds += _try(option, errors, functools.partial(_set, world, guest, option))
-    if renews_drive:  # The drive is generated last, so it contains all changes.
+    if renews_drive or "cloudinit" in features(guest):  # The drive is generated after all changes.
         guest.cloudinit = {}
     return errors, seconds
 
@@ -224,7 +226,6 @@ def apply_cold(world: World, guest: Guest) -> None:
         force = guest.deletes.pop(option)
         if option in guest.config and drives.is_drive(option):
             _detach(world, guest, option, force=force)
-        record_cloudinit(guest, option, None)
         guest.config.pop(option, None)
     has_drive = False
     for option in sorted(guest.pending):
@@ -233,7 +234,6 @@ def apply_cold(world: World, guest: Guest) -> None:
             old = guest.config.pop(option)
             if drives.parse(old).get("file") != drives.parse(value).get("file"):
                 qemu_disks.register_unused(world, guest, old)
-        record_cloudinit(guest, option, value)
         guest.config[option] = value
         has_drive = has_drive or "cloudinit" in value
     if has_drive:

@@ -152,8 +152,8 @@ class RealGuests:
         if volume.software.disk != self._disks.get(guest.vmid):  # New, restored or rolled back.
             volume.software = self.saved(volume.software)
             self._disks[guest.vmid] = volume.software.disk
-        if keys := unquote(guest.config.get("sshkeys", "")):
-            script += machines.account_script(guest.config.get("ciuser", "debian"), keys)
+        if keys := unquote(run.booted_with.get("sshkeys", "")):
+            script += machines.account_script(run.booted_with.get("ciuser", "debian"), keys)
         cards = [
             _card(self._world, guest, name, f"{ip}/{prefix}")
             for name, ip, prefix in applications.addresses(guest)
@@ -205,7 +205,7 @@ def _card(world: World, guest: Guest, name: str, address: str) -> Card:
         port=f"tap{guest.vmid}i{number}",
         name=name,
         address=IPv4Interface(address),
-        gateway=option_rules.ipconfig(guest, str(number)).get("gw", ""),
+        gateway=option_rules.ipconfig(guest, number, booted=True).get("gw", ""),
         mac=options.get("macaddr", ""),
         isolated_bridge=f"{guest.node}/{bridge}" if is_isolated else "",
     )
