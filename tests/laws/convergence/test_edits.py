@@ -1,0 +1,115 @@
+"""Law: an edit does what it says, and a revert undoes it. Its parts are in ``tests/laws/edits``."""
+
+import re
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+from hypothesis import Phase, given, settings
+from hypothesis import strategies as st
+
+from qlop.manifest.schema.jsonschema import json_schema
+from tests.laws.edits import drawing, manifests, sequences, twin
+from tests.laws.edits.site import first_manifest
+from tests.laws.edits.table import CONTAINER, NOT_DRAWN, ROWS, VM
+from tests.laws.support.reach import CaseCounter, requires_cases
+
+CASES = CaseCounter()
+
+_NEW_MOUNT = "insert mountPoints.0 {path: /srv/new, storage: nas, size: 5GiB}"
+PINNED = {
+    "mount point at the top": f"container; {_NEW_MOUNT}; crash",
+    "mount point at the top, reverted": f"container; {_NEW_MOUNT}; approve; revert",
+    "mount point at the top after an import": f"imported-container; {_NEW_MOUNT}",
+    "first mount point removed": "container; remove mountPoints.0",
+    "second NIC of a VM removed": "vm; remove networks.1",
+    "second NIC of a container removed": "container; remove networks.1",
+    "NIC at the top": "container; insert networks.0 {bridge: vmbr2}",
+    "system disk on another bus": "vm; set disks.0 {slot: virtio0, storage: nas, size: 3GiB}"
+    " & set bootOrder [virtio0]",
+    "detach undone": "container slots; remove mountPoints.1; by-hand delete=mp1; wait; revert",
+    "VLAN reverted": "vm; set networks.0.vlan 30; approve; revert",
+    "VLAN reverted without a journal": "vm; set networks.0.vlan 30; approve; lose-journal; revert",
+    "VLAN kept and named": "vm keep; set networks.0.vlan 30; approve; revert",
+    "link and limit reverted": "vm; set networks.0.linkDown true & set cpu.limit 2; approve; revert",
+    "refused VLAN and a crash": "vm; set networks.0.vlan 30; refuse; crash",
+    "waiting memory and a crash": "two-vms; set memory 3GiB; crash 1",
+    "reverted before the approval": "vm keep; set bootOrder [net0] & set scsiController lsi"
+    " & set cpu.type host; revert; crash",
+    "written ahead and reverted": "vm; set changes.writeAhead true; set cpu.cores 4; revert",
+    "restart with a waiting change": "two-vms; set memory 3GiB; restart 1",
+    "address of a removed NIC": "vm; insert networks.3 {bridge: vmbr2, address: 10.6.0.5/24};"
+    " approve; revert",
+    "new address of a VM": "vm; set networks.0.vlan 30 & set networks.0.address 10.3.0.5/24",
+    "new addresses of replicas": "two-containers; set networks.0.address '10.3.0.1{index}/24'",
+    "none as an entry point": "container; set container.entrypoint /bin/app; approve;"
+    " set container.entrypoint none",
+    "replacement reverted after the clone": "vm; set machine q35; kill 5; approve; revert",
+}
+
+
+@requires_cases(CASES, approved=30, twins=25, crash=12, killed=3)
+@settings(phases=[Phase.generate])
+@given(st.randoms(use_true_random=True).map(drawing.sequence))
+def test_any_sequence_of_edits_satisfies_all_oracles(sequence: str) -> None:
+    """Leaving out steps finds a minimal sequence in far fewer runs than Hypothesis needs."""
+    outcome = sequences.play(sequence)
+
+    for what in ("drawn", *outcome.site.reached):
+        CASES.note(what)
+    if (fault := outcome.fault) is not None:
+        pytest.fail(sequences.report(sequences.shortest(sequence, fault), fault))
+
+
+@pytest.mark.parametrize("name", PINNED)
+def test_pinned_sequence_satisfies_all_oracles(name: str) -> None:
+    outcome = sequences.play(PINNED[name])
+
+    assert outcome.fault is None, sequences.report(PINNED[name], outcome.fault)
+    assert not outcome.site.reached["invalid commit"]
+
+
+def _keys(part: dict, definitions: dict, key: str = "") -> Iterator[str]:
+    """Yield all keys in a part of the JSON Schema."""
+    if "$ref" in part:
+        part = definitions[part["$ref"].rpartition("/")[2]]
+    for choice in (*part.get("anyOf", ()), *part.get("allOf", ()), *part.get("oneOf", ())):
+        yield from _keys(choice, definitions, key)
+    if isinstance(entry := part.get("items") or part.get("additionalProperties"), dict):
+        yield from _keys(entry, definitions, f"{key}*.")
+    for name, inner in part.get("properties", {}).items():
+        yield key + name
+        yield from _keys(inner, definitions, f"{key}{name}.")
+
+
+def test_each_key_of_a_service_has_a_row() -> None:
+    definitions = json_schema()["definitions"]
+    keys = {*_keys(definitions["ServiceSpec"], definitions)}
+    leaves = {key for key in keys if not any(one.startswith(f"{key}.") for one in keys)}
+    drawn = {re.sub(r"env\.\w+", "env.*", row.key) for rows in ROWS.values() for row in rows}
+    excused = " ".join(NOT_DRAWN).split()
+
+    below = tuple(f"{key}." for key in excused)
+    assert {key for key in leaves - drawn if not f"{key}.".startswith(below)} == set()
+    assert {*drawn, *excused} - keys == set()
+
+
+@pytest.mark.parametrize("kind", [VM, CONTAINER])
+def test_each_value_in_the_table_can_be_committed(kind: str) -> None:
+    spec = first_manifest(kind)
+    commits = [
+        drawing.setting(spec, row, value, 1)
+        for row in ROWS[kind]
+        for value in manifests.choices(row)
+    ]
+
+    loaded = {one: manifests.loaded(manifests.edited(spec, one)) for one in commits}
+
+    assert [(key, one.findings[0].message) for key, one in loaded.items() if not one.desired] == []
+
+
+def test_manual_lists_what_a_revert_does_not_undo() -> None:
+    page = (Path(__file__).parents[3] / "docs/changes.md").read_text(encoding="utf-8")
+    section = page.partition("# What a revert does not undo\n")[2].partition("\n#")[0]
+
+    assert re.findall(r"(?m)^- \*\*(.+?)\*\*", section) == [*twin.EXCEPTIONS]

@@ -1,0 +1,174 @@
+"""The oracle of progress: approvals and the printed remedies lead to a guest that matches."""
+
+import asyncio
+import re
+from collections.abc import Callable
+
+from pvesim.accidents import colleague
+from pvesim.messages import PvesimError
+from qlop.model.verdict import Converged, Held, Hold, held_in
+from tests.laws.edits import manifests
+from tests.laws.edits.cluster import RENAMED_DISK
+from tests.laws.edits.oracles import LawError
+from tests.laws.edits.site import Site
+from tests.laws.edits.table import ENTRIES, ROWS
+from tests.simulated import node_commands
+
+_ROUNDS = 30
+_WAITS = 3
+_OWN_KEYS = {"rootfs": "rootfs", "efidisk0": "efiDisk", "tpmstate0": "tpm"}
+
+
+def _key_of(site: Site, slot: str) -> str:
+    """Return the place of a slot in the manifest."""
+    for key in ENTRIES:
+        if slot in (slots := [*manifests.slots(site.spec, key)]):
+            return f"{key}.{slots.index(slot)}"
+    return _OWN_KEYS.get(slot, "cloudInit")
+
+
+def _amend(site: Site, edits: str) -> bool:
+    site.log.append(f"  remedy: {edits}")
+    spec = manifests.edited(site.spec, edits)
+    return spec != site.spec and site.set_commits(*site.commits[:-1], spec)
+
+
+def _as_root(site: Site, command: str) -> bool:
+    site.log.append(f"  remedy: {command}")
+    try:
+        with site.person():
+            if found := re.fullmatch(r"(qm|pct) reboot (\d+)", command):
+                path = colleague.path_of(site.scene.world.guests[int(found[2])])
+                step = colleague.Step(method="POST", path=f"{path}/status/reboot", params={})
+                colleague.act(site.cluster, colleague.ROOT, [step])
+            else:
+                node_commands.run(site.cluster, command)
+            site.cluster.advance(site.cluster.now + 1)
+    except PvesimError as error:
+        raise LawError("progress", f"the remedy fails: {error}: {command}") from error
+    return True
+
+
+def _edit(edits: str) -> "Remedy":
+    """Return the remedy that makes these edits. ``~`` is the entry of the group ``slot``."""
+
+    def remedy(site: Site, _vmid: int, found: re.Match[str]) -> bool:
+        entry = _key_of(site, found.groupdict().get("slot", ""))
+        return _amend(site, found.expand(edits).replace("~", entry))
+
+    return remedy
+
+
+def _command(site: Site, _vmid: int, found: re.Match[str]) -> bool:
+    """Run all commands of a hold, each after the end of the one before."""
+    return all(_as_root(site, command) for command in found.re.findall(found.string))
+
+
+def _slots(site: Site, _vmid: int, found: re.Match[str]) -> bool:
+    edits = [
+        f"set {found[1]}.{int(number) - 1}.{key} {value}"
+        for keys, number in re.findall(r"(\{[^}]*\}) in entry (\d+)", found[2])
+        for key, value in manifests.parsed(keys).items()
+    ]
+    return _amend(site, " & ".join(edits))
+
+
+def _system_disk(site: Site, _vmid: int, found: re.Match[str]) -> bool:
+    edits = f"set bootOrder [{found[1]}]"
+    if found[1] not in manifests.slots(site.spec, "disks"):
+        edits += f" & set disks.0 {{slot: {found[1]}}}"
+    return _amend(site, edits)
+
+
+def _set_in_pve(site: Site, vmid: int, options: str) -> bool:
+    return _as_root(site, f"{'qm' if site.spec['type'] == 'vm' else 'pct'} set {vmid} {options}")
+
+
+def _detach(site: Site, vmid: int, found: re.Match[str]) -> bool:
+    return _set_in_pve(site, vmid, f"--delete {found['slot']}")
+
+
+def _remove_unused(site: Site, vmid: int, _: re.Match[str]) -> bool:
+    unused = [one for one in site.guests[vmid].now if one.startswith("unused")]
+    return _set_in_pve(site, vmid, f"--delete {','.join(unused)}")
+
+
+def _present_values(site: Site, vmid: int, found: re.Match[str]) -> bool:
+    """Write what the guest has in this option."""
+    guest, edits = site.guests[vmid], []
+    for row in ROWS[guest.kind]:
+        if row.fact.partition(".")[0] == found[1]:
+            has = guest.now.get(row.fact, row.default)
+            same = (one for one in manifests.choices(row) if manifests.stored(row, one) == has)
+            edits.append(f"set {row.key} {next(same, has)}")
+    return bool(edits) and _amend(site, " & ".join(edits))
+
+
+def _renamed_volume(site: Site, _vmid: int, found: re.Match[str]) -> bool:
+    """Name a copy of the volume that belongs to no guest. The neighbour keeps its disk."""
+    wanted = manifests.wanted(site.spec, 1)
+    slot = next(fact for fact, value in wanted.items() if value == found[1]).partition(".")[0]
+    return _amend(site, f"set {_key_of(site, slot)}.volume {RENAMED_DISK}")
+
+
+def _order(site: Site, _vmid: int, found: re.Match[str]) -> bool:
+    site.log.append(f"  remedy: {found[0]}")
+    site.order(f"{found[1]} all 1h")
+    return True
+
+
+Remedy = Callable[[Site, int, re.Match[str]], bool]
+_SLOT = r"(?P<slot>\b\w+)"
+_REMEDIES: dict[str, Remedy] = {
+    r"In ([\w.]+), write ((?:\{[^}]*\} in entry \d+ \([^)]*\)(?:, )?)+)": _slots,
+    r"Write (\w+) in disks and in bootOrder": _system_disk,
+    r"Write (\w+): (\[[^]]*\])": _edit(r"set \1 \2"),
+    r"`((?:qm|pct|flock) [^`]+)`": _command,
+    r"`qlop (confirm-missing|acknowledge)": _order,
+    rf"{_SLOT} is (\w+), should be .* Write \2 in the manifest": _edit(r"set ~.size \2"),
+    rf"{_SLOT} is on storage (\S+), .* write \2 in the manifest": _edit(r"set ~.storage \2"),
+    rf"Add size: for {_SLOT} ": _edit("set ~.size 3GiB"),
+    rf"Add storage: for {_SLOT} ": _edit("set ~.storage nas"),
+    r"(?:Write|, or) ([\w.]+): (\w+)(?: in the manifest|\.)": _edit(r"set \1 \2"),
+    r"Remove ([\w.]+\.\w+) from the manifest": _edit(r"remove \1"),
+    r"Remove memory from hotplug": _edit("set hotplug [cpu, disk, network, usb]"),
+    r"(\w+) has \S+ should have .* Write the present values": _present_values,
+    r"(\w+) is [\w ]+, should be .* restore the old value": _present_values,
+    rf"{_SLOT} is \S+ should be \S+ qlop does not replace .* detach the volume": _detach,
+    r"(\S+) is not attached: .* rename the volume": _renamed_volume,
+    r"attach the volume again or remove it": _remove_unused,
+}
+"""How a person carries out the text of a hold. The first row that changes something is taken."""
+
+
+def _holds(site: Site) -> list[tuple[int, Held]]:
+    return [(one.vmid, held) for one in site.subjects if (held := held_in(one.verdict))]
+
+
+async def follow(site: Site) -> bool:
+    """Carry out one remedy. Return whether there was one."""
+    for vmid, held in _holds(site):
+        for pattern, remedy in _REMEDIES.items():
+            found = re.search(pattern, f"{held.message} {held.remedy}", re.DOTALL)
+            if found and remedy(site, vmid, found):
+                site.reached[f"remedy for {held.reason.value}"] += 1
+                await asyncio.sleep(11)  # PVE's list of guests is ten seconds late.
+                return True
+    return False
+
+
+async def finish(site: Site) -> None:
+    """Approve everything and follow the remedies, until all guests match."""
+    site.log.append("(all approvals and remedies)")
+    site.daemon.records_left, waits = None, 0
+    site.revoke_refusals()
+    for _ in range(_ROUNDS):
+        await site.settle()
+        if all(isinstance(one.verdict, Converged) for one in site.subjects):
+            return
+        if not (site.answer(approves=True) or await follow(site)):
+            if (waits := waits + 1) > _WAITS:
+                break
+            await asyncio.sleep(300)
+    held = min((one for _, one in _holds(site)), key=lambda one: one.reason is Hold.ROLLOUT)
+    raise LawError("progress", f"[{held.reason.value}] {held.message} {held.remedy}")

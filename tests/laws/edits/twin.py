@@ -1,0 +1,98 @@
+"""The oracle of reverts: the guest equals a twin that saw neither the commit nor its revert."""
+
+from collections.abc import Callable
+from dataclasses import dataclass
+
+from tests.laws.edits import facts, manifests
+from tests.laws.edits.facts import Seen, general, option_of
+from tests.laws.edits.oracles import LawError
+from tests.laws.edits.site import Site
+
+
+@dataclass(frozen=True)
+class Difference:
+    """A fact in which a guest differs from its twin."""
+
+    fact: str
+    guest: Seen
+    twin: Seen
+    past: list[Seen]
+    """The states of the replica since it first ran."""
+    by_hand: set[str]
+    """The options that people changed in PVE between a commit and its revert."""
+
+    def of_option(self, guest: Seen, name: str) -> str:
+        return guest.later.get(f"{option_of(self.fact)}.{name}", "")
+
+
+def _is_added_disk(one: Difference) -> bool:
+    if one.fact.startswith("unused"):
+        return True
+    if not one.of_option(one.guest, "file") or one.of_option(one.past[0], "file"):
+        return False
+    return one.of_option(one.guest, "file") != one.of_option(one.twin, "file")
+
+
+def _is_grown_disk(one: Difference) -> bool:
+    sizes = [one.of_option(guest, "size").removesuffix("G") for guest in (one.twin, one.guest)]
+    is_size = one.fact.endswith(".size") and all(map(str.isdecimal, sizes))
+    return is_size and int(sizes[0]) < int(sizes[1])
+
+
+def _is_replaced(one: Difference) -> bool:
+    return one.guest.vmid not in {one.twin.vmid, one.past[0].vmid}
+
+
+def _is_pinned(one: Difference) -> bool:
+    was_windows = any(old.later.get("ostype", "").startswith("win") for old in one.past)
+    machines = (guest.later.get("machine", "") for guest in (one.twin, one.guest))
+    return one.fact == "machine" and was_windows and manifests.is_met("machine", *machines)
+
+
+def _is_new_mac(one: Difference) -> bool:
+    was_absent = any(one.fact not in old.later or old.vmid != one.guest.vmid for old in one.past)
+    return general(one.fact) == "net#.mac" and was_absent
+
+
+EXCEPTIONS: dict[str, Callable[[Difference], bool]] = {
+    "An added disk or CD drive": _is_added_disk,
+    "A grown disk": _is_grown_disk,
+    "A finished replacement": _is_replaced,
+    "A secret": lambda one: one.fact in {"cipassword", "env.TOKEN"},
+    "The machine version": _is_pinned,
+    "The MAC of a removed NIC": _is_new_mac,
+    "A change made in PVE": lambda one: option_of(one.fact) in one.by_hand,
+}
+"""What a revert does not undo. ``docs/changes.md`` has the same list."""
+
+
+def _is_named(site: Site, status, one: Difference) -> bool:
+    """Return whether the site keeps removed values, and the status names this one."""
+    if manifests.value_at(site.spec, "changes.removed") == "restore":
+        return False
+    row = facts.row_of(one.guest.kind, one.fact)
+    names = [option_of(one.fact).rstrip("0123456789"), *(row.key.split(".") if row else ())]
+    text = " ".join((status.verdict.note, *status.warnings))
+    return any(name in text for name in names)
+
+
+def compare(site: Site, twin: Site, by_hand: set[str]) -> None:
+    """Compare two sites whose guests match."""
+    for status, other in zip(site.subjects, twin.subjects, strict=True):
+        guest, same = site.guests[status.vmid], twin.guests[other.vmid]
+        past = [one for one in site.history if one.index == guest.index]
+        past = past[next(at for at, one in enumerate(past) if one.process) :]
+        wanted = (manifests.wanted(one.spec, guest.index) for one in (site, twin))
+        amended = {option_of(fact) for fact in facts.differing(*wanted) if ".size" not in fact}
+        site.reached["twins"] += 1
+        for fact in facts.differing(guest.later, same.later):
+            one = Difference(fact, guest, same, past, by_hand)
+            if name := next((name for name, fits in EXCEPTIONS.items() if fits(one)), ""):
+                site.reached[f"not undone: {name.lower()}"] += 1
+            elif option_of(fact) in amended:
+                site.reached["twins with other remedies"] += 1
+            elif _is_named(site, status, one):
+                site.reached["kept and named"] += 1
+            else:
+                has, should = guest.later.get(fact, ""), same.later.get(fact, "")
+                raise LawError("revert", f"{fact} is {has!r}, and the twin has {should!r}")
