@@ -4,6 +4,7 @@ import re
 from collections.abc import Iterator
 
 from qlop.model.action.action import ConfigureGuest, Creation, DeleteBackup
+from qlop.model.action.verb import Verb
 from qlop.model.active_orders import in_force
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.finding import Finding
@@ -30,6 +31,7 @@ def check_disk_data(source: PlanInput, plan: Plan) -> Iterator[Finding]:
             why = (
                 _undo(source, action) if planned.undoes else _write(source, want, planned, action)
             )
+            why = why or _paths(source, want, planned, action)
         elif isinstance(action, Creation) and not is_ordered(source, planned):
             why = _creation(source, want)
         elif isinstance(action, DeleteBackup):
@@ -39,12 +41,12 @@ def check_disk_data(source: PlanInput, plan: Plan) -> Iterator[Finding]:
 
 
 def is_approved_loss(source: PlanInput, planned: PlannedAction) -> bool:
-    """Return whether a person has approved a write whose losses are all about declared disks."""
+    """Return whether a person has approved a write whose losses are all about its own disks."""
     want = source.desired.guests.get(planned.action.subject)
     if planned.impact is not Impact.DATA_LOSS or not isinstance(planned.action, ConfigureGuest):
         return False
     lost = {change.field for change in planned.changes if change.impact is Impact.DATA_LOSS}
-    is_declared = bool(want and lost and lost <= {disk.slot for disk in want.disks})
+    is_declared = bool(want and lost and lost <= {"boot", *(disk.slot for disk in want.disks)})
     return is_declared and is_approved(source, in_force(source.orders, source.now), planned)
 
 
@@ -65,7 +67,11 @@ def _write(
     known = source.history.last_known.get(action.vmid)
     if config is None or config.mark is None:
         return ""
-    had = {*config.mark.moved_disks, *(known.disks.used if known else ())}
+    had = {
+        *config.mark.moved_disks,
+        *(config.running or config).disks,
+        *(known.disks.used if known else ()),
+    }
     gone = {slot for slot in had - config.disks.keys() if is_data(want, slot)}
     gone &= {disk.slot for disk in want.disks if disk.volume is None}
     mark = parse_mark(action.set.get("description", ""))
@@ -88,6 +94,41 @@ def _write(
         if why and not is_approved(source, in_force(source.orders, source.now), planned):
             return why
     return ""
+
+
+def _paths(
+    source: PlanInput, want: DesiredGuest, planned: PlannedAction, action: ConfigureGuest
+) -> str:
+    """Return how a write would cover a volume, or give it another path without an approval."""
+    config = known_config(source.observed.guests.get(action.vmid))
+    if config is None or config.mark is None:
+        return ""
+    stored, mounted = (
+        {slot: _path(disk.properties.get("mp", "")) for slot, disk in disks.items()}
+        for disks in (config.disks, {**config.disks, **(config.running or config).disks})
+    )
+    written = {
+        slot: _path(found[1])
+        for slot, value in sorted(action.set.items())
+        if slot.startswith("mp") and (found := re.search(r"(?:^|,)mp=([^,]+)", value))
+    }
+    made = source.history.reservations.get(want.replica)
+    is_new = made and made.by is Verb.CLONE and config.mark.hardware_id != config.hardware_id
+    for slot, path in written.items():
+        if path in {mounted.get(slot), stored.get(slot)}:
+            continue
+        # PVE mounts a new volume at once. All other volumes move together, at the next start.
+        others = [*(stored | written).items(), *(() if slot in mounted else mounted.items())]
+        if covered := [other for other, taken in others if other != slot and taken == path]:
+            return f"puts {slot} at {path}, where {covered[0]} is"
+        moves = slot in config.disks and config.disks[slot].storage and not is_new
+        if moves and not planned.undoes and not is_approved_loss(source, planned):
+            return f"moves {slot} from {mounted[slot]} to {path}"
+    return ""
+
+
+def _path(text: str) -> str:
+    return re.sub(r"/+", "/", f"/{text}").rstrip("/")
 
 
 def _creation(source: PlanInput, want: DesiredGuest) -> str:

@@ -138,3 +138,23 @@ def test_rollback_takes_no_disk_from_its_guest():
         other_volume=undo.but("disk-data", last={"set": {"scsi1": "nas:old"}}),
         detached=undo.but("disk-data", last={"delete": ("scsi1",)}),
     )
+
+
+def test_volume_keeps_its_path_and_is_never_covered():
+    disks = [replace(b.disk(f"mp{n}"), properties={"mp": f"/{one}"}) for n, one in enumerate("ab")]
+    site = ADD.but(guests=[vm(disks=disks)])
+    first, second = (f"{one.volume},mp=" for one in disks)
+
+    def approved(expected="", **written):
+        return site.but(expected, orders=[APPROVAL], last={**LOSS, "set": written})
+
+    assert_refusals(
+        free_path=site.but(last={"set": {"mp2": "nas:1,mp=/c"}}),
+        same_path=site.but(last={"set": {"mp0": f"{first}/a/,ro=1"}}),
+        new_path=site.but("disk-data", last={"set": {"mp0": f"{first}/c"}}),
+        approved_path=approved(mp0=f"{first}/c"),
+        approved_swap=approved(mp0=f"{first}/b", mp1=f"{second}/a"),
+        taken_path=approved("disk-data", mp0=f"{first}/b"),
+        covers=approved("disk-data", mp2="nas:1,mp=/a/"),
+        covers_until_the_reboot=approved("disk-data", mp0=f"{first}/c", mp2="nas:1,mp=/a"),
+    )

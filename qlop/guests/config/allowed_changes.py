@@ -16,10 +16,12 @@ from qlop.guests.config import (
     environment,
     existing_volumes,
     limit_cuts,
+    mount_paths,
     node_check,
     password,
     root_only,
     select_fields,
+    slot_check,
     vm_hotplug,
 )
 from qlop.guests.data.disk_data import DiskData
@@ -77,8 +79,9 @@ def plan_writes(
     want, holds = password.without_unusable(builder.source, without_ignored(want, have), have)
     want, warnings = password.after_os_type(want, guest, have)
     want, unwritten = environment.writable(builder, want, guest, have)
+    want, misplaced = slot_check.writable(builder, want, guest, have)
     diff = _difference(builder, want, guest, have)
-    writes = AllowedWrites(holds=holds + unwritten, warnings=warnings)
+    writes = AllowedWrites(holds=holds + unwritten + misplaced, warnings=warnings)
     if diff.changes or diff.grow or diff.holds:
         _add_modes_by_impact(modes, want, guest, have, diff)
         _ask_before_losses(modes, diff.set.keys() & DiskData(builder, want).endangered(guest))
@@ -127,6 +130,7 @@ def _difference(
     existing_volumes.hold_back(builder, diff, want, guest, have)
     root_only.hold_back(diff, want, guest, have, builder.capacity)
     combinations.hold_back(diff, want.kind, have)
+    mount_paths.hold_back(diff, want, have)
     return diff
 
 

@@ -6,9 +6,9 @@ Without this check, qlop would create a guest that it can't complete.
 from collections.abc import Iterator
 from dataclasses import replace
 
-from qlop.guests.config import combinations, config_diff, drives
+from qlop.guests.config import combinations, config_diff, drives, mount_paths, shifted_lists
 from qlop.model.desired.state import CloneSource, DesiredDisk, DesiredGuest, DesiredNic
-from qlop.model.guest.device import CLOUD_INIT_VOLUME
+from qlop.model.guest.device import CLOUD_INIT_VOLUME, boot_order
 from qlop.model.guest.guest import Disk, GuestKind, Nic
 from qlop.model.guest.option import merged, render
 from qlop.model.observed.state import GuestConfig, Observed, ObservedGuest
@@ -29,6 +29,8 @@ def why_no_match(want: DesiredGuest, source: CloneSource, template: ObservedGues
     combinations.hold_back(diff, want.kind, _with_nics(want, have))
     # A disk that is too large (``Hold.DATA_LOSS``) does not matter: its size is a minimum.
     holds = [held for held in diff.holds if held.reason is Hold.UNSUPPORTED_CHANGE]
+    # The other differences of a shifted list compare the wrong devices.
+    holds = [*shifted_lists.of_clone(want, have)] or [*holds, *mount_paths.of_clone(want, have)]
     holds += _empty_boot_disk(want, have)
     if source.full and len(formats := _new_formats(want, have)) > 1:
         message = (
@@ -155,7 +157,7 @@ def _with_nics(want: DesiredGuest, have: GuestConfig) -> GuestConfig:
 def _without_removed_nics(want: DesiredGuest, have: GuestConfig) -> GuestConfig:
     """Return the configuration with the boot order that PVE leaves when NICs are removed."""
     removed = have.nics.keys() - _with_nics(want, have).nics.keys()
-    order = combinations.boot_order(have.options)
+    order = boot_order(have.options)
     if removed.isdisjoint(order):
         return have
     boot = {"order": ";".join(name for name in order if name not in removed)}
@@ -164,7 +166,7 @@ def _without_removed_nics(want: DesiredGuest, have: GuestConfig) -> GuestConfig:
 
 def _empty_boot_disk(want: DesiredGuest, have: GuestConfig) -> Iterator[Held]:
     """Yield the hold of a VM that would boot only from new, empty disks."""
-    order = combinations.boot_order(want.options)
+    order = boot_order(want.options)
     new = {
         disk.slot for disk in want.disks if not (disk.persistent or disk.volume)
     } - have.disks.keys()

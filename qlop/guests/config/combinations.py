@@ -10,6 +10,7 @@ from collections.abc import Iterator, Mapping
 from qlop.guests.config import drives
 from qlop.guests.config.config_diff import ConfigDiff
 from qlop.model.guest import hotplug, start_needs
+from qlop.model.guest.device import boot_order
 from qlop.model.guest.guest import GuestKind, OptionValue
 from qlop.model.guest.option import base_of, canonical
 from qlop.model.guest.option_table import CPU_FLAGS
@@ -171,12 +172,6 @@ def _for_next_write(diff: ConfigDiff, kind: GuestKind, have: GuestConfig) -> Ite
     machine = diff.set.get("machine", "").partition(",")[0]
     if machine in {"pc", "q35"} and drives.is_windows(diff.set.get("ostype")):
         yield "ostype"
-
-
-def boot_order(options: Mapping[str, OptionValue]) -> list[str]:
-    """Return the devices from which a VM boots."""
-    boot = options.get("boot", "")
-    return [] if isinstance(boot, str) else [*filter(None, boot.get("order", "").split(";"))]
 
 
 def _balloon_mib(options: Mapping[str, OptionValue]) -> int:

@@ -8,7 +8,6 @@ from qlop.guests.builder.capacity import THIN_PLUGINS, Capacity, queue_of, stora
 from qlop.guests.builder.proposal import Proposal, on_vmid
 from qlop.guests.config import (
     clone_check,
-    combinations,
     config_actions,
     config_diff,
     disk_growth,
@@ -37,7 +36,7 @@ from qlop.model.desired.state import (
     Source,
     user_data_of,
 )
-from qlop.model.guest.device import CLOUD_INIT_VOLUME, new_disk_text, nic_text
+from qlop.model.guest.device import CLOUD_INIT_VOLUME, boot_order, new_disk_text, nic_text
 from qlop.model.guest.guest import GuestKind, OptionValue, Power
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.lineage import Lineage
@@ -463,7 +462,7 @@ def completed_options(want: DesiredGuest) -> DesiredGuest:
         options.pop("protection", None)
         want = replace(want, disks=tuple(disk for disk in want.disks if not disk.existing_volume))
     image = drives.image_disk(want)
-    if image is not None and not combinations.boot_order(options):
+    if image is not None and not boot_order(options):
         slots = [disk.slot for disk in want.disks if disk.volume is None]
         first = min(
             (slot for slot in slots if base_of(slot) in _BUSES),

@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 
 from qlop.guests.builder.capacity import THIN_PLUGINS, storage_on
 from qlop.model.desired.state import DesiredDisk
-from qlop.model.guest.device import is_cloud_init_drive, is_local_path, new_disk_text
+from qlop.model.guest.device import is_cloud_init_drive, is_local_path, mount_path, new_disk_text
 from qlop.model.guest.guest import Disk, GuestKind
 from qlop.model.ids import NodeName, StorageId
 from qlop.model.observed.state import BackupContent, Observed
@@ -37,7 +37,11 @@ def layout(
     content: BackupContent, storage: StorageId | None, declared: Iterable[DesiredDisk] = ()
 ) -> Layout:
     """Return the layout: all on ``storage``, or as the manifest says, or else as the backup says."""
-    named = {disk.slot: disk.storage for disk in declared}
+    slots = {mount_path(disk.properties): slot for slot, disk in content.config.disks.items()}
+    slots.pop("", None)
+    # A mount point may have another slot in the backup. Its path has priority.
+    ordered = sorted(declared, key=lambda disk: mount_path(disk.properties) in slots)
+    named = {slots.get(mount_path(disk.properties), disk.slot): disk.storage for disk in ordered}
     paths = node_paths(content)
     disks = [disk for disk in content.config.disks.values() if _is_created(content, disk, paths)]
     wanted = {disk.slot: storage or named.get(disk.slot) or disk.storage for disk in disks}

@@ -8,6 +8,7 @@ from collections.abc import Mapping
 from dataclasses import replace
 
 from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.data import disk_places
 from qlop.guests.data.disk_backups import DiskBackups, LastBackups
 from qlop.guests.ownership import ownership
 from qlop.guests.ownership.marks import config_of, mark_of
@@ -43,6 +44,7 @@ class DiskData:
         if not absent:
             return ()
         had = {*self._recorded(guest).used, *mark_of(guest).moved_disks, *self._inherited(guest)}
+        had |= config_of(guest).attached.keys()
         had |= {
             slot
             for slot in self._unrecorded(guest) - had
@@ -57,7 +59,8 @@ class DiskData:
         """
         is_seen = self._recorded(guest).saved is not None
         doubtful = self._doubtful(guest).keys() - self._inherited(guest) if is_seen else set()
-        return [slot for slot in self.lost(guest) if slot not in doubtful]
+        in_use = config_of(guest).attached if guest.power is Power.RUNNING else {}
+        return [slot for slot in self.lost(guest) if slot not in {*doubtful, *in_use}]
 
     def way_back(self, guest: ObservedGuest, slot: str) -> str:
         """Return how a person gets back the data of a disk that a guest has lost."""
@@ -121,9 +124,12 @@ class DiskData:
     def endangered(self, guest: ObservedGuest) -> Mapping[str, str]:
         """Return the disks that qlop changes only after an approval, and what is at stake."""
         in_use = self._builder.ownership.owned.get(self._want.replica)
+        found = self._moving(guest)
         if in_use is None or in_use.vmid != guest.vmid or self._never_ran(guest):
-            return {}
-        found = {}
+            return found
+        boot = disk_places.other_boot_disk(self._want, config_of(guest))
+        if boot is not None and all(disk.slot != boot[0] for disk in self._want.disks):
+            found["boot"] = f"the VM leaves its system on {boot[0]}, and {boot[1]} may be empty"
         for slot in self.lost(guest):
             found[slot] = f"{slot} had data and is gone, so it comes back empty"
             if why := self._doubtful(guest).get(slot):
@@ -134,8 +140,21 @@ class DiskData:
             if disk.properties.get("backup") == "0" and disk.slot in (
                 self._noticed(guest).saved or ()
             ):
-                found[disk.slot] = f"new backups will not have the data of {disk.slot}"
+                loss = f"new backups will not have the data of {disk.slot}"
+                found[disk.slot] = "; ".join(filter(None, (found.get(disk.slot), loss)))
         return found
+
+    def _moving(self, guest: ObservedGuest) -> dict[str, str]:
+        """Return the volumes that get a new path. A new clone has no data of its own yet."""
+        have = config_of(guest)
+        made = self._builder.source.history.reservations.get(self._want.replica)
+        if made is not None and made.by is Verb.CLONE and ownership.needs_hardware_id(have):
+            return {}
+        return {
+            slot: f"the data of {old} moves to {new} (for a new, empty volume, write a slot"
+            f" other than {slot})"
+            for slot, (old, new) in disk_places.new_paths(self._want, have).items()
+        }
 
     def known(self, guest: ObservedGuest) -> KnownDisks:
         """Return the disks of a guest that has run, for the journal."""

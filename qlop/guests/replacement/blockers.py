@@ -5,6 +5,7 @@ from dataclasses import replace
 from qlop.guests.builder.capacity import storage_on
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.changes import power
+from qlop.guests.config import slot_check
 from qlop.guests.data.disk_data import DiskData
 from qlop.guests.existence import interrupted_creation
 from qlop.guests.existence.missing_guest import RESTORES
@@ -65,6 +66,7 @@ def begin_hold(
         _declared_backup_hold(want, have)
         or ha_hold(builder, guest)
         or _unused_hold(builder, want)
+        or _slot_hold(builder, want, guest)
         or _lost_hold(builder, want, guest)
     )
     if held is not None:
@@ -132,6 +134,17 @@ def _unused_hold(builder: PlanBuilder, want: DesiredGuest) -> Held | None:
     return None
 
 
+def _slot_hold(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> Held | None:
+    """Return the hold while the lists of the manifest do not fit the slots of the old guest."""
+    held = slot_check.replacement_hold(builder, want, guest, config_of(guest))
+    if held is None:
+        return None
+    message = "The replacement waits until the lists in the manifest fit the guest."
+    if not mark_of(guest).next_build:  # The guest's own changes have the reason and the remedy.
+        return replace(_blocked(message), is_no_repair=True)
+    return replace(held, reason=Hold.REPLACEMENT, message=f"{message} {held.message}")
+
+
 def _lost_hold(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> Held | None:
     """Return the hold of a guest that has lost a disk, which its successor would get empty."""
     data = DiskData(builder, want)
@@ -190,8 +203,12 @@ def continue_hold(
         return ha_hold(builder, guest)
     if not slots:
         return None
-    return _successor_hold(guest, successor, slots, who) or _disks_hold(
-        builder, guest, have, slots, f"the replacement by {successor.vmid} has begun"
+    return (
+        _slot_hold(builder, builder.source.desired.guests[name], guest)
+        or _successor_hold(guest, successor, slots, who)
+        or _disks_hold(
+            builder, guest, have, slots, f"the replacement by {successor.vmid} has begun"
+        )
     )
 
 

@@ -127,6 +127,22 @@ def listed_devices(spec: ServiceSpec) -> Iterator[tuple[Path, str, Properties]]:
             yield (*path, position), item.get("slot", f"{base}{position}"), properties
 
 
+def by_position(spec: ServiceSpec) -> Iterator[str]:
+    """Yield the slots and the names of NICs that the manifest leaves to the position."""
+    lists = device_lists(spec) | {
+        "mp": [*map(values_of, spec.mount_points or ())],
+        "net": [*map(values_of, spec.networks or ())],
+        "serial": [{} for _ in spec.serial_ports or ()],
+    }
+    for base, items in lists.items():
+        for position, item in enumerate(items):
+            slot = item.get("slot", f"{base}{position}")
+            if "slot" not in item:
+                yield slot
+            if base == "net" and spec.type == "container" and "name" not in item:
+                yield f"{slot}.name"
+
+
 def drives(spec: ServiceSpec) -> Iterator[tuple[Path, Disk | MountPoint]]:
     """Yield each disk and mount point with its place in the manifest."""
     for position, disk in enumerate(spec.disks or ()):

@@ -329,6 +329,8 @@ class DesiredGuest:
     exporters: tuple[Exporter, ...] = ()
     memory_bytes: int
     origin: Origin
+    by_position: frozenset[str] = field(default=frozenset(), repr=False)
+    """The slots (``mp0``) and names (``net0.name``) that come only from the position in a list."""
 
     @property
     def replica(self) -> ReplicaId:

@@ -1,6 +1,8 @@
 """Format disks and NICs as PVE accepts them."""
 
-from qlop.model.guest.guest import Disk, GuestKind, Properties
+from collections.abc import Mapping
+
+from qlop.model.guest.guest import Disk, GuestKind, OptionValue, Properties
 from qlop.model.guest.option import render_properties
 from qlop.model.units import GIB, MIB, format_size
 
@@ -82,3 +84,14 @@ def pve_size(size_bytes: int) -> str:
 def is_local_path(disk: Disk) -> bool:
     """Return whether the disk is a directory or device of the node, not a volume of a storage."""
     return disk.volume.startswith("/")
+
+
+def mount_path(properties: Properties) -> str:
+    """Return the path of a mount point without needless slashes, empty for other disks."""
+    return "".join(f"/{part}" for part in properties.get("mp", "").split("/") if part)
+
+
+def boot_order(options: Mapping[str, OptionValue]) -> list[str]:
+    """Return the devices from which a VM boots."""
+    boot = options.get("boot", "")
+    return [] if isinstance(boot, str) else [*filter(None, boot.get("order", "").split(";"))]

@@ -64,6 +64,11 @@ class GuestConfig:
         kept = {key: value for key, value in self.options.items() if key not in self.pending}
         return {**kept, **self.running_options}
 
+    @property
+    def attached(self) -> Mapping[str, Disk]:
+        """Return the disks as they are in effect, also those whose addition or detach is pending."""
+        return {**self.disks, **self.running.disks} if self.running is not None else self.disks
+
     def reverted_by(self, options: Mapping[str, OptionValue]) -> set[str]:
         """Return the pending options that get their running value again.
 
