@@ -1,13 +1,49 @@
-"""List the fixed addresses and MACs that a guest has or should have."""
+"""Find the fixed addresses and MACs that a guest has or should have."""
 
 from collections.abc import Iterator, Mapping
 
-from qlop.model.desired.contact_address import ip_config
+from qlop.model.desired.contact_address import first_address, first_gateway, ip_config
 from qlop.model.desired.state import DesiredGuest
-from qlop.model.guest.guest import GuestKind, Properties
+from qlop.model.guest.guest import GuestKind, OptionValue, Properties
+from qlop.model.guest.option import canonical
+from qlop.model.history.trial import Trial
 from qlop.model.observed.last_known import AddressClaim
-from qlop.model.observed.state import ObservedGuest
+from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.reading import Known
+
+
+def present_address(want: DesiredGuest, guest: ObservedGuest | None) -> str:
+    """Return the fixed address at which a guest is reached now. Empty if it has none.
+
+    It differs from the manifest while a change waits, and after a rollback. For a guest that is
+    missing, unreadable or without a NIC, only the manifest is known.
+    """
+    return first_address(_present(want, guest))
+
+
+def present_gateway(want: DesiredGuest, guest: ObservedGuest) -> str:
+    """Return the gateway for ``present_address``, with its prefix."""
+    return first_gateway(_present(want, guest))
+
+
+def _present(want: DesiredGuest, guest: ObservedGuest | None) -> list[Properties]:
+    """Return the address properties in effect, in the order of the manifest.
+
+    An address that the manifest leaves to others is left out: the guest may not use it at all.
+    """
+    wanted = {nic.slot: ip_config(want, nic) for nic in want.nics}
+    have = guest.config.value if guest is not None and isinstance(guest.config, Known) else None
+    if guest is None or have is None or not have.nics or not any(wanted.values()):
+        return [*wanted.values()]
+    removed = sorted({*have.nics, *have.running_nics} - wanted.keys())
+    found: list[Properties] = []
+    for slot in (*wanted, *removed):
+        key = _address_option(guest.kind, slot)
+        unnamed = {"ip", "ip6"} - wanted[slot].keys() if slot in wanted else set()
+        values = _properties(_in_effect(have, key), key)
+        if slot in have.nics or slot in have.running_nics:
+            found.append({name: one for name, one in values.items() if name not in unnamed})
+    return found
 
 
 def desired_addresses(want: DesiredGuest | None) -> Iterator[AddressClaim]:
@@ -19,16 +55,50 @@ def desired_addresses(want: DesiredGuest | None) -> Iterator[AddressClaim]:
 
 
 def observed_addresses(guest: ObservedGuest | None) -> Iterator[AddressClaim]:
-    """Yield the fixed addresses and MACs in the configuration of a guest."""
+    """Yield the fixed addresses and MACs that a guest has now, or gets at its next start."""
     if guest is None or not isinstance(guest.config, Known):
         return
-    for slot, nic in guest.config.value.nics.items():
-        addresses: object = nic.properties
-        if guest.kind is GuestKind.VM:
-            addresses = guest.config.value.options.get(slot.replace("net", "ipconfig"))
-        yield from _claims(
-            nic.properties, addresses if isinstance(addresses, Mapping) else {}, nic.mac
+    have = guest.config.value
+    found: list[AddressClaim] = []
+    for slot, nic in {**have.nics, **have.running_nics}.items() if have.pending else ():
+        key = _address_option(guest.kind, slot)
+        found += _claims(nic.properties, _properties(_in_effect(have, key), key), nic.mac)
+    for slot, nic in have.nics.items():
+        key = _address_option(guest.kind, slot)
+        found += _claims(nic.properties, _properties(have, key), nic.mac)
+    yield from dict.fromkeys(found)
+
+
+def rollback_addresses(guest: ObservedGuest, trial: Trial | None) -> Iterator[AddressClaim]:
+    """Yield the addresses that a guest gets back if its trial fails."""
+    if trial is None or not isinstance(guest.config, Known):
+        return
+    have, before = guest.config.value, trial.before
+    for slot in sorted({*have.nics, *(key for key in before if key.startswith("net"))}):
+        nic, addresses = (
+            _as_properties(canonical(guest.kind, key, before[key]))
+            if key in before
+            else _properties(have, key)
+            for key in (slot, _address_option(guest.kind, slot))
         )
+        yield from _claims(nic, addresses, "")
+
+
+def _address_option(kind: GuestKind, slot: str) -> str:
+    return slot.replace("net", "ipconfig") if kind is GuestKind.VM else slot
+
+
+def _in_effect(have: GuestConfig, key: str) -> GuestConfig:
+    return have.running if have.running is not None and key in have.pending else have
+
+
+def _properties(config: GuestConfig, key: str) -> Properties:
+    nic = config.nics.get(key)
+    return nic.properties if nic is not None else _as_properties(config.options.get(key))
+
+
+def _as_properties(value: OptionValue | None) -> Properties:
+    return value if isinstance(value, Mapping) else {}
 
 
 def _claims(nic: Properties, addresses: Properties, mac: str) -> Iterator[AddressClaim]:

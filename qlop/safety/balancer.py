@@ -10,10 +10,12 @@ from qlop.model.features.balancer import CONFIG_FILE, Key
 from qlop.model.finding import Finding
 from qlop.model.guest.guest import FileLocation, Power
 from qlop.model.guest.health import Condition
+from qlop.model.guest_addresses import present_address
 from qlop.model.ids import VmId
 from qlop.model.plan.plan import Plan, PlanInput, PlannedAction
 from qlop.model.reading import Known
 from qlop.safety.finding import refused
+from qlop.safety.managed_guests import managed_guests
 
 
 def check_balancers(source: PlanInput, plan: Plan) -> Iterator[Finding]:
@@ -45,6 +47,11 @@ def _check_servers(
     settings = config.value.settings if isinstance(config, Known) else ()
     written = {(one.service, int(one.value)) for one in settings if one.key is Key.PORT}
     addresses = {(one, static_address(want)) for one, (want, _) in declared.items()}
+    addresses |= {
+        (replica, present_address(declared[replica][0], one.guest))
+        for one in managed_guests(source).values()
+        if (replica := (one.mark.service, one.mark.index)) in declared
+    }
     addresses |= {(one.replica, one.address) for one in found.value.servers}
     ports = {(route.service, route.port) for route in routes} | written
     ports |= {(one.service, one.port) for one in found.value.servers}

@@ -2,10 +2,13 @@
 
 from collections.abc import Iterator
 from dataclasses import replace
+from itertools import product
 
 from qlop.model.action.action import WriteFile
+from qlop.model.balancer_peers import KEEPALIVED_FILE, with_present_peers
+from qlop.model.desired.state import DesiredService
 from qlop.model.features.balancer import Route
-from qlop.model.features.files import is_ours
+from qlop.model.features.files import DesiredFile, is_ours
 from qlop.model.features.firewall import contains
 from qlop.model.finding import Finding
 from qlop.model.guest.guest import FileLocation
@@ -14,6 +17,7 @@ from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.reading import Absent, Known
 from qlop.safety import cut_off, renames
 from qlop.safety.finding import refused
+from qlop.safety.managed_guests import managed_guests
 
 
 def check_files(source: PlanInput, plan: Plan) -> Iterator[Finding]:
@@ -34,7 +38,7 @@ def check_files(source: PlanInput, plan: Plan) -> Iterator[Finding]:
         )
         declared = replace(action.file, content="") if is_list else action.file
         is_carrying = bool(renames.carried_routes(source, planned.service, action))
-        if service is None or (declared not in service.files and not is_carrying):
+        if service is None or not (is_carrying or _is_declared(source, service, declared)):
             yield refused(planned, "unwanted", "writes a file that no manifest declares")
         location = FileLocation(vmid=action.vmid, node=action.node, path=action.file.path)
         found = source.observed.guest_files.get(location)
@@ -44,6 +48,28 @@ def check_files(source: PlanInput, plan: Plan) -> Iterator[Finding]:
             yield refused(planned, "not-ours", "overwrites a file that qlop does not manage")
         elif action.digest != (found.value.digest if isinstance(found, Known) else ""):
             yield refused(planned, "premise", "expects another content of the file")
+
+
+def _is_declared(source: PlanInput, service: DesiredService, file: DesiredFile) -> bool:
+    """Return whether a service has a file, with the wanted or the present addresses of its guests."""
+    if file in service.files:
+        return True
+    wanted = [source.desired.guests[name] for name in service.guests]
+    marked = managed_guests(source).values()
+    choices = (  # During a replacement, a replica has two guests.
+        [(want, None)]
+        + [
+            (want, one.guest)
+            for one in marked
+            if (one.mark.service, one.mark.index) == want.replica
+        ]
+        for want in wanted
+    )
+    return file.path == KEEPALIVED_FILE and any(
+        file == with_present_peers(one, guests)
+        for guests in product(*choices)
+        for one in service.files
+    )
 
 
 def _follows_firewall(source: PlanInput, route: Route, content: str) -> bool:

@@ -12,13 +12,15 @@ from qlop.model import green_words
 from qlop.model import orders as kind
 from qlop.model.action.verb import Verb
 from qlop.model.active_orders import in_force
-from qlop.model.desired.state import Desired, DesiredGuest
+from qlop.model.desired.contact_address import static_address
+from qlop.model.desired.state import Desired, DesiredGuest, Exporter
 from qlop.model.evidence import Fact, Facts, patience
 from qlop.model.finding import Finding
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Health
 from qlop.model.guest.owner_mark import OwnerMark
 from qlop.model.guest.purpose import Purpose, purpose_of, service_of_copy
+from qlop.model.guest_addresses import present_address
 from qlop.model.history.records import OBSERVATION_TIME_MAX, History
 from qlop.model.ids import CycleId, GuestName, NodeName, ServiceName, SubjectId
 from qlop.model.observed.node import ObservedNode
@@ -227,6 +229,16 @@ def facts(source: PlanInput, monitor: HealthMonitor | None, interval: timedelta 
     )
 
 
+def _exporters(want: DesiredGuest, guest: ObservedGuest | None) -> tuple[Exporter, ...]:
+    """Return the exporters of a guest, at the address that it has."""
+    return tuple(
+        replace(one, host=present_address(want, guest) or one.host)
+        if one.host == static_address(want)
+        else one
+        for one in want.exporters
+    )
+
+
 def _subject(
     name: GuestName,
     verdict: SubjectVerdict,
@@ -248,7 +260,7 @@ def _subject(
         is_in_backup=guest is not None and guest.lock == "backup",
         has_backup_task=guest is not None and _has_backup_task(guest, observed),
         has_failed_restore_test=bool(tests) and tests[-1].backup_works is False,
-        exporters=want.exporters if want is not None else (),
+        exporters=_exporters(want, guest) if want is not None else (),
         node=guest.node if guest is not None else None,
         power=guest.power if guest is not None else None,
         verdict=verdict.verdict,

@@ -15,10 +15,24 @@ Keeps = Callable[[str], bool]
 
 def with_removals(want: DesiredGuest, have: GuestConfig | None) -> DesiredGuest:
     """Return ``want`` with an empty option for each device that is not in its lists."""
-    if not want.declared_devices or have is None:
+    if have is None:
+        return want
+    addresses = dict(_stale_addresses(want, have))
+    if not want.declared_devices and not addresses:
         return want
     others = {key: "" for key in have.options if base_of(key) in want.declared_devices}
-    return replace(want, options={**others, **want.options}, declared_devices=frozenset())
+    options = {**others, **want.options, **addresses}
+    return replace(want, options=options, declared_devices=frozenset())
+
+
+def _stale_addresses(want: DesiredGuest, have: GuestConfig) -> Iterator[tuple[str, OptionValue]]:
+    """Yield ``ipconfigN`` without its old properties, for each NIC that is added or removed."""
+    slots = {nic.slot for nic in want.nics}
+    for slot in sorted(slots ^ have.nics.keys()) if want.networks_declared else ():
+        key = slot.replace("net", "ipconfig")
+        old, new = have.options.get(key, ""), want.options.get(key, {})
+        if not isinstance(old, str) and not isinstance(new, str):
+            yield key, {**dict.fromkeys(old, ""), **new}
 
 
 def only_fields(want: DesiredGuest, have: GuestConfig, keeps: Keeps) -> DesiredGuest:
@@ -27,13 +41,16 @@ def only_fields(want: DesiredGuest, have: GuestConfig, keeps: Keeps) -> DesiredG
     Existing NICs are always in the result, without properties if they are not selected. A NIC
     that is missing there would be removed from the guest.
     """
+    declared = want.options.keys()
     want = with_removals(want, have)
+    # The address of a NIC is removed only if the NIC is, by the next ``with_removals``.
+    tied = {key for key, _ in _stale_addresses(want, have)} - declared
     return replace(
         want,
         options={
             key: kept
             for key, value in want.options.items()
-            if (kept := _value(key, value, keeps)) is not None
+            if key not in tied and (kept := _value(key, value, keeps)) is not None
         },
         disks=tuple(part for disk in want.disks if (part := _disk(disk, have, keeps)) is not None),
         nics=tuple(_nics(want, have, keeps)),

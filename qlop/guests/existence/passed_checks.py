@@ -5,9 +5,9 @@ from hashlib import sha256
 
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.ownership.marks import mark_of
-from qlop.model.desired.contact_address import static_address
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.health import Check, Condition, check_text
+from qlop.model.guest_addresses import present_address
 from qlop.model.ids import VmId
 from qlop.model.observed.state import ObservedGuest
 
@@ -53,5 +53,5 @@ def _passed(builder: PlanBuilder) -> Iterator[tuple[VmId, str]]:
 
 
 def _entry(check: Check, want: DesiredGuest, guest: ObservedGuest) -> tuple[VmId, str]:
-    form = repr((check, static_address(want), mark_of(guest).hardware_id))
+    form = repr((check, present_address(want, guest), mark_of(guest).hardware_id))
     return guest.vmid, sha256(form.encode()).hexdigest()[:12]

@@ -36,6 +36,7 @@ class _User:
 
     owner: ReplicaId | VmId
     text: str
+    remedy: str = "Shut that guest down, or give one of the two another address."
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -65,6 +66,7 @@ def hold_conflicts(builder: PlanBuilder) -> None:
     if not uses:
         return
     users, never_read = _users(builder)
+    users = _reserved(builder) | users
     for subject, use in sorted(uses.items()):
         planned = builder.actions[subject][0]
         replica = (planned.service, planned.index)
@@ -91,11 +93,14 @@ def _first_use(builder: PlanBuilder, chain: tuple[PlannedAction, ...]) -> _Use |
     guest = (builder.ownership.copies if is_template else builder.ownership.owned).get(replica)
     wanted = frozenset(guest_addresses.desired_addresses(builder.wanted.get(replica)))
     present = frozenset(guest_addresses.observed_addresses(guest))
+    vmid = guest.vmid if guest is not None else None
+    is_written = any(isinstance(one.action, Creation) or _changes_network(one) for one in chain)
     for planned in chain:
         if isinstance(planned.action, StartGuest | ResumeGuest) and (wanted or present):
+            is_unchanged = present and not is_written and planned.action.vmid == vmid
             return _Use(
                 action=planned.id,
-                claims=wanted | present,
+                claims=present if is_unchanged else wanted | present,
                 is_new=_never_ran(builder, chain, guest),
                 refusal="Not started",
             )
@@ -153,6 +158,22 @@ def _users(builder: PlanBuilder) -> tuple[dict[AddressClaim, _User], list[Observ
     return users, never_read
 
 
+def _reserved(builder: PlanBuilder) -> dict[AddressClaim, _User]:
+    """Return the old addresses of the guests whose change may still be undone."""
+    found: dict[AddressClaim, _User] = {}
+    for replica in sorted(builder.source.history.trials):
+        want, guest = builder.wanted.get(replica), builder.ownership.owned.get(replica)
+        if want is not None and guest is not None:
+            old = {*guest_addresses.rollback_addresses(guest, builder.trial(want, guest))}
+            user = _User(
+                owner=replica,
+                text=f"{want.name}, if its last change is undone",
+                remedy=f"Wait until qlop has stopped watching {want.name}.",
+            )
+            found |= dict.fromkeys(old - {*guest_addresses.observed_addresses(guest)}, user)
+    return found
+
+
 def _claims(builder: PlanBuilder, guest: ObservedGuest) -> tuple[AddressClaim, ...] | None:
     """Return the last known addresses of a guest, None if they were never read."""
     if isinstance(guest.config, Known):
@@ -176,7 +197,7 @@ def _conflict_hold(use: _Use, address: str, user: _User) -> Held:
     return Held(
         reason=Hold.ADDRESS_IN_USE,
         message=f"{use.refusal}: {address} is also the address of {user.text}.",
-        remedy="Shut that guest down, or give one of the two another address.",
+        remedy=user.remedy,
     )
 
 

@@ -1,5 +1,6 @@
 """Find the address of a guest in its manifest."""
 
+from collections.abc import Sequence
 from ipaddress import ip_interface
 
 from qlop.model.desired.state import DesiredGuest, DesiredNic
@@ -7,22 +8,31 @@ from qlop.model.guest.guest import GuestKind, Properties
 
 
 def static_address(want: DesiredGuest) -> str:
-    """Return the first fixed address of a guest, IPv4 before IPv6. Empty if it has none."""
+    """Return the address that a guest should have. To contact it, use ``present_address``."""
+    return first_address([ip_config(want, nic) for nic in want.nics])
+
+
+def first_address(configs: Sequence[Properties]) -> str:
+    """Return the first fixed address of some NICs, IPv4 before IPv6. Empty if they have none."""
     for key in ("ip", "ip6"):
-        for nic in want.nics:
-            address, slash, _ = ip_config(want, nic).get(key, "").partition("/")
+        for found in configs:
+            address, slash, _ = found.get(key, "").partition("/")
             if slash:
                 return address
     return ""
 
 
 def gateway(want: DesiredGuest) -> str:
-    """Return the gateway of a guest with a fixed IPv4 address, with its prefix (``10.0.0.1/24``).
+    """Return the gateway that a guest should have, with its prefix."""
+    return first_gateway([ip_config(want, nic) for nic in want.nics])
+
+
+def first_gateway(configs: Sequence[Properties]) -> str:
+    """Return the gateway of the first fixed IPv4 address, with its prefix (``10.0.0.1/24``).
 
     Without a gateway, return another address of its network. Empty without a fixed address.
     """
-    for nic in want.nics:
-        found = ip_config(want, nic)
+    for found in configs:
         _, slash, prefix = found.get("ip", "").partition("/")
         if slash:
             own = ip_interface(found["ip"])

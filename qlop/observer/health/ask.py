@@ -123,8 +123,15 @@ class CheckRunner:
 
     async def _ask_network(self, checked: CheckedGuest, check: NetworkCheck) -> Answer:
         address = await self._address(checked)
-        if isinstance(address, Answer):
-            return address
+        answer = (
+            address if isinstance(address, Answer) else await self._probe(checked, address, check)
+        )
+        if answer.reply is Reply.GOOD or not checked.declared:
+            return answer
+        second = await self._probe(checked, checked.declared, check)
+        return second if second.reply is Reply.GOOD else answer
+
+    async def _probe(self, checked: CheckedGuest, address: str, check: NetworkCheck) -> Answer:
         if checked.runner is not None:
             async with self._agents:
                 return await self._copy_prober(checked).probe(address, check)

@@ -1,9 +1,11 @@
 """Keep the results of the health checks of one guest."""
 
+from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime, timedelta
+from functools import cache
 
-from qlop.model.desired.contact_address import gateway, static_address
+from qlop.model.desired.contact_address import static_address
 from qlop.model.desired.state import Desired, DesiredGuest
 from qlop.model.guest.build_mark import Stage, template_of
 from qlop.model.guest.guest import GuestKind, Power
@@ -24,6 +26,7 @@ from qlop.model.guest.health import (
 )
 from qlop.model.guest.owner_mark import is_ours
 from qlop.model.guest.purpose import Purpose, original_service, purpose_of
+from qlop.model.guest_addresses import observed_addresses, present_address, present_gateway
 from qlop.model.ids import GuestName, NodeName, ServiceName, VmId
 from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.reading import Known
@@ -39,7 +42,7 @@ _NO_NAME = GuestName("")
 class CheckedGuest:
     """One guest with health checks.
 
-    ``address`` is the address in its manifest, ``found`` the one that PVE has reported. ``turn``
+    ``address`` is the fixed address that it has, ``found`` the one that PVE has reported. ``turn``
     changes when the checks are reset, so that later answers to older checks are ignored.
     """
 
@@ -49,6 +52,9 @@ class CheckedGuest:
     checks: tuple[Check, ...]
     address: str
     power: Power
+    declared: str = ""
+    """The address in the manifest of a VM, if PVE shows it for no guest. After an edit of
+    ``ipconfigN`` by hand, the VM still has this address, so it is tried second."""
     runner: tuple[NodeName, VmId] | None = None
     """The VM that runs the network checks of a copy, because only it can reach the copy."""
     gateway: str = ""
@@ -165,6 +171,9 @@ def checked_guests(
         if want.service in checked and want.power is Power.RUNNING
     }
     engines = {desired.guests[one.guest].service: one.engine.value for one in desired.dumps}
+    in_use = cache(
+        lambda: {claim[0] for one in observed.guests.values() for claim in observed_addresses(one)}
+    )
     found = copies
     for guest in observed.guests.values():
         want = _want(guest, desired, wanted)
@@ -174,14 +183,21 @@ def checked_guests(
                 kind=guest.kind,
                 node=guest.node,
                 checks=checked[want.service],
-                address=static_address(want),
+                address=present_address(want, guest),
                 power=guest.power,
+                declared=_declared(want, guest, in_use),
                 name=want.name,
                 macs=tuple(nic.mac for nic in guest.config.value.nics.values()),
                 engine=engines.get(want.service, ""),
                 is_locked=bool(guest.lock),
             )
     return found
+
+
+def _declared(want: DesiredGuest, guest: ObservedGuest, in_use: Callable[[], set[str]]) -> str:
+    address = static_address(want)
+    differs = guest.kind is GuestKind.VM and address != present_address(want, guest)
+    return address if differs and address not in in_use() else ""
 
 
 def checked_copies(
@@ -217,10 +233,10 @@ def checked_copies(
             kind=guest.kind,
             node=guest.node,
             checks=without_logins(desired.services[want.service].checks, guest.kind) or (basic,),
-            address=static_address(want),
+            address=present_address(want, guest),
             power=guest.power,
             runner=(runner.node, runner.vmid),
-            gateway=gateway(want),
+            gateway=present_gateway(want, guest),
         )
     return found
 

@@ -212,6 +212,7 @@ class HealthMonitor:
             known = self._guests.get(vmid)
             if known is not None and known.is_like(checked):
                 known.node, known.name, known.macs = checked.node, checked.name, checked.macs
+                known.declared = checked.declared
                 if known.is_locked and not checked.is_locked:
                     known.progress = [*map(check_state.unlocked, known.checks, known.progress)]
                     self._stale = True

@@ -2,13 +2,14 @@
 
 from typing import TypeVar
 
+from qlop.model.action.action import ConfigureGuest
 from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import NodeName, VmId
 from qlop.model.observed.state import GuestConfig
 from qlop.model.reading import Known, Unknown
 from qlop.ports import ErrorKind, PortError, PveApi
 from qlop.pve.calls import read_calls
-from qlop.pve.parsers import parse_config, parse_resources
+from qlop.pve.parsers import boot_record, parse_config, parse_resources
 from qlop.pve.parsers.parse_resources import GuestStatus
 
 T = TypeVar("T")
@@ -50,6 +51,12 @@ async def variables_of(api: PveApi, node: NodeName, vmid: VmId) -> tuple[str, st
     """Return a container's ``env`` with its secrets, and the digest. Errors are as in ``config_of``."""
     answer = await api.call(read_calls.guest_config(GuestKind.CONTAINER, node, vmid))
     return value_of(parse_config.parse_variables(answer))
+
+
+async def with_boot_record(api: PveApi, write: ConfigureGuest) -> ConfigureGuest:
+    """Return a write that keeps the addresses of a running VM known. Errors are as in ``config_of``."""
+    answer = await api.call(read_calls.guest_pending(write.kind, write.node, write.vmid))
+    return value_of(boot_record.with_record(write, answer))
 
 
 def lock_of(config: GuestConfig) -> str:

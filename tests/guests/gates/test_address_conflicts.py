@@ -8,9 +8,11 @@ from qlop.model.action.verb import Verb
 from qlop.model.desired.state import DesiredGuest, DesiredNic
 from qlop.model.guest.guest import Power
 from qlop.model.history.records import JournalRecord
+from qlop.model.history.trial import Trial
 from qlop.model.observed.state import ObservedGuest
-from qlop.model.reading import Unknown
-from qlop.model.verdict import Hold
+from qlop.model.reading import Known, Unknown
+from qlop.model.verdict import Hold, held_in
+from qlop.planner.planner import plan
 from tests import builders as b
 from tests.planner import planning
 
@@ -169,4 +171,31 @@ def test_running_guest_does_not_get_an_address_in_use() -> None:
     assert planning.held(plan, "portal").message == (
         "Network settings not changed: 10.0.20.11 is also the address of web (10000 on pve1),"
         " which is running."
+    )
+
+
+MOVED = guest("web", 10000, Power.RUNNING, "BC:24:11:00:00:01", "10.0.20.99/24")
+
+
+def test_address_is_in_use_until_the_vm_has_booted_with_another() -> None:
+    config = replace(
+        MOVED.config.value, pending=frozenset({"ipconfig0"}), running=OLD.config.value
+    )
+    source = b.plan_input(b.desired(want()), b.observed(replace(MOVED, config=Known(config)), NEW))
+    assert _portal_hold(source).reason is Hold.ADDRESS_IN_USE
+
+
+def test_old_address_is_kept_free_for_a_rollback() -> None:
+    source = b.plan_input(
+        b.desired(want(), want("web", ip="10.0.20.99/24")), b.observed(MOVED, NEW)
+    )
+    assert _portal_hold(source) is None
+    trial = Trial(fingerprint="", before={"ipconfig0": "ip=10.0.20.11/24"}, applied_at=source.now)
+    watched = replace(source, history=replace(source.history, trials={("web", 1): trial}))
+    assert "web, if its last change is undone" in _portal_hold(watched).message
+
+
+def _portal_hold(source):
+    return next(
+        held_in(one.verdict) for one in plan(source).all_verdicts if one.subject == "portal"
     )

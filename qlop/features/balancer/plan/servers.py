@@ -20,6 +20,7 @@ from qlop.model.features.balancer import Server
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition, NetworkCheck
 from qlop.model.guest.impact import Impact
+from qlop.model.guest_addresses import present_address
 from qlop.model.ids import ReplicaId, ServiceName
 from qlop.model.plan.plan import PlannedAction
 from qlop.model.verdict import Converged
@@ -91,10 +92,15 @@ def _server(builder: PlanBuilder, balancer: BalancerGuest, replica: ReplicaId) -
         return None
     if readiness_of(builder, want)[0] is not Condition.HEALTHY or _is_changing_servers(builder):
         return have
-    address, port = static_address(want), _port(builder, balancer, replica)
+    address, port = present_address(want, guest), _port(builder, balancer, replica)
+    if not address:
+        return have
+    if have is not None and balancer.slots[replica].is_up:
+        # PVE also shows an address that was written by hand, and that the VM does not have yet.
+        is_proved = have.address != static_address(want) and _is_checked_at_address(builder, want)
+        address = address if is_proved else have.address
     if have is not None and (have.is_drained or balancer.slots[replica].is_up):
-        # A working server stays, until the guest is known to have its new address and port.
-        address = address if _is_checked_at_address(builder, want) else have.address
+        # A working server stays, until the guest is known to have its new port.
         port = port if isinstance(builder.verdicts[want.name].verdict, Converged) else have.port
     return Server(service=want.service, index=want.index, address=address, port=port)
 

@@ -2,9 +2,9 @@
 
 from qlop.features.dumps.run.job import ReachableGuest
 from qlop.guests.ownership import ownership
-from qlop.model.desired.contact_address import static_address
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Power
+from qlop.model.guest_addresses import present_address
 from qlop.model.ids import GuestName
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import PlanInput
@@ -44,7 +44,7 @@ async def reach(
     api: PveApi, settings: GuestSshSettings, want: DesiredGuest, guest: ObservedGuest
 ) -> ReachableGuest | str:
     """Return the login to a running managed guest, or the reason why there is none."""
-    address = static_address(want) or await _own_address(api, guest)
+    address = present_address(want, guest) or await _own_address(api, guest)
     if not address:
         return f"The address of guest {want.name} is unknown. Write it in `networks`."
     config = guest.config

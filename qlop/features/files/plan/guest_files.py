@@ -17,6 +17,7 @@ from qlop.guests.config import allowed_changes
 from qlop.guests.ownership.marks import config_of, is_pending
 from qlop.model.action import expect
 from qlop.model.action.action import WriteFile
+from qlop.model.balancer_peers import with_present_peers
 from qlop.model.desired.change_policy import ChangeMode
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.features import gateways
@@ -115,6 +116,9 @@ def _needs(
     builder: PlanBuilder, want: DesiredGuest, file: DesiredFile, location: FileLocation
 ) -> Converged | Held | WriteFile:
     service = builder.source.desired.services[want.service]
+    peers = (builder.source.desired.guests[name] for name in service.guests)
+    owned = builder.ownership.owned
+    file = with_present_peers(file, ((one, owned.get(one.replica)) for one in peers))
     filled = balancer_lists.with_addresses(builder.source, service, file)
     return filled if isinstance(filled, Held) else _compare(builder, want, filled, location)
 

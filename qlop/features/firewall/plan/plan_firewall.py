@@ -10,7 +10,13 @@ each guest, and only then the old group is removed. No step changes who can conn
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 
-from qlop.features.firewall.plan import evidence, former_groups, probe_paths, security_group
+from qlop.features.firewall.plan import (
+    evidence,
+    former_groups,
+    moving_clients,
+    probe_paths,
+    security_group,
+)
 from qlop.features.objects.plan.cluster_objects import object_hold
 from qlop.guests.builder import approvals
 from qlop.guests.builder.plan_builder import PlanBuilder
@@ -192,6 +198,7 @@ def _declared(
     if not known.version.is_enforced and any(evidence.switched_off(known.found, known.guests)):
         # Otherwise the rules would become effective later, without a trial.
         wanted = replace(wanted, mode=AccessMode.REPORT)
+    wanted = moving_clients.with_old_addresses(builder, known.found, wanted)
     harmless, risk = _without_cuts(known, wanted)
     status = evidence.status_of(builder, service, harmless, known.found, known.guests)
     statuses.append(status)

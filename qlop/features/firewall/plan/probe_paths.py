@@ -3,7 +3,6 @@
 from collections.abc import Iterator, Sequence
 
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.model.desired.contact_address import static_address
 from qlop.model.desired.state import DesiredService
 from qlop.model.features.firewall import (
     INTERNET,
@@ -16,6 +15,7 @@ from qlop.model.features.firewall import (
     permits,
 )
 from qlop.model.guest.guest import GuestKind, GuestPlace, Power
+from qlop.model.guest_addresses import present_address
 from qlop.model.ids import GuestName, ServiceName
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.reading import Known
@@ -28,8 +28,7 @@ def choose(
     builder: PlanBuilder, service: DesiredService, access: Access
 ) -> tuple[tuple[ProbePath, ...], tuple[str, ...]]:
     """Return the paths to probe, and what they can't show."""
-    wanted = builder.source.desired.guests
-    targets = [static_address(wanted[name]) for name in service.guests if _running(builder, name)]
+    targets = [_address(builder, name) for name in service.guests if _running(builder, name)]
     if targets and access.probe_addresses:
         targets = [*access.probe_addresses]
     targets = [address for address in targets if address][:GUESTS_MAX]
@@ -80,6 +79,10 @@ def _running(builder: PlanBuilder, name: GuestName) -> ObservedGuest | None:
     )
 
 
+def _address(builder: PlanBuilder, name: GuestName) -> str:
+    return present_address(builder.source.desired.guests[name], _running(builder, name))
+
+
 def _places(
     builder: PlanBuilder, service: DesiredService, access: Access
 ) -> Iterator[tuple[Place, Sequence[str]]]:
@@ -94,13 +97,13 @@ def _places(
             and network.guest not in service.guests
             and (guest := _agent(builder, network.guest))
         ):
-            address = static_address(desired.guests[network.guest])
+            address = _address(builder, network.guest)
             yield Place(name=name, guest=guest), (address,) if address else network.addresses
     for name in sorted({allowed.source for allowed in access.allowed} - {service.name}):
         other = desired.services.get(ServiceName(name))
         for guest_name in other.guests if other and name not in desired.cluster.networks else ():
             if guest := _agent(builder, guest_name):
-                address = static_address(desired.guests[guest_name])
+                address = _address(builder, guest_name)
                 yield Place(name=name, guest=guest), (address,) if address else ()
                 break
 

@@ -14,6 +14,7 @@ from qlop.model.guest.guest import Power
 from qlop.model.guest.guest_run import RunKind, run_fingerprint
 from qlop.model.guest.health import Condition
 from qlop.model.guest.impact import Impact
+from qlop.model.guest_addresses import present_address
 from qlop.model.history.trial import TrialJudged, TrialResult
 from qlop.model.ids import GuestName
 from qlop.model.local_time import utc_text
@@ -70,7 +71,7 @@ def next_step(builder: PlanBuilder, due: DueTest) -> Measurement | Held:
     return Measurement(
         record=due.beginning(builder, first.name, guest.vmid),
         test=due.test,
-        address=static_address(first),
+        address=present_address(first, guest) or static_address(first),
         runner=(runner.node, runner.vmid),
     )
 

@@ -22,6 +22,7 @@ from qlop.model.features.restore_tests import CopyChecked, TestResult
 from qlop.model.guest.agent_limits import BOOT
 from qlop.model.guest.guest import Power
 from qlop.model.guest.purpose import Purpose, name_of_copy
+from qlop.model.guest_addresses import present_address, present_gateway
 from qlop.model.ids import GuestName
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.reading import Known
@@ -134,9 +135,9 @@ def next_step(
     return Measurement(
         record=due.beginning(builder, name, guest.vmid),
         test=due.test,
-        address=static_address(due.first),
+        address=present_address(due.first, guest) or static_address(due.first),
         runner=(builder.source.observed.guests[network.runner].node, network.runner),
-        gateway=gateway(due.first),
+        gateway=present_gateway(due.first, guest) or gateway(due.first),
     )
 
 

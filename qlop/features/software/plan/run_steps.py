@@ -18,6 +18,7 @@ from qlop.model.features.software import UPDATE_TIMEOUT
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.guest_run import GuestRuns, RunKind, RunPlace, RunState
 from qlop.model.guest.impact import Impact
+from qlop.model.guest_addresses import present_address
 from qlop.model.history.trial import TrialRole
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import ProposedAction
@@ -64,7 +65,8 @@ class RunGuest:
         if guest.kind is GuestKind.VM and not (provision and provision.over_ssh):
             return place
         macs = tuple(nic.mac for nic in config_of(guest).nics.values())
-        return replace(place, address=static_address(self.want), macs=macs)
+        address = present_address(self.want, guest) or static_address(self.want)
+        return replace(place, address=address, macs=macs)
 
 
 def run_guest(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> RunGuest:

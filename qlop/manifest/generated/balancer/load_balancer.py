@@ -12,6 +12,7 @@ from qlop.manifest.generated.service_files import Site
 from qlop.manifest.schema.features.balancer import BalancerSettings
 from qlop.manifest.schema.validate import Entry
 from qlop.manifest.yaml.positions import Yaml
+from qlop.model.balancer_peers import KEEPALIVED_FILE
 from qlop.model.desired.contact_address import static_address
 from qlop.model.features.balancer import STATUS_PORT, Balancer
 from qlop.model.features.files import NEW_FILE, DesiredFile
@@ -116,7 +117,7 @@ def keepalived_files(address: str, interface: str, guests: Sequence[str]) -> Ite
     """Yield keepalived.conf for each guest. ``guests`` are their own addresses."""
     for index, own in enumerate(guests, start=1):
         yield DesiredFile(
-            path="/etc/keepalived/keepalived.conf",
+            path=KEEPALIVED_FILE,
             content=_CONFIG.format(
                 port=STATUS_PORT,
                 interface=interface,
