@@ -84,7 +84,8 @@ def _refusal(
     if following is own:
         orders, replica = in_force(source.orders, source.now), (planned.service, planned.index)
         is_ordered = own.guest.vmid in orders.claims or replica in orders.recreations
-        return "" if is_ordered else "puts a guest into use without an order"
+        may_return = is_ordered or _has_kept_running(planned, own)
+        return "" if may_return else "puts a guest into use without an order"
     is_stopped = planned.precondition is not None and planned.precondition.power is Power.STOPPED
     build, want = own.mark.next_build, source.desired.guests.get(planned.action.subject)
     is_declared = want is not None and source_name(want.source) == build
@@ -94,6 +95,14 @@ def _refusal(
         and (not is_restored(build) or is_declared or is_ordered_swap(source, planned))
     )
     return "" if is_stopped and is_decided else "ends the turn of a guest that has to stay in use"
+
+
+def _has_kept_running(planned: PlannedAction, old: ManagedGuest) -> bool:
+    """Return whether a guest still runs beside its successor, and its own turn has not ended."""
+    mark, required = old.mark, planned.precondition
+    is_running = required is not None and required.power is old.guest.power is Power.RUNNING
+    is_whole = bool(mark.next_build) and not is_restored(mark.next_build) and not mark.moved_disks
+    return is_running and is_whole and mark.is_in_use
 
 
 def _is_known(source: PlanInput, mark: OwnerMark) -> bool:

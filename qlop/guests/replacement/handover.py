@@ -1,7 +1,8 @@
 """Write into the owner marks which guest of a replica is in use (``model.guest.lineage``).
 
 One write on the stopped old guest ends its turn. Until then it starts with its node, and the
-replacement can be cancelled. The new guest gets the same lineage before it starts.
+replacement can be cancelled. The new guest gets the same lineage before it starts. With
+start-first, the new guest is in use from its start, but the turn of the old one ends in the same way.
 """
 
 from collections.abc import Mapping
@@ -13,6 +14,8 @@ from qlop.guests.config.config_diff import OWNER_MARK, change_of
 from qlop.guests.existence import known_sources
 from qlop.guests.ownership.marks import config_of, mark_of
 from qlop.guests.ownership.ownership import generations, needs_hardware_id
+from qlop.guests.preconditions import availability
+from qlop.guests.replacement import unwanted
 from qlop.model.action import expect
 from qlop.model.action.action import ConfigureGuest, MarkForReplacement
 from qlop.model.action.action_id import action_id
@@ -70,7 +73,7 @@ def cancellation(
 def begin_turn(
     builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, reason: str
 ) -> ProposedAction:
-    """Return the write that puts a replaced guest back into use, because no other guest is."""
+    """Return the write that puts a replaced guest back into use."""
     found = builder.ownership.generations[want.replica]
     lineage = extended(
         found.lineage, found.next_generation, guest.vmid, builder.source.cluster_now
@@ -83,7 +86,22 @@ def update_active(
     builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest
 ) -> ProposedAction | None:
     """Return the write that brings the mark of the guest in use up to date, None if it is."""
-    return _line_write(builder, want, guest) or _source_write(builder, want, guest)
+    return (
+        _return_write(builder, want)
+        or _line_write(builder, want, guest)
+        or _source_write(builder, want, guest)
+    )
+
+
+def _return_write(builder: PlanBuilder, want: DesiredGuest) -> ProposedAction | None:
+    """Return the write that cancels a replacement whose new guest has started first."""
+    old = unwanted.staying_guest(builder, want)
+    if old is None or old.power is not Power.RUNNING or old.vmid in builder.tasks:
+        return None
+    if availability.why_unavailable(builder, want.name, old) is not None:
+        return None
+    step = begin_turn(builder, want, old, unwanted.REVERTED)
+    return replace(step, precondition=precondition_of(config_of(old), Power.RUNNING))
 
 
 def _source_write(
@@ -129,15 +147,23 @@ def _line_write(
 
 
 def update_predecessor(
-    builder: PlanBuilder, name: GuestName, replica: ReplicaId, guest: ObservedGuest
+    builder: PlanBuilder,
+    name: GuestName,
+    replica: ReplicaId,
+    guest: ObservedGuest,
+    *,
+    overlaps: bool,
 ) -> ProposedAction | None:
-    """Return the write that keeps a guest out of use, None if its mark and options say so."""
+    """Return the write that keeps a guest out of use, None if its mark and options say so.
+
+    ``overlaps``: the guest runs beside its successor. Its mark keeps its turn until it is stopped.
+    """
     mark, lineage = mark_of(guest), _dated(builder, replica)
-    has_ended = bool(mark.line) and mark.line[-1].vmid != guest.vmid
-    if has_ended and mark.next_build and not _boots(guest):
+    keeps_line = bool(mark.line) and (overlaps or mark.line[-1].vmid != guest.vmid)
+    if keeps_line and mark.next_build and not _boots(guest):
         return None
     return _retirement(
-        name, guest, mark.line if has_ended else lineage, f"guest {lineage[-1].vmid} is in use"
+        name, guest, mark.line if keeps_line else lineage, f"guest {lineage[-1].vmid} is in use"
     )
 
 

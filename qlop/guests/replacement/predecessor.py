@@ -13,7 +13,7 @@ from qlop.guests.ownership.lineage import was_used
 from qlop.guests.ownership.marks import config_of, mark_of
 from qlop.guests.ownership.ownership import previous
 from qlop.guests.preconditions.readiness import readiness_of
-from qlop.guests.replacement import approved_time, blockers, handover
+from qlop.guests.replacement import approved_time, blockers, handover, unwanted
 from qlop.model.action import expect
 from qlop.model.action.action import ResumeGuest, StartGuest
 from qlop.model.desired.change_policy import ReplacementOrder, RollbackMode
@@ -180,36 +180,49 @@ def retire(
     one is healthy. With stop-first, a person must have started it, and both would use the same
     addresses.
     """
-    write = handover.update_predecessor(builder, name, want.replica, guest)
+    if unwanted.staying_guest(builder, want) is guest:
+        return _routine(want, f"The guest keeps running: {unwanted.REVERTED}")
+    overlaps = guest.power is Power.RUNNING and _may_overlap(builder, want, guest)
+    write = handover.update_predecessor(builder, name, want.replica, guest, overlaps=overlaps)
     if write is not None:
         return Proposal(steps=(write,))
     condition, why = readiness_of(builder, want)
-    replaced = text(builder, want.replica, guest)
+    replaced, active = text(builder, want.replica, guest), builder.ownership.owned[want.replica]
     if guest.power is Power.STOPPED:
-        held = missing_disk_hold(builder, want, builder.ownership.owned[want.replica])
+        held = missing_disk_hold(builder, want, active)
         if held is not None:
             return Proposal(held=held)
-        active = builder.ownership.owned[want.replica]
         if detach := existing_volumes.detach(name, want, guest, active):
             return Proposal(steps=(detach,))
         if want.power is not Power.RUNNING or condition is Condition.HEALTHY:
             return None
-        return _waiting(want, f"The guest was {replaced}. It is kept", why)
-    if _may_overlap(builder, want, guest) and condition is not Condition.HEALTHY:
-        return _waiting(want, f"The guest was {replaced}. It keeps running", why)
+        is_used = was_used(guest, builder.ownership.generations[want.replica].lineage)
+        other = "its successor" if is_used else f"guest {active.vmid}"
+        return _routine(
+            want, f"The guest was {replaced}. It is kept until {other} is healthy: {why}"
+        )
+    if overlaps and not mark_of(active).is_in_use:
+        return _routine(
+            want, f"The guest keeps running until guest {active.vmid} is marked as in use"
+        )
+    if overlaps and condition is not Condition.HEALTHY:
+        return _routine(
+            want,
+            f"The guest was {replaced}. It keeps running until its successor is healthy: {why}",
+        )
     step = ProposedAction(
         action=power.shutdown(name, guest, want.shutdown_timeout, force_stop=want.may_stop),
         reason=replaced,
         impact=Impact.DOWNTIME,
         precondition=precondition_of(config_of(guest), Power.RUNNING),
     )
-    if _may_overlap(builder, want, guest) and name not in builder.shut_down:
+    if overlaps and name not in builder.shut_down:
         return approved_time.within(builder, want, guest, step)
     return Proposal(steps=(step,))
 
 
-def _waiting(want: DesiredGuest, state: str, why: str) -> Proposal:
-    message = sentence(f"{state} until its successor is healthy: {why}")
+def _routine(want: DesiredGuest, state: str) -> Proposal:
+    message = sentence(state)
     remedy = f"For details: `qlop explain {want.name}`."
     return Proposal(
         held=Held(reason=Hold.REPLACEMENT, message=message, remedy=remedy, is_routine=True)

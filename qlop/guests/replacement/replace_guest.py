@@ -37,6 +37,7 @@ from qlop.guests.replacement import (
     following,
     handover,
     replacement_reason,
+    unwanted,
 )
 from qlop.guests.replacement.replacement_reason import ReplacementReason
 from qlop.guests.rollback import bad_revision
@@ -67,19 +68,25 @@ def continue_replacement(
 ) -> Proposal | None:
     """Return the next actions of a replacement that has begun, None if none has."""
     mark, found = mark_of(guest), generations(builder.ownership, want.replica, guest)
+    if staying := unwanted.staying_guest(builder, want):
+        return Proposal.hold(
+            Hold.REPLACEMENT,
+            f"The replacement is cancelled as soon as guest {staying.vmid} can be changed.",
+            f"For details: `qlop explain {staying.vmid}`.",
+        )
     if not mark.next_build:
         return None
-    newest = following.with_version(builder, want)
-    why = replacement_reason.reason_for(builder, newest, guest, have)
-    if cancelled := cancellation.reason(builder, want, guest, why):
+    if cancelled := unwanted.reason(builder, want, guest):
         return cancellation.cancel(builder, want, guest, cancelled)
-    if cancellation.has_all_disks(guest) and (cut := _cut(builder, want, guest)):
+    if unwanted.has_all_disks(guest) and (cut := _cut(builder, want, guest)):
         remedy = "Write the old limit until the replacement has ended."
         return Proposal.hold(Hold.REPLACEMENT, cut, remedy)
     if has_version(mark.next_build):
         want = replace(want, change_policy=want.change_policy.for_new_version())
     if found.successor is not None:
         return _with_successor(builder, want, guest, have, found.successor)
+    newest = following.with_version(builder, want)
+    why = replacement_reason.reason_for(builder, newest, guest, have)
     build = replacement_reason.next_build(why, newest)
     moved_disks = replacement_reason.moved_disks(want, guest, have)
     if (mark.next_build, mark.moved_disks) != (build, moved_disks):
@@ -137,7 +144,7 @@ def until_replaced(
     """Return the desired state of a guest that waits for its replacement.
 
     The options that require the replacement are left out. So are new variables and a new entry
-    point, which may fit only the new image.
+    point, which may fit only the new image, and the EFI disk of the new firmware.
     """
     why = replacement_reason.reason_for(builder, want, guest, have)
     if why is None:
@@ -147,7 +154,9 @@ def until_replaced(
     if has_other_source or mode not in {ChangeMode.WARN, ChangeMode.IGNORE}:
         want = environment.left_out(want)
     options = {key: value for key, value in want.options.items() if key not in why.options}
-    return replace(want, options=options)
+    unfit = {"efidisk0"} - have.disks.keys() if "bios" in why.options else set()
+    disks = tuple(disk for disk in want.disks if disk.slot not in unfit)
+    return replace(want, options=options, disks=disks)
 
 
 def _mark_for_replacement(
@@ -288,9 +297,7 @@ def _successor_hold(
     if why is not None:
         return blockers.manifest_changed_hold(guest, successor, why)
     # After the first disk has moved, it is quicker to continue than to go back.
-    return (
-        bad_revision.why_not_applied(builder, want) if cancellation.has_all_disks(guest) else None
-    )
+    return bad_revision.why_not_applied(builder, want) if unwanted.has_all_disks(guest) else None
 
 
 def _half_moved_hold(builder: PlanBuilder, moves: Sequence[ProposedAction]) -> Held | None:
@@ -322,7 +329,7 @@ def with_old_guest_running(
     """Return a hold and, if the old guest is stopped but has all its disks, its start."""
     successor = builder.ownership.successors.get(want.replica)
     if (
-        not cancellation.has_all_disks(guest)
+        not unwanted.has_all_disks(guest)
         or DiskData(builder, want).lost(guest)
         or guest.kind is not want.kind
         or guest.power is not Power.STOPPED

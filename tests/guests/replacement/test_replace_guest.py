@@ -251,8 +251,8 @@ def test_restored_manifest_cancels_the_replacement() -> None:
     assert "yields" not in str(action)
 
 
-def test_old_guest_is_started_again_if_the_manifest_was_restored() -> None:
-    wanted = want(source=CloneSource(template="debian-12"))
+def test_old_guest_is_started_again_if_the_manifest_has_a_third_source() -> None:
+    wanted = want(source=CloneSource(template="debian-11"))
 
     plan = planned(wanted, old(power=Power.STOPPED, **MARKED), successor())  # type: ignore[arg-type]
 
@@ -343,8 +343,8 @@ def test_disk_in_neither_guest_is_held_as_data_loss() -> None:
     [
         pytest.param([old(SCSI0)], ("replace", "clone", "start"), id="not-begun"),
         pytest.param([old(SCSI0, next_build=NEW), successor()], ("start",), id="successor-starts-beside-the-old-guest"),
-        pytest.param([old(SCSI0, next_build=NEW), successor(power=Power.RUNNING)], ("configure", "configure"),
-                     id="both-marks-get-the-line"),
+        pytest.param([old(SCSI0, next_build=NEW), successor(power=Power.RUNNING)], ("configure",),
+                     id="successor-gets-the-line-first"),
         pytest.param([old(SCSI0, next_build=NEW, line=ENDED), successor(power=Power.RUNNING, line=ENDED)], ("shutdown",),
                      id="old-guest-is-shut-down"),
     ],

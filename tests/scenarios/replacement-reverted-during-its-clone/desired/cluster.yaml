@@ -1,0 +1,6 @@
+apiVersion: qlop/v1
+kind: Cluster
+metadata: {name: clinic}
+spec:
+  nodes: [pve1, pve2, pve3]
+  interval: 30s
