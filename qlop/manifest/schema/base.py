@@ -8,6 +8,9 @@ from pydantic import (
     ConfigDict,
     GetJsonSchemaHandler,
     SerializerFunctionWrapHandler,
+    ValidationInfo,
+    ValidatorFunctionWrapHandler,
+    field_validator,
     model_serializer,
     model_validator,
 )
@@ -16,8 +19,28 @@ from pydantic.json_schema import JsonSchemaValue
 from pydantic_core import CoreSchema
 from typing_extensions import override
 
+from qlop.manifest.schema.values.value_formats import invalid_value
+
 NONE = "none"
 """The value of a key that removes a setting from the guest."""
+
+_CHOICES = (
+    "Disk.cache DisplayPart.type Audio.driver Watchdog.action Rollback.mode OsUpdates.rollback"
+)
+_NAMES = """name guestName node storage imageStorage bridge interface mapping template secret
+localSecret window service guest balancer host AllowedSource.source NetworkProbe.ssh Exporter.job
+LoadTest.script LoadTest.runner WafException.field DatabaseDumpSpec.testOn Sftp.user VpnSpec.endpoint"""
+_TEXTS = """description comment reason content value
+NodeHardware.model NodeHardware.serial NodeHardware.rack NodeHardware.position"""
+NONE_IS_A_VALUE = frozenset(f"{_CHOICES} {_NAMES} {_TEXTS}".split())
+"""The keys for which ``none`` is a choice, a name that people gave, or their own text.
+
+Every other key is ``OptionsModel.removable``, or refuses the word. So it never reaches a guest."""
+
+_INSTEAD_OF_NONE = {
+    "entrypoint": "write the command of the image, because PVE does not remember it."
+    " For a container with an init system, write /sbin/init",
+}
 
 
 class ManifestModel(BaseModel):
@@ -31,6 +54,20 @@ class ManifestModel(BaseModel):
         use_enum_values=True,
         defer_build=True,  # Only the kinds in use are compiled, each with all its parts at once.
     )
+
+    @field_validator("*", mode="wrap")
+    @classmethod
+    def _refuse_none(
+        cls, written: object, read: ValidatorFunctionWrapHandler, info: ValidationInfo
+    ) -> object:
+        value = read(written)
+        if not (_is_word(written) or _is_word(value)):
+            return value
+        key = to_camel(info.field_name or "")
+        if NONE_IS_A_VALUE.isdisjoint({key, f"{cls.__name__}.{key}"}):
+            hint = _INSTEAD_OF_NONE.get(key, f"write another value, or leave {key} out")
+            raise invalid_value("not-removable", f"{key} can't be removed with none", hint)
+        return value
 
     @classmethod
     def with_defaults(cls) -> Self:
@@ -78,10 +115,14 @@ def keys(words: str) -> frozenset[str]:
     return frozenset(words.split())
 
 
+def _is_word(value: object) -> bool:
+    return isinstance(value, str) and value.lower() == NONE
+
+
 def _is_none(key: str, value: object) -> bool:
     """Return whether a value removes a setting. Switches also call "no VLAN" VLAN 0."""
     if isinstance(value, str):
-        return value.lower() == NONE or (key, value) == ("vlan", "0")
+        return _is_word(value) or (key, value) == ("vlan", "0")
     return key == "vlan" and value == 0 and not isinstance(value, bool)
 
 

@@ -9,7 +9,7 @@ from pydantic import ValidationError
 from pydantic_core import ErrorDetails
 
 from qlop.manifest.schema import documents, suggestions
-from qlop.manifest.schema.base import ManifestModel
+from qlop.manifest.schema.base import NONE, ManifestModel
 from qlop.manifest.yaml import scalars
 from qlop.manifest.yaml.build_tree import MAX_PROBLEMS
 from qlop.manifest.yaml.document import Document
@@ -298,6 +298,8 @@ def _type_hint(kind: str, value: object) -> str:
             return f'put it in quotes: "{_show(value)}"'
         case "int_type", str() if value.isdecimal() and value.startswith("0"):
             return "write the number without leading zeros"
+        case "list_type", str() if value.lower() == NONE:
+            return "write [] for an empty list"
         case "list_type", _ if not isinstance(value, dict):
             return f"write [{_show(value)}]"
         case _:

@@ -83,8 +83,10 @@ _HexId = Annotated[str, Matching(r"^0x[0-9a-fA-F]{4}$", "id ('0x10de', in quotes
 _SLOT = "Slot; by default `{}0` for the first of the list and so on."
 
 
-class PciDevice(ManifestModel):
+class PciDevice(OptionsModel):
     """A PCI device of the node: either `mapping` or `host`."""
+
+    removable = keys("romfile mdev vendorId deviceId subVendorId subDeviceId")
 
     slot: (
         Annotated[str, Matching(r"^hostpci(\d|1[0-5])$", "slot: hostpci0 to hostpci15")] | None
@@ -180,8 +182,10 @@ class Spice(ManifestModel):
     )
 
 
-class ContainerDevice(ManifestModel):
+class ContainerDevice(OptionsModel):
     """A device file of the node. Only root sets it."""
+
+    removable = keys("uid gid mode")
 
     slot: (
         Annotated[str, Matching(r"^dev([1-9]?\d|1\d\d|2[0-4]\d|25[0-5])$", "slot: dev0 to dev255")]

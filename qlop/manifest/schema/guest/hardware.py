@@ -20,7 +20,7 @@ from qlop.manifest.schema.values.value_formats import invalid_value
 class Cpu(OptionsModel):
     """The processor."""
 
-    removable = keys("cores flags limit units vcpus affinity hvVendorId")
+    removable = keys("cores type flags limit units vcpus affinity hvVendorId")
 
     sockets: int | None = Field(None, ge=1, description="VM: processor sockets.")
     cores: int | None = Field(
