@@ -17,7 +17,6 @@ from qlop.guests.config import allowed_changes
 from qlop.guests.ownership.marks import config_of, is_pending
 from qlop.model.action import expect
 from qlop.model.action.action import WriteFile
-from qlop.model.balancer_peers import with_present_peers
 from qlop.model.desired.change_policy import ChangeMode
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.features import gateways
@@ -28,6 +27,7 @@ from qlop.model.guest.guest import FileLocation, Power
 from qlop.model.guest.impact import Impact
 from qlop.model.ids import GuestName, ObjectId
 from qlop.model.observed.state import ObservedGuest
+from qlop.model.peer_addresses import with_present_peers
 from qlop.model.plan.plan import Change, PlannedAction, ProposedAction
 from qlop.model.plan.questions import Questions
 from qlop.model.reading import Absent, Known, Unknown
