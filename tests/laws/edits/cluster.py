@@ -5,6 +5,7 @@ from dataclasses import replace
 from pvesim import cluster_spec
 from pvesim.cluster import Cluster
 from pvesim.cluster_spec import ClusterSpec, GuestSpec, NodeSpec, Timing, VolumeSpec
+from pvesim.schema.params import ARRAY_SEPARATOR
 from pvesim.storage import volumes
 from tests.virtual_time import BEGAN
 
@@ -96,8 +97,10 @@ def build(start: str) -> Cluster:
         )
     devices = {"pci": "id=10de:220#,path=0000:1#:00", "usb": "id=046d:c52#", "dir": "path=/srv/#"}
     for kind, device in devices.items():
+        entries = f"node={NODE},{device}"
+        if kind == "pci":  # Each replica needs a device.
+            entries += ARRAY_SEPARATOR + entries.replace("0000:1", "0000:2")
         world.mappings[kind] = {
-            f"{kind}{number}": {"map": f"node={NODE},{device.replace('#', number)}"}
-            for number in "01234"
+            f"{kind}{number}": {"map": entries.replace("#", number)} for number in "01234"
         }
     return cluster

@@ -329,7 +329,7 @@ class Truth(Oracle):
             yield f"two volumes are at {path!r}, and the guest matches"
         for option in map(option_of, facts.differing(guest.now, guest.later)):
             if (guest.vmid, option) not in self.scene.by_hand:
-                yield f"qlop has left {option} pending, and the guest matches"
+                yield f"qlop has left {option!r} pending, and the guest matches"
 
     def _of_process(self, guest: Seen, wanted: Facts) -> Facts:
         """Return the facts that a running guest got at its boot."""

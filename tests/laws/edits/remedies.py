@@ -80,17 +80,25 @@ def _system_disk(site: Site, _vmid: int, found: re.Match[str]) -> bool:
     return _amend(site, edits)
 
 
-def _set_in_pve(site: Site, vmid: int, options: str) -> bool:
-    return _as_root(site, f"{'qm' if site.spec['type'] == 'vm' else 'pct'} set {vmid} {options}")
+def _delete_in_pve(site: Site, vmid: int, options: str) -> bool:
+    """Do what a remedy only describes. The person lifts a protection for that."""
+    changes = [f"--delete {options}"]
+    if "protection" in site.guests[vmid].now:
+        changes = ["--protection 0", *changes, "--protection 1"]
+    tool = "qm" if site.spec["type"] == "vm" else "pct"
+    return _as_root(site, "; ".join(f"{tool} set {vmid} {one}" for one in changes))
 
 
 def _detach(site: Site, vmid: int, found: re.Match[str]) -> bool:
-    return _set_in_pve(site, vmid, f"--delete {found['slot']}")
+    """Detach a volume. Nobody does that to the system disk, whose entry is restored instead."""
+    if found["slot"] == "scsi0":
+        return _amend(site, f"set {_key_of(site, 'scsi0')} {{slot: scsi0}}")
+    return _delete_in_pve(site, vmid, found["slot"])
 
 
 def _remove_unused(site: Site, vmid: int, _: re.Match[str]) -> bool:
     unused = [one for one in site.guests[vmid].now if one.startswith("unused")]
-    return _set_in_pve(site, vmid, f"--delete {','.join(unused)}")
+    return _delete_in_pve(site, vmid, ",".join(unused))
 
 
 def _present_values(site: Site, vmid: int, found: re.Match[str]) -> bool:
@@ -131,6 +139,8 @@ _REMEDIES: dict[str, Remedy] = {
     rf"Add storage: for {_SLOT} ": _edit("set ~.storage nas"),
     r"(?:Write|, or) ([\w.]+): (\w+)(?: in the manifest|\.)": _edit(r"set \1 \2"),
     r"Remove ([\w.]+\.\w+) from the manifest": _edit(r"remove \1"),
+    r"set (\w+): (\w+) first": _edit(r"set \1 \2"),
+    r"Restart guest \d+, or revert": lambda site, vmid, _: _as_root(site, f"qm reboot {vmid}"),
     r"Remove memory from hotplug": _edit("set hotplug [cpu, disk, network, usb]"),
     r"(\w+) has \S+ should have .* Write the present values": _present_values,
     r"(\w+) is [\w ]+, should be .* restore the old value": _present_values,

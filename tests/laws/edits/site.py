@@ -73,6 +73,8 @@ class Site:
         self.log: list[str] = []
         self.history: list[facts.Seen] = []
         """Each state that a guest has had."""
+        self.handed_over: set[int] = set()
+        """The replicas whose old guest had already stopped for a new one when a revert came."""
         self._oracles = [one(self.scene) for one in WATCHING if one.__name__.lower() in oracles]
         self._faults: list[LawError] = []
 

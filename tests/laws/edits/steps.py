@@ -6,6 +6,7 @@ A new step needs a function and a row in ``STEPS``. Commits are in ``manifests.e
 import asyncio
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
+from itertools import combinations
 from typing import NamedTuple
 
 from pvesim.accidents import commands
@@ -38,6 +39,9 @@ async def _revive(site: Site) -> None:
 async def revert(site: Site, _: str) -> None:
     if len(site.commits) > 1:
         site.set_commits(*site.commits[:-1])
+    for old, new in combinations((one for _, one in sorted(site.guests.items())), 2):
+        if old.index == new.index and old.process is None:
+            site.handed_over.add(old.index)
 
 
 async def approve(site: Site, number: str) -> None:

@@ -20,6 +20,7 @@ class Difference:
     """The states of the replica since it first ran."""
     by_hand: set[str]
     """The options that people changed in PVE between a commit and its revert."""
+    was_handed_over: bool
 
     def of_option(self, guest: Seen, name: str) -> str:
         return guest.later.get(f"{option_of(self.fact)}.{name}", "")
@@ -40,7 +41,9 @@ def _is_grown_disk(one: Difference) -> bool:
 
 
 def _is_replaced(one: Difference) -> bool:
-    return one.guest.vmid not in {one.twin.vmid, one.past[0].vmid}
+    first = one.past[0].vmid
+    is_too_late = one.was_handed_over or one.twin.vmid not in {first, one.guest.vmid}
+    return is_too_late and one.guest.vmid != first
 
 
 def _is_pinned(one: Difference) -> bool:
@@ -86,7 +89,7 @@ def compare(site: Site, twin: Site, by_hand: set[str]) -> None:
         amended = {option_of(fact) for fact in facts.differing(*wanted) if ".size" not in fact}
         site.reached["twins"] += 1
         for fact in facts.differing(guest.later, same.later):
-            one = Difference(fact, guest, same, past, by_hand)
+            one = Difference(fact, guest, same, past, by_hand, guest.index in site.handed_over)
             if name := next((name for name, fits in EXCEPTIONS.items() if fits(one)), ""):
                 site.reached[f"not undone: {name.lower()}"] += 1
             elif option_of(fact) in amended:
