@@ -42,9 +42,7 @@ PINNED = {
     " approve; revert",
     "new address of a VM": "vm; set networks.0.vlan 30 & set networks.0.address 10.3.0.5/24",
     "new addresses of replicas": "two-containers; set networks.0.address '10.3.0.1{index}/24'",
-    "none as an entry point": "container; set container.entrypoint /bin/app; approve;"
-    " set container.entrypoint none",
-    "replacement reverted after the clone": "vm; set machine q35; kill 5; approve; revert",
+    "replacement reverted after the clone": "vm; set machine q35; kill 8; approve; revert",
 }
 
 
@@ -67,6 +65,12 @@ def test_pinned_sequence_satisfies_all_oracles(name: str) -> None:
 
     assert outcome.fault is None, sequences.report(PINNED[name], outcome.fault)
     assert not outcome.site.reached["invalid commit"]
+
+
+def test_none_never_becomes_an_entry_point() -> None:
+    outcome = sequences.play("container; set container.entrypoint none")
+
+    assert (outcome.fault, outcome.site.reached["invalid commit"]) == (None, 1)
 
 
 def _keys(part: dict, definitions: dict, key: str = "") -> Iterator[str]:

@@ -25,7 +25,7 @@ metadata: {{name: hospital}}
 spec:
   nodes: [{cluster.NODE}]
   vmidRange: {cluster.FIRST}-10999
-  defaults: {{update: {{readyAfter: 0s}}}}
+  defaults: {{update: {{readyAfter: 0s}}, shutdown: {{thenStop: true}}}}
 """
 _ANY = """
 memory: 2GiB

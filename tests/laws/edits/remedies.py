@@ -119,6 +119,15 @@ def _renamed_volume(site: Site, _vmid: int, found: re.Match[str]) -> bool:
     return _amend(site, f"set {_key_of(site, slot)}.volume {RENAMED_DISK}")
 
 
+def _without_device(site: Site, _vmid: int, found: re.Match[str]) -> bool:
+    """Correct a manifest whose replicas would share one device."""
+    key = f"{found[1].lower()}Devices"
+    for position, entry in enumerate(manifests.entries(site.spec, key)):
+        if found[2] in entry.get("mapping", entry.get("host")):
+            return _amend(site, f"remove {key}.{position}")
+    return False
+
+
 def _order(site: Site, _vmid: int, found: re.Match[str]) -> bool:
     site.log.append(f"  remedy: {found[0]}")
     site.order(f"{found[1]} all 1h")
@@ -146,6 +155,7 @@ _REMEDIES: dict[str, Remedy] = {
     r"(\w+) is [\w ]+, should be .* restore the old value": _present_values,
     rf"{_SLOT} is \S+ should be \S+ qlop does not replace .* detach the volume": _detach,
     r"(\S+) is not attached: .* rename the volume": _renamed_volume,
+    r"needs the (PCI|USB) \w+ (\S+) for .* correct the manifest": _without_device,
     r"attach the volume again or remove it": _remove_unused,
 }
 """How a person carries out the text of a hold. The first row that changes something is taken."""

@@ -129,7 +129,7 @@ STEPS = {
     "crash": Step(crash, 7, ("", "1")),
     "by-hand": Step(by_hand, 5, tuple(_BY_HAND.split())),
     "lose-journal": Step(lose_journal, 3),
-    "kill": Step(kill, 5, tuple("1223345679")),
+    "kill": Step(kill, 5, (*"122334456789", "12", "16", "20")),
     "wait": Step(wait, 2),
 }
 

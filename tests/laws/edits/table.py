@@ -90,8 +90,8 @@ _FILE_SYSTEM = (
 def _of_both(name: str, dns: Cost) -> list[Row]:
     return [
         Row("power", "power", "stopped | running"),
-        Row("guestName", name, "'front{index}' | 'back{index}'"),
-        Row("description", "description", "Billing | 'Number {index}'"),
+        Row("guestName", name, "'front{index}' | 'back{index}' | none"),
+        Row("description", "description", "Billing | 'Number {index}' | none"),
         Row("tags", "tags", "[red] | [blue, green] | []"),
         Row("pool", "pool", " | ".join(cluster.POOLS)),
         Row("hookScript", "hookscript", _SNIPPETS),
@@ -310,7 +310,7 @@ _OF_CONTAINERS = (
         "net#",
         *_NIC,
         *_ADDRESSES,
-        Row("name", "name", "lan# | wan#", CUT),
+        Row("name", "name", "lan# | wan# | none", CUT),
         Row("trunks", "trunks", "[5, 10] | [7]", BOOT),
         Row("mtu", "mtu", "1400 | 1450", BOOT),
     ),
