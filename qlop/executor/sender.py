@@ -55,6 +55,7 @@ from qlop.model.history.records import (
 )
 from qlop.model.ids import GuestName, Upid
 from qlop.model.plan.plan import Planned, PlannedAction, PlannedObject
+from qlop.model.plan.sent_action import as_sent
 from qlop.model.subject import SubjectKind
 from qlop.model.units import counted
 from qlop.ports import (
@@ -168,7 +169,7 @@ class Sender:
                 planned, self._progress(running.intended)
             ) as call:
                 return await self._check_and_send(running, planned, call)
-        return await self._check_and_send(running, planned)
+        return await self._check_and_send(running, as_sent(planned))
 
     async def _refusal(self, intended: AnyIntended, planned: Planned) -> Finished | None:
         """Return the result of an action that must not be sent now, None if it may be sent."""

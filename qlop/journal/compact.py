@@ -19,6 +19,7 @@ from qlop.model.guest.source_file import VOLUME
 from qlop.model.history.folds.fold import fold
 from qlop.model.history.folds.outcomes import FAILS_BY_TARGET
 from qlop.model.history.folds.software import CHANGING_RUNS, fingerprint_of
+from qlop.model.history.folds.trial_fold import ENDS_PROCESS
 from qlop.model.history.records import (
     AnyIntended,
     CommitRecord,
@@ -249,6 +250,8 @@ def _written_entries(intended: Intended) -> Iterator[tuple[object, ...]]:
         yield ("hardware id", replica)
     if expect.OWNER.is_in(intended):
         yield ("owner", intended.vmid)
+    if expect.UNBOOTED.is_in(intended) or intended.verb in ENDS_PROCESS:
+        yield ("unbooted", intended.vmid)
     if expect.CLOUD_INIT.is_in(intended):
         yield ("cloud-init changed", intended.subject)
     if is_visible(intended.verb, intended.impact) or expect.COMPLETION.is_in(intended):

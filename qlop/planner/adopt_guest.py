@@ -15,6 +15,7 @@ from qlop.guests.builder.proposal import Proposal
 from qlop.guests.config.config_diff import change_of
 from qlop.guests.existence import missing_guest
 from qlop.guests.ownership.marks import config_of
+from qlop.guests.reverts import recording
 from qlop.model.action.action import BackUpGuest, ConfigureGuest
 from qlop.model.desired.change_policy import ChangeMode, ChangePolicy
 from qlop.model.desired.state import DesiredGuest, ExistingSource
@@ -206,7 +207,7 @@ def _marking(
     if tags != old_tags:
         written["tags"] = tags
         changes.append(change_of("tags", old_tags, tags, Impact.NONE))
-    return mark_write.owner_step(
+    step = mark_write.owner_step(
         want.name,
         guest,
         have,
@@ -214,6 +215,8 @@ def _marking(
         changes=changes,
         reason="the guest matches its manifest",
     )
+    notes = recording.with_record(written["description"], recording.first_record(want))
+    return replace(step, notes=notes)
 
 
 def _identity_hold(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> Held | None:

@@ -26,9 +26,10 @@ from qlop.guests.placement import choose_node, find_template
 from qlop.guests.preconditions import availability
 from qlop.guests.replacement import handover, predecessor, replace_guest
 from qlop.guests.restore import missing, old_tag, swap, undo
+from qlop.guests.reverts import kept_values, recording, removed_keys
 from qlop.guests.rollback import bad_revision, rollback_snapshot, trial
 from qlop.model.action import expect
-from qlop.model.action.action import RegenerateCloudInit, ShutdownGuest
+from qlop.model.action.action import AssignPool, RegenerateCloudInit, ShutdownGuest
 from qlop.model.action.action_id import action_id
 from qlop.model.desired.change_policy import POWER, UNUSED_GUEST_POLICY, ChangeMode
 from qlop.model.desired.state import BackupSource, CloneSource, DesiredGuest, ExistingSource
@@ -40,6 +41,7 @@ from qlop.model.orders import Restore
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.reading import Known
 from qlop.model.verdict import Held, Hold
+from qlop.planner import stopped_guest
 
 
 def plan_guest(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> None:
@@ -70,7 +72,7 @@ def needs(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> Pro
     if proposal is not None:
         return _until_replaced(builder, want, guest, have, proposal)
     proposal = run_trial.plan_trial(builder, want, guest) or trial.plan_trial(
-        builder, want, guest, have
+        builder, removed_keys.with_earlier(want, guest, have), guest, have
     )
     if proposal is not None:
         return proposal
@@ -148,13 +150,17 @@ def _changes(
         return _hibernated(builder, want, guest, have)
     if (booting := first_boot.plan_end(builder, want, guest)) is not None:
         return booting
-    start_hold = None
+    declared, start_hold = builder.wanted.get(want.replica, want), None
+    want = removed_keys.with_earlier(want, guest, have, declared)
     if is_new := interrupted_creation.never_started(builder, want, guest):
         start_hold = root_only.start_hold(want, have)
         want = predecessor.with_onboot(builder, replace(want, change_policy=UNUSED_GUEST_POLICY))
     other_image = old_tag.warning(want, guest)
     want = environment.left_out(want) if other_image else want
-    parts = allowed_changes.plan_writes(builder, want, guest, have)
+    has_stopped = guest.power is Power.STOPPED and not is_new
+    plan_writes = stopped_guest.plan_writes if has_stopped else allowed_changes.plan_writes
+    parts = plan_writes(builder, want, guest, have)
+    parts.warnings += kept_values.warnings(declared, guest, have)
     parts.warnings += filter(None, [other_image, pending_changes.warning(want, guest, have)])
     for step in _cloud_init(builder, want, guest, have, parts.steps):
         parts.add(allowed_changes.apply_policy(builder, want, step, want.change_policy.hot))
@@ -172,12 +178,13 @@ def _changes(
     )
     start_hold = start_hold or _lost_disk_hold(builder, want, guest, parts)
     parts.add(Proposal(held=start_hold) if start_hold else _power(builder, want, guest, have))
-    parts.add(reboot.plan_reboot(builder, want, guest, have, parts))
+    parts.add(_reboot(builder, want, guest, have, parts))
     steps, held = trial.as_trial(builder, want, guest, have, parts.steps)
     held = bad_revision.withdraw_requests(builder, want, guest, parts) or held
     holds = parts.holds if held is None else [held, *parts.holds]
     if not steps:
         steps += rollback_snapshot.cleanup(builder, want, guest, have)
+    steps[:0] = _record_update(builder, declared, guest, steps)
     if not steps and not holds:
         needed = rollback_snapshot.needed_by_replication(builder, want, guest)
         taken = _no_repair(snapshots.plan_snapshots(builder, want, guest, have, needed))
@@ -193,6 +200,34 @@ def _changes(
         note=_note(builder, want, guest, have) if not steps else "",
         warnings=tuple(parts.warnings),
     )
+
+
+def _reboot(
+    builder: PlanBuilder,
+    want: DesiredGuest,
+    guest: ObservedGuest,
+    have: GuestConfig,
+    parts: allowed_changes.AllowedWrites,
+) -> Proposal:
+    """Return the reboot with its writes. If it waits, keep the writes for load tests and restarts."""
+    proposal = reboot.plan_reboot(builder, want, guest, have, parts)
+    waits = proposal.waiting and proposal.held and not proposal.held.is_refused
+    if waits and not bad_revision.why_not_applied(builder, want):
+        builder.waiting_writes[want.name] = tuple(parts.with_reboot)
+    return proposal
+
+
+def _record_update(
+    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, steps: list[ProposedAction]
+) -> tuple[ProposedAction, ...]:
+    """Return the write of the value record. It delays no step, except the change of a pool."""
+    is_idle = not steps or isinstance(steps[0].action, AssignPool)
+    is_managed = want.replica in builder.ownership.owned
+    if not (want.change_policy.restores_removed and is_idle and is_managed):
+        return ()
+    if (watched := builder.trial(want, guest)) and watched.applied_at:
+        return ()  # A rollback may still need the entry of a restored value.
+    return recording.plan_update(builder, want, guest, root_only.missing(want, config_of(guest)))
 
 
 def _no_repair(proposal: Proposal) -> Proposal:
@@ -363,7 +398,7 @@ def _note(
     notes += (
         first_boot.note(guest),
         password.note(want, have),
-        pending_changes.note(want, guest, have),
+        *kept_values.notes(builder.wanted.get(want.replica, want), guest, have),
     )
     return "; ".join(note for note in notes if note)
 

@@ -55,6 +55,7 @@ from qlop.safety.templates import (
     with_followers_consent,
 )
 from qlop.safety.user_data import check_user_data
+from qlop.safety.writes import check_notes
 
 Name = TypeVar("Name", GuestName, ObjectId)
 
@@ -106,6 +107,7 @@ def audit(source: PlanInput, plan: Plan) -> tuple[Finding, ...]:
         *check_node_limits(source, plan),
         *check_creations(source, plan),
         *check_disk_data(source, plan),
+        *check_notes(source, plan),
         *check_copies(source, plan),
         *check_templates(source, plan),
         *check_user_data(source, plan),

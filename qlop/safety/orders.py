@@ -45,7 +45,7 @@ from qlop.model.plan.plan import Plan, PlanInput, Planned, PlannedAction
 from qlop.model.retention import RetentionApproved, is_scheduled
 from qlop.model.schedule import pve_calendar_event
 from qlop.model.windows import is_open
-from qlop.safety import cut_off, limit_cuts, restores
+from qlop.safety import cut_off, limit_cuts, restores, writes
 from qlop.safety.finding import broken, refused
 from qlop.safety.managed_guests import known_config, managed_guests
 from qlop.safety.templates import is_on_template
@@ -63,6 +63,7 @@ def check_orders(source: PlanInput, plan: Plan) -> Iterator[Finding]:
         for planned in plan.on_guests
         if isinstance(planned.action, MarkForReplacement)
     }
+    reboots = writes.last_reboots(plan)
     for planned in plan.on_guests:
         subject, nodes = planned.action.subject, nodes_of(planned.action)
         for order in orders.suspensions:
@@ -77,7 +78,9 @@ def check_orders(source: PlanInput, plan: Plan) -> Iterator[Finding]:
         elif _prunes_a_schedule(planned):
             is_allowed = is_approved(source, orders, planned)
         else:
-            is_allowed = _is_allowed(source, orders, planned, marked)
+            is_allowed = _is_allowed(
+                source, orders, planned, marked, reboots.get(planned.action.vmid)
+            )
         if not is_allowed:
             yield refused(planned, "consent", "lacks a required approval or maintenance window")
 
@@ -124,7 +127,11 @@ def _shorter_retentions(plan: Plan) -> list[RetentionApproved]:
 
 
 def _is_allowed(
-    source: PlanInput, orders: Orders, planned: PlannedAction, marked: Collection[VmId]
+    source: PlanInput,
+    orders: Orders,
+    planned: PlannedAction,
+    marked: Collection[VmId],
+    reboot: PlannedAction | None,
 ) -> bool:
     """Return whether the manifest or a person allows an action.
 
@@ -146,11 +153,25 @@ def _is_allowed(
         return True
     is_replaced = guest.vmid in marked or (mark is not None and bool(mark.next_build))
     mode = _mode(source, want, planned, is_replaced=is_replaced)
+    if isinstance(write := planned.action, ConfigureGuest) and config is not None:
+        if reboot is None and not want.change_policy.writes_ahead:  # Any start would apply these.
+            keys = (one.field for one in planned.changes if one.impact is Impact.REBOOT)
+            pending = (key for key in keys if writes.left_pending(write, config, key))
+            mode = strictest(mode, *(want.change_policy.of(key, Impact.REBOOT) for key in pending))
+        elif reboot and mode is ChangeMode.ASK and _is_named_by(reboot, planned):
+            mode = ChangeMode.DO if is_approved(source, orders, reboot) else mode
     if isinstance(planned.action, ShutdownGuest) and _was_shut_down(source, planned):
         mode = want.change_policy.of_field(POWER) or ChangeMode.DO
     if _needs_a_person(source, orders, want, planned, None if guest.vmid in marked else mark):
         mode = strictest(mode, ChangeMode.ASK)
     return _has_consent(source, orders, want, planned, mode)
+
+
+def _is_named_by(reboot: PlannedAction, write: PlannedAction) -> bool:
+    """Return whether the approval of a reboot has the values of a write that loses no data."""
+    applies = reboot.action.applies if isinstance(reboot.action, RebootGuest) else ()
+    named = {applied.partition("=")[0] for applied in applies}
+    return write.impact <= Impact.DISCONNECT and all(one.field in named for one in write.changes)
 
 
 def _has_consent(

@@ -32,6 +32,7 @@ from qlop.model.guest.source_file import planned_id
 from qlop.model.ids import ClusterName, NodeName, PoolId, ServiceName, StorageId, VmId
 from qlop.model.observed.state import GuestConfig, Observed, ObservedGuest, ObservedSnapshot
 from qlop.model.plan.plan import Planned, PlannedAction, PlannedObject
+from qlop.model.plan.sent_action import as_sent
 from qlop.model.reading import Known, Unknown
 from qlop.model.units import GIB, MIB
 from qlop.pve.parsers.parse_config import parse_config, parse_disk, parse_nic
@@ -55,6 +56,7 @@ Raw = dict[str, str]
 
 def after(observed: Observed, planned: Planned, at: datetime) -> Observed:
     """Return the cluster after ``planned`` has succeeded at ``at``. Running guests are healthy."""
+    planned = as_sent(planned)
     if isinstance(planned, PlannedObject):
         return _with_object(observed, planned)
     if isinstance(planned.action, act.Creation):
@@ -292,7 +294,9 @@ def _configured(
             raw[f"unused{len(have.unused)}"] = have.disks[name].volume
         raw.pop(name, None)
     waiting = {change.field for change in planned.changes if change.impact is Impact.REBOOT}
-    return _written(guest, raw, (have.pending | waiting) - have.reverted_by(action.set))
+    return _written(
+        guest, raw, (have.pending | waiting) - {*have.reverted_by(action.set), *action.discards}
+    )
 
 
 def _with_snapshots(

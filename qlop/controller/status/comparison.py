@@ -8,6 +8,7 @@ from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.config import allowed_changes, config_actions, config_diff, drives, select_fields
 from qlop.guests.replacement import following
 from qlop.guests.replacement.replacement_reason import KIND, SOURCE, reason_for
+from qlop.guests.reverts import removed_keys
 from qlop.model.desired.change_policy import (
     PLACEMENT,
     POOL,
@@ -144,6 +145,7 @@ def _compared_rows(
         kinds = want.kind.noun, guest.kind.noun
         yield Row(name=KIND, declared=kinds[0], live=kinds[1], result=Result.DIFFERS)
         return
+    want = removed_keys.with_earlier(want, guest, have)
     want = drives.with_cloud_init_slot(select_fields.with_removals(want, have), have)
     rows = _declared_rows(want)
     if SOURCE in rows:

@@ -11,6 +11,7 @@ from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Power
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.owner_mark import (
+    NOTES_MAX,
     OwnerMark,
     mark_text,
     parse_mark,
@@ -24,9 +25,6 @@ from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.plan.plan import Change, Precondition, ProposedAction
 from qlop.model.reading import Known
 from qlop.model.verdict import Held, Hold
-
-NOTES_MAX = 8192
-"""The maximum length of notes in PVE (``description`` in its API schema)."""
 
 MARK_MAX = 400
 """More than the longest owner mark needs."""

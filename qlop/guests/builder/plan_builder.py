@@ -34,6 +34,7 @@ from qlop.model.plan.plan import (
     Planned,
     PlannedAction,
     PlannedObject,
+    ProposedAction,
     TrippedFuse,
 )
 from qlop.model.plan.questions import NONE as NO_QUESTIONS
@@ -62,6 +63,8 @@ class PlanBuilder(PlanFacts):
         self.verdicts: dict[GuestName, SubjectVerdict] = {}
         self._object_verdicts: dict[ObjectId, SubjectVerdict] = {}
         self.awaiting_approval: dict[ActionId, Planned] = {}
+        self.waiting_writes: dict[GuestName, tuple[ProposedAction, ...]] = {}
+        """The writes whose reboot waits for an approval or a window."""
         self.fuses: list[TrippedFuse] = []
         self.trial_results: list[TrialJudged] = []
         self.journal_notes: list[Notice] = []

@@ -119,6 +119,7 @@ def in_sequence(
                 before=step.before,
                 prepares=step.prepares,
                 hints=step.hints,
+                notes=step.notes,
             )
         )
     return tuple(chain)

@@ -7,35 +7,47 @@ from collections.abc import Collection, Iterator
 from hashlib import sha256
 
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.config import config_diff, environment
+from qlop.guests.config import config_diff, drives
 from qlop.guests.config.config_diff import MAC_KEYS
 from qlop.model.desired.change_policy import ChangeMode, ChangePolicy, strictest
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest import variables
-from qlop.model.guest.device import nic_text
+from qlop.model.guest.device import boot_order, nic_text
 from qlop.model.guest.guest import GuestKind, Nic
 from qlop.model.guest.impact import Impact
-from qlop.model.guest.option import change_impact, property_default, render_properties
+from qlop.model.guest.option import change_impact, is_met, property_default, render_properties
+from qlop.model.observed.config_versions import as_running
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.plan.plan import Change
 from qlop.model.reading import Known
-from qlop.model.text import sentence
-
-
-def note(want: DesiredGuest, guest: ObservedGuest, have: GuestConfig) -> str:
-    """Return the pending options that no manifest names, as after a revert. Empty without any."""
-    keys = ",".join(sorted(have.pending.difference(config_diff.managed_pending(want, have))))
-    tool = "qm" if guest.kind is GuestKind.VM else "pct"
-    return keys and (
-        f"the next start applies changes that are not in the manifest; to discard them, run on"
-        f" {guest.node}: `{tool} set {guest.vmid} --revert {keys}`"
-    )
 
 
 def warning(want: DesiredGuest, guest: ObservedGuest, have: GuestConfig) -> str:
-    """Return the ``note`` if it concerns variables or the entry point, which can misplace data."""
-    unwanted = have.pending.intersection(environment.OPTIONS) - want.options.keys()
-    return sentence(note(want, guest, have)) if unwanted else ""
+    """Return the pending options that no manifest names, and their command. Empty without any."""
+    managed = config_diff.managed_pending(want, have)
+    keys = ",".join(sorted(have.pending - {*managed, *added_by_pve(have, managed)}))
+    tool = "qm" if guest.kind is GuestKind.VM else "pct"
+    return keys and (
+        f"The next start applies changes that are not in the manifest; to discard them, run on"
+        f" {guest.node}: `{tool} set {guest.vmid} --revert {keys}`."
+    )
+
+
+def added_by_pve(have: GuestConfig, written: Collection[str]) -> set[str]:
+    """Return the pending options that PVE has changed with these (``update_vm_api``).
+
+    It pins the machine version for Windows, and adds a new CD drive to the boot order.
+    """
+    found, old = set(), as_running(have).options
+    if "machine" in have.pending and "ostype" in written:
+        family = old.get("machine") or {"type": "pc"}
+        is_pin = is_met(GuestKind.VM, "machine", family, have.options.get("machine"))
+        found |= {"machine"} if is_pin and drives.is_windows(have.options.get("ostype")) else set()
+    if "boot" in have.pending:
+        before, after = boot_order(old), boot_order(have.options)
+        added = after[len(before) :]
+        found |= {"boot"} if after == before + added and {*added} & {*written} else set()
+    return found - {*written}
 
 
 def applied_values(want: DesiredGuest, have: GuestConfig, known: Collection[str]) -> list[str]:

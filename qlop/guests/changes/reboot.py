@@ -1,19 +1,25 @@
-"""Decide when a guest may be rebooted, so that its changed options take effect.
+"""Decide when a guest may be rebooted, and write the options that need the reboot right before it.
 
-1. A running guest needs a reboot if a declared option is pending, or becomes pending in this plan.
+1. A running guest needs a reboot if a write waits for one, or if a declared option is pending.
 2. Each of these options has a mode in ``changes`` of the manifest. The strictest mode counts.
 3. ``do`` reboots now, ``window`` in a maintenance window, and ``ask`` after an approval.
    ``qlop approve --emergency`` ends the wait. ``allowed_changes.is_allowed_now`` checks this for all actions.
-4. Suspensions and ``gates/`` can still hold the reboot.
+4. Suspensions and ``gates/`` can still hold the reboot, and with it the write.
+
+The reboot has the same id before and after the write, so one approval covers both.
 
 Other causes have their own rules: ``healing/`` for failed health checks and ``qlop restart``,
 ``software/run_trial.py`` for updates, and ``rollback/undo.py`` for a change that is undone.
 """
 
+from collections.abc import Collection
+from dataclasses import replace
+
+from qlop.guests.builder import approvals
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal, on_guest, precondition_of
-from qlop.guests.changes import pending_changes
-from qlop.guests.config import allowed_changes, can_start, config_diff, vm_hotplug
+from qlop.guests.changes import pending_changes, write_privileges
+from qlop.guests.config import allowed_changes, can_start, config_diff, reboot_writes, vm_hotplug
 from qlop.model.action.action import RebootGuest
 from qlop.model.desired.change_policy import ChangeMode, strictest
 from qlop.model.desired.state import DesiredGuest
@@ -22,6 +28,7 @@ from qlop.model.guest.impact import Impact
 from qlop.model.guest.option import render_properties
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.plan.plan import ProposedAction
+from qlop.model.verdict import Hold
 
 
 def plan_reboot(
@@ -31,67 +38,115 @@ def plan_reboot(
     have: GuestConfig,
     writes: allowed_changes.AllowedWrites,
 ) -> Proposal:
-    """Return the reboot that a guest needs, if the manifest allows it now.
+    """Return the reboot that a guest needs, with its writes, if the manifest allows it now.
 
     If it is unknown whether the guest runs, the plan notes that it may have to be rebooted.
     """
     if guest.power is Power.UNKNOWN and want.power is Power.STOPPED:
         builder.possibly_disrupted.add(want.name)
     if want.power is not Power.RUNNING or guest.power not in {Power.RUNNING, Power.UNKNOWN}:
+        return _without_reboot(writes)
+    if not (have.pending or writes.rebooting or guest.vmid in builder.source.history.unbooted):
         return Proposal()
-    policy, reverted = want.change_policy, have.reverted_by(want.options) & writes.rebooting
-    outdated = _unwritten(want, guest, have, writes) & have.pending
-    pending = {*config_diff.managed_pending(want, have)} - outdated
-    modes = {
-        name: policy.of(name, Impact.REBOOT) for name in (pending | writes.rebooting) - reverted
-    }
-    warned = {name for name, mode in modes.items() if mode is ChangeMode.WARN}
-    ignored = {name for name, mode in modes.items() if mode is ChangeMode.IGNORE}
-    names = (modes.keys() - warned - ignored) or warned
-    if not names:
+    needed = _needed(builder, want, guest, have, writes)
+    if needed is None:
         return Proposal()
-    step = _step(want, guest, have, tuple(sorted(names)))
-    mode = strictest(
-        ChangeMode.ASK if outdated else ChangeMode.DO,
-        pending_changes.strictest_pending_mode(policy, have, names),
-        *(modes[name] for name in names),
-        *(policy.of(change.field, change.impact) for change in step.changes),
-    )
+    step, mode = needed
+    is_allowed = allowed_changes.is_allowed_now(builder, want, step, mode)
     if guest.power is Power.UNKNOWN:
-        if allowed_changes.is_allowed_now(builder, want, step, mode):
+        if is_allowed:
             builder.possibly_disrupted.add(want.name)
         return Proposal()
     known = can_start.of_contents(can_start.needs_of(guest), guest.node, builder.capacity)
     held = can_start.reboot_hold(guest, known)  # The other obstacles need more reads.
     if held := can_start.unless_emergency(builder, want.name, want.service, guest, held):
         return Proposal(held=held)
-    return allowed_changes.apply_policy(builder, want, step, mode)
+    if is_allowed:
+        return Proposal(steps=(*writes.with_reboot, step))
+    changes = (*(one for write in writes.with_reboot for one in write.changes), *step.changes)
+    impact = Impact.DISCONNECT if Impact.DISCONNECT in {c.impact for c in changes} else step.impact
+    request = replace(step, changes=changes, impact=impact)
+    waiting = allowed_changes.apply_policy(builder, want, request, mode)
+    lacking = write_privileges.warnings(builder, guest, writes.with_reboot)
+    return replace(waiting, warnings=(*waiting.warnings, *lacking))
 
 
-def _unwritten(
+def _without_reboot(writes: allowed_changes.AllowedWrites) -> Proposal:
+    """Return the hold of a guest that qlop neither reboots nor stops, unless it has another one."""
+    if not writes.with_reboot or writes.steps or writes.holds:
+        return Proposal()
+    return Proposal.hold(
+        Hold.INTERRUPTION_NEEDED,
+        f"The change of {', '.join(sorted(writes.rebooting))} needs a reboot. qlop reboots only a"
+        " running guest whose manifest says power: running.",
+        "Shut the guest down in PVE, or let it run with power: running.",
+    )
+
+
+def _needed(
+    builder: PlanBuilder,
     want: DesiredGuest,
     guest: ObservedGuest,
     have: GuestConfig,
     writes: allowed_changes.AllowedWrites,
+) -> tuple[ProposedAction, ChangeMode] | None:
+    """Return the reboot and its mode, None if the guest needs none."""
+    policy, source = want.change_policy, builder.source
+    written = {one.field for step in (*writes.steps, *writes.with_reboot) for one in step.changes}
+    unwritten = _unwritten(want, guest, have, written) if writes.holds else set()
+    outdated = unwritten & have.pending
+    discarded = written & {
+        *have.reverted_by(want.options),
+        *reboot_writes.in_effect_already(want, guest, have),
+    }
+    pending = {*config_diff.managed_pending(want, have)}
+    pending |= source.history.unbooted.get(guest.vmid, frozenset())
+    modes = {
+        name: policy.of(name, Impact.REBOOT)
+        for name in ((pending - unwritten) | writes.rebooting) - discarded
+    }
+    warned = {name for name, mode in modes.items() if mode is ChangeMode.WARN}
+    ignored = {name for name, mode in modes.items() if mode is ChangeMode.IGNORE}
+    names = tuple(sorted((modes.keys() - warned - ignored) or warned))
+    if not names:
+        return None
+    step = _step(want, guest, have, names, discarded)
+    # A stored approval may name the options that PVE has added.
+    by_pve = pending_changes.added_by_pve(have, names)
+    if by_pve and not approvals.approval_of(
+        builder.orders, source.history, step.action, source.now
+    ):
+        step = _step(want, guest, have, names, discarded | by_pve)
+    return step, strictest(
+        ChangeMode.ASK if outdated else ChangeMode.DO,
+        pending_changes.strictest_pending_mode(policy, have, {*names, *discarded}),
+        *(modes[name] for name in names),
+        *(policy.of(change.field, change.impact) for change in step.changes),
+    )
+
+
+def _unwritten(
+    want: DesiredGuest, guest: ObservedGuest, have: GuestConfig, written: set[str]
 ) -> set[str]:
     """Return the options whose new value still waits. A reboot would apply an outdated one."""
-    if not (have.pending and writes.holds):
-        return set()
     diff = config_diff.config_diff(allowed_changes.without_ignored(want, have), guest, have)
-    written = {one.field for step in writes.steps for one in step.changes}
     return {*diff.set, *diff.delete} - written
 
 
 def _step(
-    want: DesiredGuest, guest: ObservedGuest, have: GuestConfig, pending: tuple[str, ...]
+    want: DesiredGuest,
+    guest: ObservedGuest,
+    have: GuestConfig,
+    pending: tuple[str, ...],
+    unnamed: Collection[str],
 ) -> ProposedAction:
     """Return the reboot that applies pending options.
 
     ``pending`` are the options that require the reboot. PVE applies all other pending options
-    too.
+    too, so the reboot names them, except ``unnamed``.
     """
-    reason = f"{', '.join(pending)} will take effect with a reboot"
-    if others := pending_changes.pending_names(have, pending):
+    reason, known = f"{', '.join(pending)} will take effect with a reboot", {*pending, *unnamed}
+    if others := pending_changes.pending_names(have, known):
         reason += f". The reboot also applies pending changes of {', '.join(others)}"
     changes = pending_changes.disconnecting_pending(want, have)
     if changes:
@@ -102,7 +157,7 @@ def _step(
         grace_s=int(want.shutdown_timeout.total_seconds()),
         applies=(
             *(f"{key}={_wanted(want, key)}" for key in pending),
-            *pending_changes.applied_values(want, have, pending),
+            *pending_changes.applied_values(want, have, known),
         ),
     )
     return ProposedAction(

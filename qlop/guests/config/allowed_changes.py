@@ -19,6 +19,7 @@ from qlop.guests.config import (
     mount_paths,
     node_check,
     password,
+    reboot_writes,
     root_only,
     select_fields,
     slot_check,
@@ -27,6 +28,7 @@ from qlop.guests.config import (
 from qlop.guests.data.disk_data import DiskData
 from qlop.guests.ownership import marks
 from qlop.guests.ownership.ownership import needs_hardware_id
+from qlop.guests.reverts import recording
 from qlop.model.action.action_id import approval_key
 from qlop.model.action.traits import nodes_of
 from qlop.model.action.verb import Verb, verb_of
@@ -48,14 +50,21 @@ from qlop.model.verdict import Held, Hold
 class AllowedWrites:
     """The writes to a guest that are allowed now, and why others are not."""
 
+    want: DesiredGuest
     steps: list[ProposedAction] = field(default_factory=list)
     holds: list[Held] = field(default_factory=list)
     warnings: list[str] = field(default_factory=list)
     """Differences that the manifest only reports (``changes: report``)."""
     rebooting: set[str] = field(default_factory=set)
-    """Written fields that take effect with a reboot."""
+    """The fields in ``steps`` and ``with_reboot`` that take effect with a reboot."""
+    with_reboot: list[ProposedAction] = field(default_factory=list)
+    """The writes that wait for nothing but their reboot."""
     waiting: list[tuple[ProposedAction, Held]] = field(default_factory=list)
     """The actions that wait for a window or an approval, with their entries in ``holds``."""
+
+    def next_digest(self, have: GuestConfig) -> str:
+        """Return the digest for one more write, empty if an earlier one changes the guest."""
+        return "" if self.steps else have.digest
 
     def add(self, proposal: Proposal) -> None:
         """Add the result for one action."""
@@ -67,7 +76,12 @@ class AllowedWrites:
 
 
 def plan_writes(
-    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, have: GuestConfig
+    builder: PlanBuilder,
+    want: DesiredGuest,
+    guest: ObservedGuest,
+    have: GuestConfig,
+    *,
+    leaving_out: Collection[str] = (),
 ) -> AllowedWrites:
     """Return the writes to a guest that its manifest allows now.
 
@@ -80,19 +94,19 @@ def plan_writes(
     want, warnings = password.after_os_type(want, guest, have)
     want, unwritten = environment.writable(builder, want, guest, have)
     want, misplaced = slot_check.writable(builder, want, guest, have)
+    want = reboot_writes.without(want, have, leaving_out) if leaving_out else want
     diff = _difference(builder, want, guest, have)
-    writes = AllowedWrites(holds=holds + unwritten + misplaced, warnings=warnings)
+    writes = AllowedWrites(want, holds=holds + unwritten + misplaced, warnings=warnings)
     if diff.changes or diff.grow or diff.holds:
         _add_modes_by_impact(modes, want, guest, have, diff)
+        _add_modes_of_reboots(builder, modes, want, guest, diff)
         _ask_before_losses(modes, diff.set.keys() & DiskData(builder, want).endangered(guest))
         if modes or any(limit_cuts.lowered(diff, guest, have, builder)):
             _ask_before_cuts(builder, modes, want, guest, have)
     delayed = set(modes.values()) - {ChangeMode.DO, ChangeMode.IGNORE}
-    if delayed:
-        diff = _difference(builder, _part(want, have, modes, ChangeMode.DO), guest, have)
-    writes.steps += _steps(builder, want, guest, have, diff, digest=have.digest)
-    writes.holds += diff.holds
-    writes.rebooting |= _needing_reboot(diff)
+    part = _part(want, have, modes, ChangeMode.DO) if delayed else want
+    diff = _difference(builder, part, guest, have) if delayed else diff
+    _add_writes(builder, writes, part, guest, have, diff=diff, mode=ChangeMode.DO)
     if not needs_hardware_id(have):  # A new clone gets its hardware id before all other changes.
         for mode in sorted(delayed, key=lambda mode: mode.value, reverse=True):
             _plan_delayed(builder, writes, want, guest, have, modes=modes, mode=mode)
@@ -213,6 +227,29 @@ def _add_modes_by_impact(
             modes[change.field] = policy.of_write(change.field, change.impact)
 
 
+def _add_modes_of_reboots(
+    builder: PlanBuilder,
+    modes: dict[str, ChangeMode],
+    want: DesiredGuest,
+    guest: ObservedGuest,
+    diff: config_diff.ConfigDiff,
+) -> None:
+    """Keep a NIC together with its address. If only a person reboots, ask for the write itself."""
+    have, policy = marks.config_of(guest), want.change_policy
+    keys = reboot_writes.needing_reboot(diff, want.kind, have)
+    for key in keys:
+        pair = {key, key.replace("ipconfig", "net")} & keys
+        if found := [modes[one] for one in pair if one in modes]:
+            modes |= dict.fromkeys(pair - policy.fields.keys(), strictest(*found))
+    if (
+        keys
+        and not policy.writes_ahead
+        and reboot_writes.is_rebooted_by_hand(builder, want, guest)
+    ):
+        for key in keys - reboot_writes.in_effect_already(want, guest, have):
+            modes[key] = strictest(modes.get(key, ChangeMode.DO), policy.of(key, Impact.REBOOT))
+
+
 def _ask_before_losses(modes: dict[str, ChangeMode], slots: Collection[str]) -> None:
     """Require an approval for these disks. No policy allows the loss of their data."""
     for name in (*slots, *modes):
@@ -255,10 +292,11 @@ def _ask_before_cuts(
                     is_cut |= bool(limit.harm)
     if asking and not is_cut and builder.orders.approvals:
         part = _part(want, have, modes | asking, ChangeMode.ASK)
-        steps = _steps(builder, part, guest, have, _difference(builder, part, guest, have))
+        diffs = _split(builder, part, guest, have, _difference(builder, part, guest, have))
         is_cut = any(
             approvals.approval_of(builder.orders, source.history, one.action, source.now)
-            for one in steps
+            for diff in diffs
+            for one in _steps(builder, part, guest, have, diff)
         )
     if is_cut:
         modes |= asking
@@ -290,6 +328,7 @@ def _steps(
 ) -> tuple[ProposedAction, ...]:
     source = builder.source
     steps = config_actions.steps_for(want, guest, have, diff, source.history, digest=digest)
+    steps = tuple(recording.added_to(builder, guest, step) for step in steps)
     if not steps or not _has_users(want, guest, have):
         return steps
     limits = [*limit_cuts.lowered(diff, guest, have, builder)]
@@ -328,19 +367,57 @@ def _plan_delayed(
         writes.warnings += [_warning(change) for change in changes]
         writes.warnings += [held.message for held in diff.holds]
         return
+    _add_writes(builder, writes, part, guest, have, diff=diff, mode=mode)
+
+
+def _add_writes(
+    builder: PlanBuilder,
+    writes: AllowedWrites,
+    part: DesiredGuest,
+    guest: ObservedGuest,
+    have: GuestConfig,
+    *,
+    diff: config_diff.ConfigDiff,
+    mode: ChangeMode,
+) -> None:
+    """Add the writes for the fields in ``part``, which have the policy ``mode``."""
     writes.holds += diff.holds
-    digest = "" if writes.steps else have.digest
-    steps = _steps(builder, part, guest, have, diff, digest=digest)
-    stakes = DiskData(builder, want).endangered(guest)
-    proposals = [apply_policy(builder, want, _with_losses(step, stakes), mode) for step in steps]
-    for proposal in proposals:
+    if not (diff.changes or diff.grow):
+        return
+    stakes = {} if mode is ChangeMode.DO else DiskData(builder, writes.want).endangered(guest)
+    now, later = _split(builder, part, guest, have, diff)
+    for step in _steps(builder, part, guest, have, now, digest=writes.next_digest(have)):
+        proposal = apply_policy(builder, part, _with_losses(step, stakes), mode)
         writes.add(proposal)
-    if any(proposal.steps for proposal in proposals):
-        writes.rebooting |= _needing_reboot(diff)
+        if proposal.steps:
+            writes.rebooting |= reboot_writes.needing_reboot(now, part.kind, have)
+    for step in _steps(builder, part, guest, have, later, digest=writes.next_digest(have)):
+        write = reboot_writes.as_preparation(_with_losses(step, stakes), later, part.kind, have)
+        asks_once = (
+            mode is ChangeMode.ASK
+            and reboot_writes.is_covered_by_reboot(part, write, have)
+            and not any(limit_cuts.lowered(later, guest, have, builder))
+        )
+        if asks_once or is_allowed_now(builder, part, write, mode):
+            writes.with_reboot.append(write)
+            writes.rebooting |= reboot_writes.needing_reboot(later, part.kind, have)
+        else:
+            writes.add(apply_policy(builder, part, write, mode))
 
 
-def _needing_reboot(diff: config_diff.ConfigDiff) -> set[str]:
-    return {change.field for change in diff.changes if change.impact is Impact.REBOOT}
+def _split(
+    builder: PlanBuilder,
+    part: DesiredGuest,
+    guest: ObservedGuest,
+    have: GuestConfig,
+    diff: config_diff.ConfigDiff,
+) -> tuple[config_diff.ConfigDiff, config_diff.ConfigDiff]:
+    """Return what is written now, and what is written with its reboot."""
+    if part.change_policy.writes_ahead or reboot_writes.is_rebooted_by_hand(builder, part, guest):
+        return diff, config_diff.ConfigDiff()
+    return reboot_writes.split(
+        diff, part, guest, have, lambda rest: _difference(builder, rest, guest, have)
+    )
 
 
 def _warning(change: Change) -> str:

@@ -15,6 +15,7 @@ from qlop.model.guest.impact import Impact
 from qlop.model.guest.option import base_of, is_met, merged, render
 from qlop.model.guest.option_table import DISK_BASES
 from qlop.model.guest.owner_mark import parse_mark, signed_description
+from qlop.model.guest.value_record import strip_record
 from qlop.model.history.records import History
 from qlop.model.ids import NodeName, VmId
 from qlop.model.observed.state import GuestConfig, ObservedGuest
@@ -52,15 +53,23 @@ def steps_for(
     if want.kind is GuestKind.VM and any(map(is_cloud_init, (*diff.set, *diff.delete))):
         expects |= expect.CLOUD_INIT.of("changed")
     fields = [change.field for change in diff.changes]
+    discards = tuple(
+        key
+        for key in sorted(have.pending.intersection(fields))
+        if have.running and value_of(want.kind, key, have.running) == diff.set.get(key, "")
+    )
     write = ProposedAction(
         action=ConfigureGuest(
             **on_guest(want.name, guest),
             digest="" if growth and not diff.sets_hardware_id else digest,
             set=diff.set,
             delete=tuple(diff.delete),
+            discards=discards,
         ),
         reason="the owner mark is missing or outdated"
         if fields == [config_diff.OWNER_MARK]
+        else f"no manifest wants the pending value of {', '.join(fields)}"
+        if len(discards) == len(fields)
         else f"the manifest sets {', '.join(fields)}",
         impact=diff.impact,
         precondition=precondition_of(have),
@@ -144,7 +153,7 @@ def value_of(kind: GuestKind, key: str, have: GuestConfig) -> str:
     if (disk := have.disks.get(key)) is not None:
         return disk_text(disk.volume, disk.size_bytes, disk.properties)
     value = have.options.get(key)
-    return render(kind, key, value) if value is not None else ""
+    return strip_record(render(kind, key, value)) if value is not None else ""
 
 
 def values_in_effect(kind: GuestKind, keys: Iterable[str], have: GuestConfig) -> dict[str, str]:

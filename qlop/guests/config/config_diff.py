@@ -28,6 +28,7 @@ from qlop.model.guest.option import (
     rule_for,
 )
 from qlop.model.guest.owner_mark import OwnerMark, derived_mac, signed_description, strip_mark
+from qlop.model.guest.value_record import strip_record
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.plan.plan import Change
 from qlop.model.secret import PASSWORD_OPTION
@@ -319,6 +320,8 @@ def _impact(
 
 def _by_hotplug(kind: GuestKind, key: str, have: GuestConfig, usual: Impact) -> Impact:
     """Return the impact of an option or a new device, with the VM's own setting of hotplug."""
+    if key == "tablet" and usual is Impact.HOT and "usb" not in hotplug.features(have.in_effect):
+        return Impact.REBOOT
     feature = hotplug.feature_for(key)
     if kind is not GuestKind.VM or usual is Impact.NONE or not feature:
         return usual
@@ -379,8 +382,8 @@ def _compare_description(
     assert isinstance(current, str), "a description is no property string"
     text = want.options.get("description", strip_mark(current))
     assert isinstance(text, str), "a description is no property string"
-    signed = signed_description(text, mark)
-    if signed == current:
+    signed = signed_description(text, replace(mark, record=""))  # See ``ProposedAction.notes``.
+    if signed == strip_record(current):
         return
     old, new = strip_mark(current), strip_mark(signed)
     if old == new:

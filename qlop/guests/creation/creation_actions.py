@@ -20,6 +20,7 @@ from qlop.guests.config import (
 from qlop.guests.creation import restored_disks, restored_options, root_restore
 from qlop.guests.ownership import marks
 from qlop.guests.placement import choose_node, find_template
+from qlop.guests.reverts import recording, removed_keys
 from qlop.model.action.action import CloneGuest, CreateGuest, Creation, RestoreGuest, StartGuest
 from qlop.model.desired.source_name import source_name
 from qlop.model.desired.state import (
@@ -48,6 +49,7 @@ from qlop.model.guest.owner_mark import (
     derived_uuid,
     signed_description,
 )
+from qlop.model.guest.purpose import purpose_of
 from qlop.model.guest.source_file import CLOUD_CPU, CLOUD_HARDWARE
 from qlop.model.ids import ClusterName, NodeName, StorageId, VmId
 from qlop.model.observed.state import GuestConfig, Observed, ObservedGuest
@@ -204,6 +206,17 @@ def _description(request: CreationRequest) -> str:
     return signed_description(text, mark)
 
 
+def _recorded_notes(request: CreationRequest) -> str:
+    """Return the notes with the first value record. A restored guest keeps that of its backup."""
+    guest, source = request.guest, request.guest.source
+    if purpose_of(guest.service) is not None:
+        return ""
+    record = recording.first_record(guest)
+    if isinstance(source, BackupSource) and source.identity is not Identity.NEW:
+        record = removed_keys.record_of(_restored(request, source).content.config)
+    return recording.with_record(_description(request), record)
+
+
 def _login(request: CreationRequest) -> str:
     """Return which password the guest has. To write that of a backup would run cloud-init again."""
     source = request.guest.source
@@ -328,6 +341,7 @@ def _with_following(
         impact=Impact.NONE,
         queues=tuple(queues),
         hardware_id=_hardware_id(request),
+        notes=_recorded_notes(request),
     )
     held = root_only.start_hold(guest, have)
     start: tuple[ProposedAction, ...] = ()

@@ -4,7 +4,7 @@ A running guest does not notice that its ISO file, a disk or a bridge is gone. A
 stop still run, because they may correct this. An emergency passes.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 
 from qlop.guests.builder.capacity import Capacity
@@ -15,8 +15,9 @@ from qlop.model.action import action as act
 from qlop.model.guest import hotplug, start_needs
 from qlop.model.guest.guest import GuestKind, MigrationMode
 from qlop.model.ids import GuestName, ServiceName
+from qlop.model.observed.config_versions import as_written
 from qlop.model.observed.state import ObservedGuest
-from qlop.model.plan.plan import PlannedAction
+from qlop.model.plan.plan import PlannedAction, ProposedAction
 from qlop.model.reading import Known
 from qlop.model.units import MIB
 from qlop.model.verdict import Held, Hold
@@ -26,7 +27,7 @@ def hold_reboots(builder: PlanBuilder) -> None:
     """Hold the reboots, restarts, replacements and moves with a restart that have an obstacle."""
     for subject, chain in [*builder.actions.items()]:
         for position, planned in enumerate(chain):
-            if held := _why_start_fails(builder, subject, planned, chain[position:]):
+            if held := _why_start_fails(builder, subject, planned, chain, position):
                 builder.hold_from(subject, planned.id, held)
                 break
 
@@ -72,12 +73,16 @@ def move_hold(
 
 
 def _why_start_fails(
-    builder: PlanBuilder, name: GuestName, planned: PlannedAction, rest: Sequence[PlannedAction]
+    builder: PlanBuilder,
+    name: GuestName,
+    planned: PlannedAction,
+    chain: Sequence[PlannedAction],
+    position: int,
 ) -> Held | None:
     action, lead = planned.action, "Not rebooted, because the start"
     is_move = isinstance(action, act.MigrateGuest) and action.mode is MigrationMode.RESTART
     if isinstance(action, act.ShutdownGuest):
-        starts = (one.action for one in rest if isinstance(one.action, act.StartGuest))
+        starts = (one.action for one in chain[position:] if isinstance(one.action, act.StartGuest))
         action = next((one for one in starts if one.vmid != planned.action.vmid), action)
         lead = f"Not shut down, because the start of the new guest {action.vmid}"
         if action is planned.action:
@@ -89,4 +94,14 @@ def _why_start_fails(
         return None
     if is_move:
         return move_hold(builder, name, planned.service, guest)
-    return start_hold(builder, name, planned.service, guest, lead)
+    return start_hold(builder, name, planned.service, prepared(guest, chain[:position]), lead)
+
+
+def prepared(guest: ObservedGuest, steps: Iterable[ProposedAction]) -> ObservedGuest:
+    """Return a guest after the writes that come with its reboot. They may remove an obstacle."""
+    have = config_of(guest)
+    for write in (step.action for step in steps if step.prepares):
+        if isinstance(write, act.ConfigureGuest) and write.vmid == guest.vmid:
+            written = as_written(guest.kind, have, write.set, write.delete)
+            have = replace(written, pending=have.pending | {*write.set, *write.delete})
+    return replace(guest, config=Known(have))

@@ -14,7 +14,7 @@ from datetime import datetime
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.ownership.marks import mark_of
 from qlop.guests.preconditions.readiness import is_down, readiness_of
-from qlop.model.action.action import MarkForReplacement, WriteFile
+from qlop.model.action.action import MarkForReplacement, RestartGuest, WriteFile
 from qlop.model.action.verb import verb_of
 from qlop.model.desired.source_name import has_version
 from qlop.model.desired.state import DesiredGuest, DesiredService
@@ -108,6 +108,8 @@ def _hold_all_but_one(
         first = changes.get(want.name)
         if first is None or _installs_new_gateway(builder, first):
             continue
+        if isinstance(builder.actions[want.name][-1].action, RestartGuest):
+            continue  # A person has ordered the restart, which applies the change.
         if not is_one_down and want.power is Power.RUNNING and is_down(builder, want):
             is_one_down = True
             continue

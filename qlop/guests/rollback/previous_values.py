@@ -35,6 +35,8 @@ def added_to(
     found: list[ProposedAction] = []
     for step in steps:
         if isinstance(step.action, ConfigureGuest):
+            if step.prepares and trial is not None and trial.fingerprint == revision:
+                before = {**recorded, **before}  # The hot part of this change was written earlier.
             recorded = before = dict(config_actions.values_before(step.action, have, before))
             found.append(replace(step, before=before, role=TrialRole.WRITE))
         elif isinstance(step.action, RebootGuest):

@@ -58,7 +58,8 @@ def plan_trial(
         return None
     if trial.fingerprint != service.fingerprint:
         return None  # The manifest has changed: its next change becomes a trial of its own.
-    if guest.power is Power.RUNNING and config_diff.managed_pending(want, have):
+    is_unbooted = guest.vmid in builder.source.history.unbooted
+    if guest.power is Power.RUNNING and (is_unbooted or config_diff.managed_pending(want, have)):
         return None  # Not in effect yet: the reboot failed, or it was written during the watch.
     return watch(builder, want, trial, service)
 
@@ -192,7 +193,8 @@ def as_trial(
     for i, step in enumerate(steps):
         if is_visible(step) and takes_down(step.action, step.impact):
             apply = replace(step, role=TrialRole.APPLY)
-            return [*steps[:i], *snapshot, apply, *steps[i + 1 :]], None
+            first = next((j for j in range(i) if steps[j].prepares), i)  # The write of a reboot.
+            return [*steps[:first], *snapshot, *steps[first:i], apply, *steps[i + 1 :]], None
     return steps, None  # The change is only written. It takes effect later, with a reboot.
 
 

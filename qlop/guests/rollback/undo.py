@@ -7,6 +7,7 @@ from qlop.guests.builder.proposal import Proposal, on_guest, precondition_of
 from qlop.guests.changes import pending_changes, power
 from qlop.guests.config import can_start, config_actions, root_only
 from qlop.guests.ownership.marks import config_of
+from qlop.guests.reverts import recording
 from qlop.model.action import expect
 from qlop.model.action.action import (
     ConfigureGuest,
@@ -146,7 +147,7 @@ def _configure(
     )
     impact = Impact.REBOOT if guest.power is Power.RUNNING else Impact.NONE
     step = _step(action, trial, impact, precondition_of(have))
-    return (replace(step, expects=expects, changes=changes),)
+    return (recording.added_to(builder, guest, replace(step, expects=expects, changes=changes)),)
 
 
 def _restart(

@@ -10,7 +10,7 @@ from qlop.manifest.schema.service import ServiceSpec
 from qlop.manifest.schema.values import pve_limits
 from qlop.manifest.yaml.positions import Path
 from qlop.model.finding import Finding
-from qlop.model.guest import hotplug
+from qlop.model.guest import hotplug, manifest_keys
 from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.option import excluding
 from qlop.model.guest.option_table import CPU_FLAGS
@@ -134,10 +134,10 @@ def _check_disk(
             message = f"{key} is not possible for a disk on {bus}"
             hint = "use scsi" if key == "ssd" else "use scsi or virtio"
             yield origins.error((*path, key), "not-on-this-bus", message, hint)
-    properties = option_map.to_options(devices.values_of(disk), option_map.DISK)
+    properties = option_map.to_options(devices.values_of(disk), manifest_keys.DISK)
     if pair := excluding(GuestKind.VM, slot, properties):
         names = [name.partition("=")[0] for name in pair]
-        first, second = (f"{option_map.DISK[name][0]}: {properties[name]}" for name in names)
+        first, second = (f"{manifest_keys.DISK[name][0]}: {properties[name]}" for name in names)
         message = f"a disk can't have both {first} and {second}"
         yield origins.warning(path, "either-or", message, "remove one of them")
     if disk.iothread and bus == "scsi" and spec.scsi_controller != "virtio-scsi-single":

@@ -58,7 +58,7 @@ def vm_disks(spec: ServiceSpec) -> tuple[DesiredDisk, ...]:
     """Return the disks of a VM, with its CD drives and those for EFI, TPM and cloud-init."""
     found = [
         replace(
-            _disk(slot_of(disk), disk, option_map.DISK, disk.storage, disk.size),
+            _disk(slot_of(disk), disk, manifest_keys.DISK, disk.storage, disk.size),
             format=disk.format,
             volume=disk.volume or disk.host_path,
             persistent=bool(disk.persistent),
@@ -78,10 +78,10 @@ def vm_disks(spec: ServiceSpec) -> tuple[DesiredDisk, ...]:
     efi, tpm, drive = spec.efi_disk, spec.tpm, spec.cloud_init
     if efi is not None:
         storage = efi.storage or default_storage
-        disk = _disk("efidisk0", efi, option_map.EFI_DISK, storage)
+        disk = _disk("efidisk0", efi, manifest_keys.EFI_DISK, storage)
         found.append(replace(disk, format=efi.format))
     if tpm is not None:
-        found.append(_disk("tpmstate0", tpm, option_map.TPM, tpm.storage or default_storage))
+        found.append(_disk("tpmstate0", tpm, manifest_keys.TPM, tpm.storage or default_storage))
     if drive is not None and (drive.storage or default_storage):
         disk = _disk(cloud_init_slot(spec), drive, {}, drive.storage or default_storage)
         found.append(replace(disk, volume=CLOUD_INIT_VOLUME, any_slot=drive.slot is None))
@@ -94,10 +94,10 @@ def container_disks(
     """Return a container's root file system and mount points."""
     root, found = spec.rootfs, []
     if root is not None:
-        found.append(_disk("rootfs", root, option_map.ROOTFS, root.storage, root.size))
+        found.append(_disk("rootfs", root, manifest_keys.ROOTFS, root.storage, root.size))
     for position, mount in enumerate(spec.mount_points or ()):
         slot, path = mount_slot(mount, position), mount.host_path
-        disk = _disk(slot, mount, option_map.MOUNT_POINT, mount.storage, mount.size)
+        disk = _disk(slot, mount, manifest_keys.MOUNT_POINT, mount.storage, mount.size)
         volume = fill(path, index=index, name=name, service=service) if path else mount.volume
         found.append(replace(disk, volume=volume, persistent=bool(mount.persistent)))
     return tuple(found)

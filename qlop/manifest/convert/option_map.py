@@ -12,7 +12,7 @@ from qlop.manifest.schema.values import placeholder
 from qlop.manifest.yaml.paths import put
 from qlop.manifest.yaml.positions import Yaml
 from qlop.model.guest.guest import GuestKind
-from qlop.model.guest.manifest_keys import DISCARD, FLAG, LIST, NUMBER, TEXT, WHOLE, Format, Table
+from qlop.model.guest.manifest_keys import FLAG, TEXT, WHOLE, Format, Table
 from qlop.model.guest.owner_mark import strip_mark
 
 
@@ -42,39 +42,6 @@ OWN: Mapping[GuestKind, Table] = {
 }
 """Options with another value for each guest, because manifests may have ``{index}`` in them."""
 
-DISK: Table = {
-    "cache": ("cache", TEXT),
-    "discard": ("discard", DISCARD),
-    "ssd": ("ssd", FLAG),
-    "iothread": ("iothread", FLAG),
-    "backup": ("backup", FLAG),
-    "ro": ("readOnly", FLAG),
-    "replicate": ("replicate", FLAG),
-    "aio": ("aio", TEXT),
-    "serial": ("serial", TEXT),
-    "shared": ("shared", FLAG),
-    "mbps": ("limits.mbps", NUMBER),
-    "mbps_rd": ("limits.mbpsRead", NUMBER),
-    "mbps_wr": ("limits.mbpsWrite", NUMBER),
-    "iops": ("limits.iops", WHOLE),
-    "iops_rd": ("limits.iopsRead", WHOLE),
-    "iops_wr": ("limits.iopsWrite", WHOLE),
-}
-EFI_DISK: Table = {"efitype": ("type", TEXT), "pre-enrolled-keys": ("preEnrolledKeys", FLAG)}
-TPM: Table = {"version": ("version", TEXT)}
-ROOTFS: Table = {
-    "acl": ("acl", FLAG),
-    "quota": ("quota", FLAG),
-    "ro": ("readOnly", FLAG),
-    "replicate": ("replicate", FLAG),
-    "mountoptions": ("mountOptions", LIST),
-}
-MOUNT_POINT: Table = {
-    **ROOTFS,
-    "mp": ("path", TEXT),
-    "backup": ("backup", FLAG),
-    "shared": ("shared", FLAG),
-}
 _DEVICE: Table = {"mapping": ("mapping", TEXT), "host": ("host", TEXT)}
 DEVICES: Mapping[str, tuple[tuple[str, ...], Table]] = {
     "hostpci": (

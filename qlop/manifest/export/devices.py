@@ -30,14 +30,14 @@ def export_vm_disks(reader: OptionReader, config: GuestConfig) -> None:
     drives: list[Yaml] = []
     for slot, disk in _sorted(config.disks):
         if slot == "efidisk0":
-            reader.spec["efiDisk"] = _values(reader, disk, {**_FORMAT, **option_map.EFI_DISK})
+            reader.spec["efiDisk"] = _values(reader, disk, {**_FORMAT, **manifest_keys.EFI_DISK})
         elif slot == "tpmstate0":
-            reader.spec["tpm"] = _values(reader, disk, option_map.TPM)
+            reader.spec["tpm"] = _values(reader, disk, manifest_keys.TPM)
         elif not disk.is_cdrom and _is_own(reader, disk):
-            table = {**_FORMAT, **option_map.DISK}
+            table = {**_FORMAT, **manifest_keys.DISK}
             disks.append({"slot": slot, **_values(reader, disk, table, _size(reader, disk))})
         elif not disk.is_cdrom and (disk.storage is not None or is_local_path(disk)):
-            disks.append({"slot": slot, **_attached(reader, disk, option_map.DISK)})
+            disks.append({"slot": slot, **_attached(reader, disk, manifest_keys.DISK)})
         elif disk.is_cdrom and (disk.volume == NO_MEDIUM or ":iso/" in disk.volume):
             drives.append({"slot": slot, **({"iso": disk.volume} if disk.storage else {})})
             reader.note(slot, disk.properties, disk.properties.keys() - {"media"})
@@ -80,12 +80,14 @@ def export_container_volumes(reader: OptionReader, config: GuestConfig) -> None:
     mounts: list[Yaml] = []
     for slot, disk in _sorted(config.disks):
         if slot == "rootfs":
-            reader.spec["rootfs"] = _values(reader, disk, option_map.ROOTFS, _size(reader, disk))
+            reader.spec["rootfs"] = _values(
+                reader, disk, manifest_keys.ROOTFS, _size(reader, disk)
+            )
             continue
         if _is_own(reader, disk):
-            values = _values(reader, disk, option_map.MOUNT_POINT, _size(reader, disk))
+            values = _values(reader, disk, manifest_keys.MOUNT_POINT, _size(reader, disk))
         else:
-            values = _attached(reader, disk, option_map.MOUNT_POINT)
+            values = _attached(reader, disk, manifest_keys.MOUNT_POINT)
         mounts.append({"slot": slot, **values})
     if mounts:
         reader.spec["mountPoints"] = mounts

@@ -86,6 +86,8 @@ class ConfigureGuest(_OnGuest):
     digest: str
     set: Mapping[str, str] = field(default_factory=dict)
     delete: tuple[str, ...] = ()
+    discards: tuple[str, ...] = field(default=(), repr=False, compare=False)
+    """The written options that get their running value again, which ends their pending change."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

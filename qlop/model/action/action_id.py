@@ -13,7 +13,7 @@ from qlop.model.subject import SubjectKind, parse_subject
 
 _BY_WORD = {verb.value: verb for verb in Verb}
 
-_LEFT_OUT = frozenset({"digest", "writes", "with_conntrack", "older", "format"})
+_LEFT_OUT = frozenset({"digest", "writes", "with_conntrack", "older", "format", "discards"})
 """Fields that depend on the time of the decision. Ids depend only on what the action does.
 The format of a clone follows from its manifest, and stored plans and approvals don't have it."""
 _ONLY_IF_SET = frozenset({"leaves", "pending"})

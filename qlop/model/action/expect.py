@@ -51,6 +51,8 @@ class Key(Generic[T]):
 DIGEST = Key("digest", str)
 HARDWARE_ID = Key("seal", str)
 CLOUD_INIT = Key("cloud-init", str)
+UNBOOTED = Key[Sequence[str]]("unbooted", str.split, " ".join)
+"""The written options that need a reboot, although PVE will not list them as pending."""
 SNAPSHOT = Key("snapshot", str)
 SLOT = Key("slot", str)
 SUCCESSOR = Key("heir", lambda text: VmId(int(text)))

@@ -213,3 +213,63 @@ ADDRESSES: Table = {
 }
 """For containers, these are properties of the NIC. For VMs, they are properties of
 ``ipconfig0``."""
+
+DISK: Table = {
+    "cache": ("cache", TEXT),
+    "discard": ("discard", DISCARD),
+    "ssd": ("ssd", FLAG),
+    "iothread": ("iothread", FLAG),
+    "backup": ("backup", FLAG),
+    "ro": ("readOnly", FLAG),
+    "replicate": ("replicate", FLAG),
+    "aio": ("aio", TEXT),
+    "serial": ("serial", TEXT),
+    "shared": ("shared", FLAG),
+    "mbps": ("limits.mbps", NUMBER),
+    "mbps_rd": ("limits.mbpsRead", NUMBER),
+    "mbps_wr": ("limits.mbpsWrite", NUMBER),
+    "iops": ("limits.iops", WHOLE),
+    "iops_rd": ("limits.iopsRead", WHOLE),
+    "iops_wr": ("limits.iopsWrite", WHOLE),
+}
+EFI_DISK: Table = {"efitype": ("type", TEXT), "pre-enrolled-keys": ("preEnrolledKeys", FLAG)}
+TPM: Table = {"version": ("version", TEXT)}
+ROOTFS: Table = {
+    "acl": ("acl", FLAG),
+    "quota": ("quota", FLAG),
+    "ro": ("readOnly", FLAG),
+    "replicate": ("replicate", FLAG),
+    "mountoptions": ("mountOptions", LIST),
+}
+MOUNT_POINT: Table = {
+    **ROOTFS,
+    "mp": ("path", TEXT),
+    "backup": ("backup", FLAG),
+    "shared": ("shared", FLAG),
+}
+DEVICE_LISTS = {
+    "hostpci": "pciDevices",
+    "usb": "usbDevices",
+    "virtiofs": "virtiofs",
+    "dev": "container.devices",
+    "serial": "serialPorts",
+}
+"""The key with the list of each kind of device."""
+
+NEVER_EMPTY = frozenset({"bridge", "hostname", "mac", "model", "name", "ostype"})
+"""The options and properties that no line of a manifest removes."""
+
+_OTHER_KEYS = {
+    "name": "guestName",
+    "hostname": "guestName",
+    **{f"cicustom.{one}": f"cloudInit.{one}Data" for one in ("user", "vendor", "network", "meta")},
+}
+
+
+def row_of(kind: GuestKind, field: str) -> Row:
+    """Return the key for ``cores`` or ``net0.tag``. For a NIC or a disk, it is one of its entry."""
+    option, _, name = field.partition(".")
+    of_entry = {**NIC[kind], **ADDRESSES} if option.startswith(("net", "ipconfig")) else {}
+    of_entry = of_entry or {**MOUNT_POINT, **DISK}
+    found = SHARED[kind].get(field) or DNS.get(field) or of_entry.get(name)
+    return found or (_OTHER_KEYS.get(field, name or option), TEXT)

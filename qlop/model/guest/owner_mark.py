@@ -9,17 +9,21 @@ without a NIC it is the volume of the root file system.
 
 import hashlib
 import re
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from typing import TypeGuard
 from urllib.parse import quote, unquote
 
 from qlop.model.guest.lineage import PATTERN, Lineage, lineage_text, parse_lineage
+from qlop.model.guest.value_record import record_in, record_line, strip_record
 from qlop.model.ids import ClusterName, ServiceName, VmId
 from qlop.model.local_time import within_calendar
 
 OWN_TAG = "qlop"
 """The tag of managed guests, for people who look at PVE's interface. qlop does not rely on it."""
+
+NOTES_MAX = 8192
+"""The maximum length of notes in PVE (``description`` in its API schema)."""
 
 OPEN_HARDWARE_ID = "open:"
 """The hardware id in the mark of a new container without a MAC from qlop. After the creation, qlop
@@ -67,6 +71,8 @@ class OwnerMark:
     login: str = ""
     """The name and version of the secret that qlop wrote as the cloud-init password. PVE never
     shows a password, so qlop compares this instead. Empty if qlop wrote none."""
+    record: str = field(default="", compare=False, repr=False)
+    """The text of the value record (``value_record``), which has its own line above the mark."""
 
     @property
     def is_in_use(self) -> bool:
@@ -120,6 +126,7 @@ def parse_mark(description: str) -> OwnerMark | None:
         line=parse_lineage(found["line"] or ""),
         until=_instant(found["until"] or ""),
         login=found["login"] or "",
+        record=record_in(description),
     )
 
 
@@ -132,12 +139,12 @@ def _instant(text: str) -> datetime | None:
 
 def signed_description(text: str, mark: OwnerMark) -> str:
     """Return the notes ``text`` with the owner mark as the last line."""
-    body = strip_mark(text)
-    return f"{body}\n\n{mark_text(mark)}" if body else mark_text(mark)
+    return "\n\n".join(filter(None, (strip_mark(text), record_line(mark.record), mark_text(mark))))
 
 
 def strip_mark(description: str) -> str:
-    """Return the notes without owner marks, and without white space at the end."""
+    """Return the notes without owner marks, the value record, and white space at the end."""
+    description = strip_record(description)
     text = _MARK.sub("", description).rstrip()
     return text.lstrip("\n") if _MARK.match(description) else text
 

@@ -311,6 +311,8 @@ class Failure:
     message: str
     without_effect: bool = False
     has_shut_path: bool = False
+    revision: str = field(default="", compare=False, repr=False)
+    """The fingerprint of the service at the first of these failures."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -319,6 +321,8 @@ class Repetition:
 
     count: int
     at: datetime
+    revision: str = field(default="", compare=False, repr=False)
+    """The fingerprint of the service at the last time."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -365,6 +369,8 @@ class History:
     """When an action last ended, successful or not. The keys are action ids and approval keys."""
     stale_cloud_init: frozenset[GuestName] = frozenset()
     """VMs with changed cloud-init options that are not on the cloud-init drive yet."""
+    unbooted: Mapping[VmId, frozenset[str]] = field(default_factory=dict)
+    """The options of each guest that wait for a reboot, although PVE does not list them as pending."""
     changes: Mapping[ReplicaId, Changed] = field(default_factory=dict)
     trials: Mapping[ReplicaId, Trial] = field(default_factory=dict)
     healing: Mapping[ReplicaId, HealingCase] = field(default_factory=dict)

@@ -171,6 +171,8 @@ class ProposedAction:
     """The action only prepares the next one, and is left out if that one is not done."""
     hints: tuple[str, ...] = ()
     """Advice for people who read the plan."""
+    notes: str = field(default="", repr=False)
+    """The notes with a new value record, to send in the same call. No id or approval depends on it."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -19,6 +19,8 @@ from qlop.pve.calls import balancer, files, objects, software, templates
 _ALLOCATION = re.compile(r"(?:file=)?[^/:\s]+:(?:\d+(?:\.\d+)?|cloudinit)(?:,|$)")
 """``STORAGE:GIB`` allocates a new volume (``$NEW_DISK_RE``, PVE/QemuServer/Drive.pm)."""
 
+_NOT_REVERTED = ("env", "features", "ipconfig")
+"""``revert`` would drop the variables of others, need root, or do nothing."""
 _DISK_KEY = re.compile(r"(?:scsi|virtio|sata|ide|efidisk|tpmstate)\d+")
 
 
@@ -242,7 +244,17 @@ def _configure(action: act.ConfigureGuest) -> PveCall:
     starts a task (``update_vm_async``, PVE/API2/Qemu.pm). It is used to allocate a volume or to
     import an image. That can take minutes, but pveproxy ends a PUT after 30 s, without an answer.
     """
-    params: dict[str, Scalar] = dict(action.set)
+    # PVE ends a pending change only for the same text, and has its own order of properties.
+    reverted = [
+        key
+        for key in action.discards
+        if "," in action.set.get(key, "") and not key.startswith(_NOT_REVERTED)
+    ]
+    params: dict[str, Scalar] = {
+        key: one for key, one in action.set.items() if key not in reverted
+    }
+    if reverted:
+        params["revert"] = ",".join(reverted)
     if action.delete:
         params["delete"] = ",".join(action.delete)
     params |= _digest(action.digest)

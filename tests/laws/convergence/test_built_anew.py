@@ -126,7 +126,7 @@ def _keys(kind: GuestKind, option: str, name: str) -> list[str]:
         return [f"{slot}.{own}", f"networks.{own}"]
     if option.startswith("serial"):
         return ["serialPorts"]
-    own = {**option_map.MOUNT_POINT, **option_map.DISK}.get(name, (name,))[0]
+    own = {**manifest_keys.MOUNT_POINT, **manifest_keys.DISK}.get(name, (name,))[0]
     return [f"{slot}.{own}"]
 
 

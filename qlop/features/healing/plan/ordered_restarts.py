@@ -4,12 +4,18 @@ from qlop.features.healing.plan.next_step import restart_action
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal
 from qlop.guests.changes import pending_changes
+from qlop.guests.gates import failing_start
 from qlop.guests.ownership.marks import config_of
 from qlop.guests.preconditions import availability
 from qlop.model.action import expect
+from qlop.model.action.action_id import action_id
+from qlop.model.desired.state import DesiredGuest
 from qlop.model.features.healing import HealingStep, StepKind
 from qlop.model.guest.guest import GuestKind, Power
+from qlop.model.guest.impact import Impact
+from qlop.model.observed.state import ObservedGuest
 from qlop.model.orders import Restart
+from qlop.model.plan.plan import ProposedAction
 from qlop.model.verdict import Held, Hold, held_in
 
 
@@ -32,6 +38,9 @@ def plan_restarts(builder: PlanBuilder) -> None:
             builder.hold(want.name, _no_reset(order))
             continue
         reason = f"ordered by {order.by}" + (f": {order.reason}" if order.reason else "")
+        writes = () if order.reset else _waiting_writes(builder, want, guest)
+        if changes := ", ".join(one.field for write in writes for one in write.changes):
+            reason += f". The restart also applies the waiting change of {changes}"
         step = restart_action(
             want,
             guest,
@@ -43,7 +52,28 @@ def plan_restarts(builder: PlanBuilder) -> None:
             order=order.id,
         )
         held = held_in(builder.verdicts[want.name].verdict)
-        builder.add_actions(want.name, guest.vmid, replica, Proposal(steps=(step,), held=held))
+        builder.add_actions(
+            want.name, guest.vmid, replica, Proposal(steps=(*writes, step), held=held)
+        )
+
+
+def _waiting_writes(
+    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest
+) -> tuple[ProposedAction, ...]:
+    """Return the writes that wait only for a reboot, unless they would prevent the restart.
+
+    A restart does not stand for the approval of another address.
+    """
+    waiting = builder.waiting_writes.get(want.name, ())
+    writes = tuple(
+        write
+        for write in waiting
+        if write.impact is not Impact.DISCONNECT
+        and not builder.backoff_hold(action_id(write.action))
+    )
+    changed = failing_start.prepared(guest, writes)
+    fails = writes and failing_start.start_hold(builder, want.name, want.service, changed, "")
+    return () if fails else writes
 
 
 def _no_reset(order: Restart) -> Held:

@@ -6,7 +6,7 @@ from dataclasses import replace
 from qlop.features.backups.plan import routine_copies
 from qlop.features.restore_tests.plan import try_commit
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import Proposal
+from qlop.guests.builder.proposal import Proposal, in_sequence
 from qlop.guests.existence.interrupted_creation import never_started
 from qlop.guests.ownership.marks import config_of
 from qlop.guests.replacement import following
@@ -19,6 +19,7 @@ from qlop.model.action.action import (
     RebootGuest,
     RegenerateCloudInit,
     ResizeDisk,
+    RestartGuest,
     StartGuest,
     UpdatePackages,
     WriteFile,
@@ -52,9 +53,12 @@ def find(builder: PlanBuilder, service: DesiredService) -> Changes:
     """Return the changes that need the test, and warn of those that a copy can't get."""
     assert service.load_test is not None, "only services with a load test are asked for"
     found = {}
-    for name in filter(builder.actions.__contains__, service.guests):
+    for name in service.guests:
         want = builder.source.desired.guests[name]
-        for planned in builder.actions[name]:
+        later = in_sequence(
+            builder.waiting_writes.get(name, ()), *want.replica, service.fingerprint
+        )
+        for planned in (*builder.actions.get(name, ()), *later):
             if not _is_change(planned) or _is_exempt(builder, want, planned):
                 continue
             if service.load_test.in_production or _reaches_copy(planned):
@@ -120,13 +124,13 @@ def _is_exempt(builder: PlanBuilder, want: DesiredGuest, planned: PlannedAction)
 def hold_change(builder: PlanBuilder, change: PlannedAction) -> None:
     """Remove a change from the plan. The guest is still started, healed and backed up."""
     want = builder.source.desired.guests[change.action.subject]
-    guest, chain = builder.ownership.owned[want.replica], builder.actions.pop(want.name)
-    position = chain.index(change)
+    guest, chain = builder.ownership.owned[want.replica], builder.actions.pop(want.name, ())
+    position = chain.index(change) if change in chain else len(chain)
     kept = [planned for planned in chain[:position] if not planned.prepares]
     kept += [
         planned
         for planned in chain[position:]
-        if isinstance(planned.action, StartGuest)
+        if isinstance(planned.action, StartGuest | RestartGuest)
         and (planned.action.vmid, planned.action.node) == (guest.vmid, guest.node)
     ]
     rest = Proposal(

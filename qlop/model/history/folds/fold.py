@@ -171,6 +171,7 @@ class HistoryFold:
                 attempts=dict(self._attempts),
                 tried=dict(self._outcomes.tried),
                 stale_cloud_init=frozenset(self._stale_cloud_init),
+                unbooted=dict(self._trials.unbooted),
                 changes=dict(self._trials.changes),
                 trials=dict(self._trials.trials),
                 healing=dict(self._healing.cases),

@@ -41,14 +41,17 @@ class Outcomes:
         if not (is_failure and intended.verb in FAILS_BY_TARGET):
             for action in self._failing.pop(which, ()):
                 self.failures.pop(action, None)
+        revision = intended.fingerprint if isinstance(intended, Intended) else ""
         if is_failure:
             self._failing.setdefault(which, set()).add(record.action)
-            self.failures[record.action] = _failure(record, before)
+            self.failures[record.action] = _failure(record, before, revision)
         if record.outcome is Outcome.SUCCEEDED:
             last = self.repetitions.get(record.action)
             is_repeated = last is not None and record.at - last.at <= REPETITION_GAP_MAX
             count = last.count + 1 if is_repeated and last is not None else 1
-            self.repetitions[record.action] = Repetition(count=count, at=record.at)
+            self.repetitions[record.action] = Repetition(
+                count=count, at=record.at, revision=revision
+            )
 
     def _count_unsent(self, subject: SubjectId, record: Finished) -> None:
         action, before = self.unsent.pop(subject, (None, None))
@@ -59,7 +62,7 @@ class Outcomes:
             )
 
 
-def _failure(record: Finished, before: Failure | None) -> Failure:
+def _failure(record: Finished, before: Failure | None, revision: str = "") -> Failure:
     return Failure(
         count=before.count + 1 if before is not None else 1,
         at=record.at,
@@ -67,4 +70,5 @@ def _failure(record: Finished, before: Failure | None) -> Failure:
         message=record.message,
         without_effect=record.without_effect,
         has_shut_path=record.has_shut_path,
+        revision=before.revision if before is not None else revision,
     )

@@ -21,6 +21,9 @@ from qlop.model.history.trial import (
 )
 from qlop.model.ids import ReplicaId, ServiceName, VmId
 
+ENDS_PROCESS = frozenset({Verb.START, Verb.REBOOT, Verb.RESTART, Verb.SHUTDOWN, Verb.DESTROY})
+"""After these actions, a guest no longer runs with old values."""
+
 
 class Trials:
     """The trials of ``History``, updated with each new record."""
@@ -31,6 +34,7 @@ class Trials:
         self.bad: dict[ServiceName, tuple[TrialJudged, ...]] = {}
         self.lost: set[ReplicaId] = set()
         self.leftovers: dict[ReplicaId, frozenset[str]] = {}
+        self.unbooted: dict[VmId, frozenset[str]] = {}
         self._kept: dict[tuple[ReplicaId, RunKind], frozenset[str]] = {}
         self._vmids: dict[ReplicaId, VmId] = {}  # The guests to which the other fields apply.
 
@@ -137,6 +141,10 @@ class Trials:
 
     def _succeed(self, intended: Intended, at: datetime) -> None:
         self._forget_predecessor(intended)
+        if keys := expect.UNBOOTED.get(intended):
+            self.unbooted[intended.vmid] = frozenset(keys)
+        elif intended.verb in ENDS_PROCESS:
+            self.unbooted.pop(intended.vmid, None)
         replica, snapshot = intended.replica, _snapshot(intended)
         leftovers = self.leftovers.pop(replica, frozenset())
         if intended.role is TrialRole.SNAPSHOT:

@@ -1,0 +1,163 @@
+"""Keep the value record of a guest up to date, in the same call that changes the guest.
+
+The record lists each field that the manifest names. Only a field that is new in this list gets an
+earlier value. So the correction of a change by hand records nothing.
+"""
+
+from collections.abc import Collection, Iterator
+from dataclasses import replace
+
+from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.builder.proposal import on_guest, precondition_of
+from qlop.guests.ownership.marks import config_of, mark_of
+from qlop.guests.ownership.ownership import needs_hardware_id
+from qlop.guests.reverts import fields, kept_values, removed_keys
+from qlop.guests.reverts.removed_keys import OTHERS
+from qlop.model.action import expect
+from qlop.model.action.action import ConfigureGuest
+from qlop.model.action.action_id import action_id
+from qlop.model.desired.change_policy import POOL
+from qlop.model.desired.state import DesiredGuest
+from qlop.model.guest import variables
+from qlop.model.guest.impact import Impact
+from qlop.model.guest.option import base_of
+from qlop.model.guest.owner_mark import NOTES_MAX, parse_mark, signed_description
+from qlop.model.guest.value_record import Entry, ValueRecord, checksum, record_text
+from qlop.model.observed.config_versions import as_running, as_written
+from qlop.model.observed.state import GuestConfig, ObservedGuest
+from qlop.model.plan.plan import NOTES, ProposedAction
+
+_ROOM = NOTES_MAX - 1024
+"""The longest notes with a record. The owner mark grows in a replacement."""
+
+
+def first_record(want: DesiredGuest) -> ValueRecord:
+    """Return the record of a new or adopted guest: no field has an earlier value."""
+    return dict.fromkeys(fields.declared(want), Entry())
+
+
+def with_record(notes: str, record: ValueRecord) -> str:
+    """Return signed notes with this record. If they get too long, the longest values are left out."""
+    mark, kept = parse_mark(notes), dict(record)
+    assert mark is not None, "only managed guests have a record"
+    for name in sorted(record, key=lambda name: -len(record[name].earlier or "")):
+        text = signed_description(notes, replace(mark, record=record_text(kept)))
+        if len(text.encode(errors="replace")) <= _ROOM:
+            return text
+        kept[name] = replace(kept[name], earlier=None)
+    return signed_description(notes, replace(mark, record=""))
+
+
+def added_to(builder: PlanBuilder, guest: ObservedGuest, step: ProposedAction) -> ProposedAction:
+    """Return a write that also records which values it overwrites."""
+    write, have, mark = step.action, config_of(guest), mark_of(guest)
+    if not isinstance(write, ConfigureGuest):
+        return step
+    want, record = builder.wanted.get((mark.service, mark.index)), removed_keys.record_of(have)
+    if want is not None and want.kind is guest.kind and not needs_hardware_id(have):
+        record = _updated(want, guest, as_written(guest.kind, have, write.set, write.delete))
+    if record == removed_keys.record_of(have) and NOTES not in write.set:
+        return step
+    return replace(step, notes=with_record(write.set.get(NOTES) or _notes(have), record))
+
+
+def plan_update(
+    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, by_root: Collection[str]
+) -> tuple[ProposedAction, ...]:
+    """Return the write of the record alone, if the manifest names other keys than the record.
+
+    Only ``changes.removed: restore`` depends on an exact record. ``by_root`` are the options that a
+    person has to write. They and the pool change without a write of qlop, so they are recorded before.
+    """
+    have = config_of(guest)
+    record = _updated(want, guest, have, ahead={POOL, *by_root})
+    if record == removed_keys.record_of(have):
+        return ()
+    notes = with_record(_notes(have), record)
+    write = ConfigureGuest(**on_guest(want.name, guest), digest=have.digest, set={NOTES: notes})
+    if notes == _notes(have) or builder.backoff_hold(action_id(write)):
+        return ()
+    reason = "qlop records in the notes which keys the manifest has"
+    step = ProposedAction(
+        action=write,
+        reason="; ".join((reason, *kept_values.notes(want, guest, have))),
+        impact=Impact.NONE,
+        precondition=precondition_of(have),
+        expects=expect.DIGEST.of(have.digest),
+    )
+    return (step,)
+
+
+def _notes(have: GuestConfig) -> str:
+    return str(have.options.get(NOTES, ""))
+
+
+def _updated(
+    want: DesiredGuest, guest: ObservedGuest, after: GuestConfig, ahead: Collection[str] = ()
+) -> ValueRecord:
+    """Return the record of a guest whose configuration becomes ``after``."""
+    have = config_of(guest)
+    old, named = removed_keys.record_of(have), fields.declared(want)
+    if want.declared_devices:  # A list also says which slots are empty.
+        slots = (key for key in (*have.options, *old) if base_of(key) in want.declared_devices)
+        named = dict.fromkeys(slots, "") | named
+    record = {name: old[name] for name in named if name in old}
+    record |= _unfinished(want, guest) if old.keys() - named.keys() else {}
+    for name in {*named, *record}:
+        entry = record.get(name)
+        if after is have and entry is not None and entry.earlier is None and not entry.written:
+            continue
+        value = fields.value_of(guest, after, name)
+        is_written = value != fields.value_of(guest, have, name)
+        is_met = name in named and fields.has_value(guest, after, name, named[name])
+        if entry is None and (is_written or is_met or fields.key_of(name) in ahead):
+            # A guest without a record has had the fields that match for an unknown time.
+            is_new = bool(old) or is_written or not is_met
+            entry = record[name] = Entry(earlier=_earlier(want, guest, name) if is_new else None)
+        if entry and (is_written or (is_met and (entry.written or entry.earlier is not None))):
+            record[name] = replace(entry, written=checksum(value))
+    if want.change_policy.restores_removed:
+        record |= _others(guest, after, {*named, *old})
+    return record
+
+
+def _unfinished(want: DesiredGuest, guest: ObservedGuest) -> Iterator[tuple[str, Entry]]:
+    """Yield the removed fields that qlop still has to restore, to discard or to name."""
+    have = config_of(guest)
+    for name, entry in removed_keys.removed(want, guest, have).items():
+        stays = not fields.has_value(guest, have, name, entry.earlier or "")
+        is_final = entry.earlier is None and want.change_policy.restores_removed
+        if fields.key_of(name) in have.pending or (stays and not is_final):
+            yield name, entry
+
+
+def _earlier(want: DesiredGuest, guest: ObservedGuest, name: str) -> str | None:
+    """Return the value of a field in the running guest, None if it must not be recorded."""
+    value = fields.value_of(guest, as_running(config_of(guest)), name)
+    if name == variables.OPTION:  # Variables may be secrets. They have a record of their own.
+        return value if value == variables.EMPTY else None
+    if name.endswith(f".{fields.MAC}"):  # A new NIC had none.
+        return value or None
+    return None if name == NOTES and not want.change_policy.restores_removed else value
+
+
+def _others(
+    guest: ObservedGuest, after: GuestConfig, named: Collection[str]
+) -> Iterator[tuple[str, Entry]]:
+    """Yield the entries ``OTHERS``. Each lasts until qlop writes its option again."""
+    have = config_of(guest)
+    keys = () if after is have else {*have.options, *have.nics, *have.disks, *after.options}
+    for name, entry in removed_keys.record_of(have).items():
+        if name.endswith(OTHERS):
+            related = {key := fields.key_of(name), key.replace("ipconfig", "net")}
+            if all(
+                fields.properties_of(have, k) == fields.properties_of(after, k) for k in related
+            ):
+                yield name, entry
+    for key in keys:
+        old, new = fields.properties_of(have, key), fields.properties_of(after, key)
+        lost = sorted(one for one in old if one not in new and f"{key}.{one}" not in named)
+        if lost and key not in named and key + OTHERS not in named:
+            earlier = ",".join(f"{one}={old[one]}" for one in lost)
+            rest = removed_keys.rest_checksum(guest.kind, key, old, lost)
+            yield key + OTHERS, Entry(earlier=earlier, written=rest)

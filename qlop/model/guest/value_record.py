@@ -1,0 +1,72 @@
+"""Read and write the value record: the line in a guest's notes with the values that qlop overwrote.
+
+    <!-- qlop-was memory cores:4b22= net0.tag:624b=20 -->
+
+The manifest has always named ``memory``. Before it named the other two, ``cores`` was not set, and
+the VLAN was 20. After the colon is a checksum of the value that qlop wrote. PVE does not show a
+comment in the notes. The line is not part of the owner mark, so that older releases can read the mark.
+"""
+
+import re
+from collections.abc import Mapping
+from dataclasses import dataclass
+from functools import lru_cache
+from hashlib import sha256
+from urllib.parse import quote, unquote
+
+_LINE = re.compile(r"^<!-- qlop-was (.*) -->$\n{0,2}", re.MULTILINE)
+_ENTRY = re.compile(r"([\w.*-]+)(?::([0-9a-f]+))?(?:=(\S*))?")
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Entry:
+    """What qlop remembers of one field."""
+
+    earlier: str | None = None
+    """The value before a manifest named the field. Empty: not set. None: there is no such value."""
+    written: str = ""
+    """The checksum of the value that qlop wrote last. Another value is from a person."""
+
+
+ValueRecord = Mapping[str, Entry]
+
+
+def checksum(value: str) -> str:
+    """Return the checksum of a value. PVE may change its letter case."""
+    return sha256(value.lower().encode(errors="replace")).hexdigest()[:4]
+
+
+def record_in(notes: str) -> str:
+    """Return the entries of the record in the notes of a guest, as text. Empty without a record."""
+    found = _LINE.findall(notes)
+    return found[-1] if found else ""
+
+
+def record_line(text: str) -> str:
+    """Return the line for the notes, empty for a record without entries."""
+    return text and f"<!-- qlop-was {text} -->"
+
+
+def strip_record(notes: str) -> str:
+    """Return the notes without the record."""
+    return _LINE.sub("", notes)
+
+
+@lru_cache(maxsize=1024)
+def parse_record(text: str) -> ValueRecord:
+    """Return the entries by field. Entries that somebody has damaged are left out."""
+    matches = filter(None, map(_ENTRY.fullmatch, text.split()))
+    return {
+        name: Entry(earlier=earlier and unquote(earlier), written=written or "")
+        for name, written, earlier in (one.groups() for one in matches)
+    }
+
+
+def record_text(record: ValueRecord) -> str:
+    """Return the entries as text."""
+    return " ".join(
+        name
+        + (entry.written and f":{entry.written}")
+        + ("" if entry.earlier is None else f"={quote(entry.earlier, '/:,;', errors='replace')}")
+        for name, entry in sorted(record.items())
+    )
