@@ -28,6 +28,7 @@ from qlop.features.images.run.transfers import Transfers
 from qlop.features.software.run.guest_runs import GuestRunner
 from qlop.features.software.run.run_records import RunReader
 from qlop.features.templates.run.in_guest import clean_identity
+from qlop.model.action import expect
 from qlop.model.action.action import (
     Action,
     CleanIdentity,
@@ -44,6 +45,8 @@ from qlop.model.cluster_object import HA_MODE
 from qlop.model.event import EventKind
 from qlop.model.features.firewall import AccessChange
 from qlop.model.guest import source_file, variables
+from qlop.model.guest.guest import GuestKind
+from qlop.model.guest.impact import Impact
 from qlop.model.history.records import (
     AnyIntended,
     Finished,
@@ -203,6 +206,13 @@ class Sender:
                 message = f"the variables could not be read: {error}"
                 return self.records.not_sent(running.intended, message, error.kind)
             call = self._call_with_variables(replace(write, digest=write.digest or digest), raw)
+        action: Action | ObjectAction = planned.action
+        if isinstance(action, ConfigureGuest) and _concerns_boot_record(planned, action):
+            try:
+                action = await live_guest.with_boot_record(self.api, action)
+            except PortError as error:
+                message = f"the addresses could not be read: {error}"
+                return self.records.not_sent(running.intended, message, error.kind)
         if refused := await self._refusal(running.intended, planned):
             return refused
         if traits_of(planned.action).channel is Channel.GUEST:
@@ -211,7 +221,7 @@ class Sender:
             return await self._switch_ha_mode(running, planned.action)
         if isinstance(planned, PlannedObject) and planned.access is not None:
             return await self._change_access(running, planned.action, planned.access)
-        call = call or self.secrets.with_values(action_calls.call_for(planned.action))
+        call = call or self.secrets.with_values(action_calls.call_for(action))
         return await self._call_api(running, planned, call)
 
     def _call_with_variables(self, write: ConfigureGuest, raw: str) -> PveCall:
@@ -391,3 +401,13 @@ class Sender:
 
 def _uses_ssh(action: _InGuest) -> bool:
     return isinstance(action, RestartUnit) and action.over_ssh
+
+
+def _concerns_boot_record(planned: Planned, write: ConfigureGuest) -> bool:
+    """Return whether a write may change the addresses of a running VM, or the notes with the old ones."""
+    if write.kind is not GuestKind.VM or not isinstance(planned, PlannedAction):
+        return False
+    if any(key.startswith(("net", "ipconfig")) for key in (*write.set, *write.delete)):
+        return planned.impact is not Impact.NONE
+    is_new = expect.OWNER.is_in(planned) or expect.HARDWARE_ID.is_in(planned)
+    return "description" in write.set and not is_new

@@ -50,7 +50,7 @@ class GuestConfig:
     running_nics: Mapping[str, Nic] = field(default_factory=dict)
     """The current NICs of the running guest, for those with a pending change."""
     running_options: Mapping[str, OptionValue] = field(default_factory=dict)
-    """The same for ``hotplug.SIZE_OPTIONS``."""
+    """The same for ``hotplug.SIZE_OPTIONS`` and ``ipconfigN``."""
     pending_new: frozenset[str] = frozenset()
     """The pending options and devices that the running guest does not have at all."""
     pending_variables: tuple[str, ...] = field(default=(), repr=False)

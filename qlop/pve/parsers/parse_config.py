@@ -19,6 +19,7 @@ from qlop.model.observed.state import GuestConfig, ObservedSnapshot
 from qlop.model.secret import PASSWORD_OPTION
 from qlop.model.units import parse_pve_size
 from qlop.ports import Json
+from qlop.pve.parsers import boot_record
 from qlop.pve.parsers.payload import (
     FormatError,
     Row,
@@ -51,7 +52,7 @@ def parse_config(kind: GuestKind, payload: Json) -> GuestConfig:
 @reading_of("configuration")
 def parse_config_and_pending(kind: GuestKind, payload: Json) -> GuestConfig:
     """Return the configuration as ``GET …/config`` shows it, from ``GET …/pending``."""
-    rows = rows_of(payload)
+    rows = boot_record.with_addresses(rows_of(payload))
     config = {text(row, "key"): _next_value(row) for row in rows if not row.get("delete")}
     return _with_pending(kind, _config(kind, config), rows)
 
@@ -73,7 +74,7 @@ def _next_value(row: Row) -> Json:
 @reading_of("pending changes")
 def add_pending(kind: GuestKind, config: GuestConfig, payload: Json) -> GuestConfig:
     """Return a configuration with the pending changes from ``GET …/pending``."""
-    return _with_pending(kind, config, rows_of(payload))
+    return _with_pending(kind, config, boot_record.with_addresses(rows_of(payload)))
 
 
 def _with_pending(kind: GuestKind, config: GuestConfig, rows: Sequence[Row]) -> GuestConfig:
@@ -92,7 +93,11 @@ def _with_pending(kind: GuestKind, config: GuestConfig, rows: Sequence[Row]) -> 
         pending_new=frozenset(key for key, row in changing.items() if "value" not in row),
         running=running if changing else None,
         running_nics=running.nics,
-        running_options={key: one for key, one in running.options.items() if key in SIZE_OPTIONS},
+        running_options={
+            key: one
+            for key, one in running.options.items()
+            if key in SIZE_OPTIONS or option.base_of(key) == "ipconfig"
+        },
     )
 
 
@@ -131,6 +136,7 @@ def _config(kind: GuestKind, row: Row) -> GuestConfig:
         if key == variables.OPTION:  # Its values may be secrets, so they end here.
             options[key] = variables.public(value)
             continue
+        value = boot_record.without_record(value) if key == "description" else value
         if len(value) > _DIGITS_MAX and key != "description" and _LONG_NUMBER.search(value):
             raise FormatError(f"{key} has a number with more than 300 digits")
         base = option.base_of(key)
