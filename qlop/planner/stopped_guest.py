@@ -6,6 +6,7 @@ wait on the running guest waits now too, with the same request.
 
 from dataclasses import replace
 
+from qlop.guests.builder import backoff
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import on_guest
 from qlop.guests.changes import reboot
@@ -64,8 +65,9 @@ def _has_crashed(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest)
     if want.power is not Power.RUNNING:
         return False
     failure = source.history.failures.get(action_id(StartGuest(**on_guest(want.name, guest))))
-    pause = source.desired.cluster.policy.backoff_max
-    if failure is not None and source.now - failure.at <= 2 * pause:
+    policy = source.desired.cluster.policy
+    # A failure without a next attempt is outdated: a person has started the guest since.
+    if failure and source.now <= backoff.retry_at(failure, policy) + policy.backoff_max:
         return failure.revision == revision
     return not builder.was_stopped(want.name) or any(
         does(action, Verb.SHUTDOWN, want.name) and done.revision == revision

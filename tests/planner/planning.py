@@ -7,6 +7,7 @@ from typing import Any
 from qlop.model.action.action import GuestAction, ResumeGuest, StartGuest
 from qlop.model.action.action_id import approval_key
 from qlop.model.action.verb import verb_of
+from qlop.model.desired.change_policy import ChangeMode
 from qlop.model.desired.state import Desired, DesiredGuest
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.owner_mark import OwnerMark
@@ -77,6 +78,11 @@ def source_of(
 def plan_one(want: DesiredGuest, guest: ObservedGuest) -> Plan:
     """Return the plan for one guest in a healthy cluster."""
     return plan_of(b.desired(want), b.observed(guest))
+
+
+def permitted(want: DesiredGuest) -> DesiredGuest:
+    """Return a guest that may be rebooted at once, so that a plan has all its writes."""
+    return replace(want, change_policy=replace(want.change_policy, reboot=ChangeMode.DO))
 
 
 def actions(plan: Plan) -> tuple[GuestAction, ...]:

@@ -91,9 +91,11 @@ def test_remedy_leaves_the_recovery_to_ha(*, ha_state: str, is_recovered: bool) 
     ],
 )
 def test_unrelated_task_does_not_prevent_a_change(other: ObservedTask) -> None:
-    plan = planning.plan_of(b.desired(CHANGED), b.observed(GUEST, tasks=(other,)))
+    plan = planning.plan_of(
+        b.desired(planning.permitted(CHANGED)), b.observed(GUEST, tasks=(other,))
+    )
 
-    assert planning.answer(plan) == ("configure",)
+    assert planning.answer(plan) == ("configure", "reboot")
 
 
 def test_guest_with_another_vmid_is_held() -> None:
@@ -144,7 +146,7 @@ def disk(size_gib: int = 3) -> Disk:
     ("want", "have", "verbs"),
     [
         pytest.param(
-            b.desired_guest(options={"cores": "4"}, pool="prod"),
+            b.desired_guest(options={"cpulimit": "4"}, pool="prod"),
             b.guest(power=Power.STOPPED),
             ("configure", "assign-pool", "start"),
             id="configured-before-it-starts",
@@ -156,11 +158,11 @@ def disk(size_gib: int = 3) -> Disk:
                 placement=Placement(allowed=frozenset({b.PVE2})),
             ),
             GUEST,
-            ("configure", "migrate", "reboot"),
+            ("migrate", "configure", "reboot"),
             id="migrated-before-it-reboots",
         ),
         pytest.param(
-            b.desired_guest(options={"cores": "4"}, snapshots=Snapshots(keep=("before",))),
+            b.desired_guest(options={"cpulimit": "4"}, snapshots=Snapshots(keep=("before",))),
             b.guest(power=Power.STOPPED),
             ("configure", "start"),
             id="no-snapshot-before-other-changes-are-complete",

@@ -1,7 +1,7 @@
 """Write a plan to a file, and later allow exactly this plan."""
 
 import json
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime
 from pathlib import Path
@@ -19,6 +19,8 @@ from qlop.controller.prediction.agreed_actions import (
 )
 from qlop.features.firewall.plan.predicted_rules import has_agreed_rules
 from qlop.model.action.action import CreateSnapshot, DeleteSnapshot, SetServers
+from qlop.model.action.action_id import action_name
+from qlop.model.action.verb import Verb
 from qlop.model.ids import ActionId, GuestName, NodeName
 from qlop.model.plan.plan import Plan, Planned, PlannedAction, PlannedObject
 from qlop.render.action import action_text
@@ -28,6 +30,10 @@ from qlop.text.json_value import iso_text
 
 FORMAT = "qlop-plan/2"
 BYTES_MAX = 256 * 1024**2
+_WITH_REBOOT = "writes_with_reboot"
+
+_Written = tuple[str, ...]
+"""A guest, and the field, old value, new value and impact of a change."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -43,6 +49,8 @@ class SavedPlan:
     placements: Mapping[GuestName, NodeName] = field(default_factory=dict)
     """The nodes of new guests. A later plan could choose other nodes, because some of these guests
     exist by then."""
+    early_writes: frozenset[_Written] | None = None
+    """All changes of options, if the file is from a release that wrote them before their reboot."""
 
     def allows(self, planned: Planned) -> bool:
         """Return whether the file contains an action of a later plan.
@@ -74,6 +82,7 @@ def write(file: Path, plan: Plan, later: Sequence[Planned] = (), *, now: datetim
     """
     document = {
         "format": FORMAT,
+        _WITH_REBOOT: True,
         "made_at": iso_text(now),
         **plan_document(plan),
         "later": [action_document(planned) for planned in later],
@@ -110,6 +119,7 @@ def parse(file: Path, text: bytes) -> SavedPlan:
             actions={str(action["id"]): str(action["summary"]) for action in actions},
             agreed=tuple(map(agreed_action, all_actions)),
             placements=dict(filter(None, map(placement_in, all_actions))),
+            early_writes=None if _WITH_REBOOT in document else _written(actions),
         )
     except (KeyError, TypeError) as error:
         raise CommandError(f"{file} is an incomplete plan: {error} is missing") from None
@@ -119,7 +129,7 @@ def parse(file: Path, text: bytes) -> SavedPlan:
 
 def changes_since(saved: SavedPlan, plan: Plan) -> list[str]:
     """Return what differs between the plan in the file and a new one."""
-    if plan_fingerprint(plan) == saved.fingerprint:
+    if plan_fingerprint(plan) == saved.fingerprint or _only_writes_later(saved, plan):
         return []
     found = []
     if plan.revision != saved.revision:
@@ -128,6 +138,27 @@ def changes_since(saved: SavedPlan, plan: Plan) -> list[str]:
     found += [f"no longer needed: {text}" for id_, text in saved.actions.items() if id_ not in now]
     found += [f"needed now: {text}" for id_, text in now.items() if id_ not in saved.actions]
     return found or ["the order or the details of the same actions"]
+
+
+def _only_writes_later(saved: SavedPlan, plan: Plan) -> bool:
+    """Return whether a plan is that of an older file, except that writes wait for their reboot."""
+    if saved.early_writes is None or plan.revision != saved.revision:
+        return False
+    written = _written(map(action_document, plan.actions))
+    others = {*map(ActionId, saved.actions)} ^ {planned.id for planned in plan.actions}
+    return (
+        written <= saved.early_writes
+        and all(change[-1] == "reboot" for change in saved.early_writes - written)
+        and all(action_name(one).verb is Verb.CONFIGURE for one in others)
+    )
+
+
+def _written(actions: Iterable[Mapping[str, Any]]) -> frozenset[_Written]:
+    return frozenset(
+        (str(action["subject"]), *(str(change[key]) for key in ("field", "old", "new", "impact")))
+        for action in actions
+        for change in action["changes"]
+    )
 
 
 @dataclass(slots=True, kw_only=True)

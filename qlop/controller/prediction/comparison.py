@@ -1,17 +1,18 @@
 """Find what proposed manifests remove, and which changes are planned without them too."""
 
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from qlop.controller.prediction.lookahead import has_future, look_ahead
 from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.reverts import kept_values
 from qlop.model.desired.site_policy import Prune
-from qlop.model.desired.state import Desired
+from qlop.model.desired.state import Desired, DesiredGuest
 from qlop.model.finding import Finding
 from qlop.model.guest.impact import Impact
 from qlop.model.history.records import JournalRecord
-from qlop.model.ids import ActionId, ReplicaId, ServiceName
+from qlop.model.ids import ActionId, GuestName, ReplicaId, ServiceName
 from qlop.model.plan.plan import Plan, PlanInput, Planned
 from qlop.model.plan.preview import Comparison, Preview, Removal
 from qlop.model.reading import Absent, Known, Reading, Unknown
@@ -44,7 +45,7 @@ def compared(
         doubt = base.reason if isinstance(base, Unknown) else ""
         if isinstance(base, Absent) and plan.unknown:
             doubt = f"the owner of guest {plan.unknown[0].vmid} can't be read"
-        found, before = Comparison(doubt=doubt), owned
+        found, before = Comparison(doubt=doubt, warnings=(*_kept_values(source, {}),)), owned
     removed = tuple(_removals(source.desired, before))
     return replace(preview, comparison=replace(found, removed=removed))
 
@@ -98,6 +99,7 @@ def _earlier(
         has_base=True,
         warnings=(
             *_ended_protections(base, source.desired),
+            *_kept_values(source, base.guests),
             *(one for one in preview.findings if one.service in edited),
         ),
         earlier_actions=frozenset(
@@ -110,6 +112,19 @@ def _earlier(
             if edited.isdisjoint(one.subject.split("/"))
         ),
     )
+
+
+def _kept_values(source: PlanInput, base: Mapping[GuestName, DesiredGuest]) -> Iterator[Finding]:
+    """Yield the values that stay although the proposed manifests remove their keys."""
+    owned, guests = PlanBuilder(source).ownership.owned, dict[str, list[str]]()
+    for name, want in sorted(source.desired.guests.items()):
+        if (guest := owned.get(want.replica)) is not None:
+            known = kept_values.texts(base[name], guest) if name in base else []
+            for text in kept_values.texts(want, guest):
+                guests.setdefault(text, []).extend([] if text in known else [name])
+    for text, names in guests.items():
+        if names:
+            yield Finding.warning("value-stays", f"{names_text(names)}: {text}.")
 
 
 def _ended_protections(base: Desired, desired: Desired) -> Iterator[Finding]:

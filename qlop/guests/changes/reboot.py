@@ -19,7 +19,14 @@ from qlop.guests.builder import approvals
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal, on_guest, precondition_of
 from qlop.guests.changes import pending_changes, write_privileges
-from qlop.guests.config import allowed_changes, can_start, config_diff, reboot_writes, vm_hotplug
+from qlop.guests.config import (
+    allowed_changes,
+    can_start,
+    config_diff,
+    reboot_writes,
+    slot_check,
+    vm_hotplug,
+)
 from qlop.model.action.action import RebootGuest
 from qlop.model.desired.change_policy import ChangeMode, strictest
 from qlop.model.desired.state import DesiredGuest
@@ -49,7 +56,7 @@ def plan_reboot(
     if not (have.pending or writes.rebooting or guest.vmid in builder.source.history.unbooted):
         return Proposal()
     needed = _needed(builder, want, guest, have, writes)
-    if needed is None:
+    if needed is None or slot_check.stops_reboot(builder, want, guest, have):
         return Proposal()
     step, mode = needed
     is_allowed = allowed_changes.is_allowed_now(builder, want, step, mode)

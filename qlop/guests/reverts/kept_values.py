@@ -3,6 +3,7 @@
 import json
 import re
 
+from qlop.guests.ownership.marks import config_of
 from qlop.guests.reverts import fields, removed_keys
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest import manifest_keys, option, variables
@@ -16,17 +17,22 @@ _NOT_QUOTED = {NOTES: ("description", '""'), variables.OPTION: ("container.env",
 """The keys whose values are in no message, each with the value that removes it."""
 
 
+def texts(want: DesiredGuest, guest: ObservedGuest) -> list[str]:
+    """Return the warnings and the notes."""
+    return [*warnings(want, guest, config_of(guest)), *notes(want, guest, config_of(guest))]
+
+
 def warnings(want: DesiredGuest, guest: ObservedGuest, have: GuestConfig) -> list[str]:
     """Return a text for each value that ``changes.removed: restore`` would undo."""
     if want.change_policy.restores_removed:
         return []
-    texts = [
+    found = [
         _text(guest, have, name, entry.earlier)
         for name, entry in removed_keys.removed(want, guest, have).items()
         if entry.earlier is not None and _stays(guest, have, name, entry.earlier)
     ]
     ways = "to keep it, write the key again; with `changes: {removed: restore}`, qlop undoes it"
-    return [*texts[:-1], *(f"{last}; {ways}" for last in texts[-1:])]
+    return [*found[:-1], *(f"{last}; {ways}" for last in found[-1:])]
 
 
 def notes(want: DesiredGuest, guest: ObservedGuest, have: GuestConfig) -> list[str]:

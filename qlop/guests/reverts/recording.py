@@ -39,7 +39,8 @@ def first_record(want: DesiredGuest) -> ValueRecord:
 def with_record(notes: str, record: ValueRecord) -> str:
     """Return signed notes with this record. If they get too long, the longest values are left out."""
     mark, kept = parse_mark(notes), dict(record)
-    assert mark is not None, "only managed guests have a record"
+    if mark is None:
+        return notes
     for name in sorted(record, key=lambda name: -len(record[name].earlier or "")):
         text = signed_description(notes, replace(mark, record=record_text(kept)))
         if len(text.encode(errors="replace")) <= _ROOM:

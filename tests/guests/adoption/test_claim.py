@@ -65,8 +65,8 @@ def test_claimed_guest_is_configured_after_it_has_its_owner_mark() -> None:
 
     plan = plan_with(replace(UNMARKED, config=planning.known(config)))
 
-    assert planning.verbs(plan) == ("configure",)
-    assert [change.field for change in plan.on_guests[0].changes] == ["cores"]
+    (request,) = plan.awaiting_approval
+    assert [change.field for change in request.changes] == ["cores"]
 
 
 @pytest.mark.parametrize(

@@ -141,7 +141,7 @@ def test_hold_names_the_cause_and_the_next_attempt(
 
 
 def test_configuration_continues_while_the_start_waits() -> None:
-    want = b.desired(b.desired_guest(options={"cores": "2"}))
+    want = b.desired(b.desired_guest(options={"cpulimit": "2"}))
 
     plan = planning.plan_of(want, HAVE, journal(False))
 

@@ -69,14 +69,14 @@ def test_write_without_impact_follows_the_policy(
         pytest.param(
             want(saying(), options=CORES),
             having(cores="2"),
-            ("configure",),
+            (),
             Hold.APPROVAL,
             id="reboot-needs-an-approval",
         ),
         pytest.param(
             want(saying(reboot=WINDOW), SHUT, options=CORES),
             having(cores="2"),
-            ("configure",),
+            (),
             Hold.WINDOW,
             id="reboot-waits-for-a-window",
         ),
@@ -125,9 +125,9 @@ def test_write_without_impact_follows_the_policy(
         pytest.param(
             want(saying(), options=CORES),
             having(cores="2", power=Power.STOPPED),
-            ("configure", "start"),
-            None,
-            id="stopped-guest-needs-no-reboot",
+            ("start",),
+            Hold.APPROVAL,
+            id="crashed-guest-starts-unchanged",
         ),
         pytest.param(
             want(saying(hot=ASK), options=CORES),

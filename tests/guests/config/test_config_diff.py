@@ -22,7 +22,7 @@ VM, CT = GuestKind.VM, GuestKind.CONTAINER
 
 
 def desired(kind: GuestKind, **options: OptionValue) -> DesiredGuest:
-    return b.desired_guest(kind=kind, options=options)
+    return planning.permitted(b.desired_guest(kind=kind, options=options))
 
 
 def existing(
@@ -162,9 +162,7 @@ def test_option_that_is_fixed_at_creation_is_held(
         pytest.param(VM, "cpulimit", "2", Power.RUNNING, Impact.HOT, id="cpu-limit"),
         pytest.param(VM, "cores", "2", Power.RUNNING, Impact.REBOOT, id="cores-of-a-running-vm"),
         pytest.param(VM, "cores", "2", Power.STOPPED, Impact.NONE, id="cores-of-a-stopped-vm"),
-        pytest.param(
-            VM, "cores", "2", Power.UNKNOWN, Impact.REBOOT, id="cores-of-a-vm-that-may-run"
-        ),
+        pytest.param(VM, "cpulimit", "2", Power.UNKNOWN, Impact.HOT, id="vm-that-may-run"),
         pytest.param(
             VM, "balloon", "0", Power.RUNNING, Impact.REBOOT, id="balloon-device-removed"
         ),
@@ -185,7 +183,7 @@ def test_change_has_the_impact_of_its_option(
 
 
 def test_several_options_are_written_together_with_the_highest_impact() -> None:
-    want = desired(VM, onboot="1", cores="4", tags="a")
+    want = desired(VM, onboot="1", cpulimit="4", tags="a")
 
     (configure,) = planning.plan_one(want, existing(VM, {"tags": "b"})).actions
 
@@ -195,10 +193,10 @@ def test_several_options_are_written_together_with_the_highest_impact() -> None:
         kind=VM,
         node=b.PVE1,
         digest="d1",
-        set={"onboot": "1", "cores": "4", "tags": "a"},
+        set={"onboot": "1", "cpulimit": "4", "tags": "a"},
     )
-    assert configure.impact is Impact.REBOOT
-    assert configure.reason == "the manifest sets onboot, cores, tags"
+    assert configure.impact is Impact.HOT
+    assert configure.reason == "the manifest sets onboot, cpulimit, tags"
     assert configure.expects == {"digest": "d1"}
     assert (configure.precondition, configure.queues) == (
         planning.precondition(b.mark()),

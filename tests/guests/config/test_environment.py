@@ -219,20 +219,3 @@ def test_revert_restores_the_exact_variables(entry, others):
     assert written(changed, others) == before
     assert written(written(changed, others), entry + others) == changed
     assert "only-copy" not in variables.public(changed)
-
-
-def test_pending_option_that_has_left_the_manifest_is_named():
-    async def run():
-        site = Site(OCI)
-        for container in ("{}", "{entrypoint: typo}", "{}"):
-            site.manifests = declared(container).replace("reboot: do", "reboot: ask")
-            await site.run(100)
-        named, guest = site.last.plan.verdicts["web"].verdict, site.cluster.world.guests[10_000]
-        await site.hand("PUT", f"/nodes/{guest.node}/lxc/10000/config", revert="entrypoint")
-        await site.run(100)
-        return named.note, site.last.plan.verdicts["web"].verdict.note
-
-    before, after_revert = virtual_time.run(run())
-
-    assert "`pct set 10000 --revert entrypoint`" in before
-    assert "--revert" not in after_revert

@@ -35,7 +35,11 @@ def planned(
 
 def written(plan: Plan) -> dict[str, Impact]:
     writes = [one for one in plan.on_guests if isinstance(one.action, ConfigureGuest)]
-    return {change.field: change.impact for one in writes for change in one.changes}
+    return {
+        change.field: change.impact
+        for one in (*writes, *plan.awaiting_approval)
+        for change in one.changes
+    }
 
 
 def text(plan: Plan) -> str:

@@ -77,13 +77,13 @@ def answers(*args: object, **kwargs: object) -> list[planning.Answer]:
         pytest.param(
             [guest(1), guest(2), guest(3)],
             {"web3": Condition.UNHEALTHY},
-            [("configure",), ROLLOUT, CHANGE],
+            [Hold.BUDGET, ROLLOUT, CHANGE],
             id="unhealthy-guest-is-changed-early",
         ),
         pytest.param(
             [guest(1), guest(2), guest(3)],
             {"web2": Condition.UNHEALTHY, "web3": Condition.UNHEALTHY},
-            [("configure",), CHANGE, ROLLOUT],
+            [Hold.BUDGET, CHANGE, ROLLOUT],
             id="only-one-unhealthy-guest-is-changed-early",
         ),
     ],
@@ -176,7 +176,8 @@ def test_rollout_stalls_after_the_progress_deadline(minutes: int, hold: Hold) ->
 
 
 def test_rollout_that_waits_for_an_approval_has_not_stalled() -> None:
-    wants = [three_replicas.want(n, change_policy=b.DEFAULT_CHANGE_POLICY) for n in (1, 2, 3)]
+    first = three_replicas.want(1, change_policy=b.DEFAULT_CHANGE_POLICY)
+    wants = [first, three_replicas.want(2), three_replicas.want(3)]
     have = observed(guest(1, NEW_CORES, pending=("cores",)), guest(2), guest(3))
     now = b.NOW + timedelta(days=3)
 

@@ -76,8 +76,15 @@ def test_vmid_setting_takes_precedence_over_mac_address() -> None:
     assert planning.verbs(plan_for(STOPPED, machine)) == ("shutdown",)
 
 
+def test_change_of_own_guest_asks_for_the_write_alone() -> None:
+    plan = plan_for(replace(MORE_CORES, change_policy=b.DEFAULT_CHANGE_POLICY), BY_MAC)
+
+    assert plan.actions == ()
+    assert [one.action.set for one in plan.awaiting_approval] == [MORE_CORES.options]
+
+
 def test_reboot_of_own_guest_can_not_be_approved() -> None:
-    asking = replace(MORE_CORES, change_policy=b.DEFAULT_CHANGE_POLICY)
+    asking = replace(MORE_CORES, change_policy=replace(b.DEFAULT_CHANGE_POLICY, writes_ahead=True))
 
     plan = plan_for(asking, BY_MAC)
 

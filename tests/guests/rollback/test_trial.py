@@ -45,8 +45,8 @@ def results(plan: Plan) -> list[TrialResult]:
 def test_snapshot_is_taken_right_before_the_change_takes_effect() -> None:
     plan = three_replicas.plan(ONE_GUEST, observed(guest(1)))
 
-    assert answer(plan) == ("configure", "snapshot", "reboot")
-    write, snap, reboot = plan.on_guests
+    assert answer(plan) == ("snapshot", "configure", "reboot")
+    snap, write, reboot = plan.on_guests
     assert (write.role, dict(write.before)) == (TrialRole.WRITE, {"cores": "2"})
     assert isinstance(snap.action, CreateSnapshot)
     assert (snap.action.snapshot, snap.role, snap.prepares) == (
@@ -86,8 +86,7 @@ def test_no_snapshot_is_taken_before_the_reboot_is_approved() -> None:
 
     plan = three_replicas.plan(wants, observed(guest(1)))
 
-    assert answer(plan) == ("configure",)
-    assert planning.held(plan, "web-1").reason is Hold.APPROVAL
+    assert answer(plan) is Hold.APPROVAL
 
 
 def test_no_snapshot_is_taken_while_a_budget_holds_the_reboot() -> None:
@@ -107,13 +106,13 @@ def test_no_snapshot_is_taken_while_a_budget_holds_the_reboot() -> None:
         pytest.param(
             (snapshot(taken_at=b.NOW - timedelta(hours=2)),),
             True,
-            ("configure", "delete-snapshot", "snapshot", "reboot"),
+            ("delete-snapshot", "snapshot", "configure", "reboot"),
             id="old-snapshot-is-replaced",
         ),
         pytest.param(
             (snapshot(stage="prepare"),),
             True,
-            ("configure", "delete-snapshot", "snapshot", "reboot"),
+            ("delete-snapshot", "snapshot", "configure", "reboot"),
             id="incomplete-snapshot-is-replaced",
         ),
         pytest.param((snapshot(ours=False),), False, Hold.NO_SNAPSHOT, id="snapshot-of-a-person"),
@@ -476,7 +475,7 @@ def test_new_revision_is_applied_after_a_bad_one() -> None:
 
     plan = three_replicas.plan(wants, observed(guest(1)), journal, three_replicas.LATER)
 
-    assert answer(plan) == ("configure", "snapshot", "reboot")
+    assert answer(plan) == ("snapshot", "configure", "reboot")
 
 
 def test_snapshot_is_kept_if_the_undo_did_not_help() -> None:

@@ -21,7 +21,7 @@ from qlop.model.history.trial import (
 )
 from qlop.model.ids import ReplicaId, ServiceName, VmId
 
-ENDS_PROCESS = frozenset({Verb.START, Verb.REBOOT, Verb.RESTART, Verb.SHUTDOWN, Verb.DESTROY})
+ENDS_PROCESS = frozenset({Verb.START, Verb.REBOOT, Verb.RESTART, Verb.DESTROY})
 """After these actions, a guest no longer runs with old values."""
 
 
