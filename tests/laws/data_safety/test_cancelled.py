@@ -82,6 +82,7 @@ class Site:
         self.sim.desired = self.after
         await closed_loop.settled(self.sim)
         (asked,) = self.sim.last.plan.awaiting_approval
+        await asyncio.sleep(1)
         self.order(Approve, action=approval_key(asked.action))
 
     def order(self, kind: type[Order], **fields: object) -> None:
