@@ -309,6 +309,8 @@ def _cloud_init(
     """
     if guest.power is not Power.RUNNING or want.kind is not GuestKind.VM:
         return ()
+    if any(key.startswith("ipconfig") for key in have.pending):
+        return ()  # A reboot from inside would apply the address, and qlop would not know.
     is_stale = want.name in builder.source.history.stale_cloud_init
     changes = any(expect.CLOUD_INIT.is_in(step) for step in steps)
     has_drive = any("cloudinit" in disk.volume for disk in have.disks.values())

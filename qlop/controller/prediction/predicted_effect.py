@@ -294,6 +294,8 @@ def _configured(
             raw[f"unused{len(have.unused)}"] = have.disks[name].volume
         raw.pop(name, None)
     waiting = {change.field for change in planned.changes if change.impact is Impact.REBOOT}
+    if planned.prepares:  # A VM gets its addresses with the reboot that follows.
+        waiting |= {one.field for one in planned.changes if base_of(one.field) == "ipconfig"}
     return _written(
         guest, raw, (have.pending | waiting) - {*have.reverted_by(action.set), *action.discards}
     )

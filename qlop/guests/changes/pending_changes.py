@@ -3,6 +3,7 @@
 PVE applies all of them at the next start, including those that somebody made by hand and forgot.
 """
 
+import shlex
 from collections.abc import Collection, Iterator
 from hashlib import sha256
 
@@ -15,7 +16,13 @@ from qlop.model.guest import variables
 from qlop.model.guest.device import boot_order, nic_text
 from qlop.model.guest.guest import GuestKind, Nic
 from qlop.model.guest.impact import Impact
-from qlop.model.guest.option import change_impact, is_met, property_default, render_properties
+from qlop.model.guest.option import (
+    change_impact,
+    is_met,
+    property_default,
+    render,
+    render_properties,
+)
 from qlop.model.observed.config_versions import as_running
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.plan.plan import Change
@@ -25,12 +32,25 @@ from qlop.model.reading import Known
 def warning(want: DesiredGuest, guest: ObservedGuest, have: GuestConfig) -> str:
     """Return the pending options that no manifest names, and their command. Empty without any."""
     managed = config_diff.managed_pending(want, have)
-    keys = ",".join(sorted(have.pending - {*managed, *added_by_pve(have, managed)}))
+    keys = sorted(have.pending - {*managed, *added_by_pve(have, managed)})
+    arguments = " ".join(_discarding(keys, have))
     tool = "qm" if guest.kind is GuestKind.VM else "pct"
-    return keys and (
+    return arguments and (
         f"The next start applies changes that are not in the manifest; to discard them, run on"
-        f" {guest.node}: `{tool} set {guest.vmid} --revert {keys}`."
+        f" {guest.node}: `{tool} set {guest.vmid} {arguments}`."
     )
+
+
+def _discarding(keys: Collection[str], have: GuestConfig) -> Iterator[str]:
+    """Yield the arguments that discard pending options. PVE can't revert the address of a VM."""
+    addresses = {key: have.in_effect.get(key, "") for key in keys if key.startswith("ipconfig")}
+    if others := [key for key in keys if key not in addresses]:
+        yield f"--revert {','.join(others)}"
+    if added := [key for key, old in addresses.items() if not old]:
+        yield f"--delete {','.join(added)}"
+    for key, old in addresses.items():
+        if old:
+            yield f"--{key} {shlex.quote(render(GuestKind.VM, key, old))}"
 
 
 def added_by_pve(have: GuestConfig, written: Collection[str]) -> set[str]:

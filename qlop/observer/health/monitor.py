@@ -12,6 +12,7 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 from typing import NoReturn
 
+from qlop.model.action import expect
 from qlop.model.action.traits import TRAITS, Downtime
 from qlop.model.action.verb import Verb
 from qlop.model.desired.state import Desired
@@ -166,11 +167,13 @@ class HealthMonitor:
     def note_end(self, intended: AnyIntended) -> None:
         """Check a guest again after an action that may have changed its health.
 
-        A change that needs a reboot has no effect yet.
+        A change that needs a reboot has no effect yet. A VM in a new VLAN can't answer before that
+        reboot, which would wait for the answer.
         """
         if not isinstance(intended, Intended):
             return
         is_pending = intended.verb is Verb.CONFIGURE and intended.impact is Impact.REBOOT
+        is_pending = is_pending or expect.UNBOOTED.is_in(intended)
         has_effect = intended.impact >= Impact.HOT or intended.verb is Verb.PROVISION
         if intended.verb in _CHANGING and has_effect and not is_pending:
             self.touch(intended.vmid, intended.at)
