@@ -9,6 +9,6 @@ spec:
   storage: nas
   # Builds and tests use this address. They must reach a Debian mirror.
   networks:
-    - {bridge: vmbr0, vlan: 40, address: 10.10.40.9/24, gateway: 10.10.40.1}
+    - {slot: net0, bridge: vmbr0, vlan: 40, address: 10.10.40.9/24, gateway: 10.10.40.1}
   # New VMs get the new version. Existing VMs stay as they are.
   renew: "sat 01:00"

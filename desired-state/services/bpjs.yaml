@@ -11,7 +11,7 @@ spec:
   survive: {maxDataLoss: 5m}
   memory: 4GiB
   networks:
-    - {bridge: vmbr0, vlan: 50, firewall: true, address: 10.10.50.11/24, gateway: 10.10.50.1}
+    - {slot: net0, bridge: vmbr0, vlan: 50, firewall: true, address: 10.10.50.11/24, gateway: 10.10.50.1}
   tags: [patient-data]
   startup: {order: 20}
   placement: {preferred: [pve2]}

@@ -11,7 +11,8 @@ spec:
     description: Load balancer and web application firewall
     memory: 1GiB
     networks:
-      - bridge: vmbr0
+      - slot: net0
+        bridge: vmbr0
         vlan: 20
         firewall: true
         address: 10.10.20.3{index}/24

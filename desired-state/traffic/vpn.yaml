@@ -9,7 +9,7 @@ spec:
     description: VPN gateway for staff
     memory: 1GiB
     networks:
-      - {bridge: vmbr0, vlan: 70, firewall: true, address: 10.10.70.5/24, gateway: 10.10.70.1}
+      - {slot: net0, bridge: vmbr0, vlan: 70, firewall: true, address: 10.10.70.5/24, gateway: 10.10.70.1}
     osUpdates: {window: night}
   endpoint: vpn.queenlatifa.example
   subnet: 10.10.90.0/24

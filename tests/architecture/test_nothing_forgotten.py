@@ -154,9 +154,9 @@ def test_every_key_of_a_service_says_whether_it_makes_a_new_revision():
 
 
 NOT_EXPLAINED = {
-    DesiredGuest: "name networks_declared create_options when_missing exporters",
+    DesiredGuest: "name networks_declared create_options when_missing exporters by_position",
     DesiredService: """
-        name origin guests access update load_test rollback balancer backup files
+        name origin guests access update load_test rollback balancer backup files literal_fingerprint
         provision os_updates fingerprint secrets vpn waf_modes labels annotations profiles survive
     """,
 }

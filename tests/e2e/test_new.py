@@ -71,7 +71,7 @@ def test_storage_fits_the_guest_and_is_on_all_nodes(site: Site) -> None:
     container = new(site, "dns", "--container", "--ssh-key", KEY, "--disk", "4GiB")
 
     assert vm["disks"] == [{"slot": "scsi0", "storage": "big", "size": "20GiB"}]
-    assert vm["networks"] == [{"bridge": "vmbr0", "address": "dhcp"}]
+    assert vm["networks"] == [{"slot": "net0", "bridge": "vmbr0", "address": "dhcp"}]
     assert container["rootfs"] == {"storage": "small", "size": "4GiB"}
     assert container["container"]["sshKeys"] == [KEY]
     assert "2 services" in site.qlop("validate", "--live").stdout

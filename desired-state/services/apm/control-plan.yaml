@@ -9,4 +9,4 @@ spec:
   description: APM control-plan printing
   memory: 1GiB
   networks:
-    - {bridge: vmbr0, vlan: 20, firewall: true, address: 10.10.20.22/24, gateway: 10.10.20.1}
+    - {slot: net0, bridge: vmbr0, vlan: 20, firewall: true, address: 10.10.20.22/24, gateway: 10.10.20.1}

@@ -9,7 +9,7 @@ spec:
   description: APM online registration
   memory: 2GiB
   networks:
-    - {bridge: vmbr0, vlan: 20, firewall: true, address: 10.10.20.21/24, gateway: 10.10.20.1}
+    - {slot: net0, bridge: vmbr0, vlan: 20, firewall: true, address: 10.10.20.21/24, gateway: 10.10.20.1}
   provision:
     playbooks: [provision/web/site.yml]
   health: [{http: {port: 8080, path: /health}}]

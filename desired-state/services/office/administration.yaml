@@ -11,7 +11,7 @@ spec:
   description: Asset management
   memory: 2GiB
   networks:
-    - {bridge: vmbr0, vlan: 40, address: 10.10.40.11/24, gateway: 10.10.40.1}
+    - {slot: net0, bridge: vmbr0, vlan: 40, address: 10.10.40.11/24, gateway: 10.10.40.1}
   placement: {preferred: [pve2]}
 ---
 # Documents of the legal department: a container with a separate volume for the files.
@@ -25,12 +25,13 @@ spec:
   description: Document and legal archive
   memory: 2GiB
   mountPoints:
-    - path: /srv/documents
+    - slot: mp0
+      path: /srv/documents
       storage: local-lvm
       size: 60GiB
       backup: true
   networks:
-    - {bridge: vmbr0, vlan: 40, address: 10.10.40.12/24, gateway: 10.10.40.1}
+    - {slot: net0, bridge: vmbr0, vlan: 40, address: 10.10.40.12/24, gateway: 10.10.40.1}
   placement: {preferred: [pve2]}
 ---
 # SPK: decision support.
@@ -44,7 +45,7 @@ spec:
   description: SPK, decision support
   memory: 2GiB
   networks:
-    - {bridge: vmbr0, vlan: 40, address: 10.10.40.13/24, gateway: 10.10.40.1}
+    - {slot: net0, bridge: vmbr0, vlan: 40, address: 10.10.40.13/24, gateway: 10.10.40.1}
   placement: {preferred: [pve2]}
   # qlop takes this snapshot once, and keeps it while it is in this list.
   snapshots: {keep: [accepted]}

@@ -33,7 +33,7 @@ spec:
       ssd: true
       iothread: true
   networks:
-    - {bridge: vmbr0, vlan: 30, firewall: true, address: 10.10.30.11/24, gateway: 10.10.30.1}
+    - {slot: net0, bridge: vmbr0, vlan: 30, firewall: true, address: 10.10.30.11/24, gateway: 10.10.30.1}
   allowFrom:
     - {source: simrs, ports: [3306]}
     - {source: it, ports: [22]}

@@ -44,7 +44,8 @@ spec:
   cpu: {cores: 2}
   memory: 4GiB
   networks:
-    - bridge: vmbr0
+    - slot: net0
+      bridge: vmbr0
       vlan: 20
       firewall: true
       # {index} is the number of the guest: 10.10.20.11, .12 and .13.

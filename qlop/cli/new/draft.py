@@ -68,7 +68,7 @@ class Draft:
             spec["memory"] = wishes.memory or ("2GiB" if is_vm else "1GiB")
         source = _mapping(spec.get("source") or base.get("source"))
         spec |= self._disk(kind, base, source)
-        spec |= self._networks(base)
+        spec |= self._networks(kind, base)
         spec |= self._login(kind, base, source)
         is_built = self._image_of(source) is not None
         if is_vm and is_built and "agent" not in base:
@@ -199,14 +199,20 @@ class Draft:
         own = {key: own[key] for key in own if key == "storage" or key not in inherited}
         return {"backup": own | {"enabled": True} if is_off else own}
 
-    def _networks(self, base: Mapping[str, Yaml]) -> Spec:
+    def _networks(self, kind: str, base: Mapping[str, Yaml]) -> Spec:
         wishes, inherited = self.wishes, _mappings(base.get("networks"))
         first = inherited[0] if inherited else {}
         is_wished = wishes.address or wishes.bridge or wishes.gateway or wishes.vlan is not None
         if first.get("address") == network.DHCP and not is_wished:
             return {}
         chosen = network.choose(wishes, first, self.observed, self.addresses, self.dialog)
-        return {"networks": [chosen, *inherited[1:]]}
+        prefixes = {"slot": "net"} if kind == "vm" else {"slot": "net", "name": "eth"}
+        return {
+            "networks": [
+                {**{key: f"{prefix}{position}" for key, prefix in prefixes.items()}, **entry}
+                for position, entry in enumerate([chosen, *inherited[1:]])
+            ]
+        }
 
     def _login(self, kind: str, base: Mapping[str, Yaml], source: Spec) -> Spec:
         wishes, key = self.wishes, "cloudInit" if kind == "vm" else "container"

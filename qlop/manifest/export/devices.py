@@ -54,7 +54,7 @@ def export_devices(reader: OptionReader) -> None:
     for base, (path, table) in option_map.DEVICES.items():
         items: list[Yaml] = []
         for slot, _ in _sorted({key: key for key in reader.left if base_of(key) == base}):
-            item: dict[str, Yaml] = {} if slot == f"{base}{len(items)}" else {"slot": slot}
+            item: dict[str, Yaml] = {"slot": slot}
             reader.take_option(slot, table, item)
             items.append(item)
         if items:

@@ -214,6 +214,10 @@ def cluster_text(name: ClusterName, observed: Observed) -> str:
     }
     if for_files and DEFAULT_STORAGE not in for_files:  # The installer disables it with Btrfs.
         spec["imageStorage"] = min(for_files)
+    configs = (guest.config for guest in observed.guests.values())
+    marks = (config.value.mark for config in configs if isinstance(config, Known))
+    if not any(mark and mark.cluster == name for mark in marks):  # The site is new.
+        spec["defaults"] = {"changes": {"removed": "restore"}}
     return document_text("Cluster", name, spec, [comment])
 
 
@@ -298,31 +302,18 @@ def _label(name: str) -> str:
     return found if re.fullmatch(LABEL_PATTERN, found) else ""
 
 
-# Shorten a manifest: remove slots and names that are the defaults.
+# Shorten a manifest: remove defaults. Slots and names stay, so that lists can be edited.
 
 
 def shorten(spec: Mapping[str, Yaml], kind: GuestKind) -> dict[str, Yaml]:
     """Return a shorter ``spec`` with the same meaning."""
     found = dict(spec)
-    networks, mounts, agent = (found.get(key) for key in ("networks", "mountPoints", "agent"))
-    if isinstance(networks, list):
-        found["networks"] = [
-            _network(item, position, kind) for position, item in enumerate(networks)
-        ]
-    if isinstance(mounts, list):
-        found["mountPoints"] = [
-            _without(item, {"slot": f"mp{position}"}) for position, item in enumerate(mounts)
-        ]
+    networks, agent = found.get("networks"), found.get("agent")
+    if isinstance(networks, list) and kind is GuestKind.VM:
+        found["networks"] = [_without(item, {"model": "virtio"}) for item in networks]
     if isinstance(agent, dict) and agent.keys() == {"enabled"}:
         found["agent"] = agent["enabled"]
     return found
-
-
-def _network(item: Yaml, position: int, kind: GuestKind) -> Yaml:
-    defaults: dict[str, Yaml] = {"slot": f"net{position}"}
-    if kind is GuestKind.VM:
-        return _without(item, defaults | {"model": "virtio"})
-    return _without(item, defaults | {"name": f"eth{position}"})
 
 
 def _without(item: Yaml, defaults: Mapping[str, Yaml]) -> Yaml:

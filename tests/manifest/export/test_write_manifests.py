@@ -324,8 +324,8 @@ def test_address_of_two_guests_is_only_in_the_first_manifest() -> None:
     found = exported(first, second)
 
     one, two = (yaml.safe_load(item.text)["spec"]["networks"] for item in found.manifests)
-    assert one == [{"mac": card.mac, "bridge": "vmbr0", "address": "10.0.0.5/24"}]
-    assert two == [{"bridge": "vmbr0"}]
+    assert one == [{"slot": "net0", "mac": card.mac, "bridge": "vmbr0", "address": "10.0.0.5/24"}]
+    assert two == [{"slot": "net0", "bridge": "vmbr0"}]
 
 
 def test_container_has_a_manifest() -> None:
@@ -353,10 +353,18 @@ def test_container_has_a_manifest() -> None:
     assert spec["swap"] == "0B"
     assert spec["container"] == {"unprivileged": True, "features": {"nesting": True}}
     assert spec["mountPoints"] == [
-        {"storage": "nas", "size": "3GiB", "path": "/srv", "backup": True},
+        {"slot": "mp0", "storage": "nas", "size": "3GiB", "path": "/srv", "backup": True},
         {"slot": "mp3", "hostPath": "/mnt/bind", "path": "/bind"},
     ]
-    assert spec["networks"] == [{"mac": guest_mac(guest), "bridge": "vmbr0", "address": "dhcp"}]
+    assert spec["networks"] == [
+        {
+            "slot": "net0",
+            "name": "eth0",
+            "mac": guest_mac(guest),
+            "bridge": "vmbr0",
+            "address": "dhcp",
+        }
+    ]
 
 
 def guest_mac(guest: ObservedGuest) -> str:
