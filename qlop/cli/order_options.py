@@ -5,7 +5,7 @@ import getpass
 import os
 import socket
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Annotated
@@ -222,6 +222,8 @@ class State:
     orders: frozenset[str] = frozenset()
     """The ids of the orders that had work left at the time ``at``."""
     at: datetime | None = None
+    with_restart: Mapping[str, str] = field(default_factory=dict)
+    """The waiting changes that a restart would apply, by guest."""
 
     def guests_of(self, service: str) -> list[str]:
         """Return the guests that the manifests have for a service."""
@@ -290,6 +292,12 @@ def parse_state(document: Plain) -> State:
             str(guest.get("name")): (str(guest.get("service")), index)
             for guest in guests
             if guest.get("orphan") and isinstance(index := guest.get("index"), int)
+        },
+        with_restart={
+            str(guest.get("name")): "; ".join(map(str, changes))
+            for guest in guests
+            for hold in documents_in([guest, guest.get("held")])
+            if isinstance(changes := hold.get("with_restart"), list)
         },
         nodes=frozenset(str(node.get("name")) for node in documents_in(status.get("nodes"))),
         awaiting_approval=documents_in(status.get("asks")),

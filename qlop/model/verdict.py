@@ -145,6 +145,8 @@ class Held:
     """Only work waits that can't repair the guest, such as a move. So it is still healed."""
     is_routine: bool = field(default=False, repr=False)
     """The hold is a normal step of a change, although its reason usually needs a correction."""
+    with_restart: tuple[str, ...] = field(default=(), repr=False)
+    """The waiting changes that ``qlop restart`` would apply."""
 
     @property
     def allows_healing(self) -> bool:

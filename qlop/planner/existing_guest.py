@@ -211,10 +211,12 @@ def _reboot(
 ) -> Proposal:
     """Return the reboot with its writes. If it waits, keep the writes for load tests and restarts."""
     proposal = reboot.plan_reboot(builder, want, guest, have, parts)
-    waits = proposal.waiting and proposal.held and not proposal.held.is_refused
-    if waits and not bad_revision.why_not_applied(builder, want):
-        builder.waiting_writes[want.name] = tuple(parts.with_reboot)
-    return proposal
+    held = proposal.held if proposal.waiting else None
+    if held is None or held.is_refused or bad_revision.why_not_applied(builder, want):
+        return proposal
+    builder.waiting_writes[want.name] = tuple(parts.with_reboot)
+    changes = (one for write in reboot.with_restart(parts.with_reboot) for one in write.changes)
+    return replace(proposal, held=replace(held, with_restart=tuple(c.difference for c in changes)))
 
 
 def _record_update(
@@ -381,6 +383,7 @@ def _merged(holds: list[Held]) -> Held | None:
         remedy=" ".join(held.remedy for held in holds if held.remedy),
         is_refused=all(held.is_refused for held in holds),
         is_no_repair=all(held.allows_healing for held in holds),
+        with_restart=tuple(one for held in holds for one in held.with_restart),
     )
 
 

@@ -58,11 +58,11 @@ def _has_crashed(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest)
     """Return False if the manifest was written for a stopped guest.
 
     That is so if it says ``power: stopped``, or if it has changed after qlop's shutdown or after
-    a failed start.
+    a failed start. A restored guest gets its manifest too, because its backup may be old.
     """
     source = builder.source
     revision = source.desired.services[want.service].fingerprint
-    if want.power is not Power.RUNNING:
+    if want.power is not Power.RUNNING or builder.was_restored(want.name):
         return False
     failure = source.history.failures.get(action_id(StartGuest(**on_guest(want.name, guest))))
     policy = source.desired.cluster.policy

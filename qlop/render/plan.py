@@ -393,6 +393,7 @@ def _held_document(held: Held) -> Document:
         "message": held.message,
         "remedy": held.remedy,
         "until": json_value(held.until),
+        **({"with_restart": [*held.with_restart]} if held.with_restart else {}),
     }
 
 

@@ -18,6 +18,7 @@ from qlop.guests.replacement import handover
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.lineage import extended
 from qlop.model.guest.owner_mark import OwnerMark
+from qlop.model.guest.value_record import record_in
 from qlop.model.ids import ReplicaId
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.orders import Claim
@@ -113,6 +114,9 @@ def mark_for(
         generation=line[-1].generation if line else 0,
         build=old.build if is_same and old is not None else _last_build(builder, replica, guest),
         line=line,
+        record=record_in(str(have.options.get("description", "")))
+        if is_same or old is None
+        else "",
     )
 
 

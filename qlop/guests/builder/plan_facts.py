@@ -159,6 +159,11 @@ class PlanFacts:
         stopped, started = self.shut_down.get(subject), self.last_starts.get(subject)
         return stopped is not None and (started is None or started < stopped)
 
+    def was_restored(self, subject: GuestName) -> bool:
+        """Return whether qlop restored this guest, and has not started it since."""
+        restored = _last_times(self.source, frozenset({Verb.RESTORE})).get(subject)
+        return restored is not None and self.last_starts.get(subject, restored) <= restored
+
     @property
     def has_journal(self) -> bool:
         """Return whether qlop manages the cluster from this machine. A pipeline only plans."""

@@ -12,7 +12,7 @@ Other causes have their own rules: ``healing/`` for failed health checks and ``q
 ``software/run_trial.py`` for updates, and ``rollback/undo.py`` for a change that is undone.
 """
 
-from collections.abc import Collection
+from collections.abc import Collection, Iterable
 from dataclasses import replace
 
 from qlop.guests.builder import approvals
@@ -73,9 +73,17 @@ def plan_reboot(
     changes = (*(one for write in writes.with_reboot for one in write.changes), *step.changes)
     impact = Impact.DISCONNECT if Impact.DISCONNECT in {c.impact for c in changes} else step.impact
     request = replace(step, changes=changes, impact=impact)
+    if mode is ChangeMode.WINDOW and changes:  # No request for an approval shows the values.
+        values = "; ".join(one.difference for one in changes)
+        request = replace(request, reason=f"{step.reason} ({values})")
     waiting = allowed_changes.apply_policy(builder, want, request, mode)
     lacking = write_privileges.warnings(builder, guest, writes.with_reboot)
     return replace(waiting, warnings=(*waiting.warnings, *lacking))
+
+
+def with_restart(writes: Iterable[ProposedAction]) -> tuple[ProposedAction, ...]:
+    """Return the waiting writes that ``qlop restart`` applies. Another address needs its approval."""
+    return tuple(write for write in writes if write.impact is not Impact.DISCONNECT)
 
 
 def _without_reboot(writes: allowed_changes.AllowedWrites) -> Proposal:

@@ -53,11 +53,7 @@ def steps_for(
     if want.kind is GuestKind.VM and any(map(is_cloud_init, (*diff.set, *diff.delete))):
         expects |= expect.CLOUD_INIT.of("changed")
     fields = [change.field for change in diff.changes]
-    discards = tuple(
-        key
-        for key in sorted(have.pending.intersection(fields))
-        if have.running and value_of(want.kind, key, have.running) == diff.set.get(key, "")
-    )
+    discards = discarded(want.kind, {**diff.set, **dict.fromkeys(diff.delete, "")}, have)
     write = ProposedAction(
         action=ConfigureGuest(
             **on_guest(want.name, guest),
@@ -154,6 +150,17 @@ def value_of(kind: GuestKind, key: str, have: GuestConfig) -> str:
         return disk_text(disk.volume, disk.size_bytes, disk.properties)
     value = have.options.get(key)
     return strip_record(render(kind, key, value)) if value is not None else ""
+
+
+def discarded(kind: GuestKind, values: Mapping[str, str], have: GuestConfig) -> tuple[str, ...]:
+    """Return the pending options that get their running value again with these values."""
+    return tuple(
+        key
+        for key in sorted(have.pending & values.keys())
+        if have.running is not None
+        and value_of(kind, key, have.running)
+        == (values[key] if values[key] != variables.EMPTY else "")
+    )
 
 
 def values_in_effect(kind: GuestKind, keys: Iterable[str], have: GuestConfig) -> dict[str, str]:

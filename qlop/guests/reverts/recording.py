@@ -27,13 +27,14 @@ from qlop.model.observed.config_versions import as_running, as_written
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.plan.plan import NOTES, ProposedAction
 
+_NAMED = Entry()
 _ROOM = NOTES_MAX - 1024
 """The longest notes with a record. The owner mark grows in a replacement."""
 
 
 def first_record(want: DesiredGuest) -> ValueRecord:
     """Return the record of a new or adopted guest: no field has an earlier value."""
-    return dict.fromkeys(fields.declared(want), Entry())
+    return dict.fromkeys(fields.declared(want), _NAMED)
 
 
 def with_record(notes: str, record: ValueRecord) -> str:
@@ -56,7 +57,13 @@ def added_to(builder: PlanBuilder, guest: ObservedGuest, step: ProposedAction) -
         return step
     want, record = builder.wanted.get((mark.service, mark.index)), removed_keys.record_of(have)
     if want is not None and want.kind is guest.kind and not needs_hardware_id(have):
-        record = _updated(want, guest, as_written(guest.kind, have, write.set, write.delete))
+        after = as_written(guest.kind, have, write.set, write.delete)
+        pending = (
+            one.field
+            for one in step.changes
+            if one.impact is Impact.REBOOT or (one.impact and one.field.startswith("ipconfig"))
+        )
+        record = _updated(want, guest, replace(after, pending=frozenset(pending)))
     if record == removed_keys.record_of(have) and NOTES not in write.set:
         return step
     return replace(step, notes=with_record(write.set.get(NOTES) or _notes(have), record))
@@ -106,7 +113,7 @@ def _updated(
     record |= _unfinished(want, guest) if old.keys() - named.keys() else {}
     for name in {*named, *record}:
         entry = record.get(name)
-        if after is have and entry is not None and entry.earlier is None and not entry.written:
+        if after is have and entry == _NAMED:
             continue
         value = fields.value_of(guest, after, name)
         is_written = value != fields.value_of(guest, have, name)
@@ -115,7 +122,9 @@ def _updated(
             # A guest without a record has had the fields that match for an unknown time.
             is_new = bool(old) or is_written or not is_met
             entry = record[name] = Entry(earlier=_earlier(want, guest, name) if is_new else None)
-        if entry and (is_written or (is_met and (entry.written or entry.earlier is not None))):
+        # Only a value that qlop may restore or discard needs a checksum.
+        is_pending = is_written and fields.key_of(name) in after.pending
+        if entry and (is_written or is_met) and (entry != _NAMED or is_pending):
             record[name] = replace(entry, written=checksum(value))
     if want.change_policy.restores_removed:
         record |= _others(guest, after, {*named, *old})

@@ -135,6 +135,7 @@ def _configure(
         digest=have.digest,
         set={key: value for key, value in options.items() if value},
         delete=tuple(key for key, value in options.items() if not value),
+        discards=config_actions.discarded(want.kind, options, have),
     )
     changes = tuple(
         Change(

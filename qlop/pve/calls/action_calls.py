@@ -19,8 +19,6 @@ from qlop.pve.calls import balancer, files, objects, software, templates
 _ALLOCATION = re.compile(r"(?:file=)?[^/:\s]+:(?:\d+(?:\.\d+)?|cloudinit)(?:,|$)")
 """``STORAGE:GIB`` allocates a new volume (``$NEW_DISK_RE``, PVE/QemuServer/Drive.pm)."""
 
-_NOT_REVERTED = ("env", "features", "ipconfig")
-"""``revert`` would drop the variables of others, need root, or do nothing."""
 _DISK_KEY = re.compile(r"(?:scsi|virtio|sata|ide|efidisk|tpmstate)\d+")
 
 
@@ -237,6 +235,18 @@ def _reassign(action: act.ReassignDisk) -> PveCall:
     return _on_guest(action, Method.POST, path, params)
 
 
+def _needs_revert(action: act.ConfigureGuest, key: str) -> bool:
+    """Return whether a write of the running value would leave a pending change.
+
+    PVE compares the texts, and has its own order of properties. The deletion of a container's option
+    keeps its pending value (``update_pct_config``).
+    """
+    if key in action.delete:
+        return action.kind is GuestKind.CONTAINER
+    # For these, ``revert`` would drop the variables of others, need root, or do nothing.
+    return "," in action.set[key] and not key.startswith(("env", "features", "ipconfig"))
+
+
 def _configure(action: act.ConfigureGuest) -> PveCall:
     """Return the call that changes a configuration. It is synchronous unless that could be slow.
 
@@ -244,19 +254,14 @@ def _configure(action: act.ConfigureGuest) -> PveCall:
     starts a task (``update_vm_async``, PVE/API2/Qemu.pm). It is used to allocate a volume or to
     import an image. That can take minutes, but pveproxy ends a PUT after 30 s, without an answer.
     """
-    # PVE ends a pending change only for the same text, and has its own order of properties.
-    reverted = [
-        key
-        for key in action.discards
-        if "," in action.set.get(key, "") and not key.startswith(_NOT_REVERTED)
-    ]
+    reverted = [key for key in action.discards if _needs_revert(action, key)]
     params: dict[str, Scalar] = {
         key: one for key, one in action.set.items() if key not in reverted
     }
     if reverted:
         params["revert"] = ",".join(reverted)
-    if action.delete:
-        params["delete"] = ",".join(action.delete)
+    if deleted := [key for key in action.delete if key not in reverted]:
+        params["delete"] = ",".join(deleted)
     params |= _digest(action.digest)
     allocates = action.kind is GuestKind.VM and any(
         _DISK_KEY.fullmatch(key) and (_ALLOCATION.match(value) or "import-from=" in value)

@@ -57,7 +57,7 @@ def planned(
     else:
         config = b.config(b.container_mark(), disks=disks, nics=[b.container_nic()], unused=unused)
     return planning.plan_one(
-        b.desired_guest(kind=kind, disks=(want,), power=power),
+        planning.permitted(b.desired_guest(kind=kind, disks=(want,), power=power)),
         b.guest(kind=kind, power=power, config=config),
     )
 

@@ -5,4 +5,4 @@ script:
   - {at: 100, order: approve web 5m}
   - {at: 700, order: thaw all 1m}
 until: 900
-expect: {ready: 0, held: {web: approval}, sent: {"PUT */config": 1, "POST *": 0}}
+expect: {ready: 0, held: {web: approval}, sent: {"*": 0}}

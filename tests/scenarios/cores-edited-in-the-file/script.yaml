@@ -3,4 +3,4 @@ ssh: true
 script:
   - {at: 20, sim: guest 10000 set cores=1}
 until: 200
-expect: {held: {web: approval}, sent: {"*": 1, "PUT */config": 1}}
+expect: {held: {web: approval}, sent: {"*": 0}}

@@ -4,4 +4,4 @@ script:
   - {at: 100, order: approve web 1h}
   - {at: 200, replace: {web.yaml: ["memory: 4GiB", "memory: 6GiB"]}}
 until: 400
-expect: {ready: 0, held: {web: approval}, sent: {"PUT */config": 2, "POST */status/reboot": 1}}
+expect: {ready: 0, held: {web: approval}, sent: {"PUT */config": 1, "POST */status/reboot": 1}}

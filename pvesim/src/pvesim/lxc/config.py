@@ -127,8 +127,7 @@ def _to_pending(
             raise ApiError(
                 f"can't remove CT {guest.vmid} drive '{option}' - protection mode enabled"
             )
-        guest.pending.pop(option, None)
-        guest.deletes[option] = False
+        guest.deletes[option] = False  # Unlike in a VM, a pending value stays.
     for option, value in sorted(given.items()):
         modified.add(option)
         guest.pending[option] = _checked(call, guest, option, value, is_protected=is_protected)

@@ -3,16 +3,16 @@
 from qlop.features.healing.plan.next_step import restart_action
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal
-from qlop.guests.changes import pending_changes
+from qlop.guests.changes import pending_changes, reboot
 from qlop.guests.gates import failing_start
 from qlop.guests.ownership.marks import config_of
 from qlop.guests.preconditions import availability
 from qlop.model.action import expect
 from qlop.model.action.action_id import action_id
+from qlop.model.action.traits import RESTARTING_TASKS
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.features.healing import HealingStep, StepKind
 from qlop.model.guest.guest import GuestKind, Power
-from qlop.model.guest.impact import Impact
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.orders import Restart
 from qlop.model.plan.plan import ProposedAction
@@ -29,6 +29,7 @@ def plan_restarts(builder: PlanBuilder) -> None:
             or guest.vmid != order.vmid
             or guest.power is not Power.RUNNING
             or order.id in builder.source.history.restarted
+            or _is_forgotten(builder, want, order)
             or want.name in builder.actions
             or replica in builder.in_flight
             or availability.why_unavailable(builder, want.name, guest) is not None
@@ -57,20 +58,25 @@ def plan_restarts(builder: PlanBuilder) -> None:
         )
 
 
+def _is_forgotten(builder: PlanBuilder, want: DesiredGuest, order: Restart) -> bool:
+    """Return whether PVE lists a restart by qlop after the order, although the journal has none."""
+    source = builder.source
+    since = (order.at + source.cluster_ahead).replace(microsecond=0)
+    return want.name not in builder.last_starts and any(
+        task.vmid == order.vmid
+        and task.verb in RESTARTING_TASKS
+        and task.user == source.caller
+        and since <= task.started_at
+        for task in source.observed.tasks
+    )
+
+
 def _waiting_writes(
     builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest
 ) -> tuple[ProposedAction, ...]:
-    """Return the writes that wait only for a reboot, unless they would prevent the restart.
-
-    A restart does not stand for the approval of another address.
-    """
-    waiting = builder.waiting_writes.get(want.name, ())
-    writes = tuple(
-        write
-        for write in waiting
-        if write.impact is not Impact.DISCONNECT
-        and not builder.backoff_hold(action_id(write.action))
-    )
+    """Return the writes that wait only for a reboot, unless they would prevent the restart."""
+    waiting = reboot.with_restart(builder.waiting_writes.get(want.name, ()))
+    writes = tuple(one for one in waiting if not builder.backoff_hold(action_id(one.action)))
     changed = failing_start.prepared(guest, writes)
     fails = writes and failing_start.start_hold(builder, want.name, want.service, changed, "")
     return () if fails else writes

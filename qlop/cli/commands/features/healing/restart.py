@@ -35,7 +35,8 @@ def restart(
 
     The guests of a service restart in turn, as its `maxUnavailable` allows.
     The order is valid for one restart, within ten minutes for each guest.
-    A restart applies all pending changes, also refused ones.
+    A restart applies a change that only waits for its reboot, unless it was refused.
+    It also applies all changes that are pending in PVE.
     """
     state = order_options.read_state(given)
     name = state.one_guest(name) if reset else state.name_of(name)
@@ -49,6 +50,10 @@ def restart(
         )
     if stopped := [one for one in named if one not in running]:
         terminal.show_note(f"Not running, so not restarted: {', '.join(stopped)}.")
+    for one in sorted(running.keys() & state.with_restart) if not reset else ():
+        terminal.show_note(
+            f"The restart of {one} also applies a waiting change: {state.with_restart[one]}."
+        )
     orders = [
         Restart(
             **order_options.head(given, default=RESTART_WITHIN * len(running)),
