@@ -50,6 +50,7 @@ def with_keys_of(old: object, new: object) -> object:
         ("f4ffbc83", 3, 13),
         ("a26d0037", 4, 16),
         ("a71be8c5", 4, 126),
+        ("f3a1e4ef", 3, 102),
     ],
 )
 def test_journal_is_read_and_continued(

@@ -1,0 +1,11 @@
+apiVersion: qlop/v1
+kind: Service
+metadata: {name: waiting}
+spec:
+  type: vm
+  source: {clone: {template: debian-12-cloud, storage: nas}}
+  cloudInit: {user: admin}
+  memory: 2GiB
+  networks:
+    - {bridge: vmbr0, vlan: 20, address: 192.0.2.11/24}
+    - {bridge: vmbr0, vlan: 40}
