@@ -12,6 +12,8 @@ from tests.laws.edits.table import ENTRIES, REFERENCES, ROWS, SLOTS, Row
 
 _COMMITS = 0.38
 """The share of the steps that are commits."""
+_SEQUELS = ((), (), (), (), ("approve",), ("approve", "revert"), ("remedy", "approve"))
+"""What follows a commit at once. Otherwise few changes would be in effect at their revert."""
 
 
 def setting(spec: Spec, row: Row, value: str, position: int) -> str:
@@ -93,11 +95,15 @@ def sequence(random: Random) -> str:
     (name,) = random.choices(STARTS, [1 if one.startswith("two-") else 2 for one in STARTS])
     start = name + " slots" * (random.random() < 0.35) + " keep" * (random.random() < 0.25)
     author, parts = _Author(random, first_manifest(start)), [start]
-    for _ in range(random.randint(8, 12)):
+    length = random.randint(8, 12)
+    while len(parts) <= length:
         (verb,) = random.choices([*STEPS], [one.weight for one in STEPS.values()])
         is_early = len(author.commits) == 1 and verb == "revert"
         if is_early or random.random() < (_COMMITS if parts[1:] else 0.85):
             parts.append(author.commit())
+            parts += random.choice(_SEQUELS)
+            if parts[-1] == "revert":
+                author.commits.pop()
         else:
             parts.append(f"{verb} {random.choice(STEPS[verb].arguments)}".strip())
             if verb == "revert":

@@ -104,7 +104,7 @@ def _properties(kind: str, option: str, text: str) -> Facts | None:
 @lru_cache(maxsize=4096)
 def _of_option(kind: str, option: str, text: str) -> Facts:
     if option == "description":
-        text = re.sub(r"(?m)^(<!-- qlop-was |qlop/v1 ).*", "", text)
+        text = re.sub(r"(?m)^(<!-- qlop-(was|booted) |qlop/v1 ).*", "", text)
     elif option == "sshkeys":
         text = unquote(text).strip().replace("\n", ";")
     found = {option: text.strip()}

@@ -112,6 +112,19 @@ def _cost(fact: str, guest: Seen, after: Facts) -> Cost:
     return BOOT if base == "usb" and not is_hot else row.cost
 
 
+def _follows_devices(before: Seen, after: Seen) -> bool:
+    """Return whether the boot order only gains and loses devices with the VM, as PVE makes it."""
+    old, new = (
+        [
+            slot
+            for slot in guest.later.get("boot.order", "").split(";")
+            if _has(before.now, slot) and _has(after.later, slot)
+        ]
+        for guest in (before, after)
+    )
+    return bool(new) and old == new
+
+
 class Consent(Oracle):
     """What needs an approval is neither in effect nor pending without one."""
 
@@ -123,6 +136,8 @@ class Consent(Oracle):
             value = after.later.get(fact, "")
             if value == before.now.get(fact, ""):
                 continue  # A pending change was discarded.
+            if fact == "autostart" or (fact == "boot.order" and _follows_devices(before, after)):
+                continue  # PVE ignores autostart, and a device is judged itself.
             is_pending = value != after.now.get(fact, "")
             cost = _cost(fact, before, after.later)
             cost = BOOT if is_pending and cost is FREE else cost
@@ -315,6 +330,8 @@ class Truth(Oracle):
     @override
     def matches(self, guest: Seen) -> Iterator[str]:
         spec = self.scene.spec
+        if guest.process is None:  # It will start with its pending values.
+            guest = replace(guest, now=guest.later)
         wanted = {"power": "running"} | manifests.wanted(spec, guest.index)
         has = guest.now | {"power": "stopped"} | self._of_process(guest, wanted)
         for fact, value in wanted.items():

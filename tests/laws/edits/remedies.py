@@ -156,6 +156,12 @@ _REMEDIES: dict[str, Remedy] = {
     rf"{_SLOT} is \S+ should be \S+ qlop does not replace .* detach the volume": _detach,
     r"(\S+) is not attached: .* rename the volume": _renamed_volume,
     r"needs the (PCI|USB) \w+ (\S+) for .* correct the manifest": _without_device,
+    rf"still has \w\w:\w\w:\S+ .*another value for {_SLOT}": _edit("remove ~.mac"),
+    rf"still has 10\.\S+ .*another value for {_SLOT}": _edit("set ~.address '10.0.9.1{index}/16'"),
+    rf"still has fd00\S+ .*another value for {_SLOT}": _edit(
+        "set ~.address6 'fd00::9:{index}/64'"
+    ),
+    rf"still has .*another value for {_SLOT}": _edit(r"set ~.name \g<slot>"),
     r"attach the volume again or remove it": _remove_unused,
 }
 """How a person carries out the text of a hold. The first row that changes something is taken."""

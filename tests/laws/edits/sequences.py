@@ -21,6 +21,8 @@ class Outcome:
     fault: LawError | None = None
     reverted: list[range] = field(default_factory=list)
     """The numbers of the steps from each reverted commit to its revert."""
+    pending: dict[int, set[str]] = field(default_factory=dict)
+    """The options that people had left pending in PVE before each commit."""
 
 
 def _run(start: str, taken: list[str], oracles: Collection[str]) -> Outcome:
@@ -31,10 +33,11 @@ def _run(start: str, taken: list[str], oracles: Collection[str]) -> Outcome:
         try:
             await site.begin()
             for number, step in enumerate(taken):
-                before = len(site.commits)
+                before, pending = len(site.commits), site.pending_by_hand()
                 await steps.take(site, step)
                 if len(site.commits) > before:
                     commits.append(number)
+                    outcome.pending[number] = pending
                 elif len(site.commits) < before:
                     outcome.reverted.append(range(commits.pop(), number + 1))
             await remedies.finish(site)
@@ -56,7 +59,9 @@ def _compare_with_twin(outcome: Outcome, start: str, taken: list[str]) -> None:
     if other.fault is not None:
         raise other.fault
     edits = " ".join(taken[number] for number in between)
-    twin.compare(outcome.site, other.site, {*re.findall(r"by-hand (?:delete=)?(\w+)", edits)})
+    by_hand = {*re.findall(r"by-hand (?:delete=)?(\w+)", edits)}
+    by_hand.update(*(outcome.pending[span[0]] for span in outcome.reverted))
+    twin.compare(outcome.site, other.site, by_hand)
 
 
 def play(sequence: str, oracles: Collection[str] = ORACLES) -> Outcome:

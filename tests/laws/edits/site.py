@@ -88,6 +88,14 @@ class Site:
         names = self._desired().guests
         return [one for one in self.daemon.last.status.subjects if one.name in names]
 
+    def pending_by_hand(self) -> set[str]:
+        guests = self.scene.world.guests
+        return {
+            option
+            for vmid, option in self.scene.by_hand
+            if vmid in guests and option in guests[vmid].pending | guests[vmid].deletes
+        }
+
     def set_commits(self, *commits: Spec) -> bool:
         """Make the last of these manifests the active one, unless `qlop validate` refuses it."""
         loaded = manifests.loaded(commits[-1])

@@ -122,7 +122,7 @@ _BY_HAND = (
 )
 STEPS = {
     "revert": Step(revert, 13),
-    "approve": Step(approve, 17, ("", "", "0", "1")),
+    "approve": Step(approve, 12, ("", "", "0", "1")),
     "refuse": Step(refuse, 4),
     "remedy": Step(remedy, 5),
     "restart": Step(restart, 3, ("", "1")),

@@ -19,7 +19,7 @@ class Difference:
     past: list[Seen]
     """The states of the replica since it first ran."""
     by_hand: set[str]
-    """The options that people changed in PVE between a commit and its revert."""
+    """The options that people changed in PVE while a reverted commit was in force, or left pending."""
     was_handed_over: bool
 
     def of_option(self, guest: Seen, name: str) -> str:
@@ -29,6 +29,16 @@ class Difference:
 def _is_added_disk(one: Difference) -> bool:
     if one.fact.startswith("unused"):
         return True
+    if one.fact == "boot.order":  # PVE appends a new CD drive.
+        has, should = (one.of_option(guest, "order").split(";") for guest in (one.guest, one.twin))
+        added = {
+            slot
+            for slot in has
+            if f"{slot}.media" in one.guest.later.keys() - one.past[0].later.keys()
+        }
+        return [slot for slot in has if slot not in added] == [
+            slot for slot in should if slot not in added
+        ]
     if not one.of_option(one.guest, "file") or one.of_option(one.past[0], "file"):
         return False
     return one.of_option(one.guest, "file") != one.of_option(one.twin, "file")
@@ -57,6 +67,10 @@ def _is_new_mac(one: Difference) -> bool:
     return general(one.fact) == "net#.mac" and was_absent
 
 
+def _is_corrected(one: Difference) -> bool:
+    return option_of(one.fact) in one.by_hand
+
+
 EXCEPTIONS: dict[str, Callable[[Difference], bool]] = {
     "An added disk or CD drive": _is_added_disk,
     "A grown disk": _is_grown_disk,
@@ -64,7 +78,7 @@ EXCEPTIONS: dict[str, Callable[[Difference], bool]] = {
     "A secret": lambda one: one.fact in {"cipassword", "env.TOKEN"},
     "The machine version": _is_pinned,
     "The MAC of a removed NIC": _is_new_mac,
-    "A change made in PVE": lambda one: option_of(one.fact) in one.by_hand,
+    "A change made in PVE": _is_corrected,
 }
 """What a revert does not undo. ``docs/changes.md`` has the same list."""
 
@@ -74,7 +88,7 @@ def _is_named(site: Site, status, one: Difference) -> bool:
     if manifests.value_at(site.spec, "changes.removed") == "restore":
         return False
     row = facts.row_of(one.guest.kind, one.fact)
-    names = [option_of(one.fact).rstrip("0123456789"), *(row.key.split(".") if row else ())]
+    names = [option_of(one.fact), *(row.key.split(".")[-1:] if row else ())]
     text = " ".join((status.verdict.note, *status.warnings))
     return any(name in text for name in names)
 
