@@ -12,7 +12,9 @@ from qlop.model.observed.config_versions import as_running
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.plan.plan import NOTES
 
-_PLAIN = re.compile(r"[A-Za-z/][\w./-]*|\d+[A-Za-z]{1,3}|(\d+\.){3}[\d/]+")
+_PLAIN = re.compile(
+    r"(?!(on|off|yes|no|true|false|null)$)[A-Za-z/][\w./-]*|\d+[A-Za-z]{1,3}|(\d+\.){3}[\d/]+"
+)
 _NOT_QUOTED = {NOTES: ("description", '""'), variables.OPTION: ("container.env", "{}")}
 """The keys whose values are in no message, each with the value that removes it."""
 
@@ -61,14 +63,21 @@ def _text(guest: ObservedGuest, have: GuestConfig, name: str, earlier: str | Non
     is_entry = slot in have.disks or option.base_of(slot) in {"net", "ipconfig"}
     place = f" of {slot.replace('ipconfig', 'net')}" if is_entry else ""
     text = f"`{line(guest.kind, name, value)}`{place} {stays}"
-    if not earlier and name.rpartition(".")[2] in manifest_keys.NEVER_EMPTY:
+    if not earlier and not can_be_empty(name):
         return text
     verb = "remove" if earlier is None else "undo"
     return f"{text}; to {verb} it, write `{line(guest.kind, name, earlier or '')}`"
 
 
+def can_be_empty(name: str) -> bool:
+    """Return whether a line of a manifest can remove the value of a field."""
+    return re.sub(r"\d", "", name) not in manifest_keys.NEVER_EMPTY
+
+
 def line(kind: GuestKind, name: str, value: str) -> str:
     """Return the line of a manifest that gives a field this value: ``cpu: {cores: 4}``."""
+    if not value and name in manifest_keys.EMPTY_LINES:
+        return manifest_keys.EMPTY_LINES[name]
     key, _, part = name.partition(".")
     rule, (path, form) = option.rule_for(kind, key), manifest_keys.row_of(kind, name)
     default = option.property_default(kind, key, part) if part else rule and rule.default

@@ -64,9 +64,29 @@ def added_to(builder: PlanBuilder, guest: ObservedGuest, step: ProposedAction) -
             if one.impact is Impact.REBOOT or (one.impact and one.field.startswith("ipconfig"))
         )
         record = _updated(want, guest, replace(after, pending=frozenset(pending)))
+        step = replace(step, reason=_reason(want, guest, after, step))
     if record == removed_keys.record_of(have) and NOTES not in write.set:
         return step
     return replace(step, notes=with_record(write.set.get(NOTES) or _notes(have), record))
+
+
+def _reason(
+    want: DesiredGuest, guest: ObservedGuest, after: GuestConfig, step: ProposedAction
+) -> str:
+    """Return the reason of a write, which names the removed keys that it restores."""
+    have = config_of(guest)
+    names = [
+        name
+        for name, entry in removed_keys.removed(want, guest, have).items()
+        if fields.value_of(guest, after, name)
+        == entry.earlier
+        != fields.value_of(guest, have, name)
+    ]
+    if not names:
+        return step.reason
+    text = f"the manifest no longer has {', '.join(names)}, so the earlier value comes back"
+    is_all = {*map(fields.key_of, names)} == {one.field for one in step.changes}
+    return text if is_all else f"{step.reason}; {text}"
 
 
 def plan_update(
@@ -109,7 +129,13 @@ def _updated(
     if want.declared_devices:  # A list also says which slots are empty.
         slots = (key for key in (*have.options, *old) if base_of(key) in want.declared_devices)
         named = dict.fromkeys(slots, "") | named
-    record = {name: old[name] for name in named if name in old}
+    # A NIC keeps its entries while its removal waits.
+    leaving = after.nics.keys() - {nic.slot for nic in want.nics} if want.networks_declared else ()
+    record = {
+        name: entry
+        for name, entry in old.items()
+        if name in named or fields.key_of(name).replace("ipconfig", "net") in leaving
+    }
     record |= _unfinished(want, guest) if old.keys() - named.keys() else {}
     for name in {*named, *record}:
         entry = record.get(name)

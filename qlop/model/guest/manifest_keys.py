@@ -256,8 +256,28 @@ DEVICE_LISTS = {
 }
 """The key with the list of each kind of device."""
 
-NEVER_EMPTY = frozenset({"bridge", "hostname", "mac", "model", "name", "ostype"})
+NEVER_EMPTY = frozenset(
+    {
+        "hostname",
+        "localtime",
+        "mp.mp",
+        "name",
+        "net.bridge",
+        "net.mac",
+        "net.model",
+        "net.name",
+        "ostype",
+    }
+)
 """The options and properties that no line of a manifest removes."""
+EMPTY_LINES = {
+    "audio0.device": "audio: none",
+    "lxc": "container: {lxc: []}",
+    "rng0.source": "rng: none",
+    "tags": "tags: []",
+    "watchdog.model": "watchdog: none",
+}
+"""The lines that remove a value, where ``none`` for its key does not."""
 
 _OTHER_KEYS = {
     "name": "guestName",
