@@ -66,7 +66,7 @@ def begin_hold(
         _declared_backup_hold(want, have)
         or ha_hold(builder, guest)
         or _unused_hold(builder, want)
-        or _slot_hold(builder, want, guest)
+        or slot_hold(builder, want, guest)
         or _lost_hold(builder, want, guest)
     )
     if held is not None:
@@ -134,7 +134,7 @@ def _unused_hold(builder: PlanBuilder, want: DesiredGuest) -> Held | None:
     return None
 
 
-def _slot_hold(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> Held | None:
+def slot_hold(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> Held | None:
     """Return the hold while the lists of the manifest do not fit the slots of the old guest."""
     held = slot_check.replacement_hold(builder, want, guest, config_of(guest))
     if held is None:
@@ -204,7 +204,7 @@ def continue_hold(
     if not slots:
         return None
     return (
-        _slot_hold(builder, builder.source.desired.guests[name], guest)
+        slot_hold(builder, builder.source.desired.guests[name], guest)
         or _successor_hold(guest, successor, slots, who)
         or _disks_hold(
             builder, guest, have, slots, f"the replacement by {successor.vmid} has begun"

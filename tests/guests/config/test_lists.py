@@ -43,6 +43,11 @@ class Site(Clinic):
         self.edit(old, self._text)
         return self.qlop("apply", code)
 
+    def add_service(self, name):
+        """Copy the manifest. Later commits change the copy."""
+        first = json.dumps(self.spec, sort_keys=True)
+        self.edit(self._text, f"{first}\n---\n{trees.service(self._text, name)}")
+
     def write_slots(self, output, code=None):
         entries = self.spec[re.search(r"In (\w+), write", output)[1]]
         for keys, number in re.findall(r"(\{[^}]*\}) in entry (\d+)", output):
@@ -192,3 +197,29 @@ def test_restore_waits_for_no_list_and_keeps_the_paths_of_the_backup(tmp_path):
         site.commit(mountPoints=[*map(mount, paths)]), site.qlop(SWAP, None)
         assert (site.guest.vmid, site.guest.is_running) == (vmid, True)
         assert site.paths() == {"mp0": "/a"}
+
+
+def test_no_reboot_applies_a_shift_that_is_pending_already(tmp_path):
+    site = Site(tmp_path, mountPoints=[mount("/a"), mount("/b")], changes=UNASKED)
+    first, second = site.guest.config["mp0"], site.guest.config["mp1"]
+    site.by_hand(mp0=first.replace("/a", "/b"), mp1=second.replace("/b", "/a"))
+
+    output = site.commit(mountPoints=[mount("/b"), mount("/a")])
+    assert "--revert mp0,mp1" in output
+
+    site.write_slots(output, 0)
+    assert (site.paths(), site.guest.pending) == ({"mp0": "/a", "mp1": "/b"}, {})
+
+
+def test_clone_gets_a_new_volume_beside_that_of_its_template(tmp_path):
+    site = Site(tmp_path, mountPoints=[mount("/data")], placement={"nodes": ["pve1"]})
+    disks = {"rootfs": "local-lvm:2", "mp0": "local-lvm:1,mp=/var/log"}
+    site.call("POST", "/nodes/pve1/lxc", vmid="900", ostemplate=ARCHIVE, **disks)
+    site.call("POST", "/nodes/pve1/lxc/900/template")
+
+    site.add_service("logs")
+    output = site.commit(source={"clone": {"template": 900}})
+    assert len(site.guests()) == 1
+
+    site.write_slots(output, 0)
+    assert site.paths() == {"mp0": "/var/log", "mp1": "/data"}

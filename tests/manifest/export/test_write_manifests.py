@@ -466,3 +466,10 @@ def test_new_cluster_document_is_valid() -> None:
     assert loaded.desired.cluster.name == "lab"
     assert loaded.desired.cluster.nodes == b.NODES
     assert fixed_vmids(loaded) == {}
+
+
+def test_only_a_new_site_restores_removed_keys() -> None:
+    managed = b.guest(10000, config=b.config(b.mark()))
+
+    assert "removed: restore" in cluster_text(b.CLUSTER, b.observed(unmanaged()))
+    assert "removed" not in cluster_text(b.CLUSTER, b.observed(managed))
