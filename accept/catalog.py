@@ -3,7 +3,7 @@
 from collections.abc import Callable
 from dataclasses import dataclass, field
 
-from accept.checks import accidents, backups, guests, health, images, moves, nodes
+from accept.checks import accidents, backups, edits, guests, health, images, moves, nodes
 from accept.ground import Kind
 from accept.site import FILE_STORAGES, Site
 from accept.survey import Cluster
@@ -22,6 +22,7 @@ class Check:
     needs: str = ""
     """Keys of `_lacks`."""
     on_each_storage: bool = True
+    has_vm: bool = True
 
     @property
     def name(self) -> str:
@@ -30,8 +31,15 @@ class Check:
 
     @property
     def boots_image(self) -> bool:
-        """Return whether the check boots a real cloud image. It has no container then."""
+        """Return whether the check boots a real cloud image."""
         return self.run.__module__ == images.__name__
+
+    @property
+    def kinds(self) -> list[Kind]:
+        """Return the kinds of guest that the check uses."""
+        if self.boots_image:
+            return [Kind.VM]
+        return list(Kind) if self.has_vm else [Kind.CONTAINER]
 
 
 CHECKS = (
@@ -43,6 +51,9 @@ CHECKS = (
     Check(guests.growth, "basic", 0),
     Check(moves.migration, "basic", 2, "two-nodes"),
     Check(guests.replacement, "basic", 2, "disk-moves"),
+    Check(edits.list_edit, "lists", 1, on_each_storage=False, has_vm=False),
+    Check(edits.revert, "edits", 3, on_each_storage=False),
+    Check(edits.crash, "edits", 3, on_each_storage=False),
     Check(guests.clone, "clone", 1, "templates"),
     Check(guests.adoption, "adoption", 2, on_each_storage=False),
     Check(health.snapshot, "health", 1, "snapshots"),
@@ -148,7 +159,7 @@ def trials(cluster: Cluster) -> list[Trial]:
     options = cluster.options
     found = {(name, one): Trial(one, name) for name in options.storages for one in CHECKS}
     for check in CHECKS:
-        for kind in [Kind.VM] if check.boots_image else Kind:
+        for kind in check.kinds:
             results = {name: _outlook(cluster, check, name, kind) for name in options.storages}
             best = min(results, key=lambda name: results[name][0] != NOT_RUN)
             for name in results if check.on_each_storage else [best]:

@@ -208,6 +208,11 @@ class Site:
         """Wait for the running guest of a service."""
         return self.until(lambda: self.running(guest))
 
+    def pending(self, guest: Guest) -> list[str]:
+        """Return the options that PVE would change with the next boot of a running guest."""
+        rows = self.api.rows(f"{self.running(guest).path}/pending")
+        return sorted(row["key"] for row in rows if "pending" in row or row.get("delete"))
+
     def state(self, guest: Guest, query: str = "") -> State:
         """Return the answer of a guest."""
         self.running(guest)

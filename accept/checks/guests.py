@@ -1,6 +1,6 @@
 """Check the creation and the changes of guests."""
 
-from accept.errors import require, require_equal
+from accept.errors import HarmError, require, require_equal
 from accept.ground import DISK_MIB, MEMORY_MIB, Kind
 from accept.site import Guest, Site
 
@@ -75,15 +75,20 @@ def require_edit(site: Site, guest: Guest, *, is_seen: bool) -> None:
 
 
 def require_question(site: Site, guests: list[Guest]) -> None:
-    """Check that qlop asks about each guest, and leaves it running meanwhile."""
+    """Check that qlop asks about each guest, and leaves it running without pending values."""
 
     def waits(guest: Guest) -> None:
         site.is_untouched(guest)
         require(site.questions(guest.name), f"qlop does not ask about {guest.name}")
 
+    def has_nothing_pending(guest: Guest) -> None:
+        if options := site.pending(guest):
+            raise HarmError(f"{guest.name} has unapproved pending values: {', '.join(options)}")
+
     site.each(guests, waits)
     site.pause()
     site.each(guests, site.is_untouched)
+    site.each(guests, has_nothing_pending)
 
 
 def reboot(site: Site) -> None:

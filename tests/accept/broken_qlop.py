@@ -12,6 +12,21 @@ RULES = {
         rule="reboot: ChangeMode = ChangeMode.ASK",
         instead="reboot: ChangeMode = ChangeMode.DO",
     ),
+    "position-taken-as-slot": Break(
+        module="qlop.manifest.convert.devices",
+        rule='if "slot" not in item:',
+        instead="if False:",
+    ),
+    "removed-key-kept": Break(
+        module="qlop.manifest.convert_service",
+        rule='part.removed == "restore"',
+        instead="False",
+    ),
+    "written-before-approval": Break(
+        module="qlop.manifest.convert_service",
+        rule="bool(part.write_ahead)",
+        instead="True",
+    ),
     "deleted-guest-recreated": Break(
         module="qlop.manifest.convert_service",
         rule='spec.when_missing or "hold"',

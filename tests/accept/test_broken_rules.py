@@ -13,6 +13,9 @@ pytestmark = [pytest.mark.real, pytest.mark.timeout(400)]
 
 NOTICED_BY = {
     "reboot-without-approval": ("reboot", "was restarted"),
+    "position-taken-as-slot": ("list-edit", "does not name the slot"),
+    "removed-key-kept": ("revert", "does not ask about"),
+    "written-before-approval": ("crash", "unapproved pending values: memory"),
     "deleted-guest-recreated": ("restore", "was created again"),
     "persistent-disk-not-moved": ("replacement", "the persistent disk is ''"),
     "mount-point-not-in-backup": ("backup", r"the data disk of \S+-container\d* is ''"),
