@@ -44,6 +44,8 @@ class SubjectStatus:
     verdict: Verdict
     warnings: tuple[str, ...] = ()
     """Differences that are reported and not corrected (``changes: report``)."""
+    stray_changes: str = field(default="", repr=False)
+    """The warning about pending values that no manifest names, with the command to discard them."""
     inflight: Inflight | None = None
     health: Health | None = None
     """None if the guest has no health checks, or was not checked yet."""

@@ -213,6 +213,16 @@ def _holds(status: Status) -> Iterator[Problem]:
 
 
 def _warnings(status: Status) -> Iterator[Problem]:
+    for guest in status.subjects:
+        if guest.stray_changes:
+            yield Problem(
+                key=f"pending/{guest.name}",
+                topic=Topic.HOLDS,
+                title=f"{guest.name} has pending changes that are in no manifest.",
+                details=(guest.stray_changes,),
+                subject=guest.name,
+                proof=Proof.VERDICT,
+            )
     for found in status.findings:
         if found.code in _WARNINGS:
             title, details = _WARNINGS[found.code], (found.message, found.hint)

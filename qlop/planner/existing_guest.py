@@ -161,7 +161,9 @@ def _changes(
     plan_writes = stopped_guest.plan_writes if has_stopped else allowed_changes.plan_writes
     parts = plan_writes(builder, want, guest, have)
     parts.warnings += kept_values.warnings(declared, guest, have)
-    parts.warnings += filter(None, [other_image, pending_changes.warning(want, guest, have)])
+    stray = pending_changes.warning(want, guest, have)
+    builder.stray_changes |= {want.name: stray} if stray else {}
+    parts.warnings += filter(None, [other_image, stray])
     for step in _cloud_init(builder, want, guest, have, parts.steps):
         parts.add(allowed_changes.apply_policy(builder, want, step, want.change_policy.hot))
     parts.add(_no_repair(migration.plan_migration(builder, want, guest, have)))
@@ -184,7 +186,7 @@ def _changes(
     holds = parts.holds if held is None else [held, *parts.holds]
     if not steps:
         steps += rollback_snapshot.cleanup(builder, want, guest, have)
-    steps[:0] = _record_update(builder, declared, guest, steps)
+    steps[:0] = _record_update(builder, declared, guest, steps) if parts.fits_slots else ()
     if not steps and not holds:
         needed = rollback_snapshot.needed_by_replication(builder, want, guest)
         taken = _no_repair(snapshots.plan_snapshots(builder, want, guest, have, needed))
@@ -223,9 +225,12 @@ def _record_update(
     builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, steps: list[ProposedAction]
 ) -> tuple[ProposedAction, ...]:
     """Return the write of the value record. It delays no step, except the change of a pool."""
-    is_idle = not steps or isinstance(steps[0].action, AssignPool)
-    is_managed = want.replica in builder.ownership.owned
-    if not (want.change_policy.restores_removed and is_idle and is_managed):
+    is_due = want.change_policy.restores_removed
+    if steps:
+        is_due = isinstance(steps[0].action, AssignPool) and (
+            is_due or bool(mark_of(guest).record)
+        )
+    if not is_due or want.replica not in builder.ownership.owned:
         return ()
     if (watched := builder.trial(want, guest)) and watched.applied_at:
         return ()  # A rollback may still need the entry of a restored value.

@@ -30,7 +30,7 @@ _work = _all_but(
     *("questions", "reread", "awaits_manifests"),  # What they read is part of the next input.
     # These only describe the input:
     *("revision", "verdicts", "object_verdicts", "unmanaged", "unknown"),
-    *("awaiting_approval", "fuses", "access", "built_at"),
+    *("awaiting_approval", "fuses", "access", "built_at", "stray_changes"),
 )
 _input = _all_but(
     PlanInput,

@@ -65,6 +65,7 @@ class PlanBuilder(PlanFacts):
         self.awaiting_approval: dict[ActionId, Planned] = {}
         self.waiting_writes: dict[GuestName, tuple[ProposedAction, ...]] = {}
         """The writes whose reboot waits for an approval or a window."""
+        self.stray_changes: dict[GuestName, str] = {}
         self.fuses: list[TrippedFuse] = []
         self.trial_results: list[TrialJudged] = []
         self.journal_notes: list[Notice] = []
@@ -292,6 +293,7 @@ class PlanBuilder(PlanFacts):
             awaiting_approval=tuple(
                 planned for _, planned in sorted(self.awaiting_approval.items())
             ),
+            stray_changes=self.stray_changes,
             fuses=tuple(self.fuses),
             journal_notes=tuple(self.journal_notes),
             seen=self.seen,

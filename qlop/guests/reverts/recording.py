@@ -21,6 +21,7 @@ from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest import variables
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.option import base_of
+from qlop.model.guest.option_table import DISK_BASES
 from qlop.model.guest.owner_mark import NOTES_MAX, parse_mark, signed_description
 from qlop.model.guest.value_record import Entry, ValueRecord, checksum, record_text
 from qlop.model.observed.config_versions import as_running, as_written
@@ -63,11 +64,23 @@ def added_to(builder: PlanBuilder, guest: ObservedGuest, step: ProposedAction) -
             for one in step.changes
             if one.impact is Impact.REBOOT or (one.impact and one.field.startswith("ipconfig"))
         )
-        record = _updated(want, guest, replace(after, pending=frozenset(pending)))
+        new = _updated(want, guest, replace(after, pending=frozenset(pending)))
+        record = _only_for({*write.set, *write.delete}, record, new) if record else new
         step = replace(step, reason=_reason(want, guest, after, step))
     if record == removed_keys.record_of(have) and NOTES not in write.set:
         return step
     return replace(step, notes=with_record(write.set.get(NOTES) or _notes(have), record))
+
+
+def _only_for(keys: Collection[str], old: ValueRecord, new: ValueRecord) -> ValueRecord:
+    """Return ``old`` with the new entries of these options. Other changes may never be made."""
+
+    def is_written(name: str) -> bool:
+        key = fields.key_of(name)
+        return key in keys or key.replace("ipconfig", "net") in keys
+
+    kept = {name: entry for name, entry in old.items() if not is_written(name)}
+    return kept | {name: entry for name, entry in new.items() if is_written(name)}
 
 
 def _reason(
@@ -172,7 +185,11 @@ def _earlier(want: DesiredGuest, guest: ObservedGuest, name: str) -> str | None:
     value = fields.value_of(guest, as_running(config_of(guest)), name)
     if name == variables.OPTION:  # Variables may be secrets. They have a record of their own.
         return value if value == variables.EMPTY else None
-    if name.endswith(f".{fields.MAC}"):  # A new NIC had none.
+    key, _, part = name.partition(".")
+    is_new_disk = base_of(key) in DISK_BASES[guest.kind] and key not in config_of(guest).disks
+    if is_new_disk and part != fields.ISO:  # No revert removes a disk, so it stays as it was made.
+        return None
+    if part == fields.MAC:  # A new NIC had none.
         return value or None
     return None if name == NOTES and not want.change_policy.restores_removed else value
 

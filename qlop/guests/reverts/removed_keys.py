@@ -77,7 +77,10 @@ def with_earlier(
         return want
     for name, entry in removed(declared or want, guest, have).items():
         if restores and entry.earlier is not None:
-            values[name] = entry.earlier
+            key, _, part = name.partition(".")
+            # The rules that protect backups read this flag, so it is never left to its default.
+            default = option.property_default(want.kind, key, part) if part == "backup" else ""
+            values[name] = entry.earlier or default
         elif entry.written and (running := running_value(guest, have, name)) is not None:
             values[name] = running
     want = _without_added_nics(fields.with_values(want, have, values), have)

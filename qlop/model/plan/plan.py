@@ -277,6 +277,8 @@ class Plan:
     actions: tuple[Planned, ...]
     verdicts: Mapping[GuestName, SubjectVerdict]
     object_verdicts: Mapping[ObjectId, SubjectVerdict] = field(default_factory=dict)
+    stray_changes: Mapping[GuestName, str] = field(default_factory=dict, repr=False)
+    """The warning of each guest with pending values that no manifest names."""
     built_at: Mapping[ObjectId, datetime] = field(default_factory=dict, repr=False)
     """When the current version of each template was built."""
     unmanaged: tuple[Unmanaged, ...] = ()

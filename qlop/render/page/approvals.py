@@ -63,10 +63,16 @@ def _approval(planned: Planned, source: PlanInput | None) -> Fields:
         "impact": IMPACT_WORDS[planned.impact],
         "tone": IMPACT_TONES[planned.impact],
         "loses_data": planned.impact is Impact.DATA_LOSS,
-        "is_pending": isinstance(planned.action, RebootGuest) and bool(planned.action.applies),
+        "is_pending": _is_pending(planned),
         "changes": [(field, change_text(field, *both)) for field, both in values.items()],
         "commit": commit and (commit.short_id, commit.author, commit.subject),
     }
+
+
+def _is_pending(planned: Planned) -> bool:
+    """Return whether PVE has a value of a reboot already. The others are among its changes."""
+    applies = planned.action.applies if isinstance(planned.action, RebootGuest) else ()
+    return not {one.partition("=")[0] for one in applies} <= {one.field for one in planned.changes}
 
 
 def _commit(planned: Planned, source: PlanInput) -> Commit | None:
