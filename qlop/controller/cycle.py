@@ -21,7 +21,6 @@ from qlop.model.event import Event
 from qlop.model.finding import Finding
 from qlop.model.fleet_report import COMMIT_WAITING, NO_COMMIT_YET, NOT_FETCHED
 from qlop.model.green_words import proven
-from qlop.model.history.known_fingerprints import with_known_fingerprints
 from qlop.model.history.observation_lag import as_of_observation
 from qlop.model.history.records import History
 from qlop.model.ids import ActionId, CycleId, GuestName, NodeName, VmId
@@ -258,9 +257,8 @@ class CycleRunner:
             observed = replace(observed, health=health)
         history = self.history()
         ahead = self.cluster_clock.ahead if self.cluster_clock is not None else timedelta()
-        last = self.last.source if self.last is not None else None
         return PlanInput(
-            desired=with_known_fingerprints(desired, history, last.desired if last else None),
+            desired=desired,
             observed=observed,
             history=as_of_observation(history, observed.taken_at),
             now=now,

@@ -10,7 +10,7 @@ from qlop.manifest.check_service import check_service
 from qlop.manifest.checks.secrets import check_secrets
 from qlop.manifest.checks.user_data import check_user_data
 from qlop.manifest.convert import devices, health_and_updates, options, secrets, user_data
-from qlop.manifest.convert.converted import Converted, UniqueValue, with_content
+from qlop.manifest.convert.converted import Converted, UniqueValue
 from qlop.manifest.convert.exporters import check_exporters, with_exporters
 from qlop.manifest.convert.source import Sources
 from qlop.manifest.convert.user_data import meaning_of
@@ -92,7 +92,7 @@ def convert_service(
         template=None if clone is None else clone.template,
         unique_values=tuple(_unique_values(spec, names, guests)),
         findings=findings,
-        digest=_digest(origins, devices.without_default_slots(spec)),
+        digest=_digest(origins, spec),
     )
     wanted = software.provision(spec, for_guests, secret_files) if is_valid else None
     if wanted is not None:
@@ -103,7 +103,8 @@ def convert_service(
 
 def _with_files(converted: Converted, digest: str) -> Converted:
     """Return a service whose revision includes the content of its files."""
-    service = with_content(converted.service, digest.encode())
+    fingerprint = sha256(f"{converted.service.fingerprint}{digest}".encode()).hexdigest()[:8]
+    service = replace(converted.service, fingerprint=fingerprint)
     return replace(converted, service=service, digest=converted.digest + digest.encode())
 
 
@@ -120,8 +121,6 @@ def _service(
     files = guest_files.files(spec, secret_files) if is_valid else ()
     with_secrets = {file.path: file.content for file in files if file.secrets}
     entry = origins.entry
-    plain, versions = devices.without_default_slots(spec), {**secret_options, **with_secrets}
-    literal = health_and_updates.fingerprint(spec, versions)
     return DesiredService(
         name=ServiceName(entry.name),
         guests=names,
@@ -138,8 +137,7 @@ def _service(
         os_updates=software.os_updates(spec, *_cluster_windows(cluster))
         if is_valid and spec.os_updates
         else None,
-        fingerprint=literal if plain is spec else health_and_updates.fingerprint(plain, versions),
-        literal_fingerprint=literal,
+        fingerprint=health_and_updates.fingerprint(spec, {**secret_options, **with_secrets}),
         secrets=secrets.used_secrets(spec),
         labels=entry.text_map("labels"),
         annotations=entry.text_map("annotations"),

@@ -40,8 +40,8 @@ def subjects(
 ) -> tuple[SubjectStatus, ...]:
     """Return the status of every guest in the plan, sorted by name."""
     found = tuple(
-        _subject(name, verdict, desired.guests.get(name), observed, history)
-        for name, verdict in sorted(plan.verdicts.items())
+        _subject(name, plan, desired.guests.get(name), observed, history)
+        for name in sorted(plan.verdicts)
     )
     if not any(one.orphan for one in found):
         return found
@@ -241,11 +241,12 @@ def _exporters(want: DesiredGuest, guest: ObservedGuest | None) -> tuple[Exporte
 
 def _subject(
     name: GuestName,
-    verdict: SubjectVerdict,
+    plan: Plan,
     want: DesiredGuest | None,
     observed: Observed,
     history: History,
 ) -> SubjectStatus:
+    verdict = plan.verdicts[name]
     guest = observed.guests.get(verdict.vmid) if verdict.vmid is not None else None
     in_flight = history.inflight.get(name)
     service, index = want.replica if want is not None else _replica_of(name, guest)
@@ -265,6 +266,7 @@ def _subject(
         power=guest.power if guest is not None else None,
         verdict=verdict.verdict,
         warnings=verdict.warnings,
+        stray_changes=plan.stray_changes.get(name, ""),
         inflight=in_flight if in_flight is not None and in_flight.ended_at is None else None,
         health=_health(want, guest, observed) if guest is not None else None,
         is_in_service=want is not None and _is_in_service(want, history) and not _is_new(guest),

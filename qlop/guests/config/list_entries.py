@@ -9,18 +9,11 @@ from qlop.model.desired.contact_address import ip_config
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.device import mount_path
 from qlop.model.guest.guest import Nic, OptionValue, Properties
+from qlop.model.guest.manifest_keys import DEVICE_LISTS
 from qlop.model.guest.option import base_of
 from qlop.model.observed.state import GuestConfig
 
-LISTS = {
-    "mp": "mountPoints",
-    "net": "networks",
-    "hostpci": "pciDevices",
-    "usb": "usbDevices",
-    "virtiofs": "virtiofs",
-    "dev": "container.devices",
-    "serial": "serialPorts",
-}
+LISTS = {"mp": "mountPoints", "net": "networks", **DEVICE_LISTS}
 """The lists in which the position gives the default slot, by the name of their options."""
 
 _NIC_DETAILS = ("tag", "trunks", "mtu", "rate", "queues", "model", "link_down", "ip", "ip6")

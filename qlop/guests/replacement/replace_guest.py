@@ -188,7 +188,9 @@ def _create_successor(
     """Return the creation of the successor and all following actions."""
     moved_disks = replacement_reason.moved_disks(want, guest, have)
     generation = generations(builder.ownership, want.replica, guest).next_generation
-    held = blockers.unrecorded_restore_hold(builder, want)
+    held = blockers.unrecorded_restore_hold(builder, want) or blockers.slot_hold(
+        builder, want, guest
+    )
     if held is not None:
         return Proposal(held=held)
     is_stop_first = _order(builder, want) is ReplacementOrder.STOP_FIRST

@@ -1,7 +1,6 @@
 """Describe the result of the conversion of one service."""
 
-from dataclasses import dataclass, replace
-from hashlib import sha256
+from dataclasses import dataclass
 from typing import Literal
 
 from qlop.manifest.inherit.resolve import ValueOrigins
@@ -42,12 +41,3 @@ class Converted:
     unique_values: tuple[UniqueValue, ...]
     findings: tuple[Finding, ...]
     digest: bytes
-
-
-def with_content(service: DesiredService, content: bytes) -> DesiredService:
-    """Return a service whose fingerprints also depend on the content of its files."""
-    plain, literal = (
-        sha256(one.encode() + content).hexdigest()[:8]
-        for one in (service.fingerprint, service.literal_fingerprint)
-    )
-    return replace(service, fingerprint=plain, literal_fingerprint=literal)

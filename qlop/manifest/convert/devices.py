@@ -1,6 +1,6 @@
 """Convert disks and networks to PVE's slots and properties."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from dataclasses import replace
 from typing import Any
 
@@ -141,31 +141,6 @@ def by_position(spec: ServiceSpec) -> Iterator[str]:
                 yield slot
             if base == "net" and spec.type == "container" and "name" not in item:
                 yield f"{slot}.name"
-
-
-def without_default_slots(spec: ServiceSpec) -> ServiceSpec:
-    """Return a service without the slots and names that only repeat their position, for digests."""
-    lists = {
-        "mount_points": _shortened(spec.mount_points, slot="mp"),
-        "networks": _shortened(spec.networks, slot="net", name="eth"),
-        "pci_devices": _shortened(spec.pci_devices, slot="hostpci"),
-        "usb_devices": _shortened(spec.usb_devices, slot="usb"),
-        "virtiofs": _shortened(spec.virtiofs, slot="virtiofs"),
-    }
-    update: dict[str, object] = {key: items for key, items in lists.items() if items}
-    if spec.container and (files := _shortened(spec.container.devices, slot="dev")):
-        update["container"] = spec.container.model_copy(update={"devices": files})
-    return spec.model_copy(update=update) if update else spec
-
-
-def _shortened(items: Sequence[ManifestModel] | None, **prefixes: str) -> list[ManifestModel]:
-    """Return a list without the values that the position gives, empty if it has none of them."""
-    found = [
-        (item, {key: None for key, one in prefixes.items() if getattr(item, key) == f"{one}{at}"})
-        for at, item in enumerate(items or ())
-    ]
-    is_short = not any(defaults for _, defaults in found)
-    return [] if is_short else [item.model_copy(update=defaults) for item, defaults in found]
 
 
 def drives(spec: ServiceSpec) -> Iterator[tuple[Path, Disk | MountPoint]]:

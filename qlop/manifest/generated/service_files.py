@@ -4,7 +4,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import astuple, dataclass, replace
 from hashlib import sha256
 
-from qlop.manifest.convert.converted import Converted, with_content
+from qlop.manifest.convert.converted import Converted
 from qlop.manifest.inherit.resolve import ValueOrigins
 from qlop.manifest.schema.documents import ClusterSpec
 from qlop.manifest.schema.validate import Entry
@@ -49,8 +49,9 @@ def with_files(converted: Converted, files: Iterable[DesiredFile]) -> Converted:
     ]
     meaning = repr([astuple(file) for file in generated]).encode()
     service = replace(
-        with_content(service, meaning),
+        service,
         files=(*generated, *service.files),
+        fingerprint=sha256(service.fingerprint.encode() + meaning).hexdigest()[:8],
         secrets=service.secrets.union(*(file.secrets for file in generated)),
     )
     digest = sha256(converted.digest + meaning).digest()

@@ -385,8 +385,6 @@ class DesiredService:
     inherited: Mapping[str, str]
     """The profile of each inherited value, by the path of the field, for ``qlop explain``."""
     origin: Origin
-    literal_fingerprint: str = field(default="", repr=False, compare=False)
-    """The fingerprint with the slots that only repeat their position."""
 
     @property
     def tested_revision(self) -> str:

@@ -4,9 +4,6 @@ import pytest
 
 from qlop.guests.config import shifted_lists
 from qlop.model.guest.guest import GuestKind
-from qlop.model.history.known_fingerprints import with_known_fingerprints
-from qlop.model.history.records import History
-from qlop.model.history.trial import Trial
 from qlop.pve.parsers.parse_config import parse_config_and_pending
 from tests.guests.config.building import CLONE, CONTAINER
 from tests.manifest import trees
@@ -116,21 +113,3 @@ def test_path_in_effect_decides_and_not_the_pending_one():
 )
 def test_entry_of_a_clone_gets_nothing_of_another_device(want, template, slots):
     assert [*map(lines, shifted_lists.of_clone(want, template))] == slots
-
-
-def site_with(keys):
-    text = f"type: container\n{CONTAINER}\nmemory: 1GiB\nnetworks: [{{{keys}bridge: br0, vlan: none}}]"
-    return trees.loaded(trees.service(text)).desired
-
-
-def test_slot_that_repeats_its_position_is_no_new_revision():
-    sites = map(site_with, ("", "slot: net0, name: eth0, ", "slot: net1, "))
-    short, same, other = ({one.revision, one.services["web"].fingerprint} for one in sites)
-    assert short == same
-    assert short.isdisjoint(other)
-
-
-def test_fingerprint_that_release_1_1_has_recorded_stays():
-    history = History(trials={("web", 1): Trial(fingerprint="7bbbf27d")})
-    desired = with_known_fingerprints(site_with("slot: net0, "), history, None)
-    assert desired.services["web"].fingerprint == "7bbbf27d"
