@@ -20,7 +20,8 @@ _NEW_MOUNT = "insert mountPoints.0 {path: /srv/new, storage: nas, size: 5GiB}"
 PINNED = {
     "mount point at the top": f"container; {_NEW_MOUNT}; crash",
     "mount point at the top, reverted": f"container; {_NEW_MOUNT}; approve; revert",
-    "mount point at the top after an import": f"imported-container; {_NEW_MOUNT}",
+    "mount point at the top after an import": "imported-container;"
+    " insert mountPoints.0 {slot: mp2, path: /srv/new, storage: nas, size: 5GiB}",
     "first mount point removed": "container; remove mountPoints.0",
     "second NIC of a VM removed": "vm; remove networks.1",
     "second NIC of a container removed": "container; remove networks.1",

@@ -34,7 +34,8 @@ _FIRST_PROPERTY = {
     "boot": "legacy",
 }
 """The options with properties, and the property that needs no name."""
-_OF_PVE = {"meta", "vmgenid", "smbios1", "lock", "parent"}
+_RECORDS = {"meta", "vmgenid", "smbios1", "lock", "parent", "autostart"}
+"""Options that are no settings. PVE ignores ``autostart``, and qlop recognizes a boot by it."""
 _MARK = re.compile(r"qlop/v1 .* index=(\d+) vmid=(\d+)")
 _ROWS = {kind: {row.fact: row for row in rows} for kind, rows in ROWS.items()}
 
@@ -116,7 +117,7 @@ def _of_option(kind: str, option: str, text: str) -> Facts:
 def of_config(kind: str, config: Mapping[str, str]) -> Facts:
     found: Facts = {}
     for option, text in config.items():
-        if option not in _OF_PVE:
+        if option not in _RECORDS:
             found |= _of_option(kind, option, text)
     return found
 

@@ -136,8 +136,8 @@ class Consent(Oracle):
             value = after.later.get(fact, "")
             if value == before.now.get(fact, ""):
                 continue  # A pending change was discarded.
-            if fact == "autostart" or (fact == "boot.order" and _follows_devices(before, after)):
-                continue  # PVE ignores autostart, and a device is judged itself.
+            if fact == "boot.order" and _follows_devices(before, after):
+                continue  # The device itself is judged.
             is_pending = value != after.now.get(fact, "")
             cost = _cost(fact, before, after.later)
             cost = BOOT if is_pending and cost is FREE else cost

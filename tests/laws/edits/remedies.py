@@ -128,6 +128,11 @@ def _without_device(site: Site, _vmid: int, found: re.Match[str]) -> bool:
     return False
 
 
+def _manifest_of_successor(site: Site, _vmid: int, found: re.Match[str]) -> bool:
+    site.log.append(f"  remedy: the manifest of {found[1]}")
+    return site.set_commits(*site.commits[:-1], site.created_from[int(found[1])])
+
+
 def _order(site: Site, _vmid: int, found: re.Match[str]) -> bool:
     site.log.append(f"  remedy: {found[0]}")
     site.order(f"{found[1]} all 1h")
@@ -162,6 +167,7 @@ _REMEDIES: dict[str, Remedy] = {
         "set ~.address6 'fd00::9:{index}/64'"
     ),
     rf"still has .*another value for {_SLOT}": _edit(r"set ~.name \g<slot>"),
+    r"Guest (\d+) was created to replace .* Restore the manifest": _manifest_of_successor,
     r"attach the volume again or remove it": _remove_unused,
 }
 """How a person carries out the text of a hold. The first row that changes something is taken."""

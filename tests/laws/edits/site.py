@@ -75,6 +75,8 @@ class Site:
         """Each state that a guest has had."""
         self.handed_over: set[int] = set()
         """The replicas whose old guest had already stopped for a new one when a revert came."""
+        self.created_from: dict[int, Spec] = {}
+        """The manifest that was in force when each guest appeared."""
         self._oracles = [one(self.scene) for one in WATCHING if one.__name__.lower() in oracles]
         self._faults: list[LawError] = []
 
@@ -193,6 +195,7 @@ class Site:
         for vmid, new in self.guests.items():
             if new != (old := before.get(vmid)):
                 self.history.append(new)
+                self.created_from.setdefault(vmid, self.spec)
                 self._ask(lambda oracle, old=old or new, new=new: oracle.qlop_changed(old, new))
             if new.process is not None:
                 self.scene.crashed.discard(vmid)
