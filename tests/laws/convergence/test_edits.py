@@ -43,6 +43,21 @@ PINNED = {
     " approve; revert",
     "new address of a VM": "vm; set networks.0.vlan 30 & set networks.0.address 10.3.0.5/24",
     "new addresses of replicas": "two-containers; set networks.0.address '10.3.0.1{index}/24'",
+    "restart and a lost journal": "vm; restart; set cpu.cores 4; lose-journal",
+    "revert while the list is held": "container; set networks.2.address6 auto; approve; revert;"
+    " remove networks.0",
+    "mount point with backups reverted": "container;"
+    " insert mountPoints.3 {path: /srv/new, storage: nas, size: 5GiB, backup: true}; revert",
+    "pool kept and named": "container keep; set pool labs; revert",
+    "value of root kept and named": "container keep; set container.features.mount [nfs]; remedy;"
+    " approve; revert",
+    "NIC removed without hotplug": "vm; set hotplug []; remove networks.2",
+    "device added while hotplug ends": "vm; set hotplug [disk] & insert usbDevices.0 {mapping: usb2}",
+    "limit together with a default": "vm; set disks.1.iothread false & set disks.1.limits.iops 5000",
+    "CD changed outside the boot order": "vm-with-devices; by-hand boot=order=scsi0; restart;"
+    " set cdDrives.0.iso nas:iso/b.iso",
+    "huge pages on two sockets": "vm; set cpu.numa true & set hugepages any; set cpu.sockets 2",
+    "trunks of a container": "container; set networks.0.trunks [7]",
     "replacement reverted after the clone": "vm; set machine q35; kill 8; approve; revert",
 }
 

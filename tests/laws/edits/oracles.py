@@ -113,12 +113,17 @@ def _cost(fact: str, guest: Seen, after: Facts) -> Cost:
 
 
 def _follows_devices(before: Seen, after: Seen) -> bool:
-    """Return whether the boot order only gains and loses devices with the VM, as PVE makes it."""
+    """Return whether the boot order changes only as PVE itself changes it.
+
+    PVE drops a removed device, and appends each CD drive that a call writes (``update_vm_api``).
+    """
+    written = set(map(option_of, facts.differing(before.later, after.later)))
+    cds = {slot for slot in written if after.later.get(f"{slot}.media") == "cdrom"}
     old, new = (
         [
             slot
             for slot in guest.later.get("boot.order", "").split(";")
-            if _has(before.now, slot) and _has(after.later, slot)
+            if _has(before.now, slot) and _has(after.later, slot) and slot not in cds
         ]
         for guest in (before, after)
     )
