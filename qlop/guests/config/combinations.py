@@ -12,6 +12,7 @@ from qlop.guests.config.config_diff import ConfigDiff
 from qlop.model.guest import hotplug, start_needs
 from qlop.model.guest.device import boot_order
 from qlop.model.guest.guest import GuestKind, OptionValue
+from qlop.model.guest.impact import Impact
 from qlop.model.guest.option import base_of, canonical
 from qlop.model.guest.option_table import CPU_FLAGS
 from qlop.model.observed.state import GuestConfig
@@ -168,6 +169,12 @@ def _for_next_write(diff: ConfigDiff, kind: GuestKind, have: GuestConfig) -> Ite
     after = options_after(diff, have)
     if "balloon" in diff.delete and _balloon_mib(have.options) > hotplug.number(after, "memory"):
         yield from ("memory", "hotplug") if "memory" in diff.set else ()
+    # In one write, PVE may switch hotplug off before it plugs a device in.
+    impacts = {change.field: change.impact for change in diff.changes}
+    if diff.is_running and impacts.get("hotplug") is Impact.NONE:
+        live = (key for key, one in impacts.items() if one in {Impact.HOT, Impact.DISCONNECT})
+        if any(hotplug.feature_for(key) or key == "tablet" for key in live):
+            yield "hotplug"
     # PVE pins the machine for Windows only if the same write does not contain it.
     machine = diff.set.get("machine", "").partition(",")[0]
     if machine in {"pc", "q35"} and drives.is_windows(diff.set.get("ostype")):

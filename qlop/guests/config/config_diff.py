@@ -124,7 +124,8 @@ def managed_pending(want: DesiredGuest, have: GuestConfig) -> tuple[str, ...]:
         return ()
     disks = drives.with_cloud_init_slot(want, have).disks
     slots = {disk.slot for disk in disks} | {nic.slot for nic in want.nics}
-    slots |= {key for key in have.pending if base_of(key) in want.declared_devices}
+    lists = want.declared_devices | ({"net"} if want.networks_declared else set())
+    slots |= {key for key in have.pending if base_of(key) in lists}
     return tuple(sorted(key for key in have.pending if key in want.options or key in slots))
 
 

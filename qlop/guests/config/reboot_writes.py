@@ -71,6 +71,7 @@ def as_preparation(
         key
         for key in sorted(needing_reboot(diff, kind, have))
         if key in after.nics
+        or (base_of(key) == "ipconfig" and key in diff.delete)
         or (
             kind is GuestKind.VM
             and key in have.disks

@@ -162,7 +162,9 @@ def _updated(
             is_new = bool(old) or is_written or not is_met
             entry = record[name] = Entry(earlier=_earlier(want, guest, name) if is_new else None)
         # Only a value that qlop may restore or discard needs a checksum.
-        is_pending = is_written and fields.key_of(name) in after.pending
+        is_pending = is_written and (
+            fields.key_of(name) in after.pending or name.endswith(f".{fields.ISO}")
+        )
         if entry and (is_written or is_met) and (entry != _NAMED or is_pending):
             record[name] = replace(entry, written=checksum(value))
     if want.change_policy.restores_removed:

@@ -11,6 +11,7 @@ from qlop.guests.reverts import fields
 from qlop.model.desired.change_policy import POOL, ChangeMode
 from qlop.model.desired.state import DesiredGuest, DesiredNic
 from qlop.model.guest import option, variables
+from qlop.model.guest.device import boot_order
 from qlop.model.guest.guest import GuestKind, Properties
 from qlop.model.guest.option_table import DISK_BASES, Form
 from qlop.model.guest.value_record import Entry, ValueRecord, checksum, parse_record
@@ -83,8 +84,20 @@ def with_earlier(
             values[name] = entry.earlier or default
         elif entry.written and (running := running_value(guest, have, name)) is not None:
             values[name] = running
+    values = _without_appended_drives(want, have) | values
     want = _without_added_nics(fields.with_values(want, have, values), have)
     return fields.with_values(want, have, dict(_returning(want, have))) if restores else want
+
+
+def _without_appended_drives(want: DesiredGuest, have: GuestConfig) -> fields.Values:
+    """Return the running boot order, if PVE has appended the CD drives that qlop wrote."""
+    if "boot" not in have.pending or "boot" in want.options:
+        return {}
+    before, after = boot_order(as_running(have).options), boot_order(have.options)
+    added, record = after[len(before) :], record_of(have)
+    is_ours = all(record.get(f"{slot}.{fields.ISO}", Entry()).written for slot in added)
+    is_appended = before and added and after == before + added
+    return {"boot.order": ";".join(before)} if is_appended and is_ours else {}
 
 
 def running_value(guest: ObservedGuest, have: GuestConfig, name: str) -> str | None:
