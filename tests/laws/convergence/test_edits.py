@@ -57,6 +57,7 @@ PINNED = {
     "CD changed outside the boot order": "vm-with-devices; by-hand boot=order=scsi0; restart;"
     " set cdDrives.0.iso nas:iso/b.iso",
     "huge pages on two sockets": "vm; set cpu.numa true & set hugepages any; set cpu.sockets 2",
+    "pending drive reverted": "vm; insert cdDrives.0 {slot: sata2}; kill 3; approve; revert",
     "trunks of a container": "container; set networks.0.trunks [7]",
     "replacement reverted after the clone": "vm; set machine q35; kill 8; approve; revert",
 }

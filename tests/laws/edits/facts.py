@@ -78,6 +78,8 @@ def plain(kind: str, fact: str, value: str) -> str:
         value = ";".join(sorted(set(re.split("[,; ]", value)) - {"qlop", ""}))
     elif fact in {"nameserver", "searchdomain"}:
         value = value.replace(" ", ";")
+    elif fact.startswith("lxc."):
+        value = "\n".join(dict.fromkeys(value.split("\n")))
     elif fact in {"cipassword", "env.TOKEN"}:
         value = value and "set"
     row = row_of(kind, fact)

@@ -37,10 +37,11 @@ def _as_root(site: Site, command: str) -> bool:
     site.log.append(f"  remedy: {command}")
     try:
         with site.person():
-            if found := re.fullmatch(r"(qm|pct) reboot (\d+)", command):
+            if found := re.fullmatch(r"(?:qm|pct) (reboot|stop) (\d+)", command):
                 path = colleague.path_of(site.scene.world.guests[int(found[2])])
-                step = colleague.Step(method="POST", path=f"{path}/status/reboot", params={})
+                step = colleague.Step(method="POST", path=f"{path}/status/{found[1]}", params={})
                 colleague.act(site.cluster, colleague.ROOT, [step])
+                site.scene.crashed.add(int(found[2]))
             else:
                 node_commands.run(site.cluster, command)
             site.cluster.advance(site.cluster.now + 1)

@@ -22,30 +22,23 @@ class Difference:
     """The options that people changed in PVE while a reverted commit was in force, or left pending."""
     was_handed_over: bool
 
-    def of_option(self, guest: Seen, name: str) -> str:
-        return guest.later.get(f"{option_of(self.fact)}.{name}", "")
-
 
 def _is_added_disk(one: Difference) -> bool:
-    if one.fact.startswith("unused"):
-        return True
+    """The twin may have it too: a waiting commit can hold back a disk until its entry is gone."""
+    guests = (one.guest.later, one.twin.later)
+    files = [fact for fact in facts.differing(*guests) if fact.endswith(".file")]
+    added = {option_of(fact) for fact in files if fact not in one.past[0].later}
     if one.fact == "boot.order":  # PVE appends a new CD drive.
-        has, should = (one.of_option(guest, "order").split(";") for guest in (one.guest, one.twin))
-        added = {
-            slot
-            for slot in has
-            if f"{slot}.media" in one.guest.later.keys() - one.past[0].later.keys()
-        }
-        return [slot for slot in has if slot not in added] == [
-            slot for slot in should if slot not in added
-        ]
-    if not one.of_option(one.guest, "file") or one.of_option(one.past[0], "file"):
-        return False
-    return one.of_option(one.guest, "file") != one.of_option(one.twin, "file")
+        has, should = (
+            [slot for slot in guest.get(one.fact, "").split(";") if slot not in added]
+            for guest in guests
+        )
+        return has == should
+    return option_of(one.fact) in added or one.fact.startswith("unused")
 
 
 def _is_grown_disk(one: Difference) -> bool:
-    sizes = [one.of_option(guest, "size").removesuffix("G") for guest in (one.twin, one.guest)]
+    sizes = [guest.later.get(one.fact, "").removesuffix("G") for guest in (one.twin, one.guest)]
     is_size = one.fact.endswith(".size") and all(map(str.isdecimal, sizes))
     return is_size and int(sizes[0]) < int(sizes[1])
 
@@ -108,7 +101,7 @@ def compare(site: Site, twin: Site, by_hand: set[str]) -> None:
                 site.reached[f"not undone: {name.lower()}"] += 1
             elif option_of(fact) in amended:
                 site.reached["twins with other remedies"] += 1
-            elif _is_named(site, status, one):
+            elif _is_named(site, status, one) or _is_named(twin, other, one):
                 site.reached["kept and named"] += 1
             else:
                 has, should = guest.later.get(fact, ""), same.later.get(fact, "")
