@@ -186,7 +186,7 @@ def _changes(
     holds = parts.holds if held is None else [held, *parts.holds]
     if not steps:
         steps += rollback_snapshot.cleanup(builder, want, guest, have)
-    steps[:0] = _record_update(builder, declared, guest, steps) if parts.fits_slots else ()
+    steps[:0] = _record_update(builder, declared, guest, parts, steps)
     if not steps and not holds:
         needed = rollback_snapshot.needed_by_replication(builder, want, guest)
         taken = _no_repair(snapshots.plan_snapshots(builder, want, guest, have, needed))
@@ -222,19 +222,24 @@ def _reboot(
 
 
 def _record_update(
-    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, steps: list[ProposedAction]
+    builder: PlanBuilder,
+    want: DesiredGuest,
+    guest: ObservedGuest,
+    parts: allowed_changes.AllowedWrites,
+    steps: list[ProposedAction],
 ) -> tuple[ProposedAction, ...]:
     """Return the write of the value record. It delays no step, except the change of a pool."""
-    is_due = want.change_policy.restores_removed
-    if steps:
-        is_due = isinstance(steps[0].action, AssignPool) and (
-            is_due or bool(mark_of(guest).record)
-        )
+    restores = want.change_policy.restores_removed
+    is_pool = bool(steps) and isinstance(steps[0].action, AssignPool)
+    is_denied = any(held.reason is Hold.DENIED for held in parts.holds)
+    is_needed = restores or ((is_pool or is_denied) and mark_of(guest).record)
+    is_due = is_needed and parts.fits_slots and (is_pool or not steps)
     if not is_due or want.replica not in builder.ownership.owned:
         return ()
     if (watched := builder.trial(want, guest)) and watched.applied_at:
         return ()  # A rollback may still need the entry of a restored value.
-    return recording.plan_update(builder, want, guest, root_only.missing(want, config_of(guest)))
+    by_root = root_only.missing(want, config_of(guest)) if is_denied else ()
+    return recording.plan_update(builder, want, guest, by_root)
 
 
 def _no_repair(proposal: Proposal) -> Proposal:

@@ -56,7 +56,8 @@ def _discarding(keys: Collection[str], have: GuestConfig) -> Iterator[str]:
 def added_by_pve(have: GuestConfig, written: Collection[str]) -> set[str]:
     """Return the pending options that PVE has changed with these (``update_vm_api``).
 
-    It pins the machine version for Windows, and adds a new CD drive to the boot order.
+    It pins the machine version for Windows, and removes ``bootdisk`` for a boot order. It adds a
+    new CD drive to that order, and takes a removed device out.
     """
     found, old = set(), as_running(have).options
     if "machine" in have.pending and "ostype" in written:
@@ -65,8 +66,12 @@ def added_by_pve(have: GuestConfig, written: Collection[str]) -> set[str]:
         found |= {"machine"} if is_pin and drives.is_windows(have.options.get("ostype")) else set()
     if "boot" in have.pending:
         before, after = boot_order(old), boot_order(have.options)
-        added = after[len(before) :]
-        found |= {"boot"} if after == before + added and {*added} & {*written} else set()
+        kept = [one for one in before if one in {*have.disks, *have.nics, *have.options}]
+        added = after[len(kept) :]
+        is_by_pve = after != before and after == kept + added and {*added} <= {*written}
+        found |= {"boot"} if is_by_pve else set()
+    if "boot" in written and "bootdisk" not in have.options:
+        found |= have.pending & {"bootdisk"}
     return found - {*written}
 
 

@@ -78,7 +78,12 @@ def plan_reboot(
         request = replace(request, reason=f"{step.reason} ({values})")
     waiting = allowed_changes.apply_policy(builder, want, request, mode)
     lacking = write_privileges.warnings(builder, guest, writes.with_reboot)
-    return replace(waiting, warnings=(*waiting.warnings, *lacking))
+    halfway = (
+        f"{slot} has its new settings, but the VM still has its old address, so users may be cut off."
+        " Reboot the VM, or revert the commit."
+        for slot in reboot_writes.cut_off(builder.source.history, guest, have)
+    )
+    return replace(waiting, warnings=(*waiting.warnings, *lacking, *halfway))
 
 
 def with_restart(writes: Iterable[ProposedAction]) -> tuple[ProposedAction, ...]:
@@ -115,7 +120,7 @@ def _needed(
         *reboot_writes.in_effect_already(want, guest, have),
     }
     pending = {*config_diff.managed_pending(want, have)}
-    pending |= source.history.unbooted.get(guest.vmid, frozenset())
+    pending |= reboot_writes.unbooted(source.history, guest, have.pending - discarded)
     modes = {
         name: policy.of(name, Impact.REBOOT)
         for name in ((pending - unwritten) | writes.rebooting) - discarded

@@ -244,7 +244,7 @@ def _add_modes_of_reboots(
     for key in keys:
         pair = {key, key.replace("ipconfig", "net")} & keys
         if found := [modes[one] for one in pair if one in modes]:
-            modes |= dict.fromkeys(pair - policy.fields.keys(), strictest(*found))
+            modes |= dict.fromkeys(pair, strictest(*found))
     if (
         keys
         and not policy.writes_ahead
@@ -417,7 +417,7 @@ def _split(
     diff: config_diff.ConfigDiff,
 ) -> tuple[config_diff.ConfigDiff, config_diff.ConfigDiff]:
     """Return what is written now, and what is written with its reboot."""
-    if part.change_policy.writes_ahead or reboot_writes.is_rebooted_by_hand(builder, part, guest):
+    if reboot_writes.is_rebooted_by_hand(builder, part, guest):
         return diff, config_diff.ConfigDiff()
     return reboot_writes.split(
         diff, part, guest, have, lambda rest: _difference(builder, rest, guest, have)

@@ -23,6 +23,7 @@ from qlop.model.guest.option import (
     change_impact,
     is_met,
     merged,
+    property_default,
     render,
     render_properties,
     rule_for,
@@ -157,6 +158,8 @@ def compare_option(
         impact = Impact.DISCONNECT  # PVE unplugs the present device.
     if not isinstance(want, str):
         want = merged(kind, key, want, current if isinstance(current, Mapping) else {})
+        if key == "agent" and diff.is_running and not impact and isinstance(current, Mapping):
+            want = _without_new_defaults(kind, key, want, current)
     elif key == "tags":  # The tags that stay keep their letter case.
         spelling = {tag.lower(): tag for tag in _text(current).split(";")}
         want = ";".join(spelling.get(tag.lower(), tag) for tag in want.split(";"))
@@ -195,10 +198,23 @@ def _compare_disk(
         size_bytes = _compare_size(diff, disk, current, have)
         if not is_met(want.kind, slot, disk.properties, current.properties):
             after = merged(want.kind, slot, disk.properties, current.properties)
-            old, new = render_properties(current.properties), render_properties(after)
             impact = _impact(diff, want.kind, slot, disk.properties, current)
+            if diff.is_running and impact < Impact.REBOOT:
+                after = _without_new_defaults(want.kind, slot, after, current.properties)
+            old, new = render_properties(current.properties), render_properties(after)
             value = disk_text(current.volume, size_bytes, after)
             diff.write(slot, value, change_of(slot, old, new, impact))
+
+
+def _without_new_defaults(
+    kind: GuestKind, key: str, new: Properties, old: Properties
+) -> Properties:
+    """Return the properties for a hot change. PVE would keep it pending for an added default."""
+    return {
+        name: value
+        for name, value in new.items()
+        if name in old or value != property_default(kind, key, name)
+    }
 
 
 def _add_disk(diff: ConfigDiff, kind: GuestKind, disk: DesiredDisk, have: GuestConfig) -> None:

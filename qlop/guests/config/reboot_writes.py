@@ -19,10 +19,13 @@ from qlop.model.guest.device import is_cloud_init_drive
 from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.option import base_of, change_impact
+from qlop.model.history.records import History
 from qlop.model.observed.config_versions import as_running, as_written
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.plan.plan import ProposedAction
 
+_WHILE = "/"
+"""``net0/ipconfig0`` in the journal: the NIC belongs to the reboot while its address is pending."""
 _NEW_CARD = (fields.MAC, "model", "mtu", "queues")
 """For these, PVE takes the NIC out of a VM and adds it again (``vmconfig_update_net``)."""
 _PENDING_IN_DRIVES = ("aio", "cache", "discard", "iothread", "ro", "ssd")
@@ -42,7 +45,9 @@ def needing_reboot(diff: ConfigDiff, kind: GuestKind, have: GuestConfig) -> set[
         # cloud-init sets an address only at a boot. The NIC must not change its network before.
         for key in (key for key in written if base_of(key) == "ipconfig"):
             nic = key.replace("ipconfig", "net")
-            if nic in keys or (nic in after.nics and (key in diff.set or nic in have.nics)):
+            is_new = after.options.get(key) != as_running(have).options.get(key)
+            is_used = nic in after.nics and (key in diff.set or nic in have.nics)
+            if nic in keys or (is_used and (is_new or nic not in have.nics)):
                 keys |= {key, nic} & written
     return keys
 
@@ -52,6 +57,9 @@ def _nic_needs_reboot(kind: GuestKind, slot: str, have: GuestConfig, after: Gues
     old, changed = fields.properties_of(have, slot), _changed(slot, have, after)
     is_fixed = kind is GuestKind.VM and not hotplug.can_plug("network", have.in_effect)
     if is_fixed and changed.keys() & _NEW_CARD:
+        return True
+    has_address = slot.replace("net", "ipconfig") in after.options
+    if has_address and changed.get(fields.MAC):  # cloud-init has bound the address to the MAC.
         return True
     return slot in after.nics and any(
         change_impact(kind, slot, {name: value}, old) is Impact.REBOOT
@@ -67,19 +75,36 @@ def as_preparation(
     The journal gets the options that PVE will not list as pending, so that the reboot does follow.
     """
     after = as_written(kind, have, diff.set, diff.delete)
-    unlisted = [
-        key
-        for key in sorted(needing_reboot(diff, kind, have))
-        if key in after.nics
-        or (base_of(key) == "ipconfig" and key in diff.delete)
-        or (
-            kind is GuestKind.VM
-            and key in have.disks
-            and _changed(key, have, after).keys().isdisjoint(_PENDING_IN_DRIVES)
-        )
-    ]
+    unlisted = []
+    for key in sorted(needing_reboot(diff, kind, have)):
+        is_drive = kind is GuestKind.VM and key in have.disks
+        is_nic = key in have.nics and key in after.nics
+        if (is_drive and _changed(key, have, after).keys().isdisjoint(_PENDING_IN_DRIVES)) or (
+            is_nic and _nic_needs_reboot(kind, key, have, after)
+        ):
+            unlisted.append(key)
+        elif partner := _partner(key):
+            unlisted.append(f"{key}{_WHILE}{partner}")
     expects = {**write.expects, **(expect.UNBOOTED.of(unlisted) if unlisted else {})}
     return replace(write, prepares=True, expects=expects)
+
+
+def unbooted(history: History, guest: ObservedGuest, pending: Collection[str]) -> set[str]:
+    """Return the written options whose reboot has not followed yet, although PVE may not list them."""
+    entries = (one.partition(_WHILE) for one in history.unbooted.get(guest.vmid, ()))
+    return {key for key, _, partner in entries if not partner or partner in pending}
+
+
+def cut_off(history: History, guest: ObservedGuest, have: GuestConfig) -> list[str]:
+    """Return the NICs of a VM that have their new settings, while it runs with the old address."""
+    keys = unbooted(history, guest, have.pending) & have.nics.keys() - have.pending
+    return sorted(key for key in keys if _partner(key) in have.pending - have.pending_new)
+
+
+def _partner(key: str) -> str:
+    """Return the address of a NIC, or the NIC of an address. Empty for other options."""
+    other = {"net": "ipconfig", "ipconfig": "net"}.get(base_of(key))
+    return other + key.removeprefix(base_of(key)) if other else ""
 
 
 def _changed(key: str, have: GuestConfig, after: GuestConfig) -> dict[str, str]:
@@ -130,6 +155,8 @@ def split(
     """
     keys = needing_reboot(diff, want.kind, have)
     keys -= in_effect_already(want, guest, have) if keys else set()
+    if want.change_policy.writes_ahead:  # PVE would not keep the change of the NIC pending.
+        keys = {key for key in keys if _partner(key) in keys}
     if not keys:
         return diff, ConfigDiff()
     rest = without(want, have, keys)

@@ -47,10 +47,12 @@ from qlop.model.guest.owner_mark import (
     OwnerMark,
     derived_mac,
     derived_uuid,
+    is_ours,
     signed_description,
 )
 from qlop.model.guest.purpose import purpose_of
 from qlop.model.guest.source_file import CLOUD_CPU, CLOUD_HARDWARE
+from qlop.model.guest.value_record import Entry, ValueRecord, parse_record
 from qlop.model.ids import ClusterName, NodeName, StorageId, VmId
 from qlop.model.observed.state import GuestConfig, Observed, ObservedGuest
 from qlop.model.plan.plan import ProposedAction
@@ -214,7 +216,24 @@ def _recorded_notes(request: CreationRequest) -> str:
     record = recording.first_record(guest)
     if isinstance(source, BackupSource) and source.identity is not Identity.NEW:
         record = removed_keys.record_of(_restored(request, source).content.config)
+    elif request.generation:
+        record = {**record, **_earlier_in_predecessor(request, record)}
     return recording.with_record(_description(request), record)
+
+
+def _earlier_in_predecessor(request: CreationRequest, named: ValueRecord) -> ValueRecord:
+    """Return the earlier values that the replaced guest has for the keys of its successor."""
+    for other in request.observed.guests.values():
+        mark = other.config.value.mark if isinstance(other.config, Known) else None
+        if (
+            is_ours(mark, request.cluster, other.vmid)
+            and (mark.service, mark.index) == request.guest.replica
+            and mark.is_in_use
+            and other.kind is request.guest.kind
+        ):
+            entries = parse_record(mark.record).items()
+            return {name: Entry(earlier=one.earlier) for name, one in entries if name in named}
+    return {}
 
 
 def _login(request: CreationRequest) -> str:

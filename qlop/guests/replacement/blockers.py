@@ -220,7 +220,8 @@ def manifest_changed_hold(
         reason=Hold.REPLACEMENT,
         message=f"Guest {successor.vmid} was created to replace {guest.vmid}, but the"
         f" manifest has changed since: {replacement_reason.changes_text(why)}.",
-        remedy=f"Restore the manifest. Or destroy {successor.vmid} by hand if no disk was"
+        remedy=f"Restore the manifest from which {successor.vmid} was created, and change it when the"
+        f" replacement has ended. Or destroy {successor.vmid} by hand if no disk was"
         f" moved to it. Disks: {_disks_text(guest, successor)}.",
     )
 

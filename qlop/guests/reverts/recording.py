@@ -11,7 +11,7 @@ from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import on_guest, precondition_of
 from qlop.guests.ownership.marks import config_of, mark_of
 from qlop.guests.ownership.ownership import needs_hardware_id
-from qlop.guests.reverts import fields, kept_values, removed_keys
+from qlop.guests.reverts import fields, removed_keys
 from qlop.guests.reverts.removed_keys import OTHERS
 from qlop.model.action import expect
 from qlop.model.action.action import ConfigureGuest
@@ -118,10 +118,9 @@ def plan_update(
     write = ConfigureGuest(**on_guest(want.name, guest), digest=have.digest, set={NOTES: notes})
     if notes == _notes(have) or builder.backoff_hold(action_id(write)):
         return ()
-    reason = "qlop records in the notes which keys the manifest has"
     step = ProposedAction(
         action=write,
-        reason="; ".join((reason, *kept_values.notes(want, guest, have))),
+        reason="qlop records in the notes which keys the manifest has",
         impact=Impact.NONE,
         precondition=precondition_of(have),
         expects=expect.DIGEST.of(have.digest),
@@ -147,7 +146,8 @@ def _updated(
     record = {
         name: entry
         for name, entry in old.items()
-        if name in named or fields.key_of(name).replace("ipconfig", "net") in leaving
+        if (name in named and not entry.is_left)
+        or fields.key_of(name).replace("ipconfig", "net") in leaving
     }
     record |= _unfinished(want, guest) if old.keys() - named.keys() else {}
     for name in {*named, *record}:
@@ -177,9 +177,8 @@ def _unfinished(want: DesiredGuest, guest: ObservedGuest) -> Iterator[tuple[str,
     have = config_of(guest)
     for name, entry in removed_keys.removed(want, guest, have).items():
         stays = not fields.has_value(guest, have, name, entry.earlier or "")
-        is_final = entry.earlier is None and want.change_policy.restores_removed
-        if fields.key_of(name) in have.pending or (stays and not is_final):
-            yield name, entry
+        if fields.key_of(name) in have.pending or stays:
+            yield name, replace(entry, is_left=entry.earlier is None)
 
 
 def _earlier(want: DesiredGuest, guest: ObservedGuest, name: str) -> str | None:

@@ -13,7 +13,7 @@ from datetime import timedelta
 
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal
-from qlop.guests.config import config_diff
+from qlop.guests.config import config_diff, reboot_writes
 from qlop.guests.gates.rollout import is_visible
 from qlop.guests.preconditions.readiness import condition_of
 from qlop.guests.rollback import bad_revision, previous_values, rollback_snapshot, undo
@@ -58,8 +58,10 @@ def plan_trial(
         return None
     if trial.fingerprint != service.fingerprint:
         return None  # The manifest has changed: its next change becomes a trial of its own.
-    is_unbooted = guest.vmid in builder.source.history.unbooted
-    if guest.power is Power.RUNNING and (is_unbooted or config_diff.managed_pending(want, have)):
+    history = builder.source.history
+    waits = config_diff.managed_pending(want, have) or reboot_writes.unbooted(history, guest, ())
+    is_halfway = trial.failed and reboot_writes.cut_off(history, guest, have)
+    if guest.power is Power.RUNNING and waits and not is_halfway:
         return None  # Not in effect yet: the reboot failed, or it was written during the watch.
     return watch(builder, want, trial, service)
 

@@ -14,7 +14,7 @@ class Impact(IntEnum):
     HOT = 1
     """Done while the guest runs, with hardly any effect (a live migration, a new NIC)."""
     REBOOT = 2
-    """Takes effect after a reboot. Until then PVE keeps the change pending."""
+    """Takes effect after a reboot. PVE keeps a written value pending until then."""
     DISCONNECT = 3
     """The guest keeps running, but users may lose the connection: another VLAN or address."""
     DOWNTIME = 4

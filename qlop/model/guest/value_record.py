@@ -15,7 +15,7 @@ from hashlib import sha256
 from urllib.parse import quote, unquote
 
 _LINE = re.compile(r"^<!-- qlop-was (.*) -->$\n{0,2}", re.MULTILINE)
-_ENTRY = re.compile(r"([\w.*-]+)(?::([0-9a-f]+))?(?:=(\S*))?")
+_ENTRY = re.compile(r"([\w.*-]+)(!?)(?::([0-9a-f]+))?(?:=(\S*))?")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -26,6 +26,8 @@ class Entry:
     """The value before a manifest named the field. Empty: not set. None: there is no such value."""
     written: str = ""
     """The checksum of the value that qlop wrote last. Another value is from a person."""
+    is_left: bool = False
+    """The key was removed, and had no earlier value (``memory!``). If it returns, it is new."""
 
 
 ValueRecord = Mapping[str, Entry]
@@ -57,8 +59,10 @@ def parse_record(text: str) -> ValueRecord:
     """Return the entries by field. Entries that somebody has damaged are left out."""
     matches = filter(None, map(_ENTRY.fullmatch, text.split()))
     return {
-        name: Entry(earlier=earlier and unquote(earlier), written=written or "")
-        for name, written, earlier in (one.groups() for one in matches)
+        name: Entry(
+            earlier=earlier and unquote(earlier), written=written or "", is_left=bool(left)
+        )
+        for name, left, written, earlier in (one.groups() for one in matches)
     }
 
 
@@ -66,6 +70,7 @@ def record_text(record: ValueRecord) -> str:
     """Return the entries as text."""
     return " ".join(
         name
+        + "!" * entry.is_left
         + (entry.written and f":{entry.written}")
         + ("" if entry.earlier is None else f"={quote(entry.earlier, '/:,;', errors='replace')}")
         for name, entry in sorted(record.items())

@@ -9,9 +9,12 @@ from pathlib import Path
 
 import pytest
 
-from qlop.cli import main
+from qlop.cli import daemon_plan, main
 from qlop.ports import ErrorKind, PortError
+from qlop.render.plan import plan_document
+from tests import builders as b
 from tests.cli.daemon import served
+from tests.planner import planning
 from tests.web.views import Obedient
 
 pytestmark = pytest.mark.real
@@ -81,3 +84,9 @@ def test_command_that_asks_the_daemon_imports_few_modules(module: str) -> None:
     done = subprocess.run([sys.executable, "-c", code], capture_output=True, check=True, text=True)
 
     assert [name for name in heavy if name in done.stdout.split()] == []
+
+
+def test_write_that_waits_for_its_reboot_gives_the_exit_code_for_changes() -> None:
+    plan = planning.plan_one(b.desired_guest(options={"cores": "4"}), b.guest())
+
+    assert (plan.actions, daemon_plan.exit_code(plan_document(plan))) == ((), 2)

@@ -64,6 +64,12 @@ def played(sequence):
             "vm keep; set cpu.units 200; remove cpu", "cpuunits", "200", id="kept by default"
         ),
         pytest.param(
+            "vm; set cpu.units 200; set source.clone.template 9001; approve; remove cpu",
+            "cpuunits",
+            None,
+            id="successor has the earlier values",
+        ),
+        pytest.param(
             f"vm; {_NIC}; remove networks.3; approve; insert networks.3 {{bridge: vmbr2}}",
             "net3.tag",
             None,
@@ -72,7 +78,9 @@ def played(sequence):
     ],
 )
 def test_value_after_the_removal_of_its_key(sequence, fact, value):
-    assert played(sequence).guests[10000].now.get(fact) == value
+    site = played(sequence)
+
+    assert site.guests[site.subjects[0].vmid].now.get(fact) == value
 
 
 def test_nic_that_comes_back_has_its_mac():

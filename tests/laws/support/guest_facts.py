@@ -145,7 +145,11 @@ def _properties(world: World, guest: Guest, key: str, value: str) -> Facts:
         words = [word for word in re.split(r"[,; ]+", text) if word != "qlop"]
         return {"": " ".join(sorted(words) if key in {"tags", "hotplug"} else words)}
     if key in {"description", "sshkeys"}:
-        text = unquote(value) if key == "sshkeys" else re.sub(r"(?m)^qlop/v1 .*", "", value)
+        text = (
+            unquote(value)
+            if key == "sshkeys"
+            else re.sub(r"(?m)^(qlop/v1|<!-- qlop-was) .*", "", value)
+        )
         return {"": text.rstrip()}
     if key == "cpuunits":
         return {"": str(min(int(value), 10_000))}  # The largest weight of a control group.

@@ -98,8 +98,8 @@ class ImpactPolicy(ManifestModel):
     )
     reboot: Word | None = Field(
         None,
-        description="Requires a reboot; `ask` by default. Until then PVE keeps the change"
-        " pending.",
+        description="Requires a reboot; `ask` by default. The change is written right"
+        " before that reboot.",
     )
     disconnect: Word | None = Field(
         None,
