@@ -194,6 +194,7 @@ def _declared(spec: Spec) -> Iterator[tuple[str, str]]:
             if (value := value_at(part, inner)) is not None:
                 fact = row.fact.replace("drive#", slot).replace("#", re.sub(r"\D", "", slot))
                 is_removed = value_at(part, inner.rpartition(".")[0]) == "none"
+                is_removed &= not inner.endswith(".value")  # `NAME: text` is short for it.
                 yield from _split(fact, "" if is_removed else stored(row, value))
 
 

@@ -137,6 +137,7 @@ class Consent(Oracle):
     def qlop_changed(self, before: Seen, after: Seen) -> Iterator[str]:
         if before.process is None and before.vmid not in self.scene.crashed:
             return  # It has no users: it is new, or it was meant to stop.
+        waiting = set(map(option_of, facts.differing(before.now, before.later)))
         for fact in facts.differing(before.later, after.later):
             value = after.later.get(fact, "")
             if value == before.now.get(fact, ""):
@@ -145,7 +146,8 @@ class Consent(Oracle):
                 continue  # The device itself is judged.
             is_pending = value != after.now.get(fact, "")
             cost = _cost(fact, before, after.later)
-            cost = BOOT if is_pending and cost is FREE else cost
+            if is_pending and cost is FREE and option_of(fact) not in waiting:
+                cost = BOOT  # PVE knows better than the table.
             is_ahead = cost is BOOT and value_at(self.scene.spec, "changes.writeAhead")
             if not (is_ahead or self._is_allowed(before, fact, value, cost)):
                 state = "pending" if is_pending else "in effect"
