@@ -217,7 +217,7 @@ def _reboot(
     if held is None or held.is_refused or bad_revision.why_not_applied(builder, want):
         return proposal
     builder.waiting_writes[want.name] = tuple(parts.with_reboot)
-    changes = (one for write in reboot.with_restart(parts.with_reboot) for one in write.changes)
+    changes = (one for write in reboot.with_restart(builder, want) for one in write.changes)
     return replace(proposal, held=replace(held, with_restart=tuple(c.difference for c in changes)))
 
 

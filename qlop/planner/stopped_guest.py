@@ -5,41 +5,51 @@ wait on the running guest waits now too, with the same request.
 """
 
 from dataclasses import replace
+from datetime import timedelta
 
 from qlop.guests.builder import backoff
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import on_guest
 from qlop.guests.changes import reboot
-from qlop.guests.config import allowed_changes, config_diff
+from qlop.guests.config import allowed_changes, device_check, waiting_changes
 from qlop.guests.config.allowed_changes import AllowedWrites
+from qlop.guests.gates import address_conflicts
 from qlop.guests.ownership.ownership import needs_hardware_id
 from qlop.guests.rollback import bad_revision
 from qlop.model.action.action import StartGuest
-from qlop.model.action.action_id import action_id, does
+from qlop.model.action.action_id import action_id
 from qlop.model.action.verb import Verb
-from qlop.model.desired.change_policy import ChangeMode
+from qlop.model.desired.change_policy import POWER, ChangeMode, RollbackMode
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Power
+from qlop.model.guest.impact import Impact
+from qlop.model.history.records import Failure
 from qlop.model.observed.state import GuestConfig, ObservedGuest
+from qlop.model.plan.plan import Change
+
+_JUST_COMMITTED = timedelta(minutes=2)
+"""The time after a commit in which qlop configures and starts a guest that it had shut down."""
 
 
 def plan_writes(
     builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, have: GuestConfig
 ) -> AllowedWrites:
     """Return the writes to a stopped guest that has run, without those that its users must agree to."""
+    modes = waiting_changes.modes(want, guest)
+    if not modes or needs_hardware_id(have) or _takes_whole_manifest(builder, want, guest):
+        return allowed_changes.plan_writes(builder, want, guest, have)
     running, in_use = replace(guest, power=Power.RUNNING), replace(want, power=Power.RUNNING)
-    delayed = _delayed(want, running, have)
-    if not delayed or needs_hardware_id(have):
-        return allowed_changes.plan_writes(builder, want, guest, have)
-    requests = dict(builder.awaiting_approval)
-    usual = allowed_changes.plan_writes(builder, in_use, running, have)
-    usual.add(reboot.plan_reboot(builder, in_use, running, have, usual))
-    if not _has_crashed(builder, want, guest) and not any(one.is_refused for one in usual.holds):
-        builder.awaiting_approval = requests
-        return allowed_changes.plan_writes(builder, want, guest, have)
-    if held := bad_revision.withdraw_requests(builder, want, running, usual):
-        usual.holds.insert(0, held)
-    delayed -= {change.field for step in usual.steps for change in step.changes}
+    delayed = {one.field for one, mode in modes.items() if mode is not ChangeMode.DO}
+    usual = AllowedWrites(want)
+    if delayed:
+        usual = allowed_changes.plan_writes(builder, in_use, running, have)
+        usual.add(reboot.plan_reboot(builder, in_use, running, have, usual))
+        if held := bad_revision.withdraw_requests(builder, want, running, usual):
+            usual.holds.insert(0, held)
+        delayed -= {change.field for step in usual.steps for change in step.changes}
+    risky = {one.field for one in modes if one.impact >= Impact.REBOOT and _exists(one, want)}
+    if risky - delayed and _starts_before_its_turn(builder, want, guest):
+        delayed |= risky
     writes = allowed_changes.plan_writes(builder, want, guest, have, leaving_out=delayed)
     if delayed:
         writes.holds = [*dict.fromkeys((*usual.holds, *writes.holds))]
@@ -47,29 +57,75 @@ def plan_writes(
     return writes
 
 
-def _delayed(want: DesiredGuest, running: ObservedGuest, have: GuestConfig) -> set[str]:
-    """Return the changed fields that the running guest would not get at once."""
-    diff, policy = config_diff.config_diff(want, running, have), want.change_policy
-    changes = (*diff.changes, *(change for _, _, change in diff.grow))
-    return {one.field for one in changes if policy.of_impact(one.impact) is not ChangeMode.DO}
+def _exists(change: Change, want: DesiredGuest) -> bool:
+    """Return False for a new disk. It may replace a lost one, without which the guest can't start."""
+    return bool(change.old) or all(disk.slot != change.field for disk in want.disks)
 
 
-def _has_crashed(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> bool:
-    """Return False if the manifest was written for a stopped guest.
+def _starts_before_its_turn(
+    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest
+) -> bool:
+    """Return whether even a permitted change waits for the start, to keep its canary and its rollback.
 
-    That is so if it says ``power: stopped``, or if it has changed after qlop's shutdown or after
-    a failed start. A restored guest gets its manifest too, because its backup may be old.
+    If the guest can't start as it is, the change may be the repair.
     """
     source = builder.source
-    revision = source.desired.services[want.service].fingerprint
-    if want.power is not Power.RUNNING or builder.was_restored(want.name):
-        return False
-    failure = source.history.failures.get(action_id(StartGuest(**on_guest(want.name, guest))))
-    policy = source.desired.cluster.policy
-    # A failure without a next attempt is outdated: a person has started the guest since.
-    if failure and source.now <= backoff.retry_at(failure, policy) + policy.backoff_max:
-        return failure.revision == revision
-    return not builder.was_stopped(want.name) or any(
-        does(action, Verb.SHUTDOWN, want.name) and done.revision == revision
-        for action, done in source.history.repetitions.items()
+    service = source.desired.services[want.service]
+    return (
+        (len(service.guests) > 1 or service.rollback.mode is RollbackMode.AUTO)
+        and want.power is Power.RUNNING
+        and want.change_policy.of_field(POWER) in {None, ChangeMode.DO}
+        and _failed_start(builder, want, guest) is None
+        and device_check.start_hold(want, guest, source.observed, builder.capacity) is None
+        and not address_conflicts.is_taken(builder, want, guest)
     )
+
+
+def _takes_whole_manifest(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> bool:
+    """Return whether the manifest was written for a stopped guest, and nobody has refused a change.
+
+    That is so if it says ``power: stopped``, or if it has changed after a failed start or after
+    qlop's shutdown. A missing guest that was restored gets it too, because its backup may be old.
+    """
+    if waiting_changes.has_refusal(builder, want):
+        return False
+    if want.power is not Power.RUNNING:
+        return True
+    revision = builder.source.desired.services[want.service].fingerprint
+    if failure := _failed_start(builder, want, guest):
+        return failure.revision != revision
+    if builder.since_last_start(want.name, Verb.REPLACE):
+        return False  # A swap, or a replacement that was cancelled.
+    if builder.since_last_start(want.name, Verb.RESTORE):
+        return True
+    return _is_switched_on(builder, want, guest, revision)
+
+
+def _is_switched_on(
+    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, revision: str
+) -> bool:
+    """Return whether a commit has just asked for the start of a guest that qlop had shut down."""
+    source, known = builder.source, builder.source.history.last_known.get(guest.vmid)
+    if known is None or not builder.was_stopped(want.name):
+        return False
+    stopped_at = builder.shut_down[want.name]
+    revised_at = source.now
+    if known.fingerprint == revision:
+        revised_at = source.history.revised_at.get(guest.vmid, stopped_at)
+    was_started = any(
+        task.vmid == guest.vmid
+        and task.verb in {"qmstart", "vzstart"}
+        and task.started_at > stopped_at + source.cluster_ahead
+        for task in source.observed.tasks
+    )
+    return not was_started and stopped_at < revised_at >= source.now - _JUST_COMMITTED
+
+
+def _failed_start(
+    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest
+) -> Failure | None:
+    """Return the failure of the start. Without a next attempt, a person has started the guest since."""
+    source, policy = builder.source, builder.source.desired.cluster.policy
+    failure = source.history.failures.get(action_id(StartGuest(**on_guest(want.name, guest))))
+    is_recent = failure and source.now <= backoff.retry_at(failure, policy) + policy.backoff_max
+    return failure if is_recent else None

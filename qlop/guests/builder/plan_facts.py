@@ -159,10 +159,10 @@ class PlanFacts:
         stopped, started = self.shut_down.get(subject), self.last_starts.get(subject)
         return stopped is not None and (started is None or started < stopped)
 
-    def was_restored(self, subject: GuestName) -> bool:
-        """Return whether qlop restored this guest, and has not started it since."""
-        restored = _last_times(self.source, frozenset({Verb.RESTORE})).get(subject)
-        return restored is not None and self.last_starts.get(subject, restored) <= restored
+    def since_last_start(self, subject: GuestName, verb: Verb) -> bool:
+        """Return whether qlop did this to a guest, and has not started the guest since."""
+        done = _last_times(self.source, frozenset({verb})).get(subject)
+        return done is not None and self.last_starts.get(subject, done) <= done
 
     @property
     def has_journal(self) -> bool:

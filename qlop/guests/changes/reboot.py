@@ -12,7 +12,7 @@ Other causes have their own rules: ``healing/`` for failed health checks and ``q
 ``software/run_trial.py`` for updates, and ``rollback/undo.py`` for a change that is undone.
 """
 
-from collections.abc import Collection, Iterable
+from collections.abc import Collection
 from dataclasses import replace
 
 from qlop.guests.builder import approvals
@@ -26,8 +26,11 @@ from qlop.guests.config import (
     reboot_writes,
     slot_check,
     vm_hotplug,
+    waiting_changes,
 )
+from qlop.guests.ownership.marks import config_of
 from qlop.model.action.action import RebootGuest
+from qlop.model.action.action_id import action_id
 from qlop.model.desired.change_policy import ChangeMode, strictest
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import OptionValue, Power
@@ -35,7 +38,7 @@ from qlop.model.guest.impact import Impact
 from qlop.model.guest.option import render_properties
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.plan.plan import ProposedAction
-from qlop.model.verdict import Hold
+from qlop.model.verdict import Held, Hold
 
 
 def plan_reboot(
@@ -68,8 +71,22 @@ def plan_reboot(
     held = can_start.reboot_hold(guest, known)  # The other obstacles need more reads.
     if held := can_start.unless_emergency(builder, want.name, want.service, guest, held):
         return Proposal(held=held)
+    if is_allowed and (paused := builder.backoff_hold(action_id(step.action))):
+        return Proposal(held=_with_way_out(builder, guest, step, paused))
     if is_allowed:
         return Proposal(steps=(*writes.with_reboot, step))
+    return _request(builder, guest, writes, step, mode)
+
+
+def _request(
+    builder: PlanBuilder,
+    guest: ObservedGuest,
+    writes: allowed_changes.AllowedWrites,
+    step: ProposedAction,
+    mode: ChangeMode,
+) -> Proposal:
+    """Return the hold of a reboot that is not allowed now. It shows the values that wait for it."""
+    want, have = writes.want, config_of(guest)
     changes = (*(one for write in writes.with_reboot for one in write.changes), *step.changes)
     impact = Impact.DISCONNECT if Impact.DISCONNECT in {c.impact for c in changes} else step.impact
     request = replace(step, changes=changes, impact=impact)
@@ -83,11 +100,31 @@ def plan_reboot(
         " Reboot the VM, or revert the commit."
         for slot in reboot_writes.cut_off(builder.source.history, guest, have)
     )
-    return replace(waiting, warnings=(*waiting.warnings, *lacking, *halfway))
+    held = waiting.held and _with_way_out(builder, guest, step, waiting.held)
+    return replace(waiting, held=held, warnings=(*waiting.warnings, *lacking, *halfway))
 
 
-def with_restart(writes: Iterable[ProposedAction]) -> tuple[ProposedAction, ...]:
+def _with_way_out(
+    builder: PlanBuilder, guest: ObservedGuest, step: ProposedAction, held: Held
+) -> Held:
+    """Return the hold of a reboot, with the command for a VM that has ignored the last shutdown."""
+    failure = builder.source.history.failures.get(action_id(step.action))
+    if failure is None or "powerdown failed" not in failure.message or held.is_refused:
+        return held
+    stop = (
+        f"If the VM can't shut down, run on {guest.node}: `qm stop {guest.vmid}`. Unsaved data is"
+        " lost, and qlop then starts the VM with the change."
+    )
+    return replace(held, remedy=f"{held.remedy} {stop}")
+
+
+def with_restart(builder: PlanBuilder, want: DesiredGuest) -> tuple[ProposedAction, ...]:
     """Return the waiting writes that ``qlop restart`` applies. Another address needs its approval."""
+    writes = (
+        ()
+        if waiting_changes.has_refusal(builder, want)
+        else builder.waiting_writes.get(want.name, ())
+    )
     return tuple(write for write in writes if write.impact is not Impact.DISCONNECT)
 
 

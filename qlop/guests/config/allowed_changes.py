@@ -140,6 +140,7 @@ def _difference(
 ) -> config_diff.ConfigDiff:
     """Return the differences of a guest, without changes that PVE or the node can't make."""
     diff = config_diff.config_diff(want, guest, have)
+    nics = [nic.slot for nic in want.nics if nic.slot in diff.set]
     node_check.hold_back_disks(diff, want, guest, have, builder.source.observed)
     node_check.hold_back(diff, want, guest, have, builder.capacity)
     vm_hotplug.hold_back(builder, diff, want, guest, have)
@@ -149,6 +150,8 @@ def _difference(
     root_only.hold_back(diff, want, guest, have, builder.capacity)
     combinations.hold_back(diff, want.kind, have)
     mount_paths.hold_back(diff, want, have)
+    if held := [slot for slot in nics if slot not in diff.set]:  # An address waits with its NIC.
+        diff.leave_out({slot.replace("net", "ipconfig") for slot in held})
     return diff
 
 

@@ -8,6 +8,7 @@ from qlop.guests.config import config_diff, list_entries, mount_paths, select_fi
 from qlop.guests.config.list_entries import LISTS, list_of, slot_of
 from qlop.guests.data import disk_places
 from qlop.guests.data.disk_data import DiskData
+from qlop.guests.ownership.marks import config_of
 from qlop.guests.ownership.ownership import needs_hardware_id
 from qlop.model.desired.change_policy import UNUSED_GUEST_POLICY, ChangeMode
 from qlop.model.desired.state import BackupSource, DesiredGuest
@@ -54,6 +55,18 @@ def stops_reboot(
     rules = (_shifted, _detaching) if pending else ()
     found = (names for rule in rules for names, _ in rule(builder, want, guest, have))
     return any(pending.intersection(names) for names in found)
+
+
+def creation_hold(builder: PlanBuilder, want: DesiredGuest) -> Held | None:
+    """Return the hold of a new replica that would have its devices in other slots than the first one."""
+    replica = (want.service, 1)
+    first, guest = builder.wanted.get(replica), builder.ownership.owned.get(replica)
+    if first is None or guest is None or guest.kind is not want.kind:
+        return None
+    for _, held in _shifted(builder, first, guest, config_of(guest)):
+        if held is not None and not isinstance(want.source, BackupSource):
+            return replace(held, message=f"Not created, because of {first.name}: {held.message}")
+    return None
 
 
 def replacement_hold(

@@ -4,7 +4,7 @@ from dataclasses import replace
 
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal
-from qlop.guests.config import environment, existing_volumes, node_check, password
+from qlop.guests.config import environment, existing_volumes, node_check, password, slot_check
 from qlop.guests.creation import (
     choose_vmid,
     creation_actions,
@@ -73,6 +73,7 @@ def creation(
         want, builder.capacity
     )
     held = held or existing_volumes.creation_hold(builder, want, vmid)
+    held = held or slot_check.creation_hold(builder, want)
     held = held or password.creation_hold(builder.source, want)
     held = held or environment.creation_hold(builder, want)
     if held is not None:

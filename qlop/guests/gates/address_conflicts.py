@@ -14,6 +14,7 @@ from qlop.guests.ownership import ownership
 from qlop.model import guest_addresses
 from qlop.model.action.action import ConfigureGuest, Creation, ResumeGuest, StartGuest
 from qlop.model.action.traits import TRAITS
+from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import CREATION_LOCKS, Power
 from qlop.model.guest.purpose import Purpose, purpose_of
 from qlop.model.ids import ActionId, ReplicaId, VmId
@@ -84,6 +85,13 @@ def hold_conflicts(builder: PlanBuilder) -> None:
         else:
             user = _User(owner=replica, text=f"{subject}, which is being started")
             users |= dict.fromkeys(use.claims, user)
+
+
+def is_taken(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> bool:
+    """Return whether another guest uses an address of this stopped guest."""
+    users = _reserved(builder) | _users(builder)[0]
+    claims = users.keys() & guest_addresses.observed_addresses(guest)
+    return any(users[claim].owner != want.replica for claim in claims)
 
 
 def _first_use(builder: PlanBuilder, chain: tuple[PlannedAction, ...]) -> _Use | None:

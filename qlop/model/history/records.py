@@ -321,8 +321,6 @@ class Repetition:
 
     count: int
     at: datetime
-    revision: str = field(default="", compare=False, repr=False)
-    """The fingerprint of the service at the last time."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -369,6 +367,8 @@ class History:
     """When an action last ended, successful or not. The keys are action ids and approval keys."""
     stale_cloud_init: frozenset[GuestName] = frozenset()
     """VMs with changed cloud-init options that are not on the cloud-init drive yet."""
+    revised_at: Mapping[VmId, datetime] = field(default_factory=dict, compare=False)
+    """When qlop last saw a new revision for each guest."""
     unbooted: Mapping[VmId, frozenset[str]] = field(default_factory=dict)
     """The options of each guest that wait for a reboot, although PVE does not list them as pending."""
     changes: Mapping[ReplicaId, Changed] = field(default_factory=dict)

@@ -87,7 +87,8 @@ def _power(world: World, guest: Guest, verb: str) -> str:
             power.stopped(world, guest)
             return f"guest {guest.vmid} is stopped"
         case "crash":
-            power.kill(world, guest)
+            # The post-stop hook of a container applies its pending changes.
+            (power.kill if guest.kind is Kind.QEMU else power.stopped)(world, guest)
             return f"guest {guest.vmid} has crashed"
         case "start":
             if not guest.is_running:

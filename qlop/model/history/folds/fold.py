@@ -96,6 +96,7 @@ class HistoryFold:
         self._tombstones: dict[VmId, Tombstone] = {}
         self._interrupted: dict[VmId, InterruptedCreation] = {}
         self._last_known: dict[VmId, KnownGuest] = {}
+        self._revised_at: dict[VmId, datetime] = {}
         self._sources: dict[VmId, KnownSource] = {}
         self._cuts: set[tuple[VmId, str]] = set()
         self._passed_checks: set[tuple[VmId, str]] = set()
@@ -184,6 +185,7 @@ class HistoryFold:
                 provisioned=dict(self._guest_runs.provisioned),
                 tombstones=dict(self._tombstones),
                 interrupted_creations=dict(self._interrupted),
+                revised_at=dict(self._revised_at),
                 last_known=dict(self._last_known),
                 sources=dict(self._sources),
                 cuts=frozenset(self._cuts),
@@ -226,6 +228,9 @@ class HistoryFold:
             self._gap, self._gap_confirmed_at = (), record.at
         for vmid in record.gone:
             self._last_known.pop(vmid, None)
+        for guest in record.guests:
+            if self._last_known.get(guest.vmid, guest).fingerprint != guest.fingerprint:
+                self._revised_at[guest.vmid] = record.at
         self._last_known |= {guest.vmid: guest for guest in record.guests}
         self._sources.update(record.sources)
         self._cuts.update(record.cuts)

@@ -49,9 +49,7 @@ class Outcomes:
             last = self.repetitions.get(record.action)
             is_repeated = last is not None and record.at - last.at <= REPETITION_GAP_MAX
             count = last.count + 1 if is_repeated and last is not None else 1
-            self.repetitions[record.action] = Repetition(
-                count=count, at=record.at, revision=revision
-            )
+            self.repetitions[record.action] = Repetition(count=count, at=record.at)
 
     def _count_unsent(self, subject: SubjectId, record: Finished) -> None:
         action, before = self.unsent.pop(subject, (None, None))
