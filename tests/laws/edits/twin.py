@@ -27,6 +27,8 @@ def _is_added_disk(one: Difference) -> bool:
     """The twin may have it too: a waiting commit can hold back a disk until its entry is gone."""
     guests = (one.guest.later, one.twin.later)
     files = [fact for fact in facts.differing(*guests) if fact.endswith(".file")]
+    if one.fact.startswith(("efidisk", "tpmstate")):  # Its properties are fixed at its creation.
+        files.append(f"{option_of(one.fact)}.file")
     added = {option_of(fact) for fact in files if fact not in one.past[0].later}
     if one.fact == "boot.order":  # PVE appends a new CD drive.
         has, should = (
