@@ -16,6 +16,7 @@ from qlop.guests.config import (
     existing_volumes,
     password,
     root_only,
+    waiting_changes,
 )
 from qlop.guests.creation import choose_vmid, first_boot
 from qlop.guests.data.disk_data import DiskData
@@ -216,8 +217,10 @@ def _reboot(
     held = proposal.held if proposal.waiting else None
     if held is None or held.is_refused or bad_revision.why_not_applied(builder, want):
         return proposal
+    if parts.rebooting & waiting_changes.refused(builder, want, guest):
+        return proposal
     builder.waiting_writes[want.name] = tuple(parts.with_reboot)
-    changes = (one for write in reboot.with_restart(builder, want) for one in write.changes)
+    changes = (one for write in reboot.with_restart(parts.with_reboot) for one in write.changes)
     return replace(proposal, held=replace(held, with_restart=tuple(c.difference for c in changes)))
 
 

@@ -23,7 +23,7 @@ from qlop.model.desired.change_policy import POWER, ChangeMode, RollbackMode
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Power
 from qlop.model.guest.impact import Impact
-from qlop.model.history.records import Failure
+from qlop.model.history.records import REPETITION_GAP_MAX, Failure
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.plan.plan import Change
 
@@ -36,10 +36,12 @@ def plan_writes(
 ) -> AllowedWrites:
     """Return the writes to a stopped guest that has run, without those that its users must agree to."""
     modes = waiting_changes.modes(want, guest)
-    if not modes or needs_hardware_id(have) or _takes_whole_manifest(builder, want, guest):
+    if not modes or needs_hardware_id(have):
         return allowed_changes.plan_writes(builder, want, guest, have)
     running, in_use = replace(guest, power=Power.RUNNING), replace(want, power=Power.RUNNING)
     delayed = {one.field for one, mode in modes.items() if mode is not ChangeMode.DO}
+    if is_whole := _takes_whole_manifest(builder, want, guest):
+        delayed &= waiting_changes.refused(builder, want, guest)
     usual = AllowedWrites(want)
     if delayed:
         usual = allowed_changes.plan_writes(builder, in_use, running, have)
@@ -48,7 +50,7 @@ def plan_writes(
             usual.holds.insert(0, held)
         delayed -= {change.field for step in usual.steps for change in step.changes}
     risky = {one.field for one in modes if one.impact >= Impact.REBOOT and _exists(one, want)}
-    if risky - delayed and _starts_before_its_turn(builder, want, guest):
+    if risky - delayed and not is_whole and _starts_before_its_turn(builder, want, guest):
         delayed |= risky
     writes = allowed_changes.plan_writes(builder, want, guest, have, leaving_out=delayed)
     if delayed:
@@ -67,10 +69,17 @@ def _starts_before_its_turn(
 ) -> bool:
     """Return whether even a permitted change waits for the start, to keep its canary and its rollback.
 
-    If the guest can't start as it is, the change may be the repair.
+    If the guest can't start as it is, or stops after each start, the change may be the repair.
     """
     source = builder.source
     service = source.desired.services[want.service]
+    starts = source.history.repetitions.get(action_id(StartGuest(**on_guest(want.name, guest))))
+    if (
+        starts
+        and starts.count >= backoff.FREE_REPEATS
+        and source.now - starts.at <= REPETITION_GAP_MAX
+    ):
+        return False
     return (
         (len(service.guests) > 1 or service.rollback.mode is RollbackMode.AUTO)
         and want.power is Power.RUNNING
@@ -82,13 +91,11 @@ def _starts_before_its_turn(
 
 
 def _takes_whole_manifest(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> bool:
-    """Return whether the manifest was written for a stopped guest, and nobody has refused a change.
+    """Return whether the manifest was written for a stopped guest. Then only a refusal holds a change.
 
     That is so if it says ``power: stopped``, or if it has changed after a failed start or after
     qlop's shutdown. A missing guest that was restored gets it too, because its backup may be old.
     """
-    if waiting_changes.has_refusal(builder, want):
-        return False
     if want.power is not Power.RUNNING:
         return True
     revision = builder.source.desired.services[want.service].fingerprint
@@ -98,20 +105,15 @@ def _takes_whole_manifest(builder: PlanBuilder, want: DesiredGuest, guest: Obser
         return False  # A swap, or a replacement that was cancelled.
     if builder.since_last_start(want.name, Verb.RESTORE):
         return True
-    return _is_switched_on(builder, want, guest, revision)
+    return _is_switched_on(builder, want, guest)
 
 
-def _is_switched_on(
-    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, revision: str
-) -> bool:
+def _is_switched_on(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> bool:
     """Return whether a commit has just asked for the start of a guest that qlop had shut down."""
-    source, known = builder.source, builder.source.history.last_known.get(guest.vmid)
-    if known is None or not builder.was_stopped(want.name):
+    source, revised_at = builder.source, builder.revised_at(want, guest)
+    if revised_at is None or not builder.was_stopped(want.name):
         return False
     stopped_at = builder.shut_down[want.name]
-    revised_at = source.now
-    if known.fingerprint == revision:
-        revised_at = source.history.revised_at.get(guest.vmid, stopped_at)
     was_started = any(
         task.vmid == guest.vmid
         and task.verb in {"qmstart", "vzstart"}

@@ -5,7 +5,7 @@ from datetime import timedelta
 
 import pytest
 
-from qlop.model.action.action_id import action_id
+from qlop.model.action.action_id import action_id, approval_key
 from qlop.model.guest.guest import Power
 from qlop.model.history.records import Failure, History, Repetition
 from qlop.model.observed.last_known import KnownGuest
@@ -56,9 +56,11 @@ def shut_down(committed_ago, *verbs):
     ],
 )
 def test_change_is_written_before_the_start_only_for_a_guest_without_users(history, verbs):
-    refusal = Approve(**planning.ORDER, action="web/reboot/1", since=NO_END)
+    (request,) = planning.plan_of(WANT, b.observed(b.guest())).awaiting_approval
+    refusal = Approve(**planning.ORDER, action=approval_key(request.action), since=NO_END)
+    other = replace(refusal, action="web/reboot/1")
 
-    assert planning.verbs(planning.plan_of(WANT, b.observed(STOPPED), history)) == verbs
+    assert planning.verbs(planning.plan_of(WANT, b.observed(STOPPED), history, [other])) == verbs
     assert (
         planning.verbs(planning.plan_of(WANT, b.observed(STOPPED), history, [refusal]))
         == UNCHANGED

@@ -60,7 +60,9 @@ def pause_of(
         waits.append((resend_at(unsent, policy), message))
     if waits:
         at, message = max(waits)
-        advice = agent_limits.remedy(message) or _snippet_remedy(message)
+        advice = (
+            agent_limits.remedy(message) or _snippet_remedy(message) or _sockets_remedy(message)
+        )
         remedy = f"{advice} Next attempt: {utc_seconds_text(at)}."
         is_routine = failure is None and unsent is not None and unsent.count == 1
         return replace(_paused(sentence(message), remedy.lstrip()), is_routine=is_routine), at
@@ -84,6 +86,12 @@ def _snippet_remedy(error: str) -> str:
         "Correct cloudInit, or copy the snippet to the node of the guest."
         f" `pvesm path {quote(found[1])}` prints its path."
     )
+
+
+def _sockets_remedy(error: str) -> str:
+    """Return what to do if a VM with huge pages has more sockets than its node has NUMA nodes."""
+    found = re.search(r"host NUMA node(\d{1,3}) doesn't exist", error)
+    return f"Write cpu.sockets: {found[1]} in the manifest." if found else ""
 
 
 def _paused(message: str, remedy: str) -> Held:

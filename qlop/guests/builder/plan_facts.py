@@ -159,6 +159,13 @@ class PlanFacts:
         stopped, started = self.shut_down.get(subject), self.last_starts.get(subject)
         return stopped is not None and (started is None or started < stopped)
 
+    def revised_at(self, want: DesiredGuest, guest: ObservedGuest) -> datetime | None:
+        """Return when qlop first saw the present revision of a guest, None if it knows no other."""
+        source, known = self.source, self.source.history.last_known.get(guest.vmid)
+        if known and known.fingerprint != source.desired.services[want.service].fingerprint:
+            return source.now
+        return source.history.revised_at.get(guest.vmid)
+
     def since_last_start(self, subject: GuestName, verb: Verb) -> bool:
         """Return whether qlop did this to a guest, and has not started the guest since."""
         done = _last_times(self.source, frozenset({verb})).get(subject)

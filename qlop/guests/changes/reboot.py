@@ -12,12 +12,12 @@ Other causes have their own rules: ``healing/`` for failed health checks and ``q
 ``software/run_trial.py`` for updates, and ``rollback/undo.py`` for a change that is undone.
 """
 
-from collections.abc import Collection
+from collections.abc import Collection, Iterable
 from dataclasses import replace
 
 from qlop.guests.builder import approvals
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import Proposal, on_guest, precondition_of
+from qlop.guests.builder.proposal import Proposal, precondition_of
 from qlop.guests.changes import pending_changes, write_privileges
 from qlop.guests.config import (
     allowed_changes,
@@ -26,16 +26,13 @@ from qlop.guests.config import (
     reboot_writes,
     slot_check,
     vm_hotplug,
-    waiting_changes,
 )
 from qlop.guests.ownership.marks import config_of
-from qlop.model.action.action import RebootGuest
 from qlop.model.action.action_id import action_id
 from qlop.model.desired.change_policy import ChangeMode, strictest
 from qlop.model.desired.state import DesiredGuest
-from qlop.model.guest.guest import OptionValue, Power
+from qlop.model.guest.guest import Power
 from qlop.model.guest.impact import Impact
-from qlop.model.guest.option import render_properties
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.verdict import Held, Hold
@@ -118,13 +115,8 @@ def _with_way_out(
     return replace(held, remedy=f"{held.remedy} {stop}")
 
 
-def with_restart(builder: PlanBuilder, want: DesiredGuest) -> tuple[ProposedAction, ...]:
+def with_restart(writes: Iterable[ProposedAction]) -> tuple[ProposedAction, ...]:
     """Return the waiting writes that ``qlop restart`` applies. Another address needs its approval."""
-    writes = (
-        ()
-        if waiting_changes.has_refusal(builder, want)
-        else builder.waiting_writes.get(want.name, ())
-    )
     return tuple(write for write in writes if write.impact is not Impact.DISCONNECT)
 
 
@@ -209,13 +201,8 @@ def _step(
     if changes:
         slots = ", ".join(change.field for change in changes)
         reason += f". Users would be disconnected: no manifest asks for the new {slots}"
-    action = RebootGuest(
-        **on_guest(want.name, guest),
-        grace_s=int(want.shutdown_timeout.total_seconds()),
-        applies=(
-            *(f"{key}={_wanted(want, key)}" for key in pending),
-            *pending_changes.applied_values(want, have, known),
-        ),
+    action = reboot_writes.reboot_for(
+        want, guest, pending, pending_changes.applied_values(want, have, known)
     )
     return ProposedAction(
         action=action,
@@ -225,11 +212,3 @@ def _step(
         hints=vm_hotplug.reboot_hints(want, have, pending),
         precondition=precondition_of(have, Power.RUNNING),
     )
-
-
-def _wanted(want: DesiredGuest, key: str) -> str:
-    """Return the value of an option, disk or network interface in the manifest."""
-    devices: dict[str, OptionValue] = {disk.slot: disk.properties for disk in want.disks}
-    devices |= {nic.slot: nic.properties for nic in want.nics}
-    value = {**devices, **want.options}.get(key, "")
-    return value if isinstance(value, str) else render_properties(value)

@@ -4,19 +4,21 @@ PVE applies a pending value at any start, also after a crash or a failover. So s
 written only right before its permitted reboot, see ``changes/reboot.py``.
 """
 
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Iterable
 from dataclasses import replace
 
 from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.builder.proposal import on_guest
 from qlop.guests.config import config_diff, select_fields
 from qlop.guests.config.config_diff import ConfigDiff
 from qlop.guests.reverts import fields, removed_keys
 from qlop.model.action import expect
+from qlop.model.action.action import RebootGuest
 from qlop.model.desired.change_policy import ChangeMode
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest import hotplug
 from qlop.model.guest.device import is_cloud_init_drive
-from qlop.model.guest.guest import GuestKind
+from qlop.model.guest.guest import GuestKind, OptionValue
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.option import base_of, change_impact
 from qlop.model.history.records import History
@@ -67,6 +69,19 @@ def _nic_needs_reboot(kind: GuestKind, slot: str, have: GuestConfig, after: Gues
     )
 
 
+def reboot_for(
+    want: DesiredGuest, guest: ObservedGuest, keys: Iterable[str], others: Iterable[str] = ()
+) -> RebootGuest:
+    """Return the reboot for the manifest's values of ``keys``, and for ``others`` that are pending."""
+    values: dict[str, OptionValue] = {disk.slot: disk.properties for disk in want.disks}
+    values |= {**{nic.slot: nic.properties for nic in want.nics}, **want.options}
+    return RebootGuest(
+        **on_guest(want.name, guest),
+        grace_s=int(want.shutdown_timeout.total_seconds()),
+        applies=(*(f"{key}={fields.text_of(values.get(key, ''))}" for key in keys), *others),
+    )
+
+
 def as_preparation(
     write: ProposedAction, diff: ConfigDiff, kind: GuestKind, have: GuestConfig
 ) -> ProposedAction:
@@ -83,7 +98,7 @@ def as_preparation(
             is_nic and _nic_needs_reboot(kind, key, have, after)
         ):
             unlisted.append(key)
-        elif partner := _partner(key):
+        elif partner := partner_of(key):
             unlisted.append(f"{key}{_WHILE}{partner}")
     expects = {**write.expects, **(expect.UNBOOTED.of(unlisted) if unlisted else {})}
     return replace(write, prepares=True, expects=expects)
@@ -98,10 +113,10 @@ def unbooted(history: History, guest: ObservedGuest, pending: Collection[str]) -
 def cut_off(history: History, guest: ObservedGuest, have: GuestConfig) -> list[str]:
     """Return the NICs of a VM that have their new settings, while it runs with the old address."""
     keys = unbooted(history, guest, have.pending) & have.nics.keys() - have.pending
-    return sorted(key for key in keys if _partner(key) in have.pending - have.pending_new)
+    return sorted(key for key in keys if partner_of(key) in have.pending - have.pending_new)
 
 
-def _partner(key: str) -> str:
+def partner_of(key: str) -> str:
     """Return the address of a NIC, or the NIC of an address. Empty for other options."""
     other = {"net": "ipconfig", "ipconfig": "net"}.get(base_of(key))
     return other + key.removeprefix(base_of(key)) if other else ""
@@ -156,7 +171,11 @@ def split(
     keys = needing_reboot(diff, want.kind, have)
     keys -= in_effect_already(want, guest, have) if keys else set()
     if want.change_policy.writes_ahead:  # PVE would not keep the change of the NIC pending.
-        keys = {key for key in keys if _partner(key) in keys}
+        keys = {
+            key
+            for key in keys
+            if partner_of(key) in keys or (key in have.nics and partner_of(key) in have.options)
+        }
     if not keys:
         return diff, ConfigDiff()
     rest = without(want, have, keys)

@@ -34,6 +34,7 @@ from qlop.guests.config import (
 )
 from qlop.guests.creation import create_guest
 from qlop.guests.data.disk_data import DiskData
+from qlop.guests.gates import address_conflicts
 from qlop.guests.ownership.marks import config_of, disks_to_move, mark_of
 from qlop.guests.ownership.ownership import generations
 from qlop.guests.replacement import (
@@ -42,6 +43,7 @@ from qlop.guests.replacement import (
     cancellation,
     following,
     handover,
+    other_changes,
     replacement_reason,
     unwanted,
 )
@@ -122,7 +124,9 @@ def begin_replacement(
     mode = want.change_policy.of(REPLACE, step.impact)
     if mode not in {ChangeMode.WARN, ChangeMode.IGNORE} and (cut := _cut(builder, want, guest)):
         return Proposal.hold(Hold.REPLACEMENT, cut, "Correct the limit, or approve it.")
-    marking = _with_consent(builder, want, guest, why, step)
+    marking = other_changes.marking(
+        builder, until_replaced(builder, want, guest, have), guest, why, step
+    )
     if why.only_follows and (waiting := following.reason_to_wait(builder, newest, guest, marking)):
         return waiting
     if not marking.steps:
@@ -133,35 +137,6 @@ def begin_replacement(
         is_for_root = creation.held is not None and creation.held.reason is Hold.DENIED
         return replace(creation, steps=marking.steps) if is_for_root else creation
     return Proposal(steps=(*marking.steps, *creation.steps))
-
-
-def _with_consent(
-    builder: PlanBuilder,
-    want: DesiredGuest,
-    guest: ObservedGuest,
-    why: ReplacementReason,
-    step: ProposedAction,
-) -> Proposal:
-    """Return the marking if it is allowed. The new guest also gets changes that nobody has approved.
-
-    The request names them. A replacement without a request waits for them, if its reason is only a
-    new version of the template, or if a person has refused a change.
-    """
-    mode, have = want.change_policy.of(REPLACE, step.impact), config_of(guest)
-    is_swap = isinstance(want.source, BackupSource) and want.source.replaces is not None
-    rest = until_replaced(builder, want, guest, have)
-    others = [] if is_swap else waiting_changes.asking(rest, guest)
-    if text := "; ".join(one.difference for one in others):
-        is_unasked = mode in {ChangeMode.DO, ChangeMode.WINDOW}
-        if is_unasked and (why.only_follows or waiting_changes.has_refusal(builder, want)):
-            message = f"The replacement waits, because the new guest would get an unapproved change: {text}."
-            remedy = "Approve that change, or undo it in the manifest."
-            held = Held(reason=Hold.REPLACEMENT, message=message, remedy=remedy, is_no_repair=True)
-            return Proposal(held=held)
-        step = replace(
-            step, reason=f"{step.reason}. The new guest also gets these changes: {text}"
-        )
-    return allowed_changes.apply_policy(builder, want, step, mode)
 
 
 def _cut(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> str:
@@ -285,11 +260,10 @@ def _with_successor(
             replace(one, storage=None) if one.slot in restored else one for one in present.disks
         )
         present = replace(present, disks=tuple(disks))
-        cuts = allowed_changes.waiting_cuts(builder, want, guest, have)
-        waiting = {name for one in cuts for name in one.fields}
         if want.source.replaces is not None:  # The order of a swap approves no change.
-            waiting |= {one.field for one in waiting_changes.asking(want, guest)}
-        if waiting:
+            present = waiting_changes.for_swap(want, guest, present, successor)
+        if cuts := allowed_changes.waiting_cuts(builder, want, guest, have):
+            waiting = {name for one in cuts for name in one.fields}
             present = select_fields.only_fields(
                 present, config_of(successor), lambda key: not waiting & {key, key.split(".")[0]}
             )
@@ -299,6 +273,10 @@ def _with_successor(
     if held := next((one for one in writes.holds if one.reason not in lasting), None):
         return Proposal(held=held)
     written = tuple(relying_on(guest, step) for step in writes.steps)
+    if written and address_conflicts.is_taken(builder, want, successor):
+        return Proposal(
+            steps=written
+        )  # Its backup has an old address, which these writes correct.
     precondition = precondition_of(config_of(successor), Power.STOPPED)
     start = _start(want, guest, successor.vmid, successor.node, precondition)
     if _order(builder, want) is ReplacementOrder.START_FIRST and not slots:

@@ -40,7 +40,7 @@ def declared(want: DesiredGuest) -> Values:
     found: Values = {}
     for key, value in want.options.items():
         if isinstance(value, str) or option.base_of(key) in DEVICES:
-            found[key] = _text(value)
+            found[key] = text_of(value)
         else:
             found |= below(key, value)
     for disk in want.disks:
@@ -78,7 +78,7 @@ def value_of(guest: ObservedGuest, have: GuestConfig, name: str) -> str:
         return properties_of(have, key).get(part, NO_MEDIUM if part == ISO else "")
     if key == POOL:
         return guest.pool or ""
-    text = _text(have.options.get(key, variables.EMPTY if key == variables.OPTION else ""))
+    text = text_of(have.options.get(key, variables.EMPTY if key == variables.OPTION else ""))
     if key == "tags":  # PVE may sort them.
         return str(option.canonical(guest.kind, key, text))
     return strip_mark(text) if key == NOTES else text
@@ -139,5 +139,6 @@ def _option_value(kind: GuestKind, have: GuestConfig, key: str, text: str) -> Op
     return {**dict.fromkeys(properties_of(have, key), ""), **option.parse_properties(text, rule)}
 
 
-def _text(value: OptionValue) -> str:
+def text_of(value: OptionValue) -> str:
+    """Return the value of an option as one text."""
     return value if isinstance(value, str) else option.render_properties(value)

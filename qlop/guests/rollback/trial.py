@@ -34,6 +34,8 @@ from qlop.model.verdict import Held, Hold
 SETTLE = timedelta(seconds=15)
 """How long after a change the health of the guest is ignored. PVE's list of guests is up to ten
 seconds old."""
+_REBOOT_WITHIN = timedelta(minutes=2)
+"""How long a VM may wait in its new network for the reboot that gives it the new address."""
 
 
 def plan_trial(
@@ -60,7 +62,12 @@ def plan_trial(
         return None  # The manifest has changed: its next change becomes a trial of its own.
     history = builder.source.history
     waits = config_diff.managed_pending(want, have) or reboot_writes.unbooted(history, guest, ())
-    is_halfway = trial.failed and reboot_writes.cut_off(history, guest, have)
+    is_halfway = False
+    if reboot_writes.cut_off(
+        history, guest, have
+    ):  # Without its reboot, the change is judged now.
+        builder.replan_at(trial.applied_at + _REBOOT_WITHIN)
+        is_halfway = trial.failed or builder.source.now >= trial.applied_at + _REBOOT_WITHIN
     if guest.power is Power.RUNNING and waits and not is_halfway:
         return None  # Not in effect yet: the reboot failed, or it was written during the watch.
     return watch(builder, want, trial, service)

@@ -18,6 +18,7 @@ CASES = CaseCounter()
 
 _NEW_MOUNT = "insert mountPoints.0 {path: /srv/new, storage: nas, size: 5GiB}"
 PINNED = {
+    "VM that ignores its reboot": "vm; set bootOrder none; set cpu.cores 4; approve; set cpu.cores 3",
     "mount point at the top": f"container; {_NEW_MOUNT}; crash",
     "mount point at the top, reverted": f"container; {_NEW_MOUNT}; approve; revert",
     "mount point at the top after an import": "imported-container;"

@@ -351,8 +351,11 @@ class Truth(Oracle):
                     yield f"{slot} is not in {key}, and the guest matches"
         for path in _covered_paths(guest.now):
             yield f"two volumes are at {path!r}, and the guest matches"
+        # qlop removes no drive, not even a pending one. The status has the command for that.
+        added = {fact for fact in guest.later.keys() - guest.now.keys() if fact.endswith(".file")}
         for option in map(option_of, facts.differing(guest.now, guest.later)):
-            if (guest.vmid, option) not in self.scene.by_hand:
+            is_added = f"{option}.file" in added or (option == "boot" and added)
+            if (guest.vmid, option) not in self.scene.by_hand and not is_added:
                 yield f"qlop has left {option!r} pending, and the guest matches"
 
     def _of_process(self, guest: Seen, wanted: Facts) -> Facts:

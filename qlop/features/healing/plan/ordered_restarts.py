@@ -75,7 +75,7 @@ def _waiting_writes(
     builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest
 ) -> tuple[ProposedAction, ...]:
     """Return the writes that wait only for a reboot, unless they would prevent the restart."""
-    waiting = reboot.with_restart(builder, want)
+    waiting = reboot.with_restart(builder.waiting_writes.get(want.name, ()))
     writes = tuple(one for one in waiting if not builder.backoff_hold(action_id(one.action)))
     changed = failing_start.prepared(guest, writes)
     fails = writes and failing_start.start_hold(builder, want.name, want.service, changed, "")

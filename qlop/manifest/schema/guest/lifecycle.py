@@ -104,7 +104,7 @@ class ImpactPolicy(ManifestModel):
     disconnect: Word | None = Field(
         None,
         description="Users may lose the connection: another bridge, VLAN, MAC or address, a"
-        " network or a firewall that is added or removed; `ask` by default.",
+        " removed network, or a firewall that is switched on; `ask` by default.",
     )
     downtime: Word | None = Field(
         None, description="The guest is down during the change; `ask` by default."

@@ -1,0 +1,68 @@
+"""Let no replacement apply other changes unasked. The new guest gets the whole manifest."""
+
+from dataclasses import replace
+
+from qlop.guests.builder import approvals
+from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.builder.proposal import Proposal
+from qlop.guests.config import allowed_changes, waiting_changes
+from qlop.guests.replacement.replacement_reason import ReplacementReason
+from qlop.model.desired.change_policy import REPLACE, ChangeMode
+from qlop.model.desired.state import BackupSource, DesiredGuest
+from qlop.model.guest.impact import Impact
+from qlop.model.observed.state import ObservedGuest
+from qlop.model.orders import Approve
+from qlop.model.plan.plan import ProposedAction
+from qlop.model.verdict import Held, Hold
+
+
+def marking(
+    builder: PlanBuilder,
+    want: DesiredGuest,
+    guest: ObservedGuest,
+    why: ReplacementReason,
+    step: ProposedAction,
+) -> Proposal:
+    """Return the first step of a replacement if it is allowed. Its request names the other changes.
+
+    Without a request, it waits for changes that disconnect users or were refused. A follower of a
+    template waits for all of them.
+    """
+    mode = want.change_policy.of(REPLACE, step.impact)
+    is_swap = isinstance(want.source, BackupSource) and want.source.replaces is not None
+    others = [] if is_swap else waiting_changes.asking(want, guest)
+    if not others:
+        return allowed_changes.apply_policy(builder, want, step, mode)
+    text = "; ".join(one.difference for one in others)
+    disconnects = any(one.impact is Impact.DISCONNECT for one in others)
+    if mode in {ChangeMode.DO, ChangeMode.WINDOW} and (
+        why.only_follows or disconnects or waiting_changes.refused(builder, want, guest)
+    ):
+        return _waiting(text, "")
+    if earlier := _earlier_approval(builder, want, guest, step):
+        return _waiting(text, f" To be asked for both together: `qlop revoke {earlier.id}`.")
+    step = replace(step, reason=f"{step.reason}. The new guest also gets these changes: {text}")
+    return allowed_changes.apply_policy(builder, want, step, mode)
+
+
+def _earlier_approval(
+    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, step: ProposedAction
+) -> Approve | None:
+    """Return the approval of the replacement if the manifest has changed after it."""
+    source = builder.source
+    approval = approvals.approval_of(builder.orders, source.history, step.action, source.now)
+    is_daemon = source.runs_load_tests  # A command can't tell when a commit came.
+    if approval is None or approval.is_refusal or not is_daemon:
+        return None
+    revised_at = builder.revised_at(want, guest)
+    return approval if revised_at is not None and approval.at < revised_at else None
+
+
+def _waiting(changes: str, more: str) -> Proposal:
+    held = Held(
+        reason=Hold.REPLACEMENT,
+        message=f"The replacement waits, because the new guest would get an unapproved change: {changes}.",
+        remedy=f"Approve that change, or undo it in the manifest.{more}",
+        is_no_repair=True,
+    )
+    return Proposal(held=held)
