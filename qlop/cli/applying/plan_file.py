@@ -157,7 +157,7 @@ def _written(actions: Iterable[Mapping[str, Any]]) -> frozenset[_Written]:
     return frozenset(
         (str(action["subject"]), *(str(change[key]) for key in ("field", "old", "new", "impact")))
         for action in actions
-        for change in action["changes"]
+        for change in action.get("changes", ())
     )
 
 

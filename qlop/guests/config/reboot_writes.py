@@ -178,6 +178,10 @@ def split(
         }
     if not keys:
         return diff, ConfigDiff()
+    if want.kind is GuestKind.CONTAINER and diff.set.get("protection") == "1":
+        keys |= (
+            {"protection"} if keys & have.disks.keys() else set()
+        )  # It would forbid that write.
     rest = without(want, have, keys)
     now = difference(fields.with_values(rest, have, _outdated(want, guest, have, keys)))
     now.holds = diff.holds

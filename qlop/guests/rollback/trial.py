@@ -13,7 +13,8 @@ from datetime import timedelta
 
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal
-from qlop.guests.config import config_diff, reboot_writes
+from qlop.guests.changes import reboot
+from qlop.guests.config import allowed_changes, config_diff, reboot_writes
 from qlop.guests.gates.rollout import is_visible
 from qlop.guests.preconditions.readiness import condition_of
 from qlop.guests.rollback import bad_revision, previous_values, rollback_snapshot, undo
@@ -35,7 +36,7 @@ SETTLE = timedelta(seconds=15)
 """How long after a change the health of the guest is ignored. PVE's list of guests is up to ten
 seconds old."""
 _REBOOT_WITHIN = timedelta(minutes=2)
-"""How long a VM may wait in its new network for the reboot that gives it the new address."""
+"""How long a guest with one half of a change may wait for the reboot that brings the other half."""
 
 
 def plan_trial(
@@ -60,17 +61,27 @@ def plan_trial(
         return None
     if trial.fingerprint != service.fingerprint:
         return None  # The manifest has changed: its next change becomes a trial of its own.
-    history = builder.source.history
-    waits = config_diff.managed_pending(want, have) or reboot_writes.unbooted(history, guest, ())
-    is_halfway = False
-    if reboot_writes.cut_off(
-        history, guest, have
-    ):  # Without its reboot, the change is judged now.
-        builder.replan_at(trial.applied_at + _REBOOT_WITHIN)
-        is_halfway = trial.failed or builder.source.now >= trial.applied_at + _REBOOT_WITHIN
-    if guest.power is Power.RUNNING and waits and not is_halfway:
-        return None  # Not in effect yet: the reboot failed, or it was written during the watch.
+    if guest.power is Power.RUNNING and _awaits_reboot(builder, want, guest, have, trial):
+        return None
     return watch(builder, want, trial, service)
+
+
+def _awaits_reboot(
+    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, have: GuestConfig, trial: Trial
+) -> bool:
+    """Return whether a change can't be judged yet, because a part of it needs a reboot."""
+    assert trial.applied_at is not None
+    history, limit = builder.source.history, trial.applied_at + _REBOOT_WITHIN
+    is_early = builder.source.now < limit and not trial.failed
+    if not reboot_writes.cut_off(history, guest, have):
+        if config_diff.managed_pending(want, have) or reboot_writes.unbooted(history, guest, ()):
+            return True  # The reboot failed, or the value was written during the watch.
+        writes = allowed_changes.plan_writes(builder, want, guest, have) if is_early else None
+        if not (writes and reboot.plan_reboot(builder, want, guest, have, writes).steps):
+            return False
+    if is_early:
+        builder.replan_at(limit)
+    return is_early
 
 
 def watch(

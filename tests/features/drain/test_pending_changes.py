@@ -23,6 +23,7 @@ spec:
   networks: [{bridge: vmbr0, address: dhcp}]
   placement: {preferred: [pve2]}
   container: {tty: 2}
+  changes: {writeAhead: true}
 """
 
 
@@ -43,13 +44,14 @@ def test_question_names_the_changes_that_the_move_applies(site):
 
 
 @pytest.mark.parametrize("cause", ["drain", "placement"])
-@pytest.mark.parametrize("state", ["waits", "refused", "removed"])
+@pytest.mark.parametrize("state", ["waits", "refused", "by hand"])
 def test_policy_for_moves_does_not_approve_other_changes(site, cause, state):
     if state != "waits":
         site.qlop("approve db --refuse")
-    if state == "removed":
+    if state == "by hand":
+        site.call("PUT", "/nodes/pve2/lxc/10000/config", tty="4")
         site.edit("container: {tty: 3}", "")
-    site.edit("  memory:", "  changes: {fields: {placement: do}}\n  memory:")
+    site.edit("writeAhead: true", "writeAhead: true, fields: {placement: do}")
     if cause == "drain":
         site.qlop("drain pve2 --no-wait", None)
     else:

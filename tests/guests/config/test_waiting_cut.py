@@ -36,7 +36,9 @@ def test_request_stays_when_a_crash_lowers_the_use(tmp_path):
     assert [(one.is_running, one.config["memory"]) for one in site.guests()] == [(True, "1024")]
 
     site.qlop("approve db"), site.qlop("apply", 3)
-    assert site.guests()[0].pending["memory"] == "300"
+    assert not site.guests()[0].pending  # The write also waits for its reboot.
+    site.qlop("approve db"), site.wait(120), site.qlop("apply")
+    assert site.guests()[0].config["memory"] == "300"
 
 
 def test_limit_of_a_disk_stays_below_its_burst(tmp_path):

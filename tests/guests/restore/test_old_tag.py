@@ -89,7 +89,11 @@ def test_replacement_with_the_same_image_delays_no_variable(mode):
 @pytest.mark.parametrize("mode", ["ask", "report", "ignore"])
 def test_pending_values_of_an_earlier_commit_are_named_beside_a_new_tag(mode):
     edits = [
-        (60, "{impact: {reboot: do, downtime: do}}", f"{{fields: {{replace: {mode}}}}}"),
+        (
+            60,
+            "{impact: {reboot: do, downtime: do}}",
+            f"{{writeAhead: true, fields: {{replace: {mode}}}}}",
+        ),
         (150, "/data/pg", "/data/18"),
         (150, "-N, 200", "-N, 300"),
         (200, ":17.5", ":18.0"),

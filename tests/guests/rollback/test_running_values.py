@@ -27,6 +27,7 @@ spec:
   health: [{http: {port: 8080, path: /healthz}, startPeriod: 60s}]
   rollback: {mode: auto, watch: 3m}
 """
+AHEAD = SITE + "  changes: {writeAhead: true}\n"
 BAD_CHANGE = [
     (100, "sim", "guest 10000 app needs memory=2048"),
     (200, "replace", {"site.yaml": ["2GiB", "4GiB"]}),
@@ -107,7 +108,7 @@ def test_rollback_keeps_an_earlier_change_that_a_person_has_rebooted_for(old, ne
     needs = (170, *BAD_CHANGE[0][1:])
     steps = [edit(110, old, new), REBOOT, needs, *BAD_CHANGE[1:], *CASES["same-value-before"]]
 
-    _, guest = play(steps, manifests={"site.yaml": SITE.replace(new, old)}, until=700)
+    _, guest = play(steps, manifests={"site.yaml": AHEAD.replace(new, old)}, until=700)
 
     assert (guest.config["memory"], guest.config["cores"]) == ("2048", "1")
 
@@ -137,21 +138,21 @@ def test_rollback_keeps_the_protection_the_backups_and_the_replication():
     assert guest.config["protection"] == "1"
 
 
-@pytest.mark.parametrize(("protection", "path"), [("true", "/srv"), ("false", "/data")])
-def test_container_is_rolled_back_with_its_backup_flag_and_its_protection(protection, path):
-    volume = "  mountPoints: [{storage: local-lvm, size: 1GiB, path: /data, backup: false}]\n"
+@pytest.mark.parametrize(("protection", "acl"), [("true", 1), ("false", 0)])
+def test_container_is_rolled_back_with_its_backup_flag_and_its_protection(protection, acl):
+    volume = "  mountPoints: [{storage: local-lvm, size: 1GiB, path: /data, acl: false, backup: false}]\n"
     site = CONTAINER + SITE[SITE.index("  health") :] + volume
     steps = [
         (100, "sim", "guest 10000 app needs tty=2"),
         edit(200, "tty: 2", "tty: 3"),
-        edit(200, "/data, backup: false}]", f"/srv, backup: true}}]\n  protection: {protection}"),
+        edit(200, "false, backup: false}]", f"true, backup: true}}]\n  protection: {protection}"),
         (300, "order", "approve db 1h"),
     ]
 
     played, guest = play(steps, manifests={"site.yaml": site}, until=700)
 
     assert "trial of db: restored" in played.transcript
-    assert {"backup=1", f"mp={path}"} <= {*guest.config["mp0"].split(",")}
+    assert {"backup=1", f"acl={acl}"} <= {*guest.config["mp0"].split(",")}
 
 
 @pytest.mark.parametrize("is_deleted", [False, True])
@@ -170,7 +171,7 @@ def test_rollback_inserts_the_old_cd_only_if_it_exists(is_deleted):
 def test_second_edit_before_the_reboot_keeps_the_old_values_of_cloud_init():
     steps = [*BAD_CHANGE, edit(200, "user: admin", "user: bob"), edit(230, "cores: 1", "cores: 2")]
 
-    _, guest = play(steps, manifests={"site.yaml": SITE}, until=700)
+    _, guest = play(steps, manifests={"site.yaml": AHEAD}, until=700)
 
     assert [guest.config[key] for key in ("ciuser", "cores")] == ["admin", "1"]
 
@@ -205,12 +206,12 @@ def test_rollback_puts_a_disk_back_into_the_backups():
 def test_replica_that_still_runs_with_the_old_values_is_not_rebooted(protection):
     site = CONTAINER.replace("10.0.20.14/24", "[10.0.20.14/24, 10.0.20.15/24]")
     site += SITE[SITE.index("  health") :] + "  update: {batchSize: 2, maxUnavailable: 2}\n"
-    site += "  replicas: 2\n"
-    site += "  mountPoints: [{storage: local-lvm, size: 1GiB, path: /data, backup: false}]\n"
+    site += "  replicas: 2\n  changes: {writeAhead: true}\n"
+    site += "  mountPoints: [{storage: local-lvm, size: 1GiB, path: /data, acl: false, backup: false}]\n"
     steps = [
         (100, "sim", "guest 10000 app needs tty=2"),
         edit(200, "tty: 2", "tty: 3"),
-        edit(200, "/data, backup: false}]", f"/srv, backup: true}}]\n  protection: {protection}"),
+        edit(200, "false, backup: false}]", f"true, backup: true}}]\n  protection: {protection}"),
         (300, "order", "approve db-1 1h"),
     ]
 
@@ -225,7 +226,7 @@ def test_new_pending_value_does_not_revive_the_record_of_a_completed_change():
     steps = [edit(110, "1GiB", "2GiB"), edit(110, "user: admin", "user: bob"), REBOOT]
     steps += [(170, *BAD_CHANGE[0][1:]), *BAD_CHANGE[1:], *CASES["other-value-before"]]
 
-    _, guest = play(steps, manifests={"site.yaml": SITE.replace("2GiB", "1GiB")}, until=700)
+    _, guest = play(steps, manifests={"site.yaml": AHEAD.replace("2GiB", "1GiB")}, until=700)
 
     assert (guest.config["memory"], guest.config["ciuser"]) == ("2048", "bob")
 
