@@ -6,6 +6,7 @@ from typing import Any
 
 import pytest
 
+from tests.laws.edits import sequences
 from tests.remedies.follow import Case, follow
 from tests.remedies.offers import offers
 from tests.scenarios.converged_start import BEGIN
@@ -362,6 +363,11 @@ CASES = {
         last=("sim", "root pve1 ha-manager remove vm:10000"),
     ),
     "replacement/ha_and_replication: qlop revoke": Case("purged-guest-in-ha-restored"),
+    "replacement/other_changes: qlop revoke": web(
+        add("machine: q35"),
+        (60, "order", ("approve web 2h", {"since": BEGIN + timedelta(hours=1)})),
+        (100, "replace", {"web.yaml": ["vlan: 20", "vlan: 30"]}),
+    ),
     "restore/undo: qlop restore": Case("swapped-guest-does-not-start"),
     "replacement/predecessor: qlop restore": web(
         add("health: [{http: {port: 80}, interval: 5s, startPeriod: 10s}]", 1),
@@ -410,11 +416,20 @@ IN_THE_LAW_OF_DATA = (
 )
 """Pinned cases of ``tests/laws/data_safety/test_data.py`` and ``tests/laws/recovery`` run these commands."""
 
+IN_THE_LAW_OF_EDITS = {
+    "changes/reboot: qm stop": "vm; set bootOrder none; approve; revert",
+    "config/mount_paths: commands": "container; by-hand delete=mp1",
+    "config/mount_paths: pct set": "container slots; set mountPoints.2.slot mp5",
+    "config/mount_paths: pct reboot": "container slots; set mountPoints.2.slot mp5",
+}
+"""The oracle of progress runs the commands in these sequences."""
+
 IN_FAULT_TRIALS = ("placement/find_template: pct unlock",)
 """``tests/faults/trial.py`` runs it after a clone was killed."""
 
 NOT_HOLDS = (
-    "changes/pending_changes: qm set",  # tests/guests/config/test_environment.py runs it.
+    "changes/pending_changes: qm set",  # tests/guests/restore/test_old_tag.py runs it.
+    "reverts/kept_values: commands",  # Lines for a manifest; tests/guests/reverts writes them.
     "changes/snapshot_support: commands",  # test_storage_warnings.py runs it.
     "changes/power: ha-manager crm-command",  # tests/features/survive/test_ready.py runs it.
     "existence/deleted_guests: qlop rename",
@@ -441,10 +456,21 @@ def test_hold_ends_after_its_command(offer: str) -> None:
     assert follow(offer, CASES[offer]) == ()
 
 
+@pytest.mark.parametrize("offer", IN_THE_LAW_OF_EDITS)
+def test_guest_matches_after_the_command_for_an_edit(offer: str) -> None:
+    outcome = sequences.play(IN_THE_LAW_OF_EDITS[offer])
+
+    command = offer.partition(": ")[2].replace("commands", "pct set 10000 --revert")
+    assert outcome.fault is None
+    assert f"remedy: {command}" in " ".join(outcome.site.log)
+
+
 def test_failed_canary_of_a_new_version_can_return_to_its_predecessor() -> None:
     case = Case("follower-fails-with-a-new-version")
     assert follow("replacement/predecessor: qlop restore", case) == ()
 
 
 def test_every_command_of_the_planner_has_a_case() -> None:
-    assert sorted([*CASES, *IN_THE_LAW_OF_DATA, *IN_FAULT_TRIALS, *NOT_HOLDS]) == sorted(offers())
+    assert sorted(
+        [*CASES, *IN_THE_LAW_OF_DATA, *IN_THE_LAW_OF_EDITS, *IN_FAULT_TRIALS, *NOT_HOLDS]
+    ) == sorted(offers())

@@ -87,21 +87,6 @@ def test_shifted_mount_points_are_held_until_they_have_slots(tmp_path, power, or
     assert site.paths().get("mp2") == ("/n" if "n" in order else None)
 
 
-@pytest.mark.parametrize("base", [CONTAINER, VM | {"cloudInit": {}}], ids=["container", "vm"])
-def test_last_nic_stays_as_it_is_when_the_first_is_removed(tmp_path, base):
-    site = Site(tmp_path, base, networks=[nic(1, mtu=1400), nic(2)], changes=UNASKED)
-    before = dict(site.guest.config)
-
-    output = site.commit(networks=[nic(2)])
-    site.do("guest 10000 crash"), site.qlop("apply", 3)
-    assert site.guest.is_running
-    assert (site.guest.config, site.guest.pending) == (before, {})
-
-    site.write_slots(output, 0)
-    assert "net0" not in site.guest.config
-    assert site.guest.config["net1"] == before["net1"]
-
-
 def test_nic_is_added_only_when_its_address_is_free(tmp_path):
     site = Site(tmp_path, networks=[nic(1, slot="net0")])
 
@@ -139,19 +124,6 @@ def test_two_volumes_at_one_path_are_not_written_and_do_not_match(tmp_path):
     assert "pct reboot 10000" in site.qlop("apply", 3)
     site.call("POST", f"/nodes/{site.guest.node}/lxc/10000/status/reboot")
     site.qlop("apply")
-
-
-def test_disk_with_a_pending_detach_is_not_created_again(tmp_path):
-    site = Site(tmp_path, mountPoints=[mount("/a")], changes=UNASKED)
-    before = site.guest.config["mp0"]
-    site.commit(0, mountPoints=[]), site.by_hand(delete="mp0"), site.qlop("apply", None)
-
-    output = site.commit(mountPoints=[mount("/a")])
-    assert "pct set 10000 --revert mp0" in output
-    assert "gone" not in output
-
-    site.by_hand(revert="mp0"), site.qlop("apply")
-    assert site.guest.config["mp0"] == before
 
 
 def system_on(slot):
