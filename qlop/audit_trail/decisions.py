@@ -8,8 +8,9 @@ from typing import assert_never
 from qlop.audit_trail.writer import Trail
 from qlop.model import active_orders, orders
 from qlop.model.action import expect
-from qlop.model.action.action_id import approval_key
+from qlop.model.action.action_id import approval_key, does
 from qlop.model.action.traits import nodes_of
+from qlop.model.action.verb import Verb
 from qlop.model.desired.commit import Commit
 from qlop.model.guest.purpose import original_service
 from qlop.model.history.records import AnyIntended, Finished, History
@@ -93,7 +94,9 @@ def _orders_for(given: active_orders.Orders, planned: Planned) -> active_orders.
 def applies(order: orders.Order, planned: Planned) -> bool:  # noqa: C901 - a case for each order
     """Return whether an order in force is about an action, its guest or its node."""
     if isinstance(order, orders.Approve):
-        return order.action in {planned.id, approval_key(planned.action)}
+        prepares = isinstance(planned, PlannedAction) and planned.prepares and not order.is_refusal
+        is_for_reboot = prepares and does(order.action, Verb.REBOOT, planned.action.subject)
+        return is_for_reboot or order.action in {planned.id, approval_key(planned.action)}
     if not isinstance(planned, PlannedAction):
         return isinstance(order, orders.Acknowledge) and planned.id in order.actions
     action = planned.action

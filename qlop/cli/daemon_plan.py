@@ -54,13 +54,13 @@ def show(
 def exit_code(document: Document, *, strict: bool = False) -> int:
     """Return 1 for a plan with errors, 3 if ``strict`` refuses it, 2 for changes, else 0.
 
-    A write that only waits for its reboot is a change.
+    A write that only waits for its reboot is a change, until qlop has seen its revision.
     """
     if document.get("error"):
         return 1
     if strict and document.get("refused"):
         return 3
-    waits = any(one.get("with_restart") for one in documents_in(document.get("verdicts")))
+    waits = any(one.get("new_change") for one in documents_in(document.get("verdicts")))
     return 2 if document.get("actions") or waits else 0
 
 

@@ -147,6 +147,8 @@ class Held:
     """The hold is a normal step of a change, although its reason usually needs a correction."""
     with_restart: tuple[str, ...] = field(default=(), repr=False)
     """The waiting changes that ``qlop restart`` would apply."""
+    is_new_change: bool = field(default=False, repr=False)
+    """These changes are from a revision that no daemon and no ``qlop apply`` has seen yet."""
 
     @property
     def allows_healing(self) -> bool:

@@ -215,8 +215,7 @@ def _marking(
         changes=changes,
         reason="the guest matches its manifest",
     )
-    notes = recording.with_record(written["description"], recording.first_record(want))
-    return replace(step, notes=notes)
+    return recording.with_first_record(want, step)
 
 
 def _identity_hold(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> Held | None:

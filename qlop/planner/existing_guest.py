@@ -220,8 +220,10 @@ def _reboot(
     if parts.rebooting & waiting_changes.refused(builder, want, guest):
         return proposal
     builder.waiting_writes[want.name] = tuple(parts.with_reboot)
-    changes = (one for write in reboot.with_restart(parts.with_reboot) for one in write.changes)
-    return replace(proposal, held=replace(held, with_restart=tuple(c.difference for c in changes)))
+    writes = reboot.with_restart(parts.with_reboot)
+    changes = tuple(one.difference for write in writes for one in write.changes)
+    is_new = bool(changes) and not builder.has_seen_revision(want, guest)
+    return replace(proposal, held=replace(held, with_restart=changes, is_new_change=is_new))
 
 
 def _record_update(
@@ -397,6 +399,7 @@ def _merged(holds: list[Held]) -> Held | None:
         is_refused=all(held.is_refused for held in holds),
         is_no_repair=all(held.allows_healing for held in holds),
         with_restart=tuple(one for held in holds for one in held.with_restart),
+        is_new_change=any(held.is_new_change for held in holds),
     )
 
 

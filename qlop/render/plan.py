@@ -394,6 +394,7 @@ def _held_document(held: Held) -> Document:
         "remedy": held.remedy,
         "until": json_value(held.until),
         **({"with_restart": [*held.with_restart]} if held.with_restart else {}),
+        **({"new_change": True} if held.is_new_change else {}),
     }
 
 

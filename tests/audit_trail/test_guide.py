@@ -92,7 +92,6 @@ def test_trail_leads_from_commit_and_person_to_the_call(guide: Guide, home: Path
             "QLOP_GIT_URL": str(clone.origin),
         }
         with run_daemon(site, QLOP_LOG_LEVEL="error") as daemon:
-            wait_until(lambda: "succeeded" in daemon.get("/history")[1], why=daemon.log)
             wait_until(lambda: approve(site, daemon), why=lambda: daemon.get("/status"))
             wait_until(daemon.is_converged, why=lambda: daemon.get("/status"))
             daemon.terminate()

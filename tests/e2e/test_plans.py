@@ -125,7 +125,7 @@ def test_change_with_a_trial_is_applied_from_a_plan_file(
 
         done = site.qlop("apply", "--plan", str(file), "--json")
 
-        assert planned == ["configure", "snapshot", "reboot"], file.read_text()
+        assert planned == ["snapshot", "configure", "reboot"], file.read_text()
         assert (done.returncode, json.loads(done.stdout)["ending"]) == (0, "converged"), done
         assert "POST /nodes/pve1/qemu/10000/status/reboot" in site.cluster.routes()
 

@@ -62,6 +62,7 @@ def declare(site: Site, **memory_gib: int) -> None:
             memory=f"{memory_gib.get(name, gib)}GiB",
             disks="[{slot: scsi0, storage: nas, format: qcow2, size: 32GiB}]",
             agent="true",
+            changes="{writeAhead: true}",
             health="[{agent: true, interval: 2s, timeout: 2s, failures: 2, startPeriod: 10s}]",
             backup=f"{{schedule: '{BACKUP_HOUR:02}:30', storage: backups}}",
         )

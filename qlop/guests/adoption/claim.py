@@ -15,6 +15,7 @@ from qlop.guests.existence import last_seen, unreadable_guest
 from qlop.guests.ownership import ownership
 from qlop.guests.ownership.marks import config_of
 from qlop.guests.replacement import handover
+from qlop.guests.reverts import recording
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.lineage import extended
 from qlop.model.guest.owner_mark import OwnerMark
@@ -69,7 +70,8 @@ def _step(
     if guest in builder.ownership.predecessors.get(want.replica, ()):
         return handover.begin_turn(builder, want, guest, reason)
     mark = mark_for(builder, want.replica, guest, config_of(guest))
-    return mark_write.mark_step(want.name, guest, config_of(guest), mark, reason=reason)
+    step = mark_write.mark_step(want.name, guest, config_of(guest), mark, reason=reason)
+    return step if mark.record else recording.with_first_record(want, step)
 
 
 def refusal(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> str:

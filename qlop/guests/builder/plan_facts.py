@@ -161,10 +161,16 @@ class PlanFacts:
 
     def revised_at(self, want: DesiredGuest, guest: ObservedGuest) -> datetime | None:
         """Return when qlop first saw the present revision of a guest, None if it knows no other."""
-        source, known = self.source, self.source.history.last_known.get(guest.vmid)
-        if known and known.fingerprint != source.desired.services[want.service].fingerprint:
-            return source.now
-        return source.history.revised_at.get(guest.vmid)
+        history = self.source.history
+        if guest.vmid in history.last_known and not self.has_seen_revision(want, guest):
+            return self.source.now
+        return history.revised_at.get(guest.vmid)
+
+    def has_seen_revision(self, want: DesiredGuest, guest: ObservedGuest) -> bool:
+        """Return whether the journal has the guest with the present revision of its service."""
+        known = self.source.history.last_known.get(guest.vmid)
+        service = self.source.desired.services[want.service]
+        return known is not None and known.fingerprint == service.fingerprint
 
     def since_last_start(self, subject: GuestName, verb: Verb) -> bool:
         """Return whether qlop did this to a guest, and has not started the guest since."""

@@ -38,6 +38,12 @@ def first_record(want: DesiredGuest) -> ValueRecord:
     return dict.fromkeys(fields.declared(want), _NAMED)
 
 
+def with_first_record(want: DesiredGuest, step: ProposedAction) -> ProposedAction:
+    """Return the write of a new owner mark with the first record."""
+    assert isinstance(step.action, ConfigureGuest), "the step writes the notes"
+    return replace(step, notes=with_record(step.action.set[NOTES], first_record(want)))
+
+
 def with_record(notes: str, record: ValueRecord) -> str:
     """Return signed notes with this record. If they get too long, the longest values are left out."""
     mark, kept = parse_mark(notes), dict(record)

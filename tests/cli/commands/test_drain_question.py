@@ -50,7 +50,13 @@ def test_one_yes_empties_the_node_and_fills_it_again(tmp_path: Path) -> None:
             served.wait_until(daemon.is_converged)
             run("drain pve1", "yes", 0)
             served.wait_until(daemon.is_converged)
-            edited = served.service("web", GuestKind.CONTAINER, container="{tty: 3}", **keys)
+            edited = served.service(
+                "web",
+                GuestKind.CONTAINER,
+                container="{tty: 3}",
+                changes="{writeAhead: true}",
+                **keys,
+            )
             site.declare(served.service("db", **keys), edited)
             served.wait_until(lambda: "Waiting for an approval" in str(daemon.get("/status")))
             assert "changes of tty" in " ".join(run("revoke pve1", "yes", 0).split())
