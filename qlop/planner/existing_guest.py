@@ -16,6 +16,7 @@ from qlop.guests.config import (
     existing_volumes,
     password,
     root_only,
+    shifted_lists,
     waiting_changes,
 )
 from qlop.guests.creation import choose_vmid, first_boot
@@ -238,13 +239,14 @@ def _record_update(
     is_pool = bool(steps) and isinstance(steps[0].action, AssignPool)
     is_denied = any(held.reason is Hold.DENIED for held in parts.holds)
     is_needed = restores or ((is_pool or is_denied) and mark_of(guest).record)
-    is_due = is_needed and parts.fits_slots and (is_pool or not steps)
+    is_due = is_needed and (is_pool or not steps)
     if not is_due or want.replica not in builder.ownership.owned:
         return ()
     if (watched := builder.trial(want, guest)) and watched.applied_at:
         return ()  # A rollback may still need the entry of a restored value.
     by_root = root_only.missing(want, config_of(guest)) if is_denied else ()
-    return recording.plan_update(builder, want, guest, by_root)
+    shifted = shifted_lists.of_guest(want, config_of(guest)) if parts.holds else ()
+    return recording.plan_update(builder, want, guest, by_root, shifted)
 
 
 def _no_repair(proposal: Proposal) -> Proposal:

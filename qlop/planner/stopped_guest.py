@@ -100,7 +100,8 @@ def _takes_whole_manifest(builder: PlanBuilder, want: DesiredGuest, guest: Obser
         return True
     revision = builder.source.desired.services[want.service].fingerprint
     if failure := _failed_start(builder, want, guest):
-        return failure.revision != revision
+        is_certain = failure.error not in {"", "ambiguous", "transient"}  # not only a lost request
+        return is_certain and failure.revision != revision
     if builder.since_last_start(want.name, Verb.REPLACE):
         return False  # A swap, or a replacement that was cancelled.
     if builder.since_last_start(want.name, Verb.RESTORE):

@@ -22,7 +22,7 @@ UNCHANGED, CHANGED = ("start",), ("configure", "start")
 
 
 def failed_start(revision, ago=2 * MINUTE):
-    failure = Failure(count=1, at=b.NOW - ago, error="", message="", revision=revision)
+    failure = Failure(count=1, at=b.NOW - ago, error="invalid", message="", revision=revision)
     return History(failures={action_id(planning.START): failure})
 
 

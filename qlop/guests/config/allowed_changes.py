@@ -59,8 +59,6 @@ class AllowedWrites:
     """The fields in ``steps`` and ``with_reboot`` that take effect with a reboot."""
     with_reboot: list[ProposedAction] = field(default_factory=list)
     """The writes that wait for nothing but their reboot."""
-    fits_slots: bool = True
-    """False if entries of a list are held, because they may mean other devices."""
     waiting: list[tuple[ProposedAction, Held]] = field(default_factory=list)
     """The actions that wait for a window or an approval, with their entries in ``holds``."""
 
@@ -98,9 +96,7 @@ def plan_writes(
     want, misplaced = slot_check.writable(builder, want, guest, have)
     want = reboot_writes.without(want, have, leaving_out) if leaving_out else want
     diff = _difference(builder, want, guest, have)
-    writes = AllowedWrites(
-        want, holds=holds + unwritten + misplaced, warnings=warnings, fits_slots=not misplaced
-    )
+    writes = AllowedWrites(want, holds=holds + unwritten + misplaced, warnings=warnings)
     if diff.changes or diff.grow or diff.holds:
         _add_modes_by_impact(modes, want, guest, have, diff)
         _add_modes_of_reboots(builder, modes, want, guest, diff)

@@ -33,6 +33,13 @@ def hold(want: DesiredGuest, have: GuestConfig, base: str) -> Held | None:
     return _held(message, _remedy(want, have, base, found))
 
 
+def of_guest(want: DesiredGuest, have: GuestConfig) -> set[str]:
+    """Return the shifted lists, by the name of their options."""
+    return {
+        base for base in {*map(list_entries.list_of, want.by_position)} if hold(want, have, base)
+    }
+
+
 def of_clone(want: DesiredGuest, template: GuestConfig) -> Iterator[Held]:
     """Yield the holds of lists in which an entry would get something of another device.
 

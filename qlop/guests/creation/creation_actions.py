@@ -222,7 +222,7 @@ def _recorded_notes(request: CreationRequest) -> str:
 
 
 def _earlier_in_predecessor(request: CreationRequest, named: ValueRecord) -> ValueRecord:
-    """Return the earlier values that the replaced guest has for the keys of its successor."""
+    """Return the earlier values that the replaced guest has for its successor's keys and disks."""
     for other in request.observed.guests.values():
         mark = other.config.value.mark if isinstance(other.config, Known) else None
         if (
@@ -232,7 +232,11 @@ def _earlier_in_predecessor(request: CreationRequest, named: ValueRecord) -> Val
             and other.kind is request.guest.kind
         ):
             entries = parse_record(mark.record).items()
-            return {name: Entry(earlier=one.earlier) for name, one in entries if name in named}
+            return {
+                name: Entry(earlier=one.earlier)
+                for name, one in entries
+                if name in named or name.partition(".")[0] in mark.moved_disks
+            }
     return {}
 
 

@@ -109,16 +109,24 @@ def _reason(
 
 
 def plan_update(
-    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, by_root: Collection[str]
+    builder: PlanBuilder,
+    want: DesiredGuest,
+    guest: ObservedGuest,
+    by_root: Collection[str],
+    shifted: Collection[str],
 ) -> tuple[ProposedAction, ...]:
     """Return the write of the record alone, if the manifest names other keys than the record.
 
     Only ``changes.removed: restore`` depends on an exact record. ``by_root`` are the options that a
     person has to write. They and the pool change without a write of qlop, so they are recorded before.
+    ``shifted`` are the lists whose entries may mean other devices. Their record stays as it is.
     """
     have = config_of(guest)
-    record = _updated(want, guest, have, ahead={POOL, *by_root})
-    if record == removed_keys.record_of(have):
+    old, record = removed_keys.record_of(have), _updated(want, guest, have, {POOL, *by_root})
+    if shifted:
+        keys = (fields.key_of(name).replace("ipconfig", "net") for name in (*old, *record))
+        record = _only_for({key for key in keys if base_of(key) not in shifted}, old, record)
+    if record == old:
         return ()
     notes = with_record(_notes(have), record)
     write = ConfigureGuest(**on_guest(want.name, guest), digest=have.digest, set={NOTES: notes})

@@ -23,6 +23,8 @@ OTHERS = ".*"
 """The end of the entry with the properties that went with another change, although no manifest
 named them: the MAC of a removed NIC, or a gateway. Its checksum is that of the remaining ones."""
 
+_IN_EACH_DEVICE = ("audio0.device", "rng0.source")
+"""PVE requires these properties. Without one, the whole device goes."""
 _IN_EACH_NIC = {GuestKind.VM: "model", GuestKind.CONTAINER: "name"}
 
 
@@ -84,6 +86,8 @@ def with_earlier(
             values[name] = entry.earlier or default
         elif entry.written and (running := running_value(guest, have, name)) is not None:
             values[name] = running
+    for key in (fields.key_of(name) for name in _IN_EACH_DEVICE if values.get(name) == ""):
+        values |= fields.below(key, dict.fromkeys(fields.properties_of(have, key), ""))
     values = _without_appended_drives(want, have) | values
     want = _without_added_nics(fields.with_values(want, have, values), have)
     return fields.with_values(want, have, dict(_returning(want, have))) if restores else want

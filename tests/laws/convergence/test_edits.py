@@ -18,6 +18,11 @@ CASES = CaseCounter()
 
 _NEW_MOUNT = "insert mountPoints.0 {path: /srv/new, storage: nas, size: 5GiB}"
 PINNED = {
+    "device with a default": "vm; set rng.source /dev/urandom & set rng.period 1s; approve; revert",
+    "pool beside a held list": "vm; remove networks.1; set pool labs; revert",
+    "persistent disk reverted in a replacement": "vm; set source.clone.template 9001;"
+    " set disks.1.serial B1; restart; revert",
+    "start that did not arrive": "vm; kill 3; lose-journal; crash; set networks.0.vlan 30",
     "VM that ignores its reboot": "vm; set bootOrder none; set cpu.cores 4; approve; set cpu.cores 3",
     "mount point at the top": f"container; {_NEW_MOUNT}; crash",
     "mount point at the top, reverted": f"container; {_NEW_MOUNT}; approve; revert",

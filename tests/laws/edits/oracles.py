@@ -109,6 +109,8 @@ def _cost(fact: str, guest: Seen, after: Facts) -> Cost:
         return FREE if is_hot else BOOT
     if row is None or (fact.endswith((".firewall", ".link_down")) and fact not in after):
         return FREE
+    if row.cost is CUT and f"{option}.link_down" in guest.now:
+        return FREE  # Nobody can use this NIC.
     return BOOT if base == "usb" and not is_hot else row.cost
 
 
@@ -141,6 +143,9 @@ class Consent(Oracle):
         for fact in facts.differing(before.later, after.later):
             value = after.later.get(fact, "")
             if value == before.now.get(fact, ""):
+                for one in self.scene.approvals:  # The reboot, and its approval, were not used.
+                    if one.index == before.index and INTERRUPTION not in one.used:
+                        one.used.discard(fact)
                 continue  # A pending change was discarded.
             if fact == "boot.order" and _follows_devices(before, after):
                 continue  # The device itself is judged.
