@@ -144,6 +144,7 @@ def _memory_hotplug(after: Mapping[str, OptionValue]) -> Iterator[Conflict]:
         return
     keys, why = {"hotplug", "memory", "numa"}, "PVE can't start a VM with memory hotplug and"
     if conflict := hotplug.memory_conflict(after):
+        keys |= {key for key in after if base_of(key) == "virtiofs"}
         yield keys, f"{why} {conflict}", "Remove memory from hotplug in the manifest."
     elif missing := " and ".join(hotplug.memory_requirements(after)):
         yield keys, f"{why} these values", f"Write {missing} in the manifest."

@@ -163,7 +163,7 @@ def _volume_mismatch(
             f"{slot} is {_noun(current)}, should be a disk.",
             "Write another slot for the disk in the manifest.",
         )
-    if disk.storage is not None and current.storage != disk.storage:
+    if disk.storage is not None and current.storage not in {None, disk.storage}:
         remedy = "Move the disk in PVE (Disk Action, Move Storage)"
         if is_template:
             remedy = (
@@ -176,10 +176,11 @@ def _volume_mismatch(
             ),
             f"{remedy}, or write {current.storage} in the manifest.",
         )
-    if disk.volume is not None and disk.volume != current.volume:
+    wanted = f"on {disk.storage}" if disk.storage and current.storage is None else disk.volume
+    if wanted is not None and wanted != current.volume:
         return (
             (
-                f"{slot} is {current.volume}, should be {disk.volume}. qlop does not replace a disk by"
+                f"{slot} is {current.volume}, should be {wanted}. qlop does not replace a disk by"
                 " another volume."
             ),
             "To replace it, detach the volume in PVE.",

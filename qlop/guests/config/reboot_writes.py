@@ -170,12 +170,8 @@ def split(
     """
     keys = needing_reboot(diff, want.kind, have)
     keys -= in_effect_already(want, guest, have) if keys else set()
-    if want.change_policy.writes_ahead:  # PVE would not keep the change of the NIC pending.
-        keys = {
-            key
-            for key in keys
-            if partner_of(key) in keys or (key in have.nics and partner_of(key) in have.options)
-        }
+    if want.change_policy.writes_ahead:
+        keys = _never_ahead(keys, diff, want.kind, have)
     if not keys:
         return diff, ConfigDiff()
     if want.kind is GuestKind.CONTAINER and diff.set.get("protection") == "1":
@@ -190,6 +186,21 @@ def split(
     same = {key for key, value in now.set.items() if diff.set.get(key) == value}
     later.leave_out((same | {*now.delete}) - keys)
     return now, later
+
+
+def _never_ahead(keys: set[str], diff: ConfigDiff, kind: GuestKind, have: GuestConfig) -> set[str]:
+    """Return the options that ``changes.writeAhead`` can't write now.
+
+    PVE would not keep the change of a VM's NIC pending. In a container, a pending value outlasts
+    the deletion of its option, so it is discarded first.
+    """
+    if kind is GuestKind.CONTAINER:
+        return keys & have.pending & {*diff.delete}
+    return {
+        key
+        for key in keys
+        if partner_of(key) in keys or (key in have.nics and partner_of(key) in have.options)
+    }
 
 
 def without(want: DesiredGuest, have: GuestConfig, keys: Collection[str]) -> DesiredGuest:

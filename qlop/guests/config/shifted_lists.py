@@ -124,10 +124,13 @@ def _remedy(want: DesiredGuest, have: GuestConfig, base: str, found: Mapping[str
         return _serial_remedy(entries, found)
     keys = {slot: f"slot: {slots[slot]}" for slot in entries}
     if base == "net" and want.kind is GuestKind.CONTAINER:
-        names = _names(have) | {
-            slots[nic.slot]: nic.properties.get("name", "")
+        names = _names(have)
+        unnamed = {slot for slot in entries if f"{slot}.name" in want.by_position}
+        kept = {names.get(slots[slot]) for slot in unnamed}
+        names |= {
+            slots[nic.slot]: name
             for nic in want.nics
-            if f"{nic.slot}.name" not in want.by_position
+            if nic.slot not in unnamed and (name := nic.properties.get("name", "")) not in kept
         }
         for slot in entries:
             name = names.setdefault(slots[slot], free_slot("eth", names.values()))

@@ -140,7 +140,9 @@ def _detaching(
     """Yield the declared disks whose detach is pending. Their slots only seem to be free."""
     for disk in want.disks:
         slot, old = disk.slot, have.attached.get(disk.slot)
-        if old and slot not in have.disks and disk.volume is None and _is_written(want, slot):
+        if old is None or old.storage is None:  # A path of the node keeps its data.
+            continue
+        if slot not in have.disks and disk.volume is None and _is_written(want, slot):
             message = f"{slot} is in the manifest, but the next start detaches {old.volume}."
             yield {slot}, _held(Hold.DATA_LOSS, message, mount_paths.revert_text(guest, [slot]))
 

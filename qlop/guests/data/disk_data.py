@@ -12,6 +12,7 @@ from qlop.guests.data import disk_places
 from qlop.guests.data.disk_backups import DiskBackups, LastBackups
 from qlop.guests.ownership import ownership
 from qlop.guests.ownership.marks import config_of, mark_of
+from qlop.guests.reverts import removed_keys
 from qlop.model.action.verb import Verb
 from qlop.model.archives import Archive
 from qlop.model.desired.state import DesiredGuest
@@ -136,7 +137,7 @@ class DiskData:
                 found[slot] = f"{slot} may have had data ({why}), and comes back empty"
             if holder := self.holder(slot):
                 found[slot] += f". Guest {holder.vmid} has older data of it"
-        for disk in self._want.disks:
+        for disk in removed_keys.with_earlier(self._want, guest, config_of(guest)).disks:
             if disk.properties.get("backup") == "0" and disk.slot in (
                 self._noticed(guest).saved or ()
             ):

@@ -18,6 +18,15 @@ CASES = CaseCounter()
 
 _NEW_MOUNT = "insert mountPoints.0 {path: /srv/new, storage: nas, size: 5GiB}"
 PINNED = {
+    "backups of a mount point reverted": "container; set mountPoints.2.backup true; approve; revert",
+    "NIC at the top with a taken name": "container;"
+    " insert networks.0 {bridge: vmbr1, vlan: 70, slot: net0, name: eth0}",
+    "directory beside memory hotplug": "vm; set cpu.numa true & set hotplug [memory]; approve;"
+    " insert virtiofs.0 {mapping: dir2}",
+    "path of the node reverted": "container; set mountPoints.0 {path: /srv/a, hostPath: /mnt/b};"
+    " remedy; remedy; revert",
+    "removal while qlop is down": "vm; kill 2; remove networks.1.address;"
+    " set networks.1.address 10.0.1.21/16; approve; revert",
     "device with a default": "vm; set rng.source /dev/urandom & set rng.period 1s; approve; revert",
     "pool beside a held list": "vm; remove networks.1; set pool labs; revert",
     "persistent disk reverted in a replacement": "vm; set source.clone.template 9001;"
@@ -94,6 +103,16 @@ def test_none_never_becomes_an_entry_point() -> None:
     outcome = sequences.play("container; set container.entrypoint none")
 
     assert (outcome.fault, outcome.site.reached["invalid commit"]) == (None, 1)
+
+
+def test_value_written_ahead_and_then_removed_never_takes_effect_in_a_container() -> None:
+    outcome = sequences.play(
+        "container; set changes.writeAhead true; set dns.search [a.example]; approve;"
+        " set dns.search [b.example]; set dns.search none"
+    )
+
+    in_effect = {guest.now.get("searchdomain") for guest in outcome.site.history}
+    assert (outcome.fault, in_effect) == (None, {None, "a.example"})
 
 
 def _keys(part: dict, definitions: dict, key: str = "") -> Iterator[str]:

@@ -267,6 +267,7 @@ class Identity(Oracle):
             if (device := self._device(guest.now, slot)) and later.get(device) == places[device]
             if [*places.values()].count(places[device]) == 1
         ]
+        self._bonds[guest.vmid] = [*filter(self._entry, self._bonds[guest.vmid])]
 
     def _entry(self, bond: _Bond) -> Spec:
         """Return the entry of a bond, wherever it is in its list. Empty if it was edited."""

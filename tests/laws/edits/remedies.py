@@ -159,7 +159,7 @@ _REMEDIES: dict[str, Remedy] = {
     r"Remove memory from hotplug": _edit("set hotplug [cpu, disk, network, usb]"),
     r"(\w+) has \S+ should have .* Write the present values": _present_values,
     r"(\w+) is [\w ]+, should be .* restore the old value": _present_values,
-    rf"{_SLOT} is \S+ should be \S+ qlop does not replace .* detach the volume": _detach,
+    rf"{_SLOT} is \S+ should be (?:on )?\S+ qlop does not replace .* detach the volume": _detach,
     r"(\S+) is not attached: .* rename the volume": _renamed_volume,
     r"needs the (PCI|USB) \w+ (\S+) for .* correct the manifest": _without_device,
     rf"still has \w\w:\w\w:\S+ .*another value for {_SLOT}": _edit("remove ~.mac"),

@@ -26,6 +26,7 @@ from tests.scenarios.orders import parse_orders
 from tests.virtual_time import VirtualClock
 
 STARTS = (*manifests.NEW, *cluster.TO_IMPORT)
+_DOWN = "  qlop is down"
 ORACLES = (*(one.__name__.lower() for one in WATCHING), "progress", "revert")
 
 
@@ -73,6 +74,8 @@ class Site:
         self.log: list[str] = []
         self.history: list[facts.Seen] = []
         """Each state that a guest has had."""
+        self.unseen: set[str] = set()
+        """The facts that a commit has named again, after a removal while qlop was down."""
         self.handed_over: set[int] = set()
         """The replicas whose old guest had already stopped for a new one when a revert came."""
         self.created_from: dict[int, Spec] = {}
@@ -104,6 +107,8 @@ class Site:
         if loaded.desired is None:
             self.log.append(f"  invalid: {[one.message for one in loaded.findings]}")
             return False
+        if self.log[-2:-1] == [_DOWN]:
+            self.unseen |= {*manifests.wanted(commits[-1], 1)} - {*manifests.wanted(self.spec, 1)}
         with self.person():
             self.commits, self.scene.spec = [*commits], commits[-1]
         return True
@@ -168,7 +173,7 @@ class Site:
         if self.daemon.is_alive and not self.daemon.errors:
             self._read_status()
         else:
-            self.log.append("  qlop is down")
+            self.log.append(_DOWN)
             self.reached["killed"] += 1
         self._faults += [LawError("progress", one) for one in self.daemon.errors]
         if self._faults:

@@ -369,7 +369,7 @@ ENTRIES = {
 }
 """The entries that are inserted into each list of mappings."""
 
-REFERENCES = ("bridge", "storage", "mapping", "localSecret", "template")
+REFERENCES = ("bridge", "storage", "mapping", "localSecret", "TOKEN", "template")
 """Keys that name another thing. They never get ``none``, which would only be a wrong name."""
 
 NOT_DRAWN = {

@@ -21,6 +21,7 @@ class Difference:
     by_hand: set[str]
     """The options that people changed in PVE while a reverted commit was in force, or left pending."""
     was_handed_over: bool
+    unseen: set[str]
 
 
 def _is_added_disk(one: Difference) -> bool:
@@ -74,6 +75,7 @@ EXCEPTIONS: dict[str, Callable[[Difference], bool]] = {
     "The machine version": _is_pinned,
     "The MAC of a removed NIC": _is_new_mac,
     "A change made in PVE": _is_corrected,
+    "A removal that qlop never saw": lambda one: one.fact in one.unseen & {*one.past[0].later},
 }
 """What a revert does not undo. ``docs/changes.md`` has the same list."""
 
@@ -98,7 +100,9 @@ def compare(site: Site, twin: Site, by_hand: set[str]) -> None:
         amended = {option_of(fact) for fact in facts.differing(*wanted) if ".size" not in fact}
         site.reached["twins"] += 1
         for fact in facts.differing(guest.later, same.later):
-            one = Difference(fact, guest, same, past, by_hand, guest.index in site.handed_over)
+            one = Difference(
+                fact, guest, same, past, by_hand, guest.index in site.handed_over, site.unseen
+            )
             if name := next((name for name, fits in EXCEPTIONS.items() if fits(one)), ""):
                 site.reached[f"not undone: {name.lower()}"] += 1
             elif option_of(fact) in amended:
