@@ -127,7 +127,8 @@ def test_harmless_edit_keeps_the_approval_and_blocks_no_drain(cause, is_pending)
 def test_approval_of_new_variables_does_not_cover_one_that_is_added_by_hand(
     tmp_path, verb, by_hand
 ):
-    site = Clinic(tmp_path, SITE[SITE.index("---") :].replace("tty: 2", "env: {TZ: UTC}"))
+    service = SITE[SITE.index("---") :].replace("tty: 2", "env: {TZ: UTC}")
+    site = Clinic(tmp_path, service + "  changes: {writeAhead: true}\n")
     site.edit("UTC", "CET"), site.wait(120), site.qlop("apply", 3)
     if verb == "migrate":
         site.qlop("drain pve2 --no-wait", None)
@@ -177,7 +178,8 @@ def test_reboot_under_a_wrong_clock_ends_no_later_approval():
 
 
 def test_window_for_one_option_does_not_apply_the_withdrawn_value_of_another():
-    policy = "changes: {impact: {reboot: window}}, windows: [{cron: '10 8 * * *', duration: 1h}],"
+    policy = "changes: {impact: {reboot: window}, writeAhead: true},"
+    policy += " windows: [{cron: '10 8 * * *', duration: 1h}],"
     site = SITE.partition("---")[0] + vm(more=f"{policy} cpu: {{cores: 1}},")
     edits = [(200, "cores: 1", "cores: 2"), (200, "y: 1GiB", "y: 3GiB"), (300, "3GiB", "100GiB")]
     steps = [(at, "replace", {"site.yaml": [old, new]}) for at, old, new in edits]

@@ -96,6 +96,9 @@ def revert_text(guest: ObservedGuest, slots: list[str]) -> str:
 
 def _detach(guest: ObservedGuest, have: GuestConfig, slot: str) -> str:
     commands = [f"`pct set {guest.vmid} --delete {slot}`"] if slot in have.disks else []
+    if commands and have.options.get("protection") == "1":
+        off, on = (f"`pct set {guest.vmid} --protection {flag}`" for flag in "01")
+        commands = [off, *commands, on]
     if guest.power is not Power.STOPPED:
         commands.append(f"`pct reboot {guest.vmid}`")
     if not commands:

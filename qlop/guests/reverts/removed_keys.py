@@ -43,7 +43,10 @@ def removed(want: DesiredGuest, guest: ObservedGuest, have: GuestConfig) -> dict
         for name in sorted(record.keys() - fields.declared(want).keys())
         if _can_stay(want, have, name)
         and want.change_policy.of_field(name) is not ChangeMode.IGNORE
-        and record[name].written in {"", checksum(fields.value_of(guest, have, name))}
+        and (
+            record[name].written in {"", checksum(fields.value_of(guest, have, name))}
+            or name in _without_appended_drives(want, have)  # PVE has changed it, not a person.
+        )
     }
 
 

@@ -18,6 +18,10 @@ CASES = CaseCounter()
 
 _NEW_MOUNT = "insert mountPoints.0 {path: /srv/new, storage: nas, size: 5GiB}"
 PINNED = {
+    "taken path in a protected container": "imported-container; set mountPoints.0.slot mp5;"
+    " set protection true",
+    "boot order reverted with a new CD drive": "vm; set bootOrder [scsi0, net0]; approve; revert;"
+    " insert cdDrives.0 {slot: sata1, iso: 'nas:iso/a.iso'}",
     "backups of a mount point reverted": "container; set mountPoints.2.backup true; approve; revert",
     "NIC at the top with a taken name": "container;"
     " insert networks.0 {bridge: vmbr1, vlan: 70, slot: net0, name: eth0}",
