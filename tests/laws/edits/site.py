@@ -74,8 +74,8 @@ class Site:
         self.log: list[str] = []
         self.history: list[facts.Seen] = []
         """Each state that a guest has had."""
-        self.unseen: set[str] = set()
-        """The facts that a commit has named again, after a removal while qlop was down."""
+        self.overtaken: set[str] = set()
+        """The options whose keys came or went before the previous commit had taken effect."""
         self.handed_over: set[int] = set()
         """The replicas whose old guest had already stopped for a new one when a revert came."""
         self.created_from: dict[int, Spec] = {}
@@ -107,11 +107,19 @@ class Site:
         if loaded.desired is None:
             self.log.append(f"  invalid: {[one.message for one in loaded.findings]}")
             return False
-        if self.log[-2:-1] == [_DOWN]:
-            self.unseen |= {*manifests.wanted(commits[-1], 1)} - {*manifests.wanted(self.spec, 1)}
+        self._note_overtaken(commits[-1])
         with self.person():
             self.commits, self.scene.spec = [*commits], commits[-1]
         return True
+
+    def _note_overtaken(self, spec: Spec) -> None:
+        first, old, new = (manifests.wanted(one, 1) for one in (self.commits[0], self.spec, spec))
+        keys = set()
+        if self.log[-2:-1] == [_DOWN]:
+            keys = old.keys() ^ new.keys()
+        elif not all(isinstance(one.verdict, Converged) for one in self.subjects):
+            keys = old.keys() - new.keys()
+        self.overtaken |= {*map(facts.option_of, keys & first.keys())}
 
     @contextmanager
     def person(self) -> Iterator[None]:

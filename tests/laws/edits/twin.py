@@ -21,7 +21,7 @@ class Difference:
     by_hand: set[str]
     """The options that people changed in PVE while a reverted commit was in force, or left pending."""
     was_handed_over: bool
-    unseen: set[str]
+    overtaken: set[str]
 
 
 def _is_added_disk(one: Difference) -> bool:
@@ -75,7 +75,7 @@ EXCEPTIONS: dict[str, Callable[[Difference], bool]] = {
     "The machine version": _is_pinned,
     "The MAC of a removed NIC": _is_new_mac,
     "A change made in PVE": _is_corrected,
-    "A removal that qlop never saw": lambda one: one.fact in one.unseen & {*one.past[0].later},
+    "A key without an earlier value": lambda one: option_of(one.fact) in one.overtaken,
 }
 """What a revert does not undo. ``docs/changes.md`` has the same list."""
 
@@ -92,6 +92,7 @@ def _is_named(site: Site, status, one: Difference) -> bool:
 
 def compare(site: Site, twin: Site, by_hand: set[str]) -> None:
     """Compare two sites whose guests match."""
+    overtaken = site.overtaken | twin.overtaken
     for status, other in zip(site.subjects, twin.subjects, strict=True):
         guest, same = site.guests[status.vmid], twin.guests[other.vmid]
         past = [one for one in site.history if one.index == guest.index]
@@ -101,7 +102,7 @@ def compare(site: Site, twin: Site, by_hand: set[str]) -> None:
         site.reached["twins"] += 1
         for fact in facts.differing(guest.later, same.later):
             one = Difference(
-                fact, guest, same, past, by_hand, guest.index in site.handed_over, site.unseen
+                fact, guest, same, past, by_hand, guest.index in site.handed_over, overtaken
             )
             if name := next((name for name, fits in EXCEPTIONS.items() if fits(one)), ""):
                 site.reached[f"not undone: {name.lower()}"] += 1
