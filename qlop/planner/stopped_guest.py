@@ -52,6 +52,7 @@ def plan_writes(
     risky = {one.field for one in modes if one.impact >= Impact.REBOOT and _exists(one, want)}
     if risky - delayed and not is_whole and _starts_before_its_turn(builder, want, guest):
         delayed |= risky
+        usual.holds += filter(None, [bad_revision.why_not_applied(builder, want)])
     writes = allowed_changes.plan_writes(builder, want, guest, have, leaving_out=delayed)
     if delayed:
         writes.holds = [*dict.fromkeys((*usual.holds, *writes.holds))]

@@ -71,9 +71,11 @@ def source(text, old, new, use, policy=b.DEFAULT_CHANGE_POLICY, **state):
     ids=lambda value: str(value).splitlines()[-1] if value else "unset",
 )
 def test_cut_asks_and_its_ordinary_neighbour_does_not(text, old, ordinary, cut, use):
-    text += "\nchanges: {writeAhead: true}"  # So only the cut can delay a write.
-    assert planning.verbs(planning.audited(source(text, old, ordinary, use))) == ("configure",)
-    asking = source(text, old, cut, use)
+    ahead = replace(b.DEFAULT_CHANGE_POLICY, writes_ahead=True)  # Only a cut delays a write.
+    assert planning.verbs(planning.audited(source(text, old, ordinary, use, ahead))) == (
+        "configure",
+    )
+    asking = source(text, old, cut, use, ahead)
     assert planning.verbs(planning.audited(asking)) == ()
     plan = planning.audited(planning.approved(asking))
     (write,) = plan.actions

@@ -72,9 +72,8 @@ def test_change_without_downtime_needs_no_snapshot() -> None:
     assert answer(three_replicas.plan(wants, observed(guest(1)))) == ("configure",)
 
 
-def test_change_of_a_stopped_guest_needs_no_snapshot() -> None:
+def test_crashed_guest_starts_unchanged_so_that_its_change_gets_a_trial() -> None:
     assert answer(three_replicas.plan(ONE_GUEST, observed(three_replicas.stopped(1)))) == (
-        "configure",
         "start",
     )
 
