@@ -38,7 +38,7 @@ RULES = {
         instead="persistent=False",
     ),
     "mount-point-not-in-backup": Break(
-        module="qlop.manifest.convert.option_map",
+        module="qlop.model.guest.manifest_keys",
         rule='"mp": ("path", TEXT),\n    "backup": ("backup", FLAG),',
         instead='"mp": ("path", TEXT),',
     ),

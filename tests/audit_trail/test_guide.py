@@ -82,7 +82,9 @@ def test_trail_leads_from_commit_and_person_to_the_call(guide: Guide, home: Path
     guide.run_all(shell)
     rules = shell.path("/etc/rsyslog.d/10-qlop-audit.conf").read_text()
     rules = rules.replace("6514", str(port)).replace('"/etc/', f'"{home}/etc/')
-    manifest = service("web", power="running", memory="1GiB", changes="{fields: {power: ask}}")
+    manifest = service(
+        "web", power="running", memory="1GiB", changes="{fields: {power: ask, memory: do}}"
+    )
     commit = clone.push({"all.yaml": served.PREAMBLE + manifest}, "More memory")
     guest = managed_vm("web", 10_010)
 
@@ -92,6 +94,7 @@ def test_trail_leads_from_commit_and_person_to_the_call(guide: Guide, home: Path
             "QLOP_GIT_URL": str(clone.origin),
         }
         with run_daemon(site, QLOP_LOG_LEVEL="error") as daemon:
+            wait_until(lambda: "succeeded" in daemon.get("/history")[1], why=daemon.log)
             wait_until(lambda: approve(site, daemon), why=lambda: daemon.get("/status"))
             wait_until(daemon.is_converged, why=lambda: daemon.get("/status"))
             daemon.terminate()
