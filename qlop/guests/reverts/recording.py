@@ -130,7 +130,8 @@ def plan_update(
         return ()
     notes = with_record(_notes(have), record)
     write = ConfigureGuest(**on_guest(want.name, guest), digest=have.digest, set={NOTES: notes})
-    if notes == _notes(have) or builder.backoff_hold(action_id(write)):
+    pool_waits = POOL in record.keys() - old.keys()  # Its change would lose the earlier pool.
+    if notes == _notes(have) or (builder.backoff_hold(action_id(write)) and not pool_waits):
         return ()
     step = ProposedAction(
         action=write,
@@ -182,7 +183,7 @@ def _updated(
         if entry and (is_written or is_met) and (entry != _NAMED or is_pending):
             record[name] = replace(entry, written=checksum(value))
     if want.change_policy.restores_removed:
-        record |= _others(guest, after, {*named, *old})
+        record |= _others(guest, after, {*named, *(one for one in old if not old[one].is_left)})
     return record
 
 

@@ -18,6 +18,9 @@ CASES = CaseCounter()
 
 _NEW_MOUNT = "insert mountPoints.0 {path: /srv/new, storage: nas, size: 5GiB}"
 PINNED = {
+    "pool after a lost request": "container; kill 2; set pool wards; remedy; revert",
+    "NIC that no manifest names comes back": "imported-container; remove networks;"
+    " insert networks.0 {bridge: vmbr2}; approve; revert",
     "taken path in a protected container": "imported-container; set mountPoints.0.slot mp5;"
     " set protection true",
     "boot order reverted with a new CD drive": "vm; set bootOrder [scsi0, net0]; approve; revert;"

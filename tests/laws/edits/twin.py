@@ -48,6 +48,12 @@ def _is_grown_disk(one: Difference) -> bool:
 
 def _is_replaced(one: Difference) -> bool:
     first = one.past[0].vmid
+    if one.fact.endswith(".file") and one.guest.vmid != first:  # A moved disk gets a free number.
+        names = {
+            guest.later.get(one.fact, "").partition("-disk-")[0] for guest in (one.guest, one.twin)
+        }
+        if len(names) == 1:
+            return True
     is_too_late = one.was_handed_over or one.twin.vmid not in {first, one.guest.vmid}
     return is_too_late and one.guest.vmid != first
 
