@@ -45,8 +45,9 @@ def _hotplug_error(world: World, guest: Guest, option: str) -> str:
     if world.nodes[guest.node].hotplugs_containers:
         return ""
     if found := re.fullmatch(r"net(\d+)", option):
-        guest.config.pop(option, None)
         name = drives.parse(guest.pending[option], "name").get("name", "eth0")
+        if guest.config.pop(option, None) is None:  # Only the removal writes the configuration.
+            del guest.pending[option]
         veth = f"veth{guest.vmid}i{found[1]}p"
         return f"command 'lxc-device -n {guest.vmid} add {veth} {name}' failed: exit code 1"
     if re.fullmatch(r"mp\d+", option) and option not in guest.config:
