@@ -233,10 +233,8 @@ def _guest_entries(attempt: _Attempt, intended: Intended) -> Iterator[tuple[obje
         Verb.DESTROY,
     }:
         yield ("cloud-init written", intended.subject)
-    if intended.verb is Verb.START:
-        yield ("started", replica)
-    if intended.verb is Verb.DESTROY:
-        yield ("destroyed", replica)
+    if intended.verb in {Verb.START, Verb.REPLACE, Verb.DESTROY}:
+        yield (intended.verb, replica)
 
 
 def _written_entries(intended: Intended) -> Iterator[tuple[object, ...]]:

@@ -6,7 +6,15 @@ from qlop.features.backups.plan import ordered_backups, routine_copies
 from qlop.features.software.plan import run_trial
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal, on_guest, precondition_of
-from qlop.guests.changes import migration, pending_changes, power, reboot, snapshots, snippets
+from qlop.guests.changes import (
+    migration,
+    pending_changes,
+    power,
+    reboot,
+    refused_values,
+    snapshots,
+    snippets,
+)
 from qlop.guests.config import (
     allowed_changes,
     config_actions,
@@ -23,10 +31,10 @@ from qlop.guests.creation import choose_vmid, first_boot
 from qlop.guests.data.disk_data import DiskData
 from qlop.guests.existence import interrupted_creation
 from qlop.guests.ownership.marks import config_of, mark_of
-from qlop.guests.ownership.ownership import generations
+from qlop.guests.ownership.ownership import generations, previous
 from qlop.guests.placement import choose_node, find_template
 from qlop.guests.preconditions import availability
-from qlop.guests.replacement import handover, predecessor, replace_guest
+from qlop.guests.replacement import handover, other_changes, predecessor, replace_guest
 from qlop.guests.restore import missing, old_tag, swap, undo
 from qlop.guests.reverts import kept_values, recording, removed_keys
 from qlop.guests.rollback import bad_revision, rollback_snapshot, trial
@@ -156,10 +164,10 @@ def _changes(
     want = removed_keys.with_earlier(want, guest, have, declared)
     if is_new := interrupted_creation.never_started(builder, want, guest):
         start_hold = root_only.start_hold(want, have)
-        want = predecessor.with_onboot(builder, replace(want, change_policy=UNUSED_GUEST_POLICY))
+        want = _before_first_start(builder, want, guest, have)
     other_image = old_tag.warning(want, guest)
     want = environment.left_out(want) if other_image else want
-    has_stopped = guest.power is Power.STOPPED and not is_new
+    has_stopped = guest.power is Power.STOPPED and want.change_policy is not UNUSED_GUEST_POLICY
     plan_writes = stopped_guest.plan_writes if has_stopped else allowed_changes.plan_writes
     parts = plan_writes(builder, want, guest, have)
     parts.warnings += kept_values.warnings(declared, guest, have)
@@ -206,6 +214,18 @@ def _changes(
     )
 
 
+def _before_first_start(
+    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, have: GuestConfig
+) -> DesiredGuest:
+    """Return the desired state of a new guest. It has no users yet, unless it replaces another one."""
+    want = predecessor.with_onboot(builder, want)
+    old = previous(builder.ownership, want.replica)
+    takes_over = old is not None and any(one.vmid == guest.vmid for one in mark_of(old).line[-1:])
+    if takes_over and other_changes.is_revised(builder, want):
+        return replace_guest.until_replaced(builder, want, guest, have)
+    return replace(want, change_policy=UNUSED_GUEST_POLICY)
+
+
 def _reboot(
     builder: PlanBuilder,
     want: DesiredGuest,
@@ -216,6 +236,8 @@ def _reboot(
     """Return the reboot with its writes. If it waits, keep the writes for load tests and restarts."""
     proposal = reboot.plan_reboot(builder, want, guest, have, parts)
     held = proposal.held if proposal.waiting else None
+    if held is not None and held.is_refused and not parts.steps:
+        return replace(proposal, steps=refused_values.discard(builder, want, guest, have))
     if held is None or held.is_refused or bad_revision.why_not_applied(builder, want):
         return proposal
     if parts.rebooting & waiting_changes.refused(builder, want, guest):

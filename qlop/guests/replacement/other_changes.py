@@ -1,4 +1,9 @@
-"""Let no replacement apply other changes unasked. The new guest gets the whole manifest."""
+"""Let no replacement apply other changes unasked.
+
+The new guest gets the whole manifest, so the permission of a replacement is for one revision. After
+another commit, qlop asks again as long as it can go back to the old guest. Later than that, the new
+guest starts as it is, and the change waits as for any other guest.
+"""
 
 from dataclasses import replace
 
@@ -6,9 +11,11 @@ from qlop.guests.builder import approvals
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal
 from qlop.guests.config import allowed_changes, waiting_changes
+from qlop.guests.ownership.marks import mark_of
 from qlop.guests.replacement.replacement_reason import ReplacementReason
 from qlop.model.desired.change_policy import REPLACE, ChangeMode
 from qlop.model.desired.state import BackupSource, DesiredGuest
+from qlop.model.guest.guest import Power
 from qlop.model.guest.impact import Impact
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.orders import Approve
@@ -29,20 +36,43 @@ def marking(
     template waits for all of them.
     """
     mode = want.change_policy.of(REPLACE, step.impact)
-    is_swap = isinstance(want.source, BackupSource) and want.source.replaces is not None
-    others = [] if is_swap else waiting_changes.asking(want, guest)
+    others = [] if _is_swap(want) else waiting_changes.asking(want, guest)
     if not others:
         return allowed_changes.apply_policy(builder, want, step, mode)
     text = "; ".join(one.difference for one in others)
     disconnects = any(one.impact is Impact.DISCONNECT for one in others)
-    if mode in {ChangeMode.DO, ChangeMode.WINDOW} and (
+    waits = mode in {ChangeMode.DO, ChangeMode.WINDOW} and (
         why.only_follows or disconnects or waiting_changes.refused(builder, want, guest)
-    ):
+    )
+    if waits and not mark_of(guest).next_build:
         return _waiting(text, "")
     if earlier := _earlier_approval(builder, want, guest, step):
         return _waiting(text, f" To be asked for both together: `qlop revoke {earlier.id}`.")
     step = replace(step, reason=f"{step.reason}. The new guest also gets these changes: {text}")
+    if waits:  # The old guest is no longer changed, so no other request has these changes.
+        asked = allowed_changes.apply_policy(builder, want, step, ChangeMode.ASK)
+        if not asked.steps:
+            return asked
     return allowed_changes.apply_policy(builder, want, step, mode)
+
+
+def too_late(builder: PlanBuilder, want: DesiredGuest, old: ObservedGuest) -> set[str]:
+    """Return the options whose changes need an approval, if the replacement is from another revision."""
+    if not is_revised(builder, want):
+        return set()
+    return {one.field for one in waiting_changes.asking(want, old)}
+
+
+def is_revised(builder: PlanBuilder, want: DesiredGuest) -> bool:
+    """Return whether users may get a manifest that came after the permission of its replacement."""
+    source = builder.source
+    revision = source.desired.services[want.service].fingerprint
+    is_allowed = source.history.replacements.get(want.replica) == revision
+    return not is_allowed and want.power is Power.RUNNING and not _is_swap(want)
+
+
+def _is_swap(want: DesiredGuest) -> bool:
+    return isinstance(want.source, BackupSource) and want.source.replaces is not None
 
 
 def _earlier_approval(

@@ -36,7 +36,7 @@ from qlop.guests.creation import create_guest
 from qlop.guests.data.disk_data import DiskData
 from qlop.guests.gates import address_conflicts
 from qlop.guests.ownership.marks import config_of, disks_to_move, mark_of
-from qlop.guests.ownership.ownership import generations
+from qlop.guests.ownership.ownership import generations, needs_hardware_id
 from qlop.guests.replacement import (
     approved_time,
     blockers,
@@ -48,6 +48,7 @@ from qlop.guests.replacement import (
     unwanted,
 )
 from qlop.guests.replacement.replacement_reason import ReplacementReason
+from qlop.guests.reverts import fields
 from qlop.guests.rollback import bad_revision
 from qlop.model.action import expect
 from qlop.model.action.action import ReassignDisk, StartGuest
@@ -86,7 +87,7 @@ def continue_replacement(
         return None
     if cancelled := unwanted.reason(builder, want, guest):
         return cancellation.cancel(builder, want, guest, cancelled)
-    if unwanted.has_all_disks(guest) and (cut := _cut(builder, want, guest)):
+    if unwanted.has_all_disks(guest) and (cut := _cut(builder, want, guest, found.successor)):
         remedy = "Write the old limit until the replacement has ended."
         return Proposal.hold(Hold.REPLACEMENT, cut, remedy)
     if has_version(mark.next_build):
@@ -99,7 +100,20 @@ def continue_replacement(
     moved_disks = replacement_reason.moved_disks(want, guest, have)
     if (mark.next_build, mark.moved_disks) != (build, moved_disks):
         return None
-    return _create_successor(builder, want, guest, have)
+    return _renewal(builder, want, guest) or _create_successor(builder, want, guest, have)
+
+
+def _renewal(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> Proposal | None:
+    """Return the first step once more, if a later commit has changes that need an approval."""
+    have, newest = config_of(guest), following.with_version(builder, want)
+    rest = until_replaced(builder, want, guest, have)
+    why = replacement_reason.reason_for(builder, newest, guest, have)
+    if why is None or not other_changes.too_late(builder, rest, guest):
+        return None
+    reason = "the manifest has changed since the replacement began"
+    impact = max(change.impact for change in why.changes)
+    step = handover.marking(want.name, guest, mark_of(guest), reason, impact)
+    return other_changes.marking(builder, rest, guest, why, replace(step, changes=why.changes))
 
 
 def begin_replacement(
@@ -139,11 +153,22 @@ def begin_replacement(
     return Proposal(steps=(*marking.steps, *creation.steps))
 
 
-def _cut(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> str:
-    """Return why a limit stops a replacement. Its approval does not cover the manifest's values."""
+def _cut(
+    builder: PlanBuilder,
+    want: DesiredGuest,
+    guest: ObservedGuest,
+    successor: ObservedGuest | None = None,
+) -> str:
+    """Return why a limit stops a replacement. Its approval does not cover the manifest's values.
+
+    A limit that the successor has got was judged then. The use of a stopped guest is unknown.
+    """
     if isinstance(want.source, BackupSource):
         return ""
     waiting = allowed_changes.waiting_cuts(builder, want, guest, config_of(guest))
+    if waiting and successor is not None and not needs_hardware_id(config_of(successor)):
+        missing = {one.field for one in waiting_changes.modes(want, successor)}
+        waiting = [one for one in waiting if missing & {*map(fields.key_of, one.fields)}]
     cuts = ". ".join(one.harm for one in waiting if not one.is_mount)
     return cuts and f"The replacement waits: the new guest would get a much lower limit. {cuts}."
 
@@ -252,27 +277,12 @@ def _with_successor(
         return Proposal(held=held)
     slots = disks_to_move(guest)
     later = (*slots, *existing_volumes.handed_over(want, guest))
-    present = replace(_until_active(want, later), change_policy=UNUSED_GUEST_POLICY)
-    if isinstance(want.source, BackupSource):
-        # A person may have chosen another storage. That is reported when the guest is in use.
-        restored = config_of(successor).disks
-        disks = (
-            replace(one, storage=None) if one.slot in restored else one for one in present.disks
-        )
-        present = replace(present, disks=tuple(disks))
-        if want.source.replaces is not None:  # The order of a swap approves no change.
-            present = waiting_changes.for_swap(want, guest, present, successor)
-        if cuts := allowed_changes.waiting_cuts(builder, want, guest, have):
-            waiting = {name for one in cuts for name in one.fields}
-            present = select_fields.only_fields(
-                present, config_of(successor), lambda key: not waiting & {key, key.split(".")[0]}
-            )
-    writes = allowed_changes.plan_writes(builder, present, successor, config_of(successor))
-    # What no write can change must not stop a restore. It is reported when the guest is in use.
-    lasting = _LASTING if isinstance(want.source, BackupSource) else ()
-    if held := next((one for one in writes.holds if one.reason not in lasting), None):
-        return Proposal(held=held)
-    written = tuple(relying_on(guest, step) for step in writes.steps)
+    written, held = _successor_writes(builder, want, guest, successor, later)
+    renewal = _renewal(builder, want, guest) if unwanted.has_all_disks(guest) else None
+    if waiting := (Proposal(held=held) if held is not None else renewal):
+        # Without its first write, only the journal would know that a new clone is ours.
+        is_unsealed = needs_hardware_id(config_of(successor))
+        return Proposal(steps=written[:1]) if is_unsealed and written else waiting
     if written and address_conflicts.is_taken(builder, want, successor):
         return Proposal(
             steps=written
@@ -294,6 +304,37 @@ def _with_successor(
     turn = Turn(generation=mark_of(successor).generation, vmid=successor.vmid)
     end = handover.end_turn(builder, want, guest, turn, unchanged_guest(successor, None))
     return Proposal(steps=(*written, *shutdown.steps, *moves, end, *start))
+
+
+def _successor_writes(
+    builder: PlanBuilder,
+    want: DesiredGuest,
+    guest: ObservedGuest,
+    successor: ObservedGuest,
+    later: Sequence[str],
+) -> tuple[tuple[ProposedAction, ...], Held | None]:
+    """Return the writes that prepare the successor, and why it can't be prepared completely."""
+    have, new = config_of(guest), config_of(successor)
+    present = replace(_until_active(want, later), change_policy=UNUSED_GUEST_POLICY)
+    if isinstance(want.source, BackupSource):
+        # A person may have chosen another storage. That is reported when the guest is in use.
+        disks = (
+            replace(one, storage=None) if one.slot in new.disks else one for one in present.disks
+        )
+        present = replace(present, disks=tuple(disks))
+        if want.source.replaces is not None:  # The order of a swap approves no change.
+            present = waiting_changes.for_swap(want, guest, present, successor)
+        if cuts := allowed_changes.waiting_cuts(builder, want, guest, have):
+            waiting = {name for one in cuts for name in one.fields}
+            present = select_fields.only_fields(
+                present, new, lambda key: not waiting & {key, key.split(".")[0]}
+            )
+    late = other_changes.too_late(builder, until_replaced(builder, want, guest, have), guest)
+    writes = allowed_changes.plan_writes(builder, present, successor, new, leaving_out=late)
+    # What no write can change must not stop a restore. It is reported when the guest is in use.
+    lasting = _LASTING if isinstance(want.source, BackupSource) else ()
+    held = next((one for one in writes.holds if one.reason not in lasting), None)
+    return tuple(relying_on(guest, step) for step in writes.steps), held
 
 
 def _successor_hold(

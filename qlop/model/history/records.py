@@ -371,6 +371,8 @@ class History:
     """When qlop last saw a new revision for each guest."""
     unbooted: Mapping[VmId, frozenset[str]] = field(default_factory=dict)
     """The options of each guest that wait for a reboot, although PVE does not list them as pending."""
+    replacements: Mapping[ReplicaId, str] = field(default_factory=dict)
+    """The revision for which the last replacement of each replica was allowed."""
     changes: Mapping[ReplicaId, Changed] = field(default_factory=dict)
     trials: Mapping[ReplicaId, Trial] = field(default_factory=dict)
     healing: Mapping[ReplicaId, HealingCase] = field(default_factory=dict)

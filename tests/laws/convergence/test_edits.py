@@ -51,6 +51,7 @@ PINNED = {
     "system disk on another bus": "vm; set disks.0 {slot: virtio0, storage: nas, size: 3GiB}"
     " & set bootOrder [virtio0]",
     "detach undone": "container slots; remove mountPoints.1; by-hand delete=mp1; wait; revert",
+    "restart beside a pending detach": "container slots; by-hand delete=mp1; restart",
     "VLAN reverted": "vm; set networks.0.vlan 30; approve; revert",
     "VLAN reverted without a journal": "vm; set networks.0.vlan 30; approve; lose-journal; revert",
     "VLAN kept and named": "vm keep; set networks.0.vlan 30; approve; revert",
@@ -81,6 +82,20 @@ PINNED = {
     "huge pages on two sockets": "vm; set cpu.numa true & set hugepages any; set cpu.sockets 2",
     "pending drive reverted": "vm; insert cdDrives.0 {slot: sata2}; kill 3; approve; revert",
     "trunks of a container": "container; set networks.0.trunks [7]",
+    "commit while a replacement waits for root": "container;"
+    " insert container.devices.0 {path: /dev/ttyS1}; set container.arch i386; approve;"
+    " set networks.0.vlan 30",
+    "commit after the clone": "vm; set machine q35; kill 8; approve; set networks.0.vlan 30",
+    "commit after the shutdown": "vm; set machine q35; kill 16; approve; set cpu.cores 4",
+    "commit after a disk has moved": "vm; set machine q35; kill 18; approve; set cpu.cores 4",
+    "commit before the first start": "vm; set machine q35; kill 22; approve; set cpu.cores 4",
+    "lower limit in a replacement": "container; insert container.devices.0 {path: /dev/ttyS1};"
+    " set container.arch i386; approve; set cpu.cores 2",
+    "successor waits for root without a journal": "vm; set spice.folderSharing true;"
+    " set bios ovmf; approve; lose-journal",
+    "journal lost right after the clone": "vm; set machine q35; kill 6; approve; lose-journal",
+    "refusal after a failed reboot": "vm; set bootOrder none; approve; set cpu.cores 4; approve;"
+    " wait; refuse; crash",
     "replacement reverted after the clone": "vm; set machine q35; kill 8; approve; revert",
 }
 

@@ -57,6 +57,9 @@ class Scene:
     """The guests that are down, although no manifest has asked for it."""
     by_hand: set[tuple[int, str]] = field(default_factory=set)
     """The options that people have changed in PVE, with the VMID."""
+    refusals: list[Approval] = field(default_factory=list)
+    """What people have refused since qlop was last idle."""
+    has_lost_journal: bool = False
 
 
 class Oracle:
@@ -73,6 +76,10 @@ class Oracle:
         """Take note of a commit, or of a change in PVE."""
 
     def step_ended(self) -> Iterator[str]:
+        return iter(())
+
+    def idle(self) -> Iterator[str]:
+        """Judge the guests when qlop runs and has nothing left to do."""
         return iter(())
 
     def matches(self, _guest: Seen, /) -> Iterator[str]:
@@ -135,10 +142,64 @@ def _follows_devices(before: Seen, after: Seen) -> bool:
 class Consent(Oracle):
     """What needs an approval is neither in effect nor pending without one."""
 
+    def __init__(self, scene: Scene) -> None:
+        super().__init__(scene)
+        self._in_use: dict[int, Seen] = {}
+        """The last running guest of each replica."""
+        self._was_unasked = False
+        """Whether a manifest has let a change take effect without an approval."""
+
+    @override
+    def person_acted(self) -> None:
+        keys = ("writeAhead", "impact.reboot", "impact.disconnect")
+        found = {value_at(self.scene.spec, f"changes.{key}") for key in keys}
+        self._was_unasked |= bool(found & {True, "do"})
+        if self.scene.spec.get("power") == "stopped":
+            self._in_use.clear()
+
+    @override
+    def idle(self) -> Iterator[str]:
+        while self.scene.refusals:
+            refusal = self.scene.refusals.pop()
+            for guest in facts.guests(self.scene.world).values():
+                if guest.index == refusal.index and not self._was_unasked:
+                    yield from self._still_pending(guest, refusal)
+
+    def _still_pending(self, guest: Seen, refusal: Approval) -> Iterator[str]:
+        """Yield the refused values that the next start would apply. qlop removes no drive."""
+        for fact in facts.differing(guest.now, guest.later):
+            option = option_of(fact)
+            is_drive = (f"{option}.file" in guest.now) != (f"{option}.file" in guest.later)
+            is_by_hand = (guest.vmid, option) in self.scene.by_hand
+            if option in refusal.options and not is_drive and not is_by_hand:
+                yield f"{fact}={guest.later.get(fact, '')!r} is pending, although it was refused"
+
+    def _of_successor(self, old: Seen, new: Seen) -> Iterator[str]:
+        """Yield the values of the manifest that a new guest brings to the users of the old one.
+
+        After the loss of the journal, qlop can't tell which commit came before an approval.
+        """
+        scene = self.scene
+        approved = [one.wanted for one in scene.approvals if one.index == new.index]
+        for fact, want in manifests.wanted(scene.spec, new.index).items():
+            value = new.now.get(fact, "")
+            is_new = value not in {old.now.get(fact, ""), old.later.get(fact, "")}
+            if is_new and manifests.is_met(fact, want, value) and not scene.has_lost_journal:
+                is_free = self._was_unasked or _cost(fact, old, new.now) is FREE
+                if not is_free and all(one.get(fact, "") != want for one in approved):
+                    yield f"the new guest has {fact}={value!r} without an approval"
+
     @override
     def qlop_changed(self, before: Seen, after: Seen) -> Iterator[str]:
-        if before.process is None and before.vmid not in self.scene.crashed:
-            return  # It has no users: it is new, or it was meant to stop.
+        if after.process is not None:
+            old, self._in_use[after.index] = self._in_use.get(after.index, after), after
+            if old.vmid < after.vmid:
+                yield from self._of_successor(old, after)
+        # Any other guest has no users: it is new, or it was meant to stop.
+        if before.process is not None or before.vmid in self.scene.crashed:
+            yield from self._of_used_guest(before, after)
+
+    def _of_used_guest(self, before: Seen, after: Seen) -> Iterator[str]:
         waiting = set(map(option_of, facts.differing(before.now, before.later)))
         for fact in facts.differing(before.later, after.later):
             value = after.later.get(fact, "")
@@ -230,6 +291,13 @@ class Identity(Oracle):
                 is_handed_over = place is None and after.process is None and bond.key != "networks"
                 if place != bond.place and not is_handed_over:
                     yield f"{bond.slot} went from {bond.place!r} to {place!r} without an edit"
+        is_restart = (
+            before.process not in {None, after.process} and after.vmid in self.scene.restarts
+        )
+        declared = manifests.slots(self.scene.spec, "mountPoints") if is_restart else ()
+        for slot in declared:
+            if self._device(before.now, slot) and f"{slot}.file" not in after.now:
+                yield f"a restart has detached {slot}, which is in the manifest"
         if self._boots(before.later) and self._boots(after.later) is False:
             yield "an empty disk has the place of the system disk"
 

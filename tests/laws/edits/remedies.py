@@ -134,6 +134,10 @@ def _manifest_of_successor(site: Site, _vmid: int, found: re.Match[str]) -> bool
     return site.set_commits(*site.commits[:-1], site.created_from[int(found[1])])
 
 
+def _destroy(site: Site, _vmid: int, found: re.Match[str]) -> bool:
+    return _as_root(site, f"qm destroy {found[1]}")
+
+
 def _order(site: Site, _vmid: int, found: re.Match[str]) -> bool:
     site.log.append(f"  remedy: {found[0]}")
     site.order(f"{found[1]} all 1h")
@@ -163,7 +167,7 @@ _REMEDIES: dict[str, Remedy] = {
     r"(\w+) is [\w ]+, should be .* restore the old value": _present_values,
     rf"{_SLOT} is \S+ should be (?:on )?\S+ qlop does not replace .* detach the volume": _detach,
     r"(\S+) is not attached: .* rename the volume": _renamed_volume,
-    r"needs the (PCI|USB) \w+ (\S+) for .* correct the manifest": _without_device,
+    r"(?:needs|has) the (PCI|USB) \w+ (\S+) for .* correct the manifest": _without_device,
     rf"still has \w\w:\w\w:\S+ .*another value for {_SLOT}": _edit("remove ~.mac"),
     rf"still has 10\.\S+ .*another value for {_SLOT}": _edit("set ~.address '10.0.9.1{index}/16'"),
     rf"still has fd00\S+ .*another value for {_SLOT}": _edit(
@@ -171,6 +175,7 @@ _REMEDIES: dict[str, Remedy] = {
     ),
     rf"still has .*another value for {_SLOT}": _edit(r"set ~.name \g<slot>"),
     r"Guest (\d+) was created to replace .* Restore the manifest": _manifest_of_successor,
+    r"VM (\d+) .* left over from this replacement, destroy it in PVE": _destroy,
     r"attach the volume again or remove it": _remove_unused,
 }
 """How a person carries out the text of a hold. The first row that changes something is taken."""

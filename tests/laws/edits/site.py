@@ -108,6 +108,7 @@ class Site:
             self.log.append(f"  invalid: {[one.message for one in loaded.findings]}")
             return False
         self._note_overtaken(commits[-1])
+        self.scene.refusals.clear()
         with self.person():
             self.commits, self.scene.spec = [*commits], commits[-1]
         return True
@@ -155,12 +156,12 @@ class Site:
             self.daemon.book.append(
                 Approve(**self._head(), action=approval_key(one.action), since=since)
             )
-            if approves:
-                wanted = manifests.wanted(self.spec, one.index)
-                self.scene.approvals.append(Approval(one.index, _options_in(one), wanted))
+            answer = Approval(one.index, _options_in(one), manifests.wanted(self.spec, one.index))
+            (self.scene.approvals if approves else self.scene.refusals).append(answer)
         return bool(requests)
 
     def revoke_refusals(self) -> None:
+        self.scene.refusals.clear()
         for order in self.daemon.book.records():
             if isinstance(order, Approve) and order.is_refusal:
                 self.daemon.book.append(Revoke(**self._head(), order=order.id))
@@ -180,6 +181,7 @@ class Site:
         self._ask(lambda oracle: oracle.step_ended())
         if self.daemon.is_alive and not self.daemon.errors:
             self._read_status()
+            self._ask(lambda oracle: oracle.idle())
         else:
             self.log.append(_DOWN)
             self.reached["killed"] += 1

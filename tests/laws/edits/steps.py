@@ -95,6 +95,7 @@ async def lose_journal(site: Site, _: str) -> None:
     """The orders stay. Only the journal knew which approvals were used."""
     await site.daemon.stop()
     site.daemon.journal.clear()
+    site.scene.has_lost_journal = True
     for approval in site.scene.approvals:
         approval.used.clear()
 

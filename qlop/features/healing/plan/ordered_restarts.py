@@ -4,6 +4,7 @@ from qlop.features.healing.plan.next_step import restart_action
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal
 from qlop.guests.changes import pending_changes, reboot
+from qlop.guests.config import slot_check
 from qlop.guests.gates import failing_start
 from qlop.guests.ownership.marks import config_of
 from qlop.guests.preconditions import availability
@@ -37,6 +38,9 @@ def plan_restarts(builder: PlanBuilder) -> None:
             continue
         if order.reset and guest.kind is GuestKind.CONTAINER:
             builder.hold(want.name, _no_reset(order))
+            continue
+        if not order.reset and slot_check.stops_reboot(builder, want, guest, config_of(guest)):
+            builder.warn(want.name, "The restart waits until that pending change is discarded.")
             continue
         reason = f"ordered by {order.by}" + (f": {order.reason}" if order.reason else "")
         writes = () if order.reset else _waiting_writes(builder, want, guest)

@@ -97,6 +97,7 @@ class HistoryFold:
         self._interrupted: dict[VmId, InterruptedCreation] = {}
         self._last_known: dict[VmId, KnownGuest] = {}
         self._revised_at: dict[VmId, datetime] = {}
+        self._replacements: dict[ReplicaId, str] = {}
         self._sources: dict[VmId, KnownSource] = {}
         self._cuts: set[tuple[VmId, str]] = set()
         self._passed_checks: set[tuple[VmId, str]] = set()
@@ -173,6 +174,7 @@ class HistoryFold:
                 tried=dict(self._outcomes.tried),
                 stale_cloud_init=frozenset(self._stale_cloud_init),
                 unbooted=dict(self._trials.unbooted),
+                replacements=dict(self._replacements),
                 changes=dict(self._trials.changes),
                 trials=dict(self._trials.trials),
                 healing=dict(self._healing.cases),
@@ -382,6 +384,8 @@ class HistoryFold:
                 self._stale_cloud_init.discard(intended.subject)
                 if intended.verb is Verb.START and own is not None:
                     self._reservations[intended.replica] = replace(own, ran=True)
+            case Verb.REPLACE:
+                self._replacements[intended.replica] = intended.fingerprint
             case Verb.PROTECT_BACKUP:
                 self._protect(intended)
             case Verb.DESTROY:
@@ -392,7 +396,7 @@ class HistoryFold:
                 self._last_known.pop(intended.vmid, None)
                 self._stale_cloud_init.discard(intended.subject)
             case (
-                Verb.REPLACE | Verb.HAND_OVER | Verb.RESIZE | Verb.ASSIGN_POOL | Verb.RESUME
+                Verb.HAND_OVER | Verb.RESIZE | Verb.ASSIGN_POOL | Verb.RESUME
                 | Verb.SHUTDOWN | Verb.RESTART_UNIT | Verb.WRITE_FILE | Verb.RESET
                 | Verb.SET_SERVERS | Verb.PROVISION | Verb.UPDATE_PACKAGES | Verb.CHECK_SOFTWARE
                 | Verb.MIGRATE | Verb.SNAPSHOT | Verb.DELETE_SNAPSHOT | Verb.ROLLBACK
