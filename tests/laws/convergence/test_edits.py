@@ -81,6 +81,8 @@ PINNED = {
     " set cdDrives.0.iso nas:iso/b.iso",
     "huge pages on two sockets": "vm; set cpu.numa true & set hugepages any; set cpu.sockets 2",
     "pending drive reverted": "vm; insert cdDrives.0 {slot: sata2}; kill 3; approve; revert",
+    "machine version reverted to its family": "imported-vm; set machine pc-i440fx-9.0; approve; revert",
+    "USB device named twice": "vm; insert usbDevices.0 {mapping: usb2}; insert usbDevices.1 {mapping: usb2}",
     "trunks of a container": "container; set networks.0.trunks [7]",
     "commit while a replacement waits for root": "container;"
     " insert container.devices.0 {path: /dev/ttyS1}; set container.arch i386; approve;"

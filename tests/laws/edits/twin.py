@@ -22,6 +22,7 @@ class Difference:
     """The options that people changed in PVE while a reverted commit was in force, or left pending."""
     was_handed_over: bool
     overtaken: set[str]
+    spec: manifests.Spec
 
 
 def _is_added_disk(one: Difference) -> bool:
@@ -60,8 +61,10 @@ def _is_replaced(one: Difference) -> bool:
 
 def _is_pinned(one: Difference) -> bool:
     was_windows = any(old.later.get("ostype", "").startswith("win") for old in one.past)
+    names_family = manifests.value_at(one.spec, "machine") in {"pc", "q35"}
     machines = (guest.later.get("machine", "") for guest in (one.twin, one.guest))
-    return one.fact == "machine" and was_windows and manifests.is_met("machine", *machines)
+    stays = was_windows or names_family
+    return one.fact == "machine" and stays and manifests.is_met("machine", *machines)
 
 
 def _is_new_mac(one: Difference) -> bool:
@@ -108,7 +111,14 @@ def compare(site: Site, twin: Site, by_hand: set[str]) -> None:
         site.reached["twins"] += 1
         for fact in facts.differing(guest.later, same.later):
             one = Difference(
-                fact, guest, same, past, by_hand, guest.index in site.handed_over, overtaken
+                fact,
+                guest,
+                same,
+                past,
+                by_hand,
+                guest.index in site.handed_over,
+                overtaken,
+                site.spec,
             )
             if name := next((name for name, fits in EXCEPTIONS.items() if fits(one)), ""):
                 site.reached[f"not undone: {name.lower()}"] += 1
