@@ -92,16 +92,19 @@ def as_preparation(
     after = as_written(kind, have, diff.set, diff.delete)
     unlisted = []
     for key in sorted(needing_reboot(diff, kind, have)):
-        is_drive = kind is GuestKind.VM and key in have.disks
-        is_nic = key in have.nics and key in after.nics
-        if (is_drive and _changed(key, have, after).keys().isdisjoint(_PENDING_IN_DRIVES)) or (
-            is_nic and _nic_needs_reboot(kind, key, have, after)
-        ):
+        if _is_unlisted(kind, key, have, after):
             unlisted.append(key)
         elif partner := partner_of(key):
             unlisted.append(f"{key}{_WHILE}{partner}")
     expects = {**write.expects, **(expect.UNBOOTED.of(unlisted) if unlisted else {})}
     return replace(write, prepares=True, expects=expects)
+
+
+def _is_unlisted(kind: GuestKind, key: str, have: GuestConfig, after: GuestConfig) -> bool:
+    """Return whether PVE may show a change as applied, although it needs a reboot."""
+    if kind is GuestKind.VM and key in have.disks:
+        return _changed(key, have, after).keys().isdisjoint(_PENDING_IN_DRIVES)
+    return key in have.nics and key in after.nics and _nic_needs_reboot(kind, key, have, after)
 
 
 def unbooted(history: History, guest: ObservedGuest, pending: Collection[str]) -> set[str]:
@@ -191,12 +194,14 @@ def split(
 def _never_ahead(keys: set[str], diff: ConfigDiff, kind: GuestKind, have: GuestConfig) -> set[str]:
     """Return the options that ``changes.writeAhead`` can't write now.
 
-    PVE would not keep the change of a VM's NIC pending. In a container, a pending value outlasts
-    the deletion of its option, so it is discarded first.
+    PVE would not keep them pending, so nothing would show that the reboot is missing. In a container,
+    a pending value outlasts the deletion of its option, so it is discarded first.
     """
+    after = as_written(kind, have, diff.set, diff.delete)
+    unlisted = {key for key in keys if _is_unlisted(kind, key, have, after)}
     if kind is GuestKind.CONTAINER:
-        return keys & have.pending & {*diff.delete}
-    return {
+        return unlisted | (keys & have.pending & {*diff.delete})
+    return unlisted | {
         key
         for key in keys
         if partner_of(key) in keys or (key in have.nics and partner_of(key) in have.options)

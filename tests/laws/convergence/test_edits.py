@@ -83,6 +83,8 @@ PINNED = {
     "pending drive reverted": "vm; insert cdDrives.0 {slot: sata2}; kill 3; approve; revert",
     "machine version reverted to its family": "imported-vm; set machine pc-i440fx-9.0; approve; revert",
     "USB device named twice": "vm; insert usbDevices.0 {mapping: usb2}; insert usbDevices.1 {mapping: usb2}",
+    "MTU of a container written ahead": "container; set changes.writeAhead true; set networks.0.mtu 1400",
+    "serial number written ahead": "vm; set changes.writeAhead true; set disks.1.serial A1",
     "trunks of a container": "container; set networks.0.trunks [7]",
     "commit while a replacement waits for root": "container;"
     " insert container.devices.0 {path: /dev/ttyS1}; set container.arch i386; approve;"
