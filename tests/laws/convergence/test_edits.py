@@ -85,6 +85,8 @@ PINNED = {
     "USB device named twice": "vm; insert usbDevices.0 {mapping: usb2}; insert usbDevices.1 {mapping: usb2}",
     "MTU of a container written ahead": "container; set changes.writeAhead true; set networks.0.mtu 1400",
     "serial number written ahead": "vm; set changes.writeAhead true; set disks.1.serial A1",
+    "address reverted before its reboot": "vm; set networks.0.address 10.0.0.31/16; kill 3;"
+    " set networks.0.address 10.0.0.21/16; approve; revert",
     "trunks of a container": "container; set networks.0.trunks [7]",
     "commit while a replacement waits for root": "container;"
     " insert container.devices.0 {path: /dev/ttyS1}; set container.arch i386; approve;"

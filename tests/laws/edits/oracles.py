@@ -203,7 +203,7 @@ class Consent(Oracle):
         waiting = set(map(option_of, facts.differing(before.now, before.later)))
         for fact in facts.differing(before.later, after.later):
             value = after.later.get(fact, "")
-            if value == before.now.get(fact, ""):
+            if value == self._running(before, fact):
                 for one in self.scene.approvals:  # The reboot, and its approval, were not used.
                     if one.index == before.index and INTERRUPTION not in one.used:
                         one.used.discard(fact)
@@ -221,6 +221,13 @@ class Consent(Oracle):
         is_interrupted = before.process not in {None, after.process}
         if is_interrupted and not self._is_allowed(before, INTERRUPTION, "", BOOT):
             yield f"guest {before.vmid} was interrupted without an approval"
+
+    def _running(self, guest: Seen, fact: str) -> str:
+        """Return the value that users have. PVE shows a new address before the VM has booted with it."""
+        run = self.scene.world.guests[guest.vmid].run
+        if fact.startswith("ipconfig") and run is not None and run.pid == guest.process:
+            return facts.of_config(VM, run.devices).get(fact, "")
+        return guest.now.get(fact, "")
 
     def _is_allowed(self, guest: Seen, fact: str, value: str, cost: Cost) -> bool:
         scene = self.scene
