@@ -171,6 +171,9 @@ def _updated(
             continue
         value = fields.value_of(guest, after, name)
         is_written = value != fields.value_of(guest, have, name)
+        if entry and is_written and not value and name not in named and not _returns(want, entry):
+            del record[name]  # It went with another change, as a gateway goes with its address.
+            continue
         is_met = name in named and fields.has_value(guest, after, name, named[name])
         if entry is None and (is_written or is_met or fields.key_of(name) in ahead):
             # A guest without a record has had the fields that match for an unknown time.
@@ -185,6 +188,10 @@ def _updated(
     if want.change_policy.restores_removed:
         record |= _others(guest, after, {*named, *(one for one in old if not old[one].is_left)})
     return record
+
+
+def _returns(want: DesiredGuest, entry: Entry) -> bool:
+    return want.change_policy.restores_removed and entry.earlier is not None
 
 
 def _unfinished(want: DesiredGuest, guest: ObservedGuest) -> Iterator[tuple[str, Entry]]:

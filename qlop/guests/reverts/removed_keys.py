@@ -7,6 +7,7 @@ its checks and approvals. A value that a person has changed since qlop wrote it 
 from collections.abc import Collection, Iterator
 from dataclasses import replace
 
+from qlop.guests.config import drives
 from qlop.guests.reverts import fields
 from qlop.model.desired.change_policy import POOL, ChangeMode
 from qlop.model.desired.state import DesiredGuest, DesiredNic
@@ -58,6 +59,10 @@ def _can_stay(want: DesiredGuest, have: GuestConfig, name: str) -> bool:
         return name == POOL
     if bool(part) is not (rule.form is Form.PROPERTIES and base not in fields.DEVICES):
         return False
+    if name == "machine.type" and drives.is_windows(have.options.get("ostype")):
+        return (
+            record_of(have)[name].earlier != ""
+        )  # Windows needs the version that PVE has pinned.
     if base in DISK_BASES[want.kind]:
         return key in have.disks and part not in {"mp", "media", *rule.fixed}
     if base in {"net", "ipconfig"}:

@@ -268,7 +268,8 @@ def _differing(rule: OptionRule | None, want: Properties, have: Properties) -> l
         name
         for name, value in want.items()
         if (current := have.get(name, defaults.get(name, ""))) != value
-        and (value or harmless.get(name)) != (_family(rule, current) if rule else current)
+        and (value or harmless.get(name))
+        != (_family(rule, current) if rule and value else current)
     ]
 
 

@@ -81,7 +81,13 @@ PINNED = {
     " set cdDrives.0.iso nas:iso/b.iso",
     "huge pages on two sockets": "vm; set cpu.numa true & set hugepages any; set cpu.sockets 2",
     "pending drive reverted": "vm; insert cdDrives.0 {slot: sata2}; kill 3; approve; revert",
-    "machine version reverted to its family": "imported-vm; set machine pc-i440fx-9.0; approve; revert",
+    "machine version reverted": "imported-vm; set machine pc-i440fx-9.0; approve; revert",
+    "machine version reverted to its family": "vm; set machine pc; set machine pc-i440fx-9.0; approve;"
+    " revert",
+    "machine version of Windows reverted": "vm; set osType win11; approve; set machine pc-i440fx-9.0;"
+    " approve; revert",
+    "gateway goes with its address": "vm keep; set networks.1.address 10.0.5.1/16"
+    " & set networks.1.gateway 10.0.0.1; approve; revert",
     "USB device named twice": "vm; insert usbDevices.0 {mapping: usb2}; insert usbDevices.1 {mapping: usb2}",
     "MTU of a container written ahead": "container; set changes.writeAhead true; set networks.0.mtu 1400",
     "serial number written ahead": "vm; set changes.writeAhead true; set disks.1.serial A1",
