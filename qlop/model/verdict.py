@@ -104,6 +104,26 @@ TEMPORARY_HOLDS = frozenset(
 )
 """Holds that often end within a minute, without a person."""
 
+STOPS_CARE = frozenset(
+    {
+        # qlop can't reach the guest, or PVE would refuse.
+        Hold.NODE_OFFLINE,
+        Hold.LOCKED,
+        # Something is working on the guest.
+        Hold.IN_FLIGHT,
+        Hold.AMBIGUOUS,
+        Hold.TASK_RUNNING,
+        # The guest may not be a whole guest of this manifest.
+        Hold.HALF_MADE,
+        Hold.IDENTITY_MISMATCH,
+        Hold.IS_TEMPLATE,
+    }
+)
+"""The holds under which a guest gets no backup, healing or ordered restart. No other hold stops them."""
+
+STOPS_ROUTINE_CARE = STOPS_CARE | {Hold.VERIFYING}
+"""During a trial, healing would hide a bad change, and a backup would delay its rollback."""
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Converged:
@@ -138,11 +158,9 @@ class Held:
     approval: str = field(default="", repr=False)
     """The id for ``qlop approve``, if a change or move of a guest waits for nothing else."""
     is_refused: bool = field(default=False, repr=False)
-    """A person has refused the change, and nothing else is held. So the guest is still healed."""
+    """A person has refused the change, and nothing else is held."""
     is_outage: bool = field(default=False, repr=False)
     """The subject is a route through which no request works, and no down guest explains this."""
-    is_no_repair: bool = field(default=False, repr=False)
-    """Only work waits that can't repair the guest, such as a move. So it is still healed."""
     is_routine: bool = field(default=False, repr=False)
     """The hold is a normal step of a change, although its reason usually needs a correction."""
     with_restart: tuple[str, ...] = field(default=(), repr=False)
@@ -150,10 +168,20 @@ class Held:
     is_new_change: bool = field(default=False, repr=False)
     """These changes are from a revision that no daemon and no ``qlop apply`` has seen yet."""
 
-    @property
-    def allows_healing(self) -> bool:
-        """Return whether no change will come that could make a restart needless."""
-        return self.is_refused or self.is_no_repair
+
+def merged(*holds: Held | None) -> Held | None:
+    """Return several holds of one subject as one hold, with the reason of the first."""
+    found = [*dict.fromkeys(held for held in holds if held is not None)]
+    if len(found) < 2:
+        return found[0] if found else None
+    return Held(
+        reason=found[0].reason,
+        message=" ".join(held.message for held in found),
+        remedy=" ".join(held.remedy for held in found if held.remedy),
+        is_refused=all(held.is_refused for held in found),
+        with_restart=tuple(one for held in found for one in held.with_restart),
+        is_new_change=any(held.is_new_change for held in found),
+    )
 
 
 KEEPING = frozenset({Hold.ORPHANED, Hold.PROTECTED, Hold.REPLACEMENT, Hold.TOMBSTONED})

@@ -2,7 +2,7 @@
 
 from dataclasses import replace
 
-from qlop.features.backups.plan import ordered_backups, routine_copies
+from qlop.features.backups.plan import ordered_backups
 from qlop.features.software.plan import run_trial
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal, on_guest, precondition_of
@@ -50,7 +50,7 @@ from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.orders import Restore
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.reading import Known
-from qlop.model.verdict import Held, Hold
+from qlop.model.verdict import Held, Hold, merged
 from qlop.planner import stopped_guest
 
 
@@ -94,8 +94,7 @@ def needs(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> Pro
             proposal = first_boot.with_cd(builder, want, proposal)
             return _until_replaced(builder, want, guest, have, proposal)
     held = _unsupported_hold(builder, want, guest)
-    proposal = Proposal(held=held) if held is not None else _changes(builder, want, guest, have)
-    return routine_copies.with_copies(builder, want, guest, have, proposal)
+    return Proposal(held=held) if held is not None else _changes(builder, want, guest, have)
 
 
 def _until_replaced(
@@ -112,17 +111,11 @@ def _until_replaced(
     if replacement.steps and waiting is None:
         return _start_before(builder, want, guest, have) or replacement
     if waiting is not None and mark_of(guest).next_build:
-        changes = replace_guest.with_old_guest_running(builder, want, guest, waiting)
-    else:
-        changes = _changes(
-            builder, replace_guest.until_replaced(builder, want, guest, have), guest, have
-        )
-        if waiting is not None and old_tag.warning(want, guest):
-            waiting = replace(waiting, is_no_repair=True)
-        holds = [held for held in (waiting, changes.held) if held is not None]
-        warnings = (*changes.warnings, *replacement.warnings)
-        changes = replace(changes, held=_merged(holds), warnings=warnings)
-    return routine_copies.with_copies(builder, want, guest, have, changes)
+        return replace_guest.with_old_guest_running(builder, want, guest, waiting)
+    rest = replace_guest.until_replaced(builder, want, guest, have)
+    changes = _changes(builder, rest, guest, have)
+    warnings = (*changes.warnings, *replacement.warnings)
+    return replace(changes, held=merged(waiting, changes.held), warnings=warnings)
 
 
 def _start_before(
@@ -176,7 +169,7 @@ def _changes(
     parts.warnings += filter(None, [other_image, stray])
     for step in _cloud_init(builder, want, guest, have, parts.steps):
         parts.add(allowed_changes.apply_policy(builder, want, step, want.change_policy.hot))
-    parts.add(_no_repair(migration.plan_migration(builder, want, guest, have)))
+    parts.add(migration.plan_migration(builder, want, guest, have))
     if any(held.reason is Hold.DENIED for held in parts.holds):
         builder.reread.add(guest.vmid)  # No log shows that root has changed a container.
         start_hold = start_hold and root_only.NOT_STARTED
@@ -199,7 +192,7 @@ def _changes(
     steps[:0] = _record_update(builder, declared, guest, parts, steps)
     if not steps and not holds:
         needed = rollback_snapshot.needed_by_replication(builder, want, guest)
-        taken = _no_repair(snapshots.plan_snapshots(builder, want, guest, have, needed))
+        taken = snapshots.plan_snapshots(builder, want, guest, have, needed)
         steps += taken.steps
         holds += [taken.held] if taken.held is not None else []
     if not steps and not holds:
@@ -208,7 +201,7 @@ def _changes(
         holds += [checked.held] if checked.held is not None else []
     return Proposal(
         steps=tuple(steps),
-        held=_merged(holds),
+        held=merged(*holds),
         note=_note(builder, want, guest, have) if not steps else "",
         warnings=tuple(parts.warnings),
     )
@@ -269,11 +262,6 @@ def _record_update(
     by_root = root_only.missing(want, config_of(guest)) if is_denied else ()
     shifted = shifted_lists.of_guest(want, config_of(guest)) if parts.holds else ()
     return recording.plan_update(builder, want, guest, by_root, shifted)
-
-
-def _no_repair(proposal: Proposal) -> Proposal:
-    held = proposal.held
-    return proposal if held is None else replace(proposal, held=replace(held, is_no_repair=True))
 
 
 def _lost_disk_hold(
@@ -409,21 +397,6 @@ def _user_text(builder: PlanBuilder, vmid: VmId) -> str:
         ""
         if other is None
         else f" VMID {vmid} is used by {choose_vmid.owner_text(builder, other)}."
-    )
-
-
-def _merged(holds: list[Held]) -> Held | None:
-    """Return several holds of one guest as one hold, with the reason of the first."""
-    if len(holds) < 2:
-        return holds[0] if holds else None
-    return Held(
-        reason=holds[0].reason,
-        message=" ".join(held.message for held in holds),
-        remedy=" ".join(held.remedy for held in holds if held.remedy),
-        is_refused=all(held.is_refused for held in holds),
-        is_no_repair=all(held.allows_healing for held in holds),
-        with_restart=tuple(one for held in holds for one in held.with_restart),
-        is_new_change=any(held.is_new_change for held in holds),
     )
 
 

@@ -1,33 +1,19 @@
-"""Make the plan: the list of steps, with the reasons for their order.
+"""Make the plan, in four phases. The builder checks that each rule keeps to its phase.
 
-1. *Quorum*: without a quorum or a complete list of guests, nothing is certain, and PVE refuses
-   changes. All subjects are held.
-2. *Objects of the cluster*: pools come first, because guests are put into them. Then firewall
-   rules, so that a new guest gets them before its first start. Then *templates*, for which new
-   guests may have to wait.
-3. *Actions in flight*: a guest with a running action is not changed. Its resources are reserved.
-4. *Existing guests*: they come before new guests, so that their resources are reserved. For each
-   guest: configuration, migration, power, snapshots, and the approvals that its manifest requires.
-5. *Missing guests*: first guests that a person has identified, and guests to adopt. Then new
-   guests, the largest first, because small ones fit where large ones do not.
-6. *Removed guests*: they follow, so that nothing is removed before its successor has a node.
-   If a guest looks renamed, a person is asked.
-7. *Copies* on the test network: they only use resources that no other guest needs. Then
-   *images*: the files that the steps before need.
-8. *Files in guests*, then *unhealthy guests*: only if the guests match their manifests, because
-   other changes may repair them. Changes that wait for a *load test* do not delay healing.
-   *Playbooks* come before files, their checks and *updates of packages* after healing.
-9. *Gates*: suspensions and freezes, then address conflicts, dependencies and the order of
-   rollouts, then budgets. The fuse ends them, because it counts the remaining actions.
-10. *Drains* are planned just before the budgets. So a guest whose changes have to wait can still
-    leave its node. *Rebalancing* follows the fuse, if nothing else is being changed.
-11. *Load balancers*: a guest leaves its balancer only for a change that has passed all gates.
-12. *Replication and PVE HA* come last, because PVE HA gets a guest only between two changes.
+1. *Propose* compares the manifests with the cluster, and adds each change that they allow now.
+2. *Gate* removes the changes that must wait: for a suspension, their turn, a budget or the fuse.
+3. *Care* looks after each guest that has no action left: restarts, healing, backups, and drains.
+   So a change that waits delays none of these. They pass the same gates.
+4. *Describe* adds what goes with the remaining actions, and the warnings. It interrupts nobody.
+
+Without a quorum or a complete list of guests, nothing is certain, and all subjects are held.
 """
 
-from dataclasses import replace
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from dataclasses import dataclass, replace
 
-from qlop.features.backups.plan import last_backup, own_retention
+from qlop.features.backups.plan import last_backup, own_retention, routine_copies
 from qlop.features.balancer.plan import balancers
 from qlop.features.drain.plan import move_order, plan_moves, progress, rebalance
 from qlop.features.files.plan import guest_files
@@ -37,13 +23,16 @@ from qlop.features.images.plan.plan_images import plan_images
 from qlop.features.load_tests.plan import gate
 from qlop.features.objects.plan import cluster_objects
 from qlop.features.restore_tests.plan import plan_copies, restore_proof
+from qlop.features.software.plan import os_updates
 from qlop.features.software.plan.plan_software import SoftwarePlan
 from qlop.features.survive.plan import failover_memory
 from qlop.features.survive.plan.plan_survive import plan_survive
-from qlop.features.templates.plan.plan_templates import plan_templates
+from qlop.features.templates.plan.plan_templates import TemplatePlan, plan_templates
 from qlop.guests import unmanaged_guests
 from qlop.guests.adoption import claim, release, renaming
+from qlop.guests.builder.decisions import Phase
 from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.changes import forced_stop
 from qlop.guests.creation import create_guest
 from qlop.guests.existence import (
     journal_gap,
@@ -56,15 +45,14 @@ from qlop.guests.gates import (
     address_conflicts,
     budgets,
     dependency,
-    failing_start,
     fuse,
     ha_manager,
+    interruption,
     restore_order,
     rollout,
 )
 from qlop.guests.placement import spread
 from qlop.guests.preconditions import (
-    guest_running_qlop,
     in_flight,
     node_tasks,
     suspend,
@@ -75,7 +63,10 @@ from qlop.guests.replacement import following, ha_and_replication, predecessor
 from qlop.guests.restore import missing as restore_missing
 from qlop.guests.restore import undo
 from qlop.guests.rollback import bad_revision
+from qlop.model.features.drain import NodeDrain
+from qlop.model.features.firewall import AccessStatus
 from qlop.model.features.load_tests import LoadTests
+from qlop.model.ids import GuestName, ObjectId
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.plan.questions import FIRST
 from qlop.model.reading import Known
@@ -94,61 +85,144 @@ def plan(source: PlanInput) -> Plan:
     held = _cluster_hold(source) or renaming.other_cluster_name_hold(builder)
     if held is not None:
         return _all_held(builder, held)
+    proposed = _propose(builder)
+    _gate(builder, proposed)
+    cared = _care(builder, proposed)
+    return _describe(builder, proposed, cared)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class _Proposed:
+    """What the later phases need from the first one."""
+
+    shorter_retentions: fuse.Losses
+    access: tuple[AccessStatus, ...]
+    templates: Sequence[TemplatePlan]
+    software: SoftwarePlan
+    differing_files: Mapping[ObjectId, GuestName]
+    load_tests: LoadTests
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class _Cared:
+    """What the last phase needs from the third one."""
+
+    busy: Sequence[GuestName]
+    """The guests that got no backup, because they had another action."""
+    drains: tuple[NodeDrain, ...]
+    balance: str
+    rebalanced: GuestName | None
+
+
+def _propose(builder: PlanBuilder) -> _Proposed:
+    """Add the changes that the manifests and the orders of people ask for."""
+    # New guests need their pools, firewall rules and templates first.
     cluster_objects.plan_objects(builder)
     shorter_retentions = own_retention.plan_retentions(builder)
     access = plan_firewall.plan_access(builder)
     templates, builder.awaited_sources = plan_templates(builder)
     _plan_guests(builder)
     plan_images(builder, needed=builder.needed_files)
-    ordered_restarts.plan_restarts(builder)
+    forced_stop.offer(builder)
+    # Software goes into guests that need no other change. Playbooks create the folders of files.
     software = SoftwarePlan(builder)
     software.plan_provision()
     differing_files = guest_files.plan_files(builder)
     pending_rename.hold_rules_and_routes(builder)
-    tests = _test_and_heal(builder)
-    predecessor.hold_unhealthy(builder)
-    software.plan_routine()
-    _hold_forbidden(builder)
-    disruptions = fuse.planned_disruptions(builder, shorter_retentions)
+    load_tests = gate.plan_tests(builder)
+    software.hold_waiting()
+    return _Proposed(
+        shorter_retentions=shorter_retentions,
+        access=access,
+        templates=templates,
+        software=software,
+        differing_files=differing_files,
+        load_tests=load_tests,
+    )
+
+
+def _gate(builder: PlanBuilder, proposed: _Proposed) -> None:
+    """Remove the actions that must wait. Those that have passed before keep their places."""
+    builder.phase = Phase.GATE
+    # What must not happen at all now. The fuse does not count it.
+    interruption.hold_interruptions(builder)
+    suspend.hold_suspended(builder)
+    wrong_clock.hold_destructive(builder)
+    restore_proof.hold_unproven(builder)
+    fuse.note_disruptions(builder, proposed.shorter_retentions)
+    # What has to wait for another guest.
     address_conflicts.hold_conflicts(builder)
     dependency.hold_dependents(builder)
     restore_order.hold_later(builder)
     first_start.hold_unfiltered(builder)
     rollout.hold_rollout(builder)
-    moves = plan_moves.plan_moves(builder)
-    disruptions |= fuse.planned_disruptions(builder, shorter_retentions)
+    # What is too much at once.
     budgets.hold_over_budget(builder)
-    software.hold_further_runs()
-    fuse.trip(builder, shorter_retentions, disruptions)
+    os_updates.hold_further_updates(builder)
+    fuse.trip(builder, proposed.shorter_retentions)
+    builder.passed = frozenset(builder.actions)
+
+
+def _care(builder: PlanBuilder, proposed: _Proposed) -> _Cared:
+    """Give each guest without an action the first of these that is due."""
+    with _gated(builder, proposed):
+        ordered_restarts.plan_restarts(builder)
+        heal_guests.heal_guests(builder)
+        predecessor.hold_unhealthy(builder)
+        busy = routine_copies.plan_copies(builder)
+        proposed.software.plan_routine()
+    with _gated(builder, proposed):
+        moves = plan_moves.plan_moves(builder)
+    proposed.software.hold_blocked()
     move_order.hold_later_moves(builder, moves)
     drains = progress.drains(builder, moves)
     with failover_memory.kept_free(builder):
         balance, rebalanced = rebalance.plan_move(builder)
-    balancers.plan_servers(builder)
+    return _Cared(busy=busy, drains=drains, balance=balance, rebalanced=rebalanced)
+
+
+@contextmanager
+def _gated(builder: PlanBuilder, proposed: _Proposed) -> Iterator[None]:
+    """Let the actions that are added in this block pass the gates."""
+    builder.phase = Phase.CARE
+    yield
+    if builder.actions.keys() - builder.passed:
+        _gate(builder, proposed)
+        builder.phase = Phase.CARE
+
+
+def _describe(builder: PlanBuilder, proposed: _Proposed, cared: _Cared) -> Plan:
+    """Add what goes with the remaining actions, and the verdicts that follow from them."""
+    builder.phase = Phase.DESCRIBE
+    balancers.plan_servers(builder)  # A guest leaves its balancer only for an action that is sent.
     restore_proof.warn_of_unrestorable(builder)
     spread.warn(builder)
-    software.set_verdicts()
-    built_at = {name: at for one in templates for name, at in one.set_verdict().items()}
-    guest_files.conclude(builder, differing_files)
-    plan_survive(builder)
+    proposed.software.set_verdicts()
+    built_at = {name: at for one in proposed.templates for name, at in one.set_verdict().items()}
+    guest_files.conclude(builder, proposed.differing_files)
+    plan_survive(builder)  # PVE HA gets a guest only between two changes.
     ha_manager.release_guests(builder)
     ha_and_replication.hold_unprotected(builder)
     undo.recommend_undo(builder)
+    routine_copies.plan_left_over(builder, cared.busy)
     own_backups.ask_for_proofs(builder)
     builder.seen = journal_gap.noted(builder, last_seen.changes(builder))
     return replace(
         _built(builder),
-        load_tests=tests,
-        drains=drains,
-        balance=balance,
-        rebalanced=rebalanced,
-        access=access,
+        load_tests=proposed.load_tests,
+        drains=cared.drains,
+        balance=cared.balance,
+        rebalanced=cared.rebalanced,
+        access=proposed.access,
         built_at=built_at,
     )
 
 
 def _plan_guests(builder: PlanBuilder) -> None:
-    """Plan existing, missing and removed guests, and copies."""
+    """Plan existing, missing and removed guests, and copies. Each group gets the room that is left.
+
+    The largest new guest comes first, because small ones fit where large ones do not.
+    """
     source = builder.source
     missing = []
     wanted = [source.desired.guests[name] for name in sorted(source.desired.guests)]
@@ -186,22 +260,6 @@ def _plan_guests(builder: PlanBuilder) -> None:
     in_flight.hold_rest(builder)
     unreadable_guest.hold_orphans(builder)
     journal_gap.hold_final_actions(builder)
-
-
-def _hold_forbidden(builder: PlanBuilder) -> None:
-    """Hold what must not happen at all now. The fuse does not count it."""
-    failing_start.hold_reboots(builder)
-    ha_manager.hold_stuck(builder)
-    suspend.hold_suspended(builder)
-    wrong_clock.hold_destructive(builder)
-    guest_running_qlop.hold_own_guest(builder)
-    restore_proof.hold_unproven(builder)
-
-
-def _test_and_heal(builder: PlanBuilder) -> LoadTests:
-    untested = gate.plan_tests(builder)
-    heal_guests.heal_guests(builder)
-    return gate.set_holds(builder, untested)
 
 
 def _all_held(builder: PlanBuilder, held: Held) -> Plan:

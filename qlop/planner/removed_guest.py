@@ -9,7 +9,8 @@ from dataclasses import dataclass, replace
 from datetime import timedelta
 
 from qlop.guests.adoption import release, renaming
-from qlop.guests.builder.plan_builder import REPLAN_AFTER, PlanBuilder
+from qlop.guests.builder.decisions import REPLAN_AFTER
+from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal, on_guest, precondition_of
 from qlop.guests.changes import power, replication_targets
 from qlop.guests.config import existing_volumes

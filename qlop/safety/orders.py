@@ -75,7 +75,7 @@ def check_orders(source: PlanInput, plan: Plan) -> Iterator[Finding]:
             continue  # Such a VM has no users.
         if isinstance(planned.action, RunAction) or _completes_update(source, planned):
             is_allowed = _is_run_allowed(source, orders, planned)
-        elif _prunes_a_schedule(planned):
+        elif _prunes_a_schedule(planned) or _forces_a_stop(source, planned):
             is_allowed = is_approved(source, orders, planned)
         else:
             is_allowed = _is_allowed(
@@ -233,6 +233,13 @@ def _prunes_a_schedule(planned: PlannedAction) -> bool:
     action = planned.action
     is_loss = planned.impact is Impact.DATA_LOSS
     return is_loss and isinstance(action, DeleteSnapshot) and is_scheduled(action.snapshot)
+
+
+def _forces_a_stop(source: PlanInput, planned: PlannedAction) -> bool:
+    """Return whether a guest is stopped by force, although its manifest does not allow that."""
+    action, want = planned.action, source.desired.guests.get(planned.action.subject)
+    is_forced = isinstance(action, ShutdownGuest) and action.force_stop
+    return is_forced and want is not None and not want.may_stop
 
 
 def _completes_update(source: PlanInput, planned: PlannedAction) -> bool:

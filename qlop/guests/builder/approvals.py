@@ -54,7 +54,7 @@ def require(builder: PlanBuilder, planned: Planned, what: str, request: Held) ->
         return None
     if later := approval_of(builder.orders, source.history, planned.action, source.now):
         return later_hold(later, what)
-    builder.awaiting_approval[planned.id] = planned
+    builder.request(planned)
     return request
 
 

@@ -35,7 +35,7 @@ from qlop.model.guest.guest import Power
 from qlop.model.guest.impact import Impact
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.plan.plan import ProposedAction
-from qlop.model.verdict import Held, Hold
+from qlop.model.verdict import Hold
 
 
 def plan_reboot(
@@ -69,7 +69,7 @@ def plan_reboot(
     if held := can_start.unless_emergency(builder, want.name, want.service, guest, held):
         return Proposal(held=held)
     if is_allowed and (paused := builder.backoff_hold(action_id(step.action))):
-        return Proposal(held=_with_way_out(builder, guest, step, paused))
+        return Proposal(held=paused)
     if is_allowed:
         return Proposal(steps=(*writes.with_reboot, step))
     return _request(builder, guest, writes, step, mode)
@@ -97,22 +97,7 @@ def _request(
         " Reboot the VM, or revert the commit."
         for slot in reboot_writes.cut_off(builder.source.history, guest, have)
     )
-    held = waiting.held and _with_way_out(builder, guest, step, waiting.held)
-    return replace(waiting, held=held, warnings=(*waiting.warnings, *lacking, *halfway))
-
-
-def _with_way_out(
-    builder: PlanBuilder, guest: ObservedGuest, step: ProposedAction, held: Held
-) -> Held:
-    """Return the hold of a reboot, with the command for a VM that has ignored the last shutdown."""
-    failure = builder.source.history.failures.get(action_id(step.action))
-    if failure is None or "powerdown failed" not in failure.message or held.is_refused:
-        return held
-    stop = (
-        f"If the VM can't shut down, run on {guest.node}: `qm stop {guest.vmid}`. Unsaved data is"
-        " lost, and qlop then starts the VM with the change."
-    )
-    return replace(held, remedy=f"{held.remedy} {stop}")
+    return replace(waiting, warnings=(*waiting.warnings, *lacking, *halfway))
 
 
 def with_restart(writes: Iterable[ProposedAction]) -> tuple[ProposedAction, ...]:

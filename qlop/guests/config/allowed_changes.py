@@ -454,7 +454,7 @@ def _approval_hold(builder: PlanBuilder, want: DesiredGuest, step: ProposedActio
     if approval is not None and approval.since is not None:
         return approvals.later_hold(approval, _action_text(step))
     (planned,) = in_sequence([step], want.service, want.index)
-    builder.awaiting_approval[planned.id] = planned
+    builder.request(planned)
     failure = history.failures.get(planned.id)
     failed = f". The last attempt failed: {failure.message}" if failure is not None else ""
     key = approval_id(approval_key(step.action))

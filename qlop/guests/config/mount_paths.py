@@ -125,4 +125,4 @@ def _next(have: GuestConfig) -> dict[str, str]:
 
 
 def _held(message: str, remedy: str) -> Held:
-    return Held(reason=Hold.DATA_LOSS, message=message, remedy=remedy, is_no_repair=True)
+    return Held(reason=Hold.DATA_LOSS, message=message, remedy=remedy)

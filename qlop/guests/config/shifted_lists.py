@@ -154,4 +154,4 @@ def _serial_remedy(entries: Mapping[str, Entry], found: Mapping[str, str]) -> st
 
 
 def _held(message: str, remedy: str) -> Held:
-    return Held(reason=Hold.UNSUPPORTED_CHANGE, message=message, remedy=remedy, is_no_repair=True)
+    return Held(reason=Hold.UNSUPPORTED_CHANGE, message=message, remedy=remedy)

@@ -209,4 +209,4 @@ def _taken_addresses(
 
 
 def _held(reason: Hold, message: str, remedy: str) -> Held:
-    return Held(reason=reason, message=message, remedy=remedy, is_no_repair=True)
+    return Held(reason=reason, message=message, remedy=remedy)

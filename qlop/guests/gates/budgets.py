@@ -64,7 +64,7 @@ def hold_over_budget(builder: PlanBuilder) -> None:
     if not first_disruptions:
         return
     down = _down(builder)
-    for subject in sorted(first_disruptions):
+    for subject in sorted(first_disruptions, key=lambda name: (name not in builder.passed, name)):
         want = builder.source.desired.guests.get(subject)
         if want is None or want.power is not Power.RUNNING or subject in down.stopped:
             continue

@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.gates.rollout import is_visible, not_ready_reason
+from qlop.guests.gates.rollout import is_visible, keeps_order, not_ready_reason
 from qlop.guests.preconditions.readiness import readiness_of
 from qlop.model.action.action import ResumeGuest, ShutdownGuest, StartGuest
 from qlop.model.desired.state import DesiredGuest, DesiredService
@@ -28,7 +28,7 @@ def hold_dependents(builder: PlanBuilder) -> None:
     dependents = _dependents(desired.services)
     for subject in sorted(builder.actions):
         want = desired.guests.get(subject)
-        if want is None:
+        if want is None or not keeps_order(builder, subject):
             continue
         for planned in builder.actions[subject]:
             held = _awaited_service(builder, want, planned, dependents)

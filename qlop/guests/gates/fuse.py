@@ -43,37 +43,35 @@ Losses = Sequence[PlannedObject]
 """Approved changes that lose data without an action: shorter retentions in ``journal_notes``."""
 
 
-def planned_disruptions(builder: PlanBuilder, losses: Losses) -> frozenset[ActionId]:
-    """Return all disruptions in the plan, before budgets hold some of them.
+def note_disruptions(builder: PlanBuilder, losses: Losses) -> None:
+    """Remember all disruptions in the plan, before other gates hold some of them.
 
     A person acknowledges them together, and is not asked again for each guest.
     """
-    return frozenset(
-        planned.id
-        for chain in builder.actions.values()
-        for planned in chain
-        if planned.disruption is not None
-    ) | {planned.id for planned in _on_objects(builder, losses)}
+    chains = builder.actions.values()
+    builder.disruptions |= {one.id for chain in chains for one in chain if one.disruption}
+    builder.disruptions |= {planned.id for planned in _on_objects(builder, losses)}
 
 
-def trip(builder: PlanBuilder, losses: Losses, disruptions: frozenset[ActionId]) -> None:
-    """Hold the whole plan if it affects too many guests, or if too many services were removed.
+def trip(builder: PlanBuilder, losses: Losses) -> None:
+    """Hold all changes if they affect too many guests, or if too many services were removed.
 
     Guests that are locked, offline or unreadable count too. Otherwise a plan that is too large
-    could be carried out in parts.
+    could be carried out in parts. Backups and healing go on, unless they trip a fuse themselves.
     """
     tombstones = [note for note in builder.journal_notes if isinstance(note, Tombstone)]
     cuts = _on_objects(builder, losses)
     if not (builder.actions or tombstones or cuts):
         return
-    tripped = [
-        fuse
-        for fuse in (_disruption_fuse(builder, losses, disruptions), _lost_services_fuse(builder))
-        if fuse is not None
-    ]
-    if not tripped:
+    known = builder.fuses
+    too_many = _disruption_fuse(builder, () if known else losses, frozenset(builder.disruptions))
+    if too_many is not None:
+        known = [too_many, *(one for one in known if not one.actions)]
+    if not builder.fuses:
+        known = [*known, *filter(None, [_lost_services_fuse(builder)])]
+    if not known:
         return
-    builder.fuses += tripped
+    tripped = builder.fuses = known
     held = Held(
         reason=Hold.FUSE,
         message=" ".join(fuse.message for fuse in tripped) + " The whole plan is held.",
@@ -88,7 +86,13 @@ def trip(builder: PlanBuilder, losses: Losses, disruptions: frozenset[ActionId])
             isinstance(note, Tombstone) or (isinstance(note, RetentionApproved) and note.approval)
         )
     ]
-    for subject in (*builder.actions, *(tombstone.name for tombstone in tombstones)):
+    changing = [
+        subject
+        for subject, chain in builder.actions.items()
+        if subject not in builder.cared_for
+        or (too_many is not None and any(one.disruption for one in chain))
+    ]
+    for subject in (*changing, *(tombstone.name for tombstone in tombstones)):
         builder.hold(subject, held)
     for planned in cuts:
         builder.set_object_verdict(planned.action.subject, held)

@@ -23,7 +23,7 @@ from qlop.model.cluster_object import COMMENT, ObservedObject, mark_text, withou
 from qlop.model.guest.guest import Power
 from qlop.model.guest.impact import Impact
 from qlop.model.observed import ha_objects
-from qlop.model.plan.plan import PlannedAction, PlannedObject
+from qlop.model.plan.plan import PlannedObject, ProposedAction
 from qlop.model.subject import SubjectKind
 from qlop.model.verdict import Held, Hold
 
@@ -31,16 +31,11 @@ RELEASED = "Ignored during a change."
 """The end of the comment of such a resource. It tells qlop's ``ignored`` from that of a person."""
 
 
-def hold_stuck(builder: PlanBuilder) -> None:
-    """Hold the actions that need PVE HA while it does not work for their guests."""
-    guests = builder.source.observed.guests
-    for subject, chain in list(builder.actions.items()):
-        for planned in chain:
-            guest = guests.get(planned.action.vmid)
-            held = availability.stuck_hold(builder, guest) if guest is not None else None
-            if held and _needs_manager(planned):
-                builder.hold_from(subject, planned.id, held)
-                break
+def stuck_hold(builder: PlanBuilder, step: ProposedAction) -> Held | None:
+    """Return the hold of a step that needs PVE HA, while that does not work for its guest."""
+    guest = builder.source.observed.guests.get(step.action.vmid)
+    held = availability.stuck_hold(builder, guest) if guest is not None else None
+    return held if held and _needs_manager(step) else None
 
 
 def release_guests(builder: PlanBuilder) -> None:
@@ -58,7 +53,7 @@ def release_guests(builder: PlanBuilder) -> None:
             builder.hold(subject, _release(builder, resources[name], why))
 
 
-def _needs_manager(planned: PlannedAction) -> bool:
+def _needs_manager(planned: ProposedAction) -> bool:
     action = planned.action
     return (
         TRAITS[verb_of(action)].brings_up
@@ -67,7 +62,7 @@ def _needs_manager(planned: PlannedAction) -> bool:
     )
 
 
-def _reason_to_release(planned: PlannedAction) -> str:
+def _reason_to_release(planned: ProposedAction) -> str:
     """Return why PVE HA must ignore a guest during an action, empty if it may keep the guest."""
     action, expected = planned.action, planned.precondition
     is_shutdown = isinstance(action, ShutdownGuest)

@@ -46,10 +46,20 @@ def is_visible(step: ProposedAction) -> bool:
 
 def hold_rollout(builder: PlanBuilder) -> None:
     """Hold the changes of guests until the earlier steps of their service are complete."""
-    changes = builder.first_actions(is_visible)
+    changes = {
+        name: first
+        for name, first in builder.first_actions(is_visible).items()
+        if keeps_order(builder, name)
+    }
     changing = {planned.service for planned in changes.values()}
     for name in sorted(changing & builder.source.desired.services.keys()):
         _hold_service(builder, builder.source.desired.services[name], changes)
+
+
+def keeps_order(builder: PlanBuilder, name: GuestName) -> bool:
+    """Return False if the actions had their turn already, or belong to a restart by a person."""
+    is_restart = isinstance(builder.actions[name][-1].action, RestartGuest)
+    return not is_restart and name not in builder.passed
 
 
 def not_ready_reason(builder: PlanBuilder, want: DesiredGuest) -> str:
@@ -108,8 +118,6 @@ def _hold_all_but_one(
         first = changes.get(want.name)
         if first is None or _installs_new_gateway(builder, first):
             continue
-        if isinstance(builder.actions[want.name][-1].action, RestartGuest):
-            continue  # A person has ordered the restart, which applies the change.
         if not is_one_down and want.power is Power.RUNNING and is_down(builder, want):
             is_one_down = True
             continue

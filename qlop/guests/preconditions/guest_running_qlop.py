@@ -8,36 +8,29 @@ from qlop.model.action.action import Action, ConfigureGuest, MigrateGuest, Reboo
 from qlop.model.action.traits import Downtime, traits_of
 from qlop.model.guest.guest import GuestKind, MigrationMode
 from qlop.model.observed.state import ObservedGuest
-from qlop.model.plan.plan import PlannedAction
+from qlop.model.plan.plan import PlannedAction, ProposedAction
 from qlop.model.verdict import Act, Held, Hold
 
 
-def hold_own_guest(builder: PlanBuilder) -> None:
-    """Hold actions that would interrupt the guest that qlop runs in, also approved ones."""
+def own_hold(builder: PlanBuilder, step: ProposedAction) -> Held | None:
+    """Return the hold of a step that would interrupt the guest that qlop runs in, even if approved."""
     source = builder.source
-    own_guests = {
-        vmid: guest
-        for vmid, guest in source.observed.guests.items()
-        if source.machine.is_guest(guest, source.history.last_known)
-    }
-    if not own_guests:
-        return
-    for subject, first in builder.first_actions(interrupts).items():
-        guest = own_guests.get(builder.actions[subject][0].action.vmid)
-        if guest is not None:
-            builder.hold_from(subject, first.id, _left_to_a_person(first.action, guest))
-    waiting = [one for one in builder.awaiting_approval.values() if isinstance(one, PlannedAction)]
-    for planned in waiting:
-        guest = own_guests.get(planned.action.vmid)
-        if guest is None or not interrupts(planned):
-            continue
-        del builder.awaiting_approval[planned.id]
-        verdict = builder.verdicts[planned.action.subject].verdict
-        if isinstance(verdict, Held | Act):
-            builder.reword_hold(planned.action.subject, _left_to_a_person(planned.action, guest))
+    guest = source.observed.guests.get(step.action.vmid)
+    if guest is None or not interrupts(step):
+        return None
+    is_own = source.machine.is_guest(guest, source.history.last_known)
+    return _left_to_a_person(step.action, guest) if is_own else None
 
 
-def interrupts(planned: PlannedAction) -> bool:
+def withdraw(builder: PlanBuilder, request: PlannedAction) -> None:
+    """Take back the request for such a step, and tell people to do it themselves."""
+    if held := own_hold(builder, request):
+        builder.withdraw(request.id)
+        if isinstance(builder.verdicts[request.action.subject].verdict, Held | Act):
+            builder.reword_hold(request.action.subject, held)
+
+
+def interrupts(planned: ProposedAction) -> bool:
     """Return whether an action could stop a guest, or cut it off from the network."""
     match planned.action:
         case MigrateGuest(mode=mode):

@@ -141,7 +141,7 @@ def slot_hold(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) ->
         return None
     message = "The replacement waits until the lists in the manifest fit the guest."
     if not mark_of(guest).next_build:  # The guest's own changes have the reason and the remedy.
-        return replace(_blocked(message), is_no_repair=True)
+        return _blocked(message)
     return replace(held, reason=Hold.REPLACEMENT, message=f"{message} {held.message}")
 
 

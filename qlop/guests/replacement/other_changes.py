@@ -93,6 +93,5 @@ def _waiting(changes: str, more: str) -> Proposal:
         reason=Hold.REPLACEMENT,
         message=f"The replacement waits, because the new guest would get an unapproved change: {changes}.",
         remedy=f"Approve that change, or undo it in the manifest.{more}",
-        is_no_repair=True,
     )
     return Proposal(held=held)

@@ -13,7 +13,7 @@ from qlop.guests.changes import power
 from qlop.guests.creation import create_guest
 from qlop.guests.data.disk_data import DiskData
 from qlop.guests.existence import missing_guest
-from qlop.guests.gates import failing_start
+from qlop.guests.gates import interruption
 from qlop.guests.ownership.marks import config_of, mark_of
 from qlop.guests.ownership.ownership import previous
 from qlop.guests.preconditions import availability
@@ -68,9 +68,9 @@ def plan_undo(
         builder, guest
     )
     lacking = DiskData(builder, want).undo_hold(previous)
-    if not (held or lacking) and guest.power is want.power is Power.RUNNING:
-        lead = f"Not shut down, because the start of the previous guest {previous.vmid}"
-        lacking = failing_start.start_hold(builder, want.name, want.service, previous, lead)
+    shutdown = power.plan_power(builder, replace(want, power=Power.STOPPED), guest, have)
+    if not (held or lacking):  # Before the guest is marked, so that it stays as it is.
+        lacking = interruption.why_not(builder, want.replica, shutdown.steps)
     if lacking:
         revoke = f"To stay with guest {guest.vmid}: `qlop revoke {order.id}`."
         held = held or replace(lacking, remedy=f"{lacking.remedy} {revoke}")
@@ -85,7 +85,6 @@ def plan_undo(
         return Proposal(
             steps=(handover.marking(want.name, guest, mark, reason, Impact.DATA_LOSS),)
         )
-    shutdown = power.plan_power(builder, replace(want, power=Power.STOPPED), guest, have)
     if shutdown.held is not None:
         return shutdown
     turn = Turn(generation=found.next_generation, vmid=previous.vmid)

@@ -88,7 +88,7 @@ def withdraw_requests(
     for step, request in writes.waiting:
         held = why_not_applied(builder, want)
         if held is not None and without_bad_revision(builder, want, [step], guest, held)[1]:
-            builder.awaiting_approval.pop(action_id(step.action), None)
+            builder.withdraw(action_id(step.action))
             writes.holds.remove(request)
             found = held
     return found

@@ -4,6 +4,7 @@ import pytest
 
 from qlop.guests.config import shifted_lists
 from qlop.model.guest.guest import GuestKind
+from qlop.model.verdict import STOPS_CARE
 from qlop.pve.parsers.parse_config import parse_config_and_pending
 from tests.guests.config.building import CLONE, CONTAINER
 from tests.manifest import trees
@@ -77,7 +78,7 @@ def test_nics_keep_their_slots(present, entries, slots):
 def test_second_device_keeps_its_slot_without_the_first(kind, base, present, text):
     held = shifted_lists.hold(wanted(kind, text), config(kind, base, present), base)
     assert lines(held) == [f"{base}1"]
-    assert held.allows_healing
+    assert held.reason not in STOPS_CARE
 
 
 def test_serial_port_keeps_its_number():

@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from qlop.model.verdict import held_in
+from qlop.model.verdict import STOPS_CARE, held_in
 from tests.scenarios import stage, story
 from tests.scenarios.story import Expectation, Step
 
@@ -33,7 +33,7 @@ def test_no_policy_gives_the_old_image_new_variables(mode):
 
     assert {"APP_VERSION=17.5", "PGDATA=/data/pg"} <= variables
     assert "postgres:17.5. Its variables" in " ".join(found.warnings)
-    assert held is None or held.allows_healing
+    assert held is None or held.reason not in STOPS_CARE
 
 
 def test_undo_is_not_followed_by_a_downgrade():

@@ -9,7 +9,7 @@ from qlop.guests.builder import approvals
 from qlop.guests.builder.capacity import Capacity
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.config import can_start
-from qlop.guests.gates import failing_start
+from qlop.guests.gates import interruption
 from qlop.model.action.action import EditObject
 from qlop.model.action.action_id import action_id
 from qlop.model.backup_job import KEEP_ALL, MODE, PRUNE, SCHEDULE, job_of
@@ -91,7 +91,7 @@ def own_mode(builder: PlanBuilder, service: DesiredService, policy: BackupPolicy
 
 def stop_warnings(guest: ObservedGuest, capacity: Capacity) -> tuple[str, ...]:
     """Return a warning if a backup in mode ``stop`` would leave a guest down."""
-    found = failing_start.obstacles(guest, capacity) if guest.power is Power.RUNNING else ()
+    found = interruption.obstacles(guest, capacity) if guest.power is Power.RUNNING else ()
     held = can_start.reboot_hold(guest, found, "After a backup with mode: stop, the start")
     return (f"{held.message} {held.remedy}",) if held else ()
 

@@ -10,6 +10,7 @@ from datetime import datetime
 
 from qlop.features.backups.plan import backup_jobs, backup_mode, job_retention
 from qlop.guests.builder import schedule_times
+from qlop.guests.builder.capacity import storage_on
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.plan_facts import PlanFacts, once_per_plan
 from qlop.guests.builder.proposal import Proposal, on_guest, precondition_of
@@ -40,7 +41,10 @@ ATTEMPTS_MAX = 3
 def plan_backups(
     builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, have: GuestConfig
 ) -> Proposal:
-    """Return the backup that is due, or else the deletion of old backups."""
+    """Return the backup that is due, or else the deletion of old backups.
+
+    A backup does not wait for the list of the others. Only deletions need that.
+    """
     service = builder.source.desired.services[want.service]
     policy = service.backup
     if policy is None or not backup_jobs.is_made_by_qlop_itself(builder, service, guest.vmid):
@@ -49,7 +53,7 @@ def plan_backups(
         return Proposal(warnings=backup_mode.stop_warnings(guest, builder.capacity.for_failures))
     held = backup_jobs.why_not_as_declared(builder, service)
     listed = job_retention.archives_of(builder.source.observed, guest.vmid, policy.storage)
-    if held is not None or not isinstance(listed, Known):
+    if held is not None or not (isinstance(listed, Known) or _is_mounted(builder, guest, policy)):
         return Proposal(held=held)  # `qlop backups` shows storages that do not answer.
     now, retentions = builder.source.cluster_now, builder.source.history.retentions
     approved = approved_policy(retentions, Kept.BACKUP.of(guest.vmid), policy.retention)
@@ -61,7 +65,7 @@ def plan_backups(
     due = schedule_times.last_due(policy.schedule, now)
     if due is not None and not any(
         backup.is_usable and backup.taken_at >= due - SKEW
-        for backup in listed.value
+        for backup in (listed.value if isinstance(listed, Known) else ())
         if not builder.source.is_future(backup.taken_at)
     ):
         if is_node_busy(builder, guest):
@@ -73,6 +77,13 @@ def plan_backups(
         is_refused = refusal.reason is Hold.DENIED
         return Proposal(warnings=(f"{refusal.message} {refusal.remedy}",) if is_refused else ())
     return Proposal(steps=_deletions(builder, want, guest, have, policy, approved.keep))
+
+
+def _is_mounted(builder: PlanBuilder, guest: ObservedGuest, policy: BackupPolicy) -> bool:
+    """Return whether a storage whose list has failed can take a backup. The journal knows the last one."""
+    observed = builder.source.observed
+    was_asked = observed.archives is not None and policy.storage in observed.archives.on_storage
+    return was_asked and storage_on(observed, policy.storage, guest.node) is not None
 
 
 def is_node_busy(builder: PlanBuilder, guest: ObservedGuest) -> bool:

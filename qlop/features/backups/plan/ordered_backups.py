@@ -19,7 +19,7 @@ from qlop.model.features.backups import BackupMode
 from qlop.model.guest.impact import Impact
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import ProposedAction
-from qlop.model.verdict import Held, Hold
+from qlop.model.verdict import Hold
 
 NOTES = "{{guestname}} (qlop backup)"
 
@@ -28,6 +28,16 @@ def first(
     builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, changes: Proposal
 ) -> Proposal:
     """Return the ordered backup of a guest in place of its ``changes``, which may be risky."""
+    if want.replica not in builder.orders.backups or _is_urgent(builder, want, guest, changes):
+        return changes
+    backup = plan_ordered(builder, want, guest)
+    if backup.held is not None:
+        return replace(changes, steps=(), held=backup.held)
+    return replace(changes, steps=backup.steps or changes.steps)
+
+
+def plan_ordered(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> Proposal:
+    """Return the ordered backup of a guest, or why it waits. Empty if none is ordered."""
     order = builder.orders.backups.get(want.replica)
     if (
         order is None
@@ -35,13 +45,11 @@ def first(
         or order.id in builder.source.history.restarted
         or guest.template
         or availability.why_unavailable(builder, want.name, guest) is not None
-        or _is_urgent(builder, want, guest, changes)
     ):
-        return changes
+        return Proposal()
     if backups.is_node_busy(builder, guest):
         message = f"The ordered backup waits for another backup on {guest.node}."
-        held = Held(reason=Hold.TASK_RUNNING, message=message, remedy="No action needed.")
-        return replace(changes, steps=(), held=held)
+        return Proposal.hold(Hold.TASK_RUNNING, message, "No action needed.")
     rights = builder.capacity.token_rights()
     may_keep = rights and not rights.lacks("Datastore.Allocate", f"/storage/{order.storage}")
     step = ProposedAction(
@@ -58,7 +66,7 @@ def first(
         precondition=precondition_of(config_of(guest)),
         expects=expect.ORDER.of(order.id),
     )
-    return replace(changes, steps=(step,))
+    return Proposal(steps=(step,))
 
 
 def _is_urgent(

@@ -1,36 +1,94 @@
-"""Add scheduled snapshots and backups to the plan of a guest that needs no other change now.
+"""Plan the snapshots and backups that are due, for each guest that has no action left.
 
-They don't wait for changes that are held: a guest that waits for an approval is backed up too.
+They wait for no change that is held, and one that fails delays none of the others.
 """
 
-from dataclasses import replace
+from collections.abc import Iterable, Iterator
 
-from qlop.features.backups.plan import backups, proven_backup, scheduled_snapshots
+from qlop.features.backups.plan import backups, ordered_backups, proven_backup, scheduled_snapshots
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal
+from qlop.guests.ownership.marks import config_of
+from qlop.guests.preconditions import suspend
+from qlop.guests.preconditions.idle import idle_guest
+from qlop.guests.replacement import predecessor
+from qlop.model.action.action_id import action_id
+from qlop.model.action.traits import takes_down
 from qlop.model.desired.state import DesiredGuest
-from qlop.model.observed.state import GuestConfig, ObservedGuest
+from qlop.model.guest.guest import Power
+from qlop.model.ids import GuestName
+from qlop.model.observed.state import ObservedGuest
+from qlop.model.plan.plan import ProposedAction
+from qlop.model.verdict import TEMPORARY_HOLDS, Hold, held_in
 
 
-def with_copies(
-    builder: PlanBuilder,
-    want: DesiredGuest,
-    guest: ObservedGuest,
-    have: GuestConfig,
-    proposal: Proposal,
-) -> Proposal:
-    """Return ``proposal`` with the snapshots and backups that are due."""
-    if proposal.steps:
-        return proposal
-    taken = scheduled_snapshots.plan_scheduled(builder, want, guest, have)
-    saved = backups.plan_backups(builder, want, guest, have)
-    last = proven_backup.plan_last_backups(builder, want, guest, have)
-    return replace(
-        proposal,
-        steps=last.steps
-        or taken.steps
-        or proven_backup.plan_protection(builder, want, guest, have)
-        or saved.steps,
-        held=proposal.held or saved.held,
-        warnings=(*proposal.warnings, *taken.warnings, *saved.warnings, *last.warnings),
+def plan_copies(builder: PlanBuilder) -> list[GuestName]:
+    """Add the snapshots and backups of idle guests. Return the guests that have other actions."""
+    busy = [name for name in builder.actions if name in builder.source.desired.guests]
+    for want, guest in _idle(builder, builder.source.desired.guests):
+        if steps := _due(builder, want, guest):
+            builder.add_care(want, steps)
+    return busy
+
+
+def plan_left_over(builder: PlanBuilder, names: Iterable[GuestName]) -> None:
+    """Add them for these guests, if their other actions were held since. No gate follows."""
+    for want, guest in _idle(builder, names):
+        if suspend.hold_of_guest(builder.orders, want, (guest.node,)) is None:
+            steps = _due(builder, want, guest)
+            if steps and not any(takes_down(one.action, one.impact) for one in steps):
+                builder.add_care(want, steps)
+
+
+def _idle(
+    builder: PlanBuilder, names: Iterable[GuestName]
+) -> Iterator[tuple[DesiredGuest, ObservedGuest]]:
+    for name in sorted(names):
+        want = builder.source.desired.guests[name]
+        guest = idle_guest(builder, want)
+        if guest is not None and not _is_on_its_way_back(builder, want, guest):
+            yield want, guest
+
+
+def _is_on_its_way_back(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> bool:
+    """Return whether users wait for a start or a restore, which a backup would delay."""
+    held = held_in(builder.verdicts[want.name].verdict)
+    if held is None:
+        return False
+    if want.replica in builder.orders.restores and held.reason in TEMPORARY_HOLDS:
+        return True
+    is_down = want.power is Power.RUNNING and guest.power is Power.STOPPED
+    if is_down and held.reason is Hold.DEPENDENCY:
+        return True
+    return predecessor.missing_disk_hold(builder, want, guest) is not None
+
+
+def _due(
+    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest
+) -> tuple[ProposedAction, ...]:
+    """Return the most urgent steps that may be sent now. If all must wait, return one of them."""
+    have = config_of(guest)
+    parts = (
+        ordered_backups.plan_ordered(builder, want, guest),
+        proven_backup.plan_last_backups(builder, want, guest, have),
+        scheduled_snapshots.plan_scheduled(builder, want, guest, have),
+        Proposal(steps=proven_backup.plan_protection(builder, want, guest, have)),
+        backups.plan_backups(builder, want, guest, have),
     )
+    is_held = held_in(builder.verdicts[want.name].verdict) is not None
+    for part in parts:
+        for text in part.warnings:
+            builder.warn(want.name, text)
+    if held := parts[-1].held:
+        if is_held:
+            builder.warn(want.name, f"No backup is made. {held.message} {held.remedy}".strip())
+        else:
+            builder.hold(want.name, held)
+    paused = [
+        step
+        for part in parts
+        for step in part.steps
+        if builder.backoff_hold(action_id(step.action)) is not None
+    ]
+    ready = (tuple(one for one in part.steps if one not in paused) for part in parts)
+    return next(filter(None, ready), tuple(paused[:1]))

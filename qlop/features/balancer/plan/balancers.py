@@ -1,7 +1,6 @@
 """Plan the changes of servers in load balancers."""
 
 from collections.abc import Iterator, Sequence
-from dataclasses import replace
 
 from qlop.features.balancer.plan import (
     balancer_verdicts,
@@ -86,11 +85,7 @@ def _plan_change(
         held = held or builder.backoff_hold(planned.id)
     if held is not None:
         return held
-    others = builder.actions.get(name, ())
-    later = (replace(one, after=one.after or (planned.id,)) for one in others)
-    chain = builder.actions[name] = (planned, *later)
-    act = Act(actions=tuple(one.id for one in chain), held=held_in(verdict.verdict))
-    builder.set_verdict(name, verdict.vmid, act, verdict.warnings)
+    builder.put_first(planned)
     return Act(actions=(planned.id,))
 
 

@@ -44,7 +44,7 @@ def save_servers_first(builder: PlanBuilder, balancer: BalancerGuest) -> None:
             file = replace(action.file, prepare=saving_command(servers, action.file.prepare))
             action = replace(action, file=file)
         changed.append(replace(planned, action=action))
-    builder.actions[balancer.want.name] = tuple(changed)
+    builder.annotate(balancer.want.name, changed)
 
 
 def renamed_guest(names: NewNames, balancer: BalancerGuest) -> BalancerGuest:

@@ -44,7 +44,7 @@ def hold_later_moves(builder: PlanBuilder, moves: Sequence[Move]) -> None:
         ):
             builder.hold(move.name, move.held)
         if move.is_planned and not move.is_managed and move.name not in builder.actions:
-            del builder.verdicts[move.name]
+            builder.forget(move.name)
 
 
 def _order(builder: PlanBuilder, node: NodeName, moves: Sequence[Move]) -> None:

@@ -10,17 +10,17 @@ from qlop.guests.builder import approvals
 from qlop.guests.builder.approvals import approval_hold
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal, in_sequence, precondition_of
-from qlop.guests.changes import ha_move, migration, pending_changes, power
+from qlop.guests.changes import forced_stop, ha_move, migration, pending_changes, power
 from qlop.guests.config import allowed_changes, can_start
-from qlop.guests.gates import failing_start
+from qlop.guests.gates import interruption
 from qlop.guests.ownership.marks import config_of
 from qlop.guests.placement import search
-from qlop.guests.preconditions import suspend
 from qlop.model.action import expect
 from qlop.model.action.action import MigrateGuest
 from qlop.model.action.action_id import action_id
 from qlop.model.action.verb import Verb
 from qlop.model.desired.change_policy import POWER, ChangeMode
+from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import GuestKind, MigrationMode, Power
 from qlop.model.guest.impact import Impact
 from qlop.model.ids import NodeName
@@ -51,7 +51,6 @@ def plan_moves(builder: PlanBuilder) -> list[Move]:
     for move in moves:
         if move.held is None and move.target is not None:
             _plan(builder, move, move.target)
-    suspend.hold_suspended(builder)
     return moves
 
 
@@ -125,20 +124,15 @@ def _plan(builder: PlanBuilder, move: Move, target: NodeName) -> None:
             "Move it yourself in PVE, or change the policy in the manifest.",
         )
         return
-    start, verdict = builder.actions.pop(move.name, ()), builder.verdicts.get(move.name)
-    if verdict is not None:
+    paused = builder.backoff_hold(action_id(proposal.steps[0].action))
+    move.is_planned = True
+    if paused is not None and move.name in builder.actions:
+        return  # Its start stays in the plan: the guest is not down for a backoff.
+    if (verdict := builder.verdicts.get(move.name)) is not None:
         proposal = replace(proposal, warnings=verdict.warnings)
     builder.add_actions(move.name, move.guest.vmid, move.replica, proposal)
-    move.is_planned = True
-    if move.name not in builder.actions and (
-        failed := builder.backoff_hold(action_id(step.action))
-    ):
+    if paused and (failed := builder.backoff_hold(action_id(step.action))):
         builder.reword_hold(move.name, ha_move.with_leftover(builder, move.guest, target, failed))
-    if start and verdict is not None and move.name not in builder.actions:
-        builder.actions[move.name], builder.verdicts[move.name] = (
-            start,
-            verdict,
-        )  # Not down for a backoff.
 
 
 def migration_to(
@@ -174,10 +168,9 @@ def migration_to(
 def _allowed(builder: PlanBuilder, move: Move, step: ProposedAction) -> Proposal:
     """Return the next action if it is allowed now. Without a manifest, a restart needs an approval."""
     want = move.want
-    if (move.not_live or step.impact is Impact.DOWNTIME) and (
-        failing := failing_start.move_hold(builder, move.name, move.replica[0], move.guest)
-    ):
-        return Proposal(held=failing)
+    shutdown = _shutdown(move, want, step) if want is not None and move.not_live else None
+    if held := interruption.why_not(builder, move.replica, [shutdown or step]):
+        return Proposal(held=held)
     if want is None:
         if step.impact is not Impact.DOWNTIME:
             return Proposal(steps=(step,))
@@ -188,16 +181,10 @@ def _allowed(builder: PlanBuilder, move: Move, step: ProposedAction) -> Proposal
     proposal = allowed_changes.apply_policy(
         builder, want, step, migration.policy_of(want, move.guest, step)
     )
-    if not move.not_live or not proposal.steps:
+    if shutdown is None or not proposal.steps:
         return proposal
-    stop = power.shutdown(want.name, move.guest, want.shutdown_timeout, force_stop=want.may_stop)
-    shutdown = ProposedAction(
-        action=replace(stop, pending=move.pending_digest),
-        reason=f"{step.reason}, and the guest can't move live: {move.not_live}"
-        + pending_changes.pending_text(config_of(move.guest)),
-        impact=Impact.DOWNTIME,
-        precondition=precondition_of(config_of(move.guest), Power.RUNNING),
-    )
+    if forced := forced_stop.instead_of(builder, action_id(shutdown.action), move.guest):
+        return forced
     # An approval is for one attempt. So a migration that keeps failing can't stop the VM again.
     proposal = allowed_changes.apply_policy(
         builder, want, shutdown, policy.of(POWER, Impact.DOWNTIME)
@@ -206,6 +193,19 @@ def _allowed(builder: PlanBuilder, move: Move, step: ProposedAction) -> Proposal
         allowed_changes.apply_policy(builder, want, shutdown, ChangeMode.ASK)
         if proposal.steps
         else proposal
+    )
+
+
+def _shutdown(move: Move, want: DesiredGuest, later: ProposedAction) -> ProposedAction:
+    """Return the shutdown of a VM that can't move live."""
+    have = config_of(move.guest)
+    stop = power.shutdown(want.name, move.guest, want.shutdown_timeout, force_stop=want.may_stop)
+    return ProposedAction(
+        action=replace(stop, pending=move.pending_digest),
+        reason=f"{later.reason}, and the guest can't move live: {move.not_live}"
+        + pending_changes.pending_text(have),
+        impact=Impact.DOWNTIME,
+        precondition=precondition_of(have, Power.RUNNING),
     )
 
 

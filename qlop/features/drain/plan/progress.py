@@ -5,7 +5,8 @@ from dataclasses import replace
 
 from qlop.features.drain.plan import homes, move_order
 from qlop.features.drain.plan.move import Move, is_starting, waiting
-from qlop.guests.builder.plan_builder import REPLAN_AFTER, PlanBuilder
+from qlop.guests.builder.decisions import REPLAN_AFTER
+from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.model.features.drain import BY_MANIFEST, DrainState, GuestMove, MoveState, NodeDrain
 from qlop.model.guest.guest import Power
 from qlop.model.ids import NodeName

@@ -238,7 +238,7 @@ def _allowed(
 def join_writes(builder: PlanBuilder, names: Iterable[GuestName]) -> None:
     """Join the writes in these guests that have passed all gates."""
     for name in builder.actions.keys() & names:
-        builder.actions[name] = tuple(_joined(builder, builder.actions[name]))
+        builder.annotate(name, _joined(builder, builder.actions[name]))
 
 
 def _joined(builder: PlanBuilder, chain: Sequence[PlannedAction]) -> Iterator[PlannedAction]:

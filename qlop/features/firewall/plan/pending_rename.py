@@ -33,8 +33,4 @@ def hold_rules_and_routes(builder: PlanBuilder) -> None:
     )
     for guest, write in writes.items():
         builder.hold_from(guest, write.id, held)
-    builder.awaiting_approval = {
-        key: planned
-        for key, planned in builder.awaiting_approval.items()
-        if planned.action.subject not in subjects
-    }
+    builder.withdraw_all(subjects)

@@ -1,6 +1,6 @@
 """Heal guests whose health check has failed, if their manifests say so.
 
-This looks only at running guests for which no change waits that could repair them.
+A change that is made now comes first, because it may repair the guest. One that waits does not.
 In the mode ``observe`` nothing is done: the journal gets a record of each step that was
 due. At most one guest in the cluster is healed at a time.
 """
@@ -13,12 +13,12 @@ from qlop.features.healing.plan import next_step
 from qlop.features.healing.plan.next_step import NextStep, healing_action
 from qlop.features.healing.plan.shared_failure import COOLDOWN, SharedFailures, starting_until
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import Proposal
 from qlop.guests.changes import power
 from qlop.guests.existence import passed_checks
-from qlop.guests.gates import failing_start
+from qlop.guests.gates import interruption
 from qlop.guests.ownership.marks import config_of
-from qlop.guests.preconditions import availability, suspend
+from qlop.guests.preconditions import suspend
+from qlop.guests.preconditions.idle import idle_guest
 from qlop.model import windows
 from qlop.model.action import expect
 from qlop.model.action.action_id import action_id
@@ -39,7 +39,7 @@ from qlop.model.ids import GuestName, VmId
 from qlop.model.local_time import utc_clock_text
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.text import sentence
-from qlop.model.verdict import Converged, Held, Hold
+from qlop.model.verdict import Converged, Held, Hold, held_in
 
 SILENCE = timedelta(minutes=2)
 """How long a VM must have written and sent nothing before it is reset."""
@@ -84,10 +84,7 @@ def heal_guests(builder: PlanBuilder) -> None:
             _note_due(builder, unhealthy, held)
         else:
             step = healing_action(unhealthy.want, unhealthy.guest, unhealthy.health, held)
-            replica = unhealthy.want.replica
-            builder.add_actions(
-                unhealthy.want.name, unhealthy.guest.vmid, replica, Proposal(steps=(step,))
-            )
+            builder.add_care(unhealthy.want, [step])
             being_healed = unhealthy.want.name
 
 
@@ -145,12 +142,12 @@ def _was_restarted(builder: PlanBuilder, vmid: VmId, case: HealingCase) -> bool:
 
 
 def _unhealthy_guests(builder: PlanBuilder) -> list[UnhealthyGuest]:
-    """Return the unhealthy guests that run, have no change to come, and have rules."""
+    """Return the unhealthy guests that run, have no action, and have rules."""
     source, found = builder.source, []
     for service in source.desired.services.values():
         for name in service.guests if service.healing else ():
             want = source.desired.guests[name]
-            guest = builder.ownership.owned.get(want.replica)
+            guest = idle_guest(builder, want)
             health = source.observed.health.get(guest.vmid) if guest is not None else None
             if guest is None or health is None or health.condition is not Condition.UNHEALTHY:
                 continue
@@ -160,11 +157,7 @@ def _unhealthy_guests(builder: PlanBuilder) -> list[UnhealthyGuest]:
             rules = tuple(rule for rule in service.healing if rule.check in failed)
             acting = tuple(rule for rule in rules if rule.mode is HealingMode.ACT)
             rules = acting or rules
-            verdict = builder.verdicts[name].verdict
-            is_settled = isinstance(verdict, Converged) or (
-                isinstance(verdict, Held) and verdict.allows_healing
-            )
-            if not (rules and is_settled and guest.power is want.power is Power.RUNNING):
+            if not (rules and guest.power is want.power is Power.RUNNING):
                 continue
             case = source.history.healing.get(want.replica)
             steps = next_step.steps_in(case, rules[0].mode, health.since)
@@ -172,12 +165,6 @@ def _unhealthy_guests(builder: PlanBuilder) -> list[UnhealthyGuest]:
                 UnhealthyGuest(want=want, guest=guest, health=health, rules=rules, steps=steps)
             )
     return found
-
-
-def _is_refused(builder: PlanBuilder, want: DesiredGuest) -> bool:
-    """Return whether a guest differs from its manifest only by changes that a person has refused."""
-    verdict = builder.verdicts[want.name].verdict
-    return isinstance(verdict, Held) and verdict.is_refused
 
 
 def _being_healed(builder: PlanBuilder, found: Sequence[UnhealthyGuest]) -> GuestName | None:
@@ -200,8 +187,6 @@ def _step_or_reason(
     being_healed: GuestName | None,
 ) -> Held | NextStep:
     """Return the next step for a guest if it may be taken now, else the reason against it."""
-    if held := availability.stuck_hold(builder, unhealthy.guest):
-        return replace(held, message=f"{_failure(unhealthy)} {held.message}")
     if any(check.is_declined for check in unhealthy.health.checks):
         return _for_people(unhealthy, "The server still answers, so a restart could do harm")
     reason = _untried(builder, unhealthy) or _reason_to_wait(builder, unhealthy, failures)
@@ -226,23 +211,35 @@ def _step_or_reason(
     if unhealthy.mode is HealingMode.ACT and being_healed not in {None, unhealthy.want.name}:
         builder.replan_at(builder.source.now)
         return _waiting(unhealthy, f"{being_healed} is being healed first")
-    if chosen.step.kind is StepKind.RESTART and (held := _start_hold(builder, unhealthy)):
-        # A reset needs no new start.
-        reset = next_step.next_step(unhealthy.rules, unhealthy.steps, without=StepKind.RESTART)
-        return held if reset is None or _step_hold(builder, unhealthy, reset) else reset
+    if held := _gate_hold(builder, unhealthy, chosen):
+        return _instead_of_restart(builder, unhealthy, held)
     return _step_hold(builder, unhealthy, chosen) or chosen
 
 
-def _start_hold(builder: PlanBuilder, unhealthy: UnhealthyGuest) -> Held | None:
-    """Return why a restart would leave the guest down. A report restarts nothing."""
+def _gate_hold(builder: PlanBuilder, unhealthy: UnhealthyGuest, chosen: NextStep) -> Held | None:
+    """Return why the step would not pass the gate for interruptions. A report interrupts nobody."""
     if unhealthy.mode is HealingMode.OBSERVE:
         return None
-    want, lead = unhealthy.want, f"{_failure(unhealthy)} Not restarted, because the start"
-    held = failing_start.start_hold(builder, want.name, want.service, unhealthy.guest, lead)
-    if held is None or want.kind is not GuestKind.VM:
+    step = healing_action(unhealthy.want, unhealthy.guest, unhealthy.health, chosen)
+    return interruption.why_not(builder, unhealthy.want.replica, [step])
+
+
+def _instead_of_restart(
+    builder: PlanBuilder, unhealthy: UnhealthyGuest, held: Held
+) -> Held | NextStep:
+    """Return the reset of a VM whose next start would fail, else the hold. A reset needs no start."""
+    want = unhealthy.want
+    reset = next_step.next_step(unhealthy.rules, unhealthy.steps, without=StepKind.RESTART)
+    if reset and not (
+        _gate_hold(builder, unhealthy, reset) or _step_hold(builder, unhealthy, reset)
+    ):
+        return reset
+    message = held.message.replace("Not rebooted", "Not restarted", 1)
+    held = replace(held, message=f"{_failure(unhealthy)} {message}")
+    if want.kind is not GuestKind.VM or held.reason is Hold.LOCKED:
         return held
-    reset = f"A reset needs no new start: `qlop restart {want.name} --reset`."
-    return replace(held, remedy=f"{held.remedy} {reset}")
+    by_hand = f"A reset needs no new start: `qlop restart {want.name} --reset`."
+    return replace(held, remedy=f"{held.remedy} {by_hand}")
 
 
 def _untried(builder: PlanBuilder, unhealthy: UnhealthyGuest) -> str:
@@ -331,8 +328,9 @@ def _step_hold(builder: PlanBuilder, unhealthy: UnhealthyGuest, chosen: NextStep
     if chosen.step.kind is StepKind.RESTART:
         pending = sorted(config_of(unhealthy.guest).pending)
         if pending:
-            is_refused = _is_refused(builder, unhealthy.want)
-            which = "were refused" if is_refused else "are not in its manifest"
+            held = held_in(builder.verdicts[unhealthy.want.name].verdict)
+            which = "are not in its manifest" if held is None else "have no approval"
+            which = "were refused" if held and held.is_refused else which
             why = f"A restart would also apply pending changes of {', '.join(pending)}, which {which}"
             return _for_people(unhealthy, why)
     if chosen.step.kind is StepKind.RESET:
@@ -372,7 +370,7 @@ def _failure(unhealthy: UnhealthyGuest) -> str:
 def _hold_guest(builder: PlanBuilder, unhealthy: UnhealthyGuest, held: Held) -> None:
     """Show why a guest is not healed. In the mode ``observe``, only a step that was due matters."""
     if unhealthy.mode is HealingMode.ACT:
-        builder.hold(unhealthy.want.name, held)
+        builder.hold_care(unhealthy.want.name, held)
     elif unhealthy.steps:
         last = unhealthy.steps[-1]
         _add_note(builder, unhealthy.want, f"{last.step} was due at {utc_clock_text(last.at)}")
@@ -397,9 +395,5 @@ def _note_due(builder: PlanBuilder, unhealthy: UnhealthyGuest, chosen: NextStep)
 
 
 def _add_note(builder: PlanBuilder, want: DesiredGuest, text: str) -> None:
-    verdict = builder.verdicts[want.name]
-    if isinstance(verdict.verdict, Held):
-        return  # The hold says more.
-    builder.verdicts[want.name] = replace(
-        verdict, verdict=Converged(note=f"{text}, but heal.mode is report")
-    )
+    if isinstance(builder.verdicts[want.name].verdict, Converged):  # A hold says more.
+        builder.note(want.name, f"{text}, but heal.mode is report")

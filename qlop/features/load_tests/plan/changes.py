@@ -3,12 +3,10 @@
 from collections.abc import Mapping
 from dataclasses import replace
 
-from qlop.features.backups.plan import routine_copies
 from qlop.features.restore_tests.plan import try_commit
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal, in_sequence
 from qlop.guests.existence.interrupted_creation import never_started
-from qlop.guests.ownership.marks import config_of
 from qlop.guests.replacement import following
 from qlop.model.action.action import (
     CloneGuest,
@@ -19,7 +17,6 @@ from qlop.model.action.action import (
     RebootGuest,
     RegenerateCloudInit,
     ResizeDisk,
-    RestartGuest,
     StartGuest,
     UpdatePackages,
     WriteFile,
@@ -122,26 +119,24 @@ def _is_exempt(builder: PlanBuilder, want: DesiredGuest, planned: PlannedAction)
 
 
 def hold_change(builder: PlanBuilder, change: PlannedAction) -> None:
-    """Remove a change from the plan. The guest is still started, healed and backed up."""
+    """Remove a change from the plan. The guest is still started."""
     want = builder.source.desired.guests[change.action.subject]
-    guest, chain = builder.ownership.owned[want.replica], builder.actions.pop(want.name, ())
+    guest, chain = builder.ownership.owned[want.replica], builder.actions.get(want.name, ())
     position = chain.index(change) if change in chain else len(chain)
     kept = [planned for planned in chain[:position] if not planned.prepares]
     kept += [
         planned
         for planned in chain[position:]
-        if isinstance(planned.action, StartGuest | RestartGuest)
+        if isinstance(planned.action, StartGuest)
         and (planned.action.vmid, planned.action.node) == (guest.vmid, guest.node)
     ]
     rest = Proposal(
         steps=tuple(replace(planned, queues=()) for planned in kept),
         warnings=builder.verdicts[want.name].warnings,
     )
-    rest = routine_copies.with_copies(builder, want, guest, config_of(guest), rest)
     builder.add_actions(want.name, guest.vmid, want.replica, rest)
-    for waiting in list(builder.awaiting_approval.values()):
-        if waiting.action.subject == want.name:
-            del builder.awaiting_approval[waiting.id]
+    builder.waiting_writes.pop(want.name, None)  # No restart applies them.
+    builder.withdraw_all({want.name})
 
 
 def hold_new_guests(builder: PlanBuilder, service: DesiredService) -> list[GuestName]:
@@ -153,7 +148,6 @@ def hold_new_guests(builder: PlanBuilder, service: DesiredService) -> list[Guest
         and builder.source.desired.guests[name].replica not in builder.ownership.owned
     ]
     for name in names:
-        del builder.actions[name]
         builder.set_verdict(name, None, Converged())  # until the gate sets its holds
     return names
 

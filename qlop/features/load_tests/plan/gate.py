@@ -29,16 +29,15 @@ _NEEDS_DAEMON = Held(
 
 @dataclass(slots=True)
 class Gate:
-    """The load tests of one plan, and the holds of the guests whose changes were removed."""
+    """The load tests of one plan."""
 
     tests: list[DueTest] = field(default_factory=list)
-    holds: dict[GuestName, Held] = field(default_factory=dict)
     states: dict[ServiceName, Held] = field(default_factory=dict)
     measurement: Measurement | None = None
 
 
-def plan_tests(builder: PlanBuilder) -> Gate:
-    """Remove untested changes from the plan, and plan the next step of their tests."""
+def plan_tests(builder: PlanBuilder) -> LoadTests:
+    """Hold untested changes, and plan the next step of their tests."""
     gate = Gate()
     services = {
         name: changes.with_version(builder, one)
@@ -52,10 +51,12 @@ def plan_tests(builder: PlanBuilder) -> Gate:
         _plan_one(builder, gate)
     for service, found in held_changes.items():
         for name, text in found.items():
-            gate.holds[name] = _waiting_for_test(
-                builder, services[service], text, gate.states.get(service)
-            )
-    return gate
+            if held_in(builder.verdicts[name].verdict) is None:
+                state = gate.states.get(service)
+                builder.reword_hold(
+                    name, _waiting_for_test(builder, services[service], text, state)
+                )
+    return LoadTests(due=gate.states, measurement=gate.measurement)
 
 
 def _hold_changes(
@@ -82,14 +83,6 @@ def _hold_changes(
     return {name: changes.text(one) for name, one in found.items()} | dict.fromkeys(
         new, "a new guest"
     )
-
-
-def set_holds(builder: PlanBuilder, gate: Gate) -> LoadTests:
-    """Hold the guests whose changes were removed. Call this after healing, which skips held guests."""
-    for name, held in gate.holds.items():
-        if held_in(builder.verdicts[name].verdict) is None:
-            builder.reword_hold(name, held)
-    return LoadTests(due=gate.states, measurement=gate.measurement)
 
 
 def _verdict(builder: PlanBuilder, service: DesiredService) -> LoadTested | None:

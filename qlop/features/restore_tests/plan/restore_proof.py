@@ -34,7 +34,7 @@ def hold_unproven(builder: PlanBuilder) -> None:
     if proof.mode is ProofMode.OFF:
         return
     for subject, first in builder.first_actions(_could_lose_data).items():
-        if _is_exempt(builder, first):
+        if subject in builder.passed or _is_exempt(builder, first):
             continue
         missing = _missing_proof(builder, first)
         if not missing:

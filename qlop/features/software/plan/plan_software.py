@@ -42,7 +42,7 @@ class SoftwarePlan:
         names = sorted(name for name, one in services.items() if one.provision or one.os_updates)
         self._services = [(services[name], [*_running(builder, services[name])]) for name in names]
         self._waiting: dict[GuestName, Held] = {}
-        """Holds of guests that may still be healed."""
+        """Holds of guests whose files may still be written."""
         self._blocked: dict[GuestName, Held] = {}
         """Holds because of another guest. That guest must not wait for them in a rollout."""
         self._provisioned: list[tuple[RunGuest, DesiredProvision]] = []
@@ -62,10 +62,13 @@ class SoftwarePlan:
                 if guests:
                     self._plan_service(guests, service.provision)
 
+    def hold_waiting(self) -> None:
+        """Hold the guests whose run has to wait. Their files were planned before."""
+        _hold_if_idle(self._builder, self._waiting)
+
     def plan_routine(self) -> None:
         """Plan checks and updates for the guests that need nothing else, not even healing."""
         builder = self._builder
-        _hold_if_idle(builder, self._waiting)
         for one, wanted in self._provisioned:
             self._add_routine(
                 SubjectKind.PROVISION, one, provision.plan_check(builder, one, wanted)
@@ -77,11 +80,9 @@ class SoftwarePlan:
             for one in guests:
                 self._plan_update(one, guests, failed)
 
-    def hold_further_runs(self) -> None:
-        """Hold the runs that wait for a run in another guest. This comes after the other gates."""
-        if self._services:
-            os_updates.hold_further_updates(self._builder)
-            _hold_if_idle(self._builder, self._blocked)
+    def hold_blocked(self) -> None:
+        """Hold the guests that wait for a run in another guest. This comes after the rollouts."""
+        _hold_if_idle(self._builder, self._blocked)
 
     def set_verdicts(self) -> None:
         """Give each run that is due the final verdict of its guest: it starts, or waits."""
@@ -170,12 +171,13 @@ def _running(builder: PlanBuilder, service: DesiredService) -> Iterator[RunGuest
 def _mark_creations(builder: PlanBuilder, service: DesiredService) -> None:
     """Let the journal record that new guests have no users before their first run."""
     for name in builder.actions.keys() & service.guests:
-        builder.actions[name] = tuple(
+        marked = (
             replace(planned, expects={**planned.expects, **expect.RUN_KIND.of(RunKind.PROVISION)})
             if isinstance(planned.action, CloneGuest | CreateGuest)
             else planned
             for planned in builder.actions[name]
         )
+        builder.annotate(name, marked)
 
 
 def _hold_if_busy(builder: PlanBuilder, one: RunGuest) -> None:

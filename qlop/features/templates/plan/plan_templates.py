@@ -118,7 +118,7 @@ class TemplatePlan:
             elif isinstance(verdict, Held):
                 holds.append(verdict)
             if not isinstance(verdict, Act) and subject not in builder.source.history.inflight:
-                del builder.verdicts[subject]
+                builder.forget(subject)
         worst = min(holds, key=lambda held: held.reason in _GOES_ON, default=None)
         subject_id = Subject(SubjectKind.TEMPLATE, self.name).object_id
         builder.set_object_verdict(subject_id, worst or Converged(note=self._note()))

@@ -121,7 +121,7 @@ def ask_for_approval(
         repeats_request=True,
     )
     if _is_outdated(builder, planned):
-        builder.awaiting_approval[planned.id] = planned
+        builder.request(planned)
         return request
     what = f"to change {planned.action.about}: {planned.reason}"
     return approvals.require(builder, planned, what, request)

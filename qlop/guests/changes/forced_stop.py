@@ -1,0 +1,89 @@
+"""Ask for a forced stop when a guest has ignored a shutdown or a reboot that qlop still needs.
+
+The approved step only stops the guest. The rule that wanted the shutdown then finds a stopped guest,
+and goes on: with the swap, the move, or the start. So no rule needs a way out of its own.
+"""
+
+from dataclasses import replace
+from datetime import timedelta
+
+from qlop.guests.builder import approvals, backoff
+from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.builder.proposal import Proposal, in_sequence, precondition_of
+from qlop.guests.changes import pending_changes, power
+from qlop.guests.ownership.marks import config_of
+from qlop.guests.preconditions import availability
+from qlop.model.action.action_id import action_name, approval_key
+from qlop.model.guest.guest import Power
+from qlop.model.guest.impact import Impact
+from qlop.model.history.trial import TrialRole
+from qlop.model.ids import ActionId, GuestName
+from qlop.model.local_time import utc_text
+from qlop.model.observed.state import ObservedGuest
+from qlop.model.orders import approval_id
+from qlop.model.plan.plan import ProposedAction
+from qlop.model.verdict import Held, Hold
+
+GRACE = timedelta(seconds=30)
+"""The guest gets one more chance. It may have recovered since it ignored the shutdown."""
+
+
+def offer(builder: PlanBuilder) -> None:
+    """Replace the wait of each such guest by the request for a forced stop, or by the approved stop."""
+    for failed in sorted(builder.failed):
+        name = GuestName(action_name(failed).subject)
+        verdict = builder.verdicts.get(name)
+        vmid = verdict.vmid if verdict is not None else None
+        if verdict is None or vmid is None or vmid not in builder.replicas:
+            continue
+        if name in builder.actions:
+            continue  # The steps before the shutdown come first.
+        guest = builder.source.observed.guests[vmid]
+        if not builder.waiting_writes.get(name) and (found := instead_of(builder, failed, guest)):
+            builder.withdraw(failed)
+            found = replace(found, warnings=verdict.warnings)
+            builder.add_actions(name, vmid, builder.replicas[vmid], found)
+
+
+def instead_of(builder: PlanBuilder, failed: ActionId, guest: ObservedGuest) -> Proposal | None:
+    """Return the forced stop or its request, None unless the action waits after a timeout."""
+    source, name = builder.source, GuestName(action_name(failed).subject)
+    failure = source.history.failures.get(failed)
+    if failure is None or not backoff.was_ignored(failed, failure):
+        return None
+    again_at = backoff.next_request_at(failure)
+    if (
+        again_at <= source.now
+        or guest.power is not Power.RUNNING
+        or failure.at < builder.last_starts.get(name, failure.at)
+        or availability.why_unavailable(builder, name, guest) is not None
+    ):
+        return None
+    builder.replan_at(again_at)
+    step = _step(builder, name, guest)
+    (planned,) = in_sequence([step], *builder.replicas[guest.vmid])
+    key = approval_id(approval_key(step.action))
+    request = Held(
+        reason=Hold.APPROVAL,
+        message=f"The guest did not shut down: {failure.message.rstrip('.')}. Waiting for an"
+        " approval to stop it by force. Data that it has not written yet is then lost.",
+        remedy=f"To stop it by force: `qlop approve {key}`. Or shut it down yourself."
+        f" Otherwise qlop tries again at {utc_text(again_at)}.",
+        approval=key,
+    )
+    held = approvals.require(builder, planned, "to stop the guest by force", request)
+    return Proposal(held=held) if held is not None else Proposal(steps=(step,))
+
+
+def _step(builder: PlanBuilder, name: GuestName, guest: ObservedGuest) -> ProposedAction:
+    have, trial = config_of(guest), builder.source.history.trials.get(builder.replicas[guest.vmid])
+    stop = power.shutdown(name, guest, GRACE, force_stop=True)
+    undoes = trial is not None and trial.bad is not None and trial.vmid in {None, guest.vmid}
+    return ProposedAction(
+        action=replace(stop, pending=pending_changes.pending_digest(guest)),
+        reason="the guest did not shut down, so it is stopped by force, and data that it has not"
+        f" written yet is lost{pending_changes.pending_text(have)}",
+        impact=Impact.DOWNTIME,
+        precondition=precondition_of(have, Power.RUNNING),
+        role=TrialRole.UNDO if undoes else TrialRole.NONE,
+    )
