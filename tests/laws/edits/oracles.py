@@ -14,6 +14,7 @@ from typing_extensions import override
 from pvesim.core.engine import World
 from pvesim.guests import applications
 from pvesim.storage import volumes
+from qlop.model.guest.owner_mark import parse_mark
 from tests.laws.edits import facts, manifests
 from tests.laws.edits.cluster import FIRST, NODE
 from tests.laws.edits.facts import Facts, Seen, general, option_of
@@ -195,9 +196,16 @@ class Consent(Oracle):
             old, self._in_use[after.index] = self._in_use.get(after.index, after), after
             if old.vmid < after.vmid:
                 yield from self._of_successor(old, after)
+        if before.process is None and self._is_being_replaced(after):
+            for one in self.scene.approvals:  # An approval covers a replacement up to its end.
+                one.used.discard(INTERRUPTION)
         # Any other guest has no users: it is new, or it was meant to stop.
         if before.process is not None or before.vmid in self.scene.crashed:
             yield from self._of_used_guest(before, after)
+
+    def _is_being_replaced(self, guest: Seen) -> bool:
+        mark = parse_mark(self.scene.world.guests[guest.vmid].config["description"])
+        return guest.process is not None and bool(mark.next_build)
 
     def _of_used_guest(self, before: Seen, after: Seen) -> Iterator[str]:
         waiting = set(map(option_of, facts.differing(before.now, before.later)))
@@ -301,8 +309,10 @@ class Identity(Oracle):
         is_restart = (
             before.process not in {None, after.process} and after.vmid in self.scene.restarts
         )
-        declared = manifests.slots(self.scene.spec, "mountPoints") if is_restart else ()
-        for slot in declared:
+        declared = manifests.slots(self.scene.spec, "mountPoints") if is_restart else {}
+        for slot in (
+            slot for slot, one in declared.items() if not {"volume", "hostPath"} & {*one}
+        ):
             if self._device(before.now, slot) and f"{slot}.file" not in after.now:
                 yield f"a restart has detached {slot}, which is in the manifest"
         if self._boots(before.later) and self._boots(after.later) is False:
