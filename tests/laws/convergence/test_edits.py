@@ -93,8 +93,9 @@ PINNED = {
     "serial number written ahead": "vm; set changes.writeAhead true; set disks.1.serial A1",
     "address reverted before its reboot": "vm; set networks.0.address 10.0.0.31/16; kill 3;"
     " set networks.0.address 10.0.0.21/16; approve; revert",
-    "old guest runs again in its replacement": "container; set container.arch i386; kill 11; approve;"
+    "old guest runs again in its replacement": "container; set container.arch i386; kill 12; approve;"
     " set container.unprivileged false",
+    "crashed guest is replaced": "container; set container.arch i386; kill 2; crash; approve",
     "trunks of a container": "container; set networks.0.trunks [7]",
     "commit while a replacement waits for root": "container;"
     " insert container.devices.0 {path: /dev/ttyS1}; set container.arch i386; approve;"

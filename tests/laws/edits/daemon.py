@@ -104,6 +104,10 @@ class Daemon:
 
     async def _start(self) -> WholeDaemon:
         await self.stop()
+        if self._task is not None:
+            await asyncio.sleep(
+                11
+            )  # A new daemon waits for its old lease, and PVE's list catches up.
         clock = VirtualClock()
         self._process = WholeDaemon(
             api=self,

@@ -196,16 +196,18 @@ class Consent(Oracle):
             old, self._in_use[after.index] = self._in_use.get(after.index, after), after
             if old.vmid < after.vmid:
                 yield from self._of_successor(old, after)
-        if before.process is None and self._is_being_replaced(after):
+        is_replaced = before.process is None and self._is_being_replaced(after)
+        if is_replaced and after.process is not None:
             for one in self.scene.approvals:  # An approval covers a replacement up to its end.
                 one.used.discard(INTERRUPTION)
-        # Any other guest has no users: it is new, or it was meant to stop.
-        if before.process is not None or before.vmid in self.scene.crashed:
+        # Any other guest has no users: it is new, it was meant to stop, or it hands over its disks.
+        is_crashed = before.vmid in self.scene.crashed and not is_replaced
+        if before.process is not None or is_crashed:
             yield from self._of_used_guest(before, after)
 
     def _is_being_replaced(self, guest: Seen) -> bool:
         mark = parse_mark(self.scene.world.guests[guest.vmid].config["description"])
-        return guest.process is not None and bool(mark.next_build)
+        return bool(mark.next_build)
 
     def _of_used_guest(self, before: Seen, after: Seen) -> Iterator[str]:
         waiting = set(map(option_of, facts.differing(before.now, before.later)))
