@@ -96,6 +96,7 @@ PINNED = {
     "old guest runs again in its replacement": "container; set container.arch i386; kill 12; approve;"
     " set container.unprivileged false",
     "crashed guest is replaced": "container; set container.arch i386; kill 2; crash; approve",
+    "restart, lost journal and crash": "container; restart; kill 1; lose-journal; crash",
     "trunks of a container": "container; set networks.0.trunks [7]",
     "commit while a replacement waits for root": "container;"
     " insert container.devices.0 {path: /dev/ttyS1}; set container.arch i386; approve;"

@@ -9,8 +9,9 @@ from qlop.guests.gates import failing_start
 from qlop.guests.ownership.marks import config_of
 from qlop.guests.preconditions import availability
 from qlop.model.action import expect
-from qlop.model.action.action_id import action_id
-from qlop.model.action.traits import RESTARTING_TASKS
+from qlop.model.action.action_id import action_id, action_name
+from qlop.model.action.traits import TRAITS
+from qlop.model.action.verb import Verb
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.features.healing import HealingStep, StepKind
 from qlop.model.guest.guest import GuestKind, Power
@@ -18,6 +19,8 @@ from qlop.model.observed.state import ObservedGuest
 from qlop.model.orders import Restart
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.verdict import Held, Hold, held_in
+
+_RESTARTS = frozenset({Verb.REBOOT, Verb.RESTART, Verb.RESET})
 
 
 def plan_restarts(builder: PlanBuilder) -> None:
@@ -66,9 +69,11 @@ def _is_forgotten(builder: PlanBuilder, want: DesiredGuest, order: Restart) -> b
     """Return whether PVE lists a restart by qlop after the order, although the journal has none."""
     source = builder.source
     since = (order.at + source.cluster_ahead).replace(microsecond=0)
-    return want.name not in builder.last_starts and any(
+    tried = map(action_name, source.history.tried)
+    is_known = any(one.subject == want.name and one.verb in _RESTARTS for one in tried)
+    return not is_known and any(
         task.vmid == order.vmid
-        and task.verb in RESTARTING_TASKS
+        and any(task.verb in TRAITS[verb].tasks for verb in _RESTARTS)
         and task.user == source.caller
         and since <= task.started_at
         for task in source.observed.tasks
