@@ -1,5 +1,6 @@
 """A small, quick cluster that has everything which the drawn manifests name."""
 
+from collections.abc import Callable
 from dataclasses import replace
 
 from pvesim import cluster_spec
@@ -76,7 +77,7 @@ TO_IMPORT = {
 """The guests that exist before qlop, by the name of the start."""
 
 
-def build(start: str) -> Cluster:
+def build(start: str, change: Callable[[ClusterSpec], ClusterSpec] = lambda spec: spec) -> Cluster:
     """Return the cluster at the start of a sequence."""
     nas = replace(cluster_spec.NAS, content=(*cluster_spec.NAS.content, "snippets", "rootdir"))
     node = NodeSpec(name=NODE, cores=32, memory_gib=256, bridges=_BRIDGES, vlan_aware=_BRIDGES)
@@ -89,7 +90,7 @@ def build(start: str) -> Cluster:
         users=(cluster_spec.root(),),
         timing=replace(Timing().faster(400), push_s=10, replication_round_s=60, ha_factor=1),
     )
-    cluster = Cluster(spec, seed=1, now=BEGAN.timestamp())
+    cluster = Cluster(change(spec), seed=1, now=BEGAN.timestamp())
     world = cluster.world
     for vmid in (998, 999):
         volumes.allocate(

@@ -31,7 +31,7 @@ class Daemon:
     last: CycleResult
 
     def __init__(
-        self, cluster: Cluster, desired: Callable[[], Desired], on_change: Callable[[str], None]
+        self, cluster: Cluster, desired: Callable[[], Desired], on_change: Callable[[str], None], token: str = DEFAULT_TOKEN
     ) -> None:
         self.journal: list[JournalRecord] = []
         self.book = MemoryOrderBook()
@@ -39,7 +39,8 @@ class Daemon:
         self.records_left: int | None = None
         """It is killed when it has written so many more records."""
         self._cluster, self._desired, self._on_change = cluster, desired, on_change
-        self._api = InProcessApi(cluster, VirtualClock())
+        self._api = InProcessApi(cluster, VirtualClock(), token=token)
+        self._caller = token.partition("=")[0]
         self._cycled = asyncio.Event()
         self._process: WholeDaemon | None = None
         self._task: asyncio.Task[None] | None = None
@@ -66,6 +67,13 @@ class Daemon:
             f"qlop never ends: {[one.verdict for one in self.last.status.subjects]}"
         )
 
+    async def run_for(self, seconds: int) -> None:
+        """Run with a cycle every 30 seconds, as a real daemon does."""
+        process = self._process or await self._start()
+        for _ in range(seconds // 30):
+            process.triggers.request_read()
+            await asyncio.sleep(30)
+
     def notice(self, vmid: int) -> None:
         """Read a guest in the next cycle, and not only some minutes after a change by hand."""
         if self._process is not None:
@@ -83,7 +91,7 @@ class Daemon:
             await asyncio.Future()
         if not call.is_mutation:
             return await self._api.call(call)
-        self._on_change(f"{call.method.value} {call.path} {dict(call.params)}")
+        self._on_change(f"{call.method.value} {call.path} {dict(call.params) or dict(call.arrays)}")
         try:
             return await self._api.call(call)
         finally:
@@ -115,7 +123,7 @@ class Daemon:
             journal=self,
             manifests=GivenManifests(self._desired),
             clock=clock,
-            caller=DEFAULT_TOKEN.partition("=")[0],
+            caller=self._caller,
             on_cycle=self._note_cycle,
             on_error=lambda error: self.errors.append(repr(error)),
             on_event=self._note_event,

@@ -25,7 +25,7 @@ def _guest(site: Site, number: str = "") -> Guest | None:
     return site.scene.world.guests.get(_replica(site, number).vmid)
 
 
-def _in_pve(site: Site, command: str) -> None:
+def in_pve(site: Site, command: str) -> None:
     with site.person(), suppress(ScriptError):
         commands.do(site.cluster, command, site.cluster.now)
 
@@ -70,7 +70,7 @@ async def restart(site: Site, number: str) -> None:
 
 async def crash(site: Site, number: str) -> None:
     if (guest := _guest(site, number)) and guest.is_running:
-        _in_pve(site, f"guest {guest.vmid} crash")
+        in_pve(site, f"guest {guest.vmid} crash")
         if site.spec.get("power") != "stopped":
             site.scene.crashed.add(guest.vmid)
         await asyncio.sleep(11)  # PVE's list of guests is ten seconds late.
@@ -88,7 +88,7 @@ async def by_hand(site: Site, change: str) -> None:
         kept = [one for one in parts if not one.startswith(f"{name}=")]
         value = ",".join([*kept, f"{name}={value}"])
     tool = "qm" if guest.kind is Kind.QEMU else "pct"
-    _in_pve(site, f"root {NODE} {tool} set {guest.vmid} --{option} '{value}'")
+    in_pve(site, f"root {NODE} {tool} set {guest.vmid} --{option} '{value}'")
 
 
 async def lose_journal(site: Site, _: str) -> None:
@@ -103,6 +103,18 @@ async def lose_journal(site: Site, _: str) -> None:
 async def kill(site: Site, records: str) -> None:
     """Kill qlop after so many more records. It starts again after the following step."""
     site.daemon.records_left = int(records)
+
+
+async def fail(site: Site, route: str) -> None:
+    """Let PVE refuse each change with this route from now on."""
+    for method in ("PUT", "POST"):
+        in_pve(site, f"fault refuse route='{method} {route}' times=all")
+
+
+async def needs(site: Site, option: str) -> None:
+    """Let the application of the first replica fail without this option, so that a change is rolled back."""
+    if guest := _guest(site):
+        in_pve(site, f"guest {guest.vmid} app needs {option}")
 
 
 async def wait(_site: Site, _: str) -> None:
@@ -132,6 +144,8 @@ STEPS = {
     "lose-journal": Step(lose_journal, 3),
     "kill": Step(kill, 5, (*"122334456789", "12", "16", "20")),
     "wait": Step(wait, 2),
+    "fail": Step(fail, 0),
+    "needs": Step(needs, 0),
 }
 
 
