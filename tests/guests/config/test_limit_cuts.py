@@ -72,13 +72,15 @@ def source(text, old, new, use, policy=b.DEFAULT_CHANGE_POLICY, **state):
 )
 def test_cut_asks_and_its_ordinary_neighbour_does_not(text, old, ordinary, cut, use):
     ahead = replace(b.DEFAULT_CHANGE_POLICY, writes_ahead=True)  # Only a cut delays a write.
-    assert planning.verbs(planning.audited(source(text, old, ordinary, use, ahead))) == (
-        "configure",
-    )
+    reboots = ("reboot",) * ("mtu" in cut)  # PVE can't keep the MTU of a container pending.
+    ahead = replace(ahead, reboot=ChangeMode.DO) if reboots else ahead
+    verbs = planning.verbs(planning.audited(source(text, old, ordinary, use, ahead)))
+    assert verbs == ("configure", *reboots)
     asking = source(text, old, cut, use, ahead)
     assert planning.verbs(planning.audited(asking)) == ()
     plan = planning.audited(planning.approved(asking))
-    (write,) = plan.actions
+    write, *_ = plan.actions
+    assert planning.verbs(plan) == verbs
     mislabelled = replace(plan, actions=(replace(write, impact=Impact.HOT, changes=()),))
     assert planning.refusals(asking, mislabelled) == ["consent"]
 

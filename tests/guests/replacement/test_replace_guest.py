@@ -366,7 +366,7 @@ def test_write_to_the_successor_requires_an_unchanged_old_guest(
 ) -> None:
     """The list of guests is late, so the successor may be active by now."""
     guest = old(next_build=NEW, moved_disks=("scsi1",), power=power)
-    wanted = want(DO, options={"cores": "4"})
+    wanted = want(DO, options={"cpuunits": "200"})
 
     plan = planned(wanted, guest, successor())
 
