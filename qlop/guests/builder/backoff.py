@@ -22,9 +22,6 @@ UNSENT_MAX = timedelta(minutes=1)
 """The longest wait for an action that could not be sent, so that it continues soon after an
 outage."""
 
-_KEPT_RUNNING = ("powerdown failed", "container did not stop")
-"""The errors of ``_do_vm_stop`` (PVE/QemuServer.pm) and ``vm_stop`` (PVE/LXC.pm) after a timeout."""
-
 FREE_REPEATS = 3
 """How often an action may be repeated without a wait, because people may undo it by hand."""
 
@@ -58,7 +55,6 @@ def pause_of(
                 return _paused(sentence(message), remedy.lstrip()), at
         message = f"{verb} failed {_times(failure)}. Last error: {failure.message}"
         waits.append((retry_at(failure, policy), message))
-        waits += [(next_request_at(failure), message)] if was_ignored(action, failure) else []
     if unsent is not None:
         message = f"{verb} could not be sent, {_times(unsent)}. Last error: {unsent.message}"
         waits.append((resend_at(unsent, policy), message))
@@ -79,17 +75,6 @@ def pause_of(
         return Held(reason=Hold.IN_FLIGHT, message=message), at
     message = f"{verb} succeeded {times}, but something undid it each time."
     return _paused(message, f"Find out what undoes it. Next attempt: {utc_seconds_text(at)}."), at
-
-
-def was_ignored(action: ActionId, failure: Failure) -> bool:
-    """Return whether a shutdown or reboot has failed because the guest kept running."""
-    is_stop = action_name(action).verb in {Verb.SHUTDOWN, Verb.REBOOT}
-    return is_stop and any(text in failure.message for text in _KEPT_RUNNING)
-
-
-def next_request_at(failure: Failure) -> datetime:
-    """Return when such a guest is asked again. Until then, people can approve a forced stop."""
-    return failure.at + grown(_FIRST_PAUSE, _LONGEST_PAUSE, failure.count - 1, factor=4)
 
 
 def _snippet_remedy(error: str) -> str:

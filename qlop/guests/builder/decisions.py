@@ -156,12 +156,13 @@ class Decisions(PlanFacts):
     def withdraw(self, action: ActionId) -> None:
         """Take back the request for an approval, if there is one."""
         self._requests.pop(action, None)
+        self.failed.discard(action)
 
     def withdraw_all(self, subjects: Collection[str]) -> None:
         """Take back all requests about these subjects."""
         for planned in [*self._requests.values()]:
             if planned.action.subject in subjects:
-                del self._requests[planned.id]
+                self.withdraw(planned.id)
 
     def _assert_allowed(self, chain: Iterable[PlannedAction]) -> None:
         for planned in chain:

@@ -7,25 +7,35 @@ and goes on: with the swap, the move, or the start. So no rule needs a way out o
 from dataclasses import replace
 from datetime import timedelta
 
-from qlop.guests.builder import approvals, backoff
+from qlop.guests.builder import approvals
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal, in_sequence, precondition_of
 from qlop.guests.changes import pending_changes, power
 from qlop.guests.ownership.marks import config_of
 from qlop.guests.preconditions import availability
 from qlop.model.action.action_id import action_name, approval_key
+from qlop.model.action.verb import Verb
 from qlop.model.guest.guest import Power
+from qlop.model.guest.health import Condition
 from qlop.model.guest.impact import Impact
+from qlop.model.history.records import Failure
 from qlop.model.history.trial import TrialRole
 from qlop.model.ids import ActionId, GuestName
 from qlop.model.local_time import utc_text
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.orders import approval_id
+from qlop.model.pauses import grown
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.verdict import Held, Hold
 
 GRACE = timedelta(seconds=30)
 """The guest gets one more chance. It may have recovered since it ignored the shutdown."""
+
+_FIRST_WAIT, _LONGEST_WAIT = timedelta(minutes=15), timedelta(hours=4)
+"""How long qlop waits for the answer. Nobody can approve the stop while another shutdown runs."""
+
+_KEPT_RUNNING = ("powerdown failed", "container did not stop")
+"""The errors of ``_do_vm_stop`` (PVE/QemuServer.pm) and ``vm_stop`` (PVE/LXC.pm) after a timeout."""
 
 
 def offer(builder: PlanBuilder) -> None:
@@ -36,7 +46,7 @@ def offer(builder: PlanBuilder) -> None:
         vmid = verdict.vmid if verdict is not None else None
         if verdict is None or vmid is None or vmid not in builder.replicas:
             continue
-        if name in builder.actions:
+        if any(first.id != failed for first in builder.actions.get(name, ())[:1]):
             continue  # The steps before the shutdown come first.
         guest = builder.source.observed.guests[vmid]
         if not builder.waiting_writes.get(name) and (found := instead_of(builder, failed, guest)):
@@ -49,9 +59,9 @@ def instead_of(builder: PlanBuilder, failed: ActionId, guest: ObservedGuest) -> 
     """Return the forced stop or its request, None unless the action waits after a timeout."""
     source, name = builder.source, GuestName(action_name(failed).subject)
     failure = source.history.failures.get(failed)
-    if failure is None or not backoff.was_ignored(failed, failure):
+    if failure is None or not _was_ignored(builder, failed, failure, guest):
         return None
-    again_at = backoff.next_request_at(failure)
+    again_at = failure.at + grown(_FIRST_WAIT, _LONGEST_WAIT, failure.count - 1, factor=4)
     if (
         again_at <= source.now
         or guest.power is not Power.RUNNING
@@ -68,11 +78,22 @@ def instead_of(builder: PlanBuilder, failed: ActionId, guest: ObservedGuest) -> 
         message=f"The guest did not shut down: {failure.message.rstrip('.')}. Waiting for an"
         " approval to stop it by force. Data that it has not written yet is then lost.",
         remedy=f"To stop it by force: `qlop approve {key}`. Or shut it down yourself."
-        f" Otherwise qlop tries again at {utc_text(again_at)}.",
+        f" Otherwise qlop goes on without force at {utc_text(again_at)}.",
         approval=key,
     )
     held = approvals.require(builder, planned, "to stop the guest by force", request)
     return Proposal(held=held) if held is not None else Proposal(steps=(step,))
+
+
+def _was_ignored(
+    builder: PlanBuilder, failed: ActionId, failure: Failure, guest: ObservedGuest
+) -> bool:
+    """Return whether the guest kept running. One that seems to work gets a second reboot first."""
+    verb, health = action_name(failed).verb, builder.source.observed.health.get(guest.vmid)
+    if not any(text in failure.message for text in _KEPT_RUNNING):
+        return False
+    is_down = health is not None and health.condition is Condition.UNHEALTHY
+    return verb is Verb.SHUTDOWN or (verb is Verb.REBOOT and (is_down or failure.count > 1))
 
 
 def _step(builder: PlanBuilder, name: GuestName, guest: ObservedGuest) -> ProposedAction:

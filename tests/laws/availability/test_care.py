@@ -21,13 +21,19 @@ HOLDS = {
     Hold.NO_BRIDGE: ("", "set networks.2.bridge vmbr9"),
     Hold.NO_POOL: ("", "set pool nowhere"),
     Hold.BACKOFF: ("", "fail */resize; set disks.1.size 6GiB"),
-    Hold.BUDGET: (f"{_AUTOMATIC} & set update.maxUnavailable 0", "set power stopped; revert; set machine q35; approve"),
+    Hold.BUDGET: (
+        f"{_AUTOMATIC} & set update.maxUnavailable 0",
+        "set power stopped; revert; set machine q35; approve",
+    ),
     Hold.REPLACEMENT: ("", "set machine q35 & remove networks.1"),
     Hold.REVISION_BAD: (
         f"{_AUTOMATIC} & set rollback {{mode: auto, watch: 3m}}",
         "needs cores=2; set cpu.cores 4; wait",
     ),
-    Hold.ROLLOUT_STALLED: (f"{_AUTOMATIC} & {_TRIO}", "fail */10000/status/reboot; set memory 3GiB"),
+    Hold.ROLLOUT_STALLED: (
+        f"{_AUTOMATIC} & {_TRIO}",
+        "fail */10000/status/reboot; set memory 3GiB",
+    ),
     Hold.FUSE: (
         f"{_AUTOMATIC} & set replicas 5 & set update {{batchSize: 5, maxUnavailable: 5}}",
         "set memory 3GiB",

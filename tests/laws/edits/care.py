@@ -152,7 +152,9 @@ def compare(care: Care, twin: Care) -> None:
         is_late = usual is not None and (delay is None or delay > usual + _LATER_S)
         if is_late and not care.excuses[kind]:
             came = "never came" if delay is None else f"came after {delay:.0f}s"
-            message = f"the {kind} {came} under {care.holds[kind]}, and after {usual:.0f}s in the twin"
+            message = (
+                f"the {kind} {came} under {care.holds[kind]}, and after {usual:.0f}s in the twin"
+            )
             raise LawError("care", "\n".join([message, *care.site.log]))
 
 

@@ -31,7 +31,11 @@ class Daemon:
     last: CycleResult
 
     def __init__(
-        self, cluster: Cluster, desired: Callable[[], Desired], on_change: Callable[[str], None], token: str = DEFAULT_TOKEN
+        self,
+        cluster: Cluster,
+        desired: Callable[[], Desired],
+        on_change: Callable[[str], None],
+        token: str = DEFAULT_TOKEN,
     ) -> None:
         self.journal: list[JournalRecord] = []
         self.book = MemoryOrderBook()
@@ -91,7 +95,9 @@ class Daemon:
             await asyncio.Future()
         if not call.is_mutation:
             return await self._api.call(call)
-        self._on_change(f"{call.method.value} {call.path} {dict(call.params) or dict(call.arrays)}")
+        self._on_change(
+            f"{call.method.value} {call.path} {dict(call.params) or dict(call.arrays)}"
+        )
         try:
             return await self._api.call(call)
         finally:
