@@ -222,6 +222,9 @@ def set_options(guest: ObservedGuest, have: GuestConfig, values: Mapping[str, st
             command_line(words, {"protection": "0"}),
             command_line(words, {**options, "protection": "1"}),
         ]
+    pending = [key for key in removed if key in have.pending and key in have.options]
+    if pending and guest.kind is GuestKind.CONTAINER:  # A deletion would leave the pending value.
+        commands.insert(0, command_line(words, {"revert": ",".join(pending)}))
     return " && ".join([*commands, _edit(guest, in_file)] if in_file else commands)
 
 

@@ -97,6 +97,7 @@ PINNED = {
     " set container.unprivileged false",
     "crashed guest is replaced": "container; set container.arch i386; kill 2; crash; approve",
     "restart, lost journal and crash": "container; restart; kill 1; lose-journal; crash",
+    "pending value of root reverted": "container; set container.features.mknod true; remedy; revert",
     "trunks of a container": "container; set networks.0.trunks [7]",
     "commit while a replacement waits for root": "container;"
     " insert container.devices.0 {path: /dev/ttyS1}; set container.arch i386; approve;"
