@@ -453,9 +453,14 @@ def _approval_hold(builder: PlanBuilder, want: DesiredGuest, step: ProposedActio
     approval = approvals.approval_of(builder.orders, history, step.action, builder.source.now)
     if approval is not None and approval.since is not None:
         return approvals.later_hold(approval, _action_text(step))
+    return new_request(builder, want, step)
+
+
+def new_request(builder: PlanBuilder, want: DesiredGuest, step: ProposedAction) -> Held:
+    """Ask for the approval of an action, whichever answer it has had. Return its hold."""
     (planned,) = in_sequence([step], want.service, want.index)
     builder.awaiting_approval[planned.id] = planned
-    failure = history.failures.get(planned.id)
+    failure = builder.source.history.failures.get(planned.id)
     failed = f". The last attempt failed: {failure.message}" if failure is not None else ""
     key = approval_id(approval_key(step.action))
     return Held(

@@ -18,7 +18,6 @@ from qlop.model.desired.state import BackupSource, DesiredGuest
 from qlop.model.guest.guest import Power
 from qlop.model.guest.impact import Impact
 from qlop.model.observed.state import ObservedGuest
-from qlop.model.orders import Approve
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.verdict import Held, Hold
 
@@ -37,18 +36,23 @@ def marking(
     """
     mode = want.change_policy.of(REPLACE, step.impact)
     others = [] if _is_swap(want) else waiting_changes.asking(want, guest)
-    if not others:
-        return allowed_changes.apply_policy(builder, want, step, mode)
     text = "; ".join(one.difference for one in others)
     disconnects = any(one.impact is Impact.DISCONNECT for one in others)
-    waits = mode in {ChangeMode.DO, ChangeMode.WINDOW} and (
-        why.only_follows or disconnects or waiting_changes.refused(builder, want, guest)
+    waits = bool(others) and (
+        mode in {ChangeMode.DO, ChangeMode.WINDOW}
+        and (
+            why.only_follows or disconnects or bool(waiting_changes.refused(builder, want, guest))
+        )
     )
     if waits and not mark_of(guest).next_build:
-        return _waiting(text, "")
-    if earlier := _earlier_approval(builder, want, guest, step):
-        return _waiting(text, f" To be asked for both together: `qlop revoke {earlier.id}`.")
-    step = replace(step, reason=f"{step.reason}. The new guest also gets these changes: {text}")
+        return _waiting(text)
+    if others:
+        step = replace(
+            step, reason=f"{step.reason}. The new guest also gets these changes: {text}"
+        )
+    asks = waits or mode is ChangeMode.ASK
+    if asks and (others or why.options) and _is_outdated(builder, want, guest, step):
+        return Proposal(held=allowed_changes.new_request(builder, want, step))
     if waits:  # The old guest is no longer changed, so no other request has these changes.
         asked = allowed_changes.apply_policy(builder, want, step, ChangeMode.ASK)
         if not asked.steps:
@@ -75,24 +79,24 @@ def _is_swap(want: DesiredGuest) -> bool:
     return isinstance(want.source, BackupSource) and want.source.replaces is not None
 
 
-def _earlier_approval(
+def _is_outdated(
     builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, step: ProposedAction
-) -> Approve | None:
-    """Return the approval of the replacement if the manifest has changed after it."""
+) -> bool:
+    """Return whether the manifest has changed after the approval, whose id has only the source."""
     source = builder.source
     approval = approvals.approval_of(builder.orders, source.history, step.action, source.now)
     is_daemon = source.runs_load_tests  # A command can't tell when a commit came.
     if approval is None or approval.is_refusal or not is_daemon:
-        return None
+        return False
     revised_at = builder.revised_at(want, guest)
-    return approval if revised_at is not None and approval.at < revised_at else None
+    return revised_at is not None and approval.at < revised_at
 
 
-def _waiting(changes: str, more: str) -> Proposal:
+def _waiting(changes: str) -> Proposal:
     held = Held(
         reason=Hold.REPLACEMENT,
         message=f"The replacement waits, because the new guest would get an unapproved change: {changes}.",
-        remedy=f"Approve that change, or undo it in the manifest.{more}",
+        remedy="Approve that change, or undo it in the manifest.",
         is_no_repair=True,
     )
     return Proposal(held=held)

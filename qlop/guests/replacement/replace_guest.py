@@ -48,7 +48,7 @@ from qlop.guests.replacement import (
     unwanted,
 )
 from qlop.guests.replacement.replacement_reason import ReplacementReason
-from qlop.guests.reverts import fields
+from qlop.guests.reverts import fields, removed_keys
 from qlop.guests.rollback import bad_revision
 from qlop.model.action import expect
 from qlop.model.action.action import ReassignDisk, StartGuest
@@ -329,6 +329,8 @@ def _successor_writes(
             present = select_fields.only_fields(
                 present, new, lambda key: not waiting & {key, key.split(".")[0]}
             )
+    if want.change_policy.restores_removed and not isinstance(want.source, BackupSource):
+        present = removed_keys.as_in(guest, want, present, successor)
     late = other_changes.too_late(builder, until_replaced(builder, want, guest, have), guest)
     writes = allowed_changes.plan_writes(builder, present, successor, new, leaving_out=late)
     # What no write can change must not stop a restore. It is reported when the guest is in use.

@@ -8,6 +8,7 @@ from collections.abc import Collection, Iterator
 from dataclasses import replace
 
 from qlop.guests.config import drives
+from qlop.guests.ownership.marks import config_of
 from qlop.guests.reverts import fields
 from qlop.model.desired.change_policy import POOL, ChangeMode
 from qlop.model.desired.state import DesiredGuest, DesiredNic
@@ -99,6 +100,16 @@ def with_earlier(
     values = _without_appended_drives(want, have) | values
     want = _without_added_nics(fields.with_values(want, have, values), have)
     return fields.with_values(want, have, dict(_returning(want, have))) if restores else want
+
+
+def as_in(
+    old: ObservedGuest, want: DesiredGuest, part: DesiredGuest, new: ObservedGuest
+) -> DesiredGuest:
+    """Return ``part`` with the old guest's value for each key that went after ``new`` was created."""
+    have, before = config_of(new), as_running(config_of(old))
+    names = removed(want, new, have).keys() - {variables.OPTION} if old.kind is new.kind else ()
+    values = {name: fields.value_of(old, before, name) for name in sorted(names)}
+    return fields.with_values(part, have, values)
 
 
 def _without_appended_drives(want: DesiredGuest, have: GuestConfig) -> fields.Values:

@@ -98,6 +98,10 @@ PINNED = {
     "crashed guest is replaced": "container; set container.arch i386; kill 2; crash; approve",
     "restart, lost journal and crash": "container; restart; kill 1; lose-journal; crash",
     "pending value of root reverted": "container; set container.features.mknod true; remedy; revert",
+    "approval of another replacement": "two-containers; set container.arch i386"
+    " & insert container.devices.0 {path: /dev/ttyS1}; approve; revert; set container.unprivileged false",
+    "key reverted while its successor waits": "vm; set cpu.affinity 4-7 & set bios ovmf;"
+    " insert pciDevices.0 {mapping: pci3}; approve; revert",
     "trunks of a container": "container; set networks.0.trunks [7]",
     "commit while a replacement waits for root": "container;"
     " insert container.devices.0 {path: /dev/ttyS1}; set container.arch i386; approve;"

@@ -16,6 +16,7 @@ from qlop.ports import Json, PveCall
 from tests.journal.memory_order_book import MemoryOrderBook
 from tests.laws.support.closed_loop import LASTING, PASSING, GivenManifests
 from tests.simulated.api import InProcessApi
+from tests.simulated.k6 import SimK6
 from tests.simulated.prober import SimProber
 from tests.virtual_time import VirtualClock
 from tests.whole_daemon import WholeDaemon
@@ -120,6 +121,7 @@ class Daemon:
             on_error=lambda error: self.errors.append(repr(error)),
             on_event=self._note_event,
             book=self.book,
+            measure=SimK6(self._cluster, clock).measure,
         )
         self._process.loop.interval = timedelta(minutes=20)  # Each step asks for its cycles.
         self._task = asyncio.create_task(self._process.run())
