@@ -24,7 +24,7 @@ from tests.virtual_time import now_s
 
 DATA_GIB = 50
 MOMENTS_S = (60.0, 127.0, 194.0, 261.0, 328.0)
-"""When the faults happen. They are spread over the time between two reads of a file by qlop."""
+"""When the faults happen. They are spread over the time between two checks, and two reads of a file."""
 
 _LOOK_S = 0.2
 _LIMIT_S = 3600.0
@@ -39,11 +39,12 @@ Minutes from the fault until the service answers again: the median of {len(MOMEN
 - The person notices the fault at once, knows the repair, and needs no time to type. Add your own times.
 - A node reboots in a minute. PVE starts the VM, with and without qlop.
 - A typo in a declared file stops the service. The person, or qlop alone, corrects the file and restarts the unit.
-  qlop reads the file about every five minutes.
+  qlop reads the file when the health check fails. By default, the check runs every ten seconds.
 - {DATA_GIB} GiB come from a backup, at {1024 / _TIMING.backup_s_per_gib:.0f} MiB/s. A person orders this in both cases. \
 qlop keeps the damaged VM. By hand, it is overwritten.
 - The hospital measured real servers, before and after its move to PVE, without qlop. Its hardware and data differ from these."""
 
+_CHECK = "http: {port: 8080, path: /health}"
 _SERVICE = f"""\
 apiVersion: qlop/v1
 kind: Service
@@ -58,7 +59,7 @@ spec:
   cloudInit: {{user: admin}}
   agent: true
   onBoot: true
-  health: [{{http: {{port: 8080, path: /health}}}}]
+  health: [{{{_CHECK}}}]
   files: [{{path: {_FILE}, content: "{_RIGHT.decode()}\\n", reload: app}}]
 """
 
@@ -159,12 +160,20 @@ class Recovery:
     begin: Callable[[_Trial], Awaitable[float]]
     before: str
     after: str
+    check: str = _CHECK
 
 
 RECOVERIES = (
     Recovery(name="a node reboots", begin=_Trial.reboot_node, before="3.63", after="1.8"),
     Recovery(
         name="a service is misconfigured", begin=_Trial.misconfigure, before="0.12", after="0.08"
+    ),
+    Recovery(
+        name="the same, with a check every second",
+        begin=_Trial.misconfigure,
+        before="0.12",
+        after="0.08",
+        check=f"{_CHECK}, interval: 1s",
     ),
     Recovery(name="data comes from a backup", begin=_Trial.restore, before="over 30", after="16"),
 )
@@ -192,7 +201,7 @@ def measure(moments_s: Sequence[float] = MOMENTS_S) -> list[dict[str, Any]]:
 
 def _minutes(recovery: Recovery, at: float, *, with_qlop: bool) -> float:
     base = story.read("restore-replaces-a-guest")
-    manifests = {**base.manifests, "web.yaml": _SERVICE}
+    manifests = {**base.manifests, "web.yaml": _SERVICE.replace(_CHECK, recovery.check)}
     scenario = replace(
         base,
         manifests=manifests,

@@ -77,6 +77,7 @@ class WholeDaemon:
             self.prober,
             self.clock,
             on_change=self.triggers.request_cycle,
+            find_cause=self._observer.files_have_changed,
             copy_prober=self.copy_prober,
         )
         self._monitor.allow_programs(None)

@@ -90,6 +90,10 @@ class Observer:
         self._answers.balancers.forget(vmid)
         self._answers.forget_files(vmid)
 
+    async def files_have_changed(self, vmid: VmId) -> bool:
+        """Return whether a declared file of a guest has changed since the last observation."""
+        return await self._answers.guest_files.have_changed(vmid, self._clock)
+
     def note_named(self, vmids: Collection[VmId]) -> None:
         """Read guests again, because orders name their owners. The first observation reads all.
 

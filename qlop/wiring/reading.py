@@ -87,7 +87,12 @@ def assemble(
     prober = NetworkProber(settings.simulated_network)
     secrets = SecretStore(settings.secrets)
     health_monitor = HealthMonitor(
-        api, prober, clock, on_change=triggers.request_cycle, secrets=secrets
+        api,
+        prober,
+        clock,
+        on_change=triggers.request_cycle,
+        find_cause=observer.files_have_changed,
+        secrets=secrets,
     )
     book = SqliteOrderBook(settings.orders_file)
     cycle_runner = CycleRunner(

@@ -132,6 +132,15 @@ def pause_after(check: Check, progress: CheckProgress) -> timedelta:
     return check.interval
 
 
+def needs_look(progress: CheckProgress, answer: Answer) -> bool:
+    """Return whether to look for the cause now: after the failures 1, 2, 4, 8 and so on in a row.
+
+    The failures of a guest that is still starting need no explanation.
+    """
+    is_new = answer.reply is not Reply.NOT_SENT and progress.condition is not Condition.UNKNOWN
+    return is_new and progress.bad.bit_count() == 1
+
+
 def state_of(check: Check, progress: CheckProgress) -> CheckState:
     """Return the state of a check for the status."""
     return CheckState(

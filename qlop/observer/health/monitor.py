@@ -7,7 +7,7 @@ blocks a worker of PVE for three seconds.
 
 import asyncio
 import heapq
-from collections.abc import Callable, Mapping
+from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import replace
 from datetime import datetime, timedelta
 from typing import NoReturn
@@ -68,13 +68,15 @@ class HealthMonitor:
         clock: Clock,
         *,
         on_change: Callable[[], None] = lambda: None,
+        find_cause: Callable[[VmId], Awaitable[bool]] | None = None,
         copy_prober: Callable[[CheckedGuest], Prober] | None = None,
         secrets: SecretStore | None = None,
     ) -> None:
         """Check guests with ``prober``, and read agents and addresses with ``api``.
 
         Copies on the test network are checked with ``copy_prober``, by default through a VM on that
-        network.
+        network. ``find_cause`` looks into a guest whose check has failed, and returns whether it has
+        found work for a cycle.
         """
 
         def through_runner(copy: CheckedGuest) -> Prober:
@@ -91,6 +93,7 @@ class HealthMonitor:
         )
         self._clock = clock
         self._on_change = on_change
+        self._find_cause = find_cause
         self._guests: dict[VmId, CheckedGuest] = {}
         self._due: list[tuple[datetime, VmId, int, int]] = []
         """A heap of the next checks: time, guest, index of the check, turn of the guest."""
@@ -272,6 +275,9 @@ class HealthMonitor:
         due = self._clock.now() + max(pause, timedelta(milliseconds=100))
         heapq.heappush(self._due, (due, checked.vmid, number, turn))
         self._is_changed.set()
+        needs_look = check_state.needs_look(checked.progress[number], answer)
+        if needs_look and self._find_cause is not None and await self._find_cause(checked.vmid):
+            self._on_change()
 
     def _note_answer(
         self, checked: CheckedGuest, number: int, check: Check, answer: Answer

@@ -1,7 +1,7 @@
 """Read the files in guests that a plan asks for, through the guest agent.
 
-No list shows changes of files. So they are read again regularly, and after each action on their
-guest.
+No list shows changes of files. So they are read again regularly, after each action on their
+guest, and when a health check of the guest fails.
 """
 
 import asyncio
@@ -14,7 +14,7 @@ from qlop.model.features.files import ObservedFile
 from qlop.model.guest.guest import FileLocation
 from qlop.model.ids import VmId
 from qlop.model.reading import Known, Reading, Unknown
-from qlop.ports import PortError, PveApi
+from qlop.ports import Clock, PortError, PveApi
 from qlop.pve.calls import read_calls
 from qlop.pve.parsers import parse_agent
 
@@ -37,6 +37,8 @@ class GuestFileReader:
     def __init__(self, api: PveApi) -> None:
         self._api = api
         self._due_at: dict[FileLocation, datetime] = {}
+        self._compared_at: dict[VmId, datetime] = {}
+        self._comparing = asyncio.Lock()
         self.found: Mapping[FileLocation, Reading[ObservedFile]] = {}
 
     def forget(self, vmid: VmId) -> None:
@@ -73,6 +75,37 @@ class GuestFileReader:
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(DEADLINE_S):
                 await asyncio.gather(*(read_guests() for _ in range(GUESTS)))
+
+    async def have_changed(self, vmid: VmId, clock: Clock) -> bool:
+        """Return whether a file of a guest has changed. The next observation then reads all of them.
+
+        This runs beside the cycles, because the guest may hang. It asks one guest at a time, and
+        each guest at most once in ``RETRY``. A failed read ends it, and changes no result.
+        """
+        last = self._compared_at.get(vmid)
+        if not self._readable(vmid) or (last is not None and abs(clock.now() - last) < RETRY):
+            return False
+        self._compared_at[vmid] = clock.now()
+        async with self._comparing:
+            for file, before in self._readable(vmid).items():
+                try:
+                    found = await asyncio.wait_for(self._read(file), DEADLINE_S)
+                except TimeoutError:
+                    break
+                if isinstance(found, Unknown):
+                    break
+                if found != before:
+                    self._due_at |= dict.fromkeys(self._readable(vmid), clock.now())
+                    return True
+        return False
+
+    def _readable(self, vmid: VmId) -> dict[FileLocation, Reading[ObservedFile]]:
+        """Return the last readings of a guest. Files that could not be read have their own retries."""
+        return {
+            file: found
+            for file, found in self.found.items()
+            if file.vmid == vmid and not isinstance(found, Unknown)
+        }
 
     def _keep(self, file: FileLocation, found: Reading[ObservedFile], now: datetime) -> None:
         self.found = {**self.found, file: found}
