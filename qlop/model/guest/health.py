@@ -81,7 +81,8 @@ class QueryCheck(_Check):
 
 NetworkCheck = TcpCheck | HttpCheck
 ProgramCheck = CommandCheck | QueryCheck
-"""It fails only if the guest itself reports the failure. So the network is never the cause."""
+"""It fails only if the guest reports the failure, or PVE reports that the agent has fallen silent.
+So the network is never the cause."""
 Check = RunningCheck | AgentCheck | NetworkCheck | ProgramCheck
 
 
@@ -148,6 +149,8 @@ class CheckState:
     message: str = ""
     is_declined: bool = field(default=False, repr=False)
     """One of the last ``failures`` replies was ``DECLINED``."""
+    is_silent: bool = field(default=False, repr=False)
+    """It is a command or query that has failed because the agent fell silent. The VM may work."""
     is_in_doubt: bool = field(default=False, repr=False)
     """It is unhealthy, but may have recovered: see ``HealthMonitor.recheck``."""
     is_awaited: bool = field(default=False, repr=False)

@@ -9,6 +9,7 @@ from qlop.model.guest.health import (
     Check,
     CheckState,
     Condition,
+    ProgramCheck,
     QueryCheck,
     Reply,
     check_text,
@@ -38,6 +39,8 @@ class CheckProgress:
     """Whether ``message`` comes from an answer, and not from ``begin``."""
     declined_for: int = 0
     """For how many more failures a ``DECLINED`` reply counts."""
+    silent_for: int = 0
+    """For how many more failures a ``SILENT`` reply to a command or query counts."""
     doubted_for: int = 0
     """How many more failures must confirm that the check still fails."""
     is_awaited: bool = False
@@ -103,7 +106,9 @@ def fold(check: Check, before: CheckProgress, answer: Answer, now: datetime) -> 
         after = replace(before, answered_at=now, good=before.good + 1, bad=0, doubted_for=1)
         if after.good < check.successes:
             return after
-        return _with_condition(replace(after, declined_for=0), Condition.HEALTHY, "", now)
+        recovered = replace(after, declined_for=0, silent_for=0)
+        return _with_condition(recovered, Condition.HEALTHY, "", now)
+    is_silent = answer.reply is Reply.SILENT and isinstance(check, ProgramCheck)
     declined_for = check.failures if answer.reply is Reply.DECLINED else before.declined_for - 1
     after = replace(
         before,
@@ -111,6 +116,7 @@ def fold(check: Check, before: CheckProgress, answer: Answer, now: datetime) -> 
         good=0,
         bad=before.bad + 1,
         declined_for=max(0, declined_for),
+        silent_for=check.failures if is_silent else max(0, before.silent_for - 1),
         doubted_for=max(0, before.doubted_for - 1),
     )
     if is_unknown and now - before.began_at < check.start_period:
@@ -149,6 +155,7 @@ def state_of(check: Check, progress: CheckProgress) -> CheckState:
         since=progress.since,
         message=progress.message,
         is_declined=progress.declined_for > 0,
+        is_silent=progress.condition is Condition.UNHEALTHY and progress.silent_for > 0,
         is_in_doubt=progress.is_in_doubt,
         is_awaited=progress.is_awaited,
     )

@@ -294,6 +294,7 @@ class HealthMonitor:
             checked.found = ""  # The guest may have another address now.
         shown = (before.condition, before.message, before.declined_for, was_silent)
         self._stale |= shown != (after.condition, after.message, after.declined_for, is_silent)
+        self._stale |= after.silent_for != before.silent_for
         if after.condition is not before.condition:
             if before.condition is Condition.UNHEALTHY:
                 checked.recovered_at = after.since
