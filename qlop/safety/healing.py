@@ -73,10 +73,11 @@ def _objection(source: PlanInput, planned: PlannedAction) -> str:
         return "heals a guest that is not known to be unhealthy"
     if guest is None or not _ha_allows(source, planned, guest, health):
         return "heals a guest that PVE HA controls"
-    if isinstance(action, ResetGuest) and (
-        source.observed.silent_s.get(action.vmid, 0) < SILENCE_S
-    ):
-        return "resets a guest that may still be working"
+    if source.observed.silent_s.get(action.vmid, 0) < SILENCE_S:
+        if isinstance(action, ResetGuest):
+            return "resets a guest that may still be working"
+        if any(one.is_silent and one.check == check for one in health.checks):
+            return "restarts a guest of which only the agent may have stopped"
     case = source.history.healing.get(replica)
     steps = case.steps if case is not None else ()
     recent = [

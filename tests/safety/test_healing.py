@@ -13,7 +13,7 @@ from qlop.model.features.healing import (
     StepKind,
     StepTaken,
 )
-from qlop.model.guest.health import Condition, Health
+from qlop.model.guest.health import CheckState, Condition, Health
 from qlop.model.orders import Restart
 from tests import builders as b
 from tests.safety.one_action import (
@@ -65,6 +65,12 @@ def after(*minutes_ago, is_observed=False):
     return recorded(site(), healing={(b.WEB, 1): HealingCase(steps=tuple(steps))})
 
 
+def with_silent_agent(silent_s):
+    state = CheckState(check=RULE.check, condition=ILL.condition, since=b.NOW, is_silent=True)
+    health = {b.WEB_VMID: replace(ILL, checks=(state,))}
+    return seen(site(), health=health, silent_s={b.WEB_VMID: silent_s})
+
+
 def with_order(**changes):
     return ordered(WEB, Restart, **{"service": b.WEB, "index": 1, "vmid": b.WEB_VMID} | changes)
 
@@ -91,6 +97,8 @@ CASES = {
     "reset": (seen(site(), silent_s={b.WEB_VMID: 120}), RESET, ""),
     "reset-too-early": (seen(site(), silent_s={b.WEB_VMID: 119}), RESET, "healing"),
     "reset-without-silence": (site(), RESET, "healing"),
+    "silent-agent-of-a-hung-vm": (with_silent_agent(120), RESTART, ""),
+    "silent-agent-of-a-working-vm": (with_silent_agent(119), RESTART, "healing"),
     "fourth-in-an-hour": (after(59, 2, 1), RESTART, "healing"),
     "third-in-an-hour": (after(60, 2, 1), RESTART, ""),
     "steps-were-not-taken": (after(3, 2, 1, is_observed=True), RESTART, ""),

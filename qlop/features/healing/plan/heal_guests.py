@@ -168,6 +168,9 @@ def _unhealthy_guests(builder: PlanBuilder) -> list[UnhealthyGuest]:
                 continue
             case = source.history.healing.get(want.replica)
             steps = next_step.steps_in(case, rules[0].mode, health.since)
+            # The steps of a silent check come last.
+            others = tuple(rule for rule in rules if rule.check not in _silent_checks(health))
+            rules = others if next_step.next_step(others, steps) else rules
             found.append(
                 UnhealthyGuest(want=want, guest=guest, health=health, rules=rules, steps=steps)
             )
@@ -265,7 +268,7 @@ def _reason_to_wait(
     source, want = builder.source, unhealthy.want
     if source.machine.is_guest(unhealthy.guest, source.history.last_known):
         return "qlop runs in this guest, and does not interrupt it"
-    is_own_fault = failures.is_own_fault(want)
+    is_own_fault = failures.is_own_fault(want, with_silent=_silence_counts(builder, unhealthy))
     if power.is_in_unmanaged_ha(builder, unhealthy.guest):
         if unhealthy.guest.ha_state != "started":
             return f"PVE HA controls this guest, and has the state {unhealthy.guest.ha_state}"
@@ -335,16 +338,37 @@ def _step_hold(builder: PlanBuilder, unhealthy: UnhealthyGuest, chosen: NextStep
             which = "were refused" if is_refused else "are not in its manifest"
             why = f"A restart would also apply pending changes of {', '.join(pending)}, which {which}"
             return _for_people(unhealthy, why)
-    if chosen.step.kind is StepKind.RESET:
-        silent_s = builder.source.observed.silent_s.get(unhealthy.guest.vmid)
-        if silent_s is None or silent_s < SILENCE.total_seconds():
-            builder.replan_at(builder.source.now)
-            why = (
-                "The system may still be working. It used its disks or network in the last two"
-                " minutes, or PVE does not report this"
-            )
-            return _for_people(unhealthy, why)
+    is_silent = chosen.rule.check in _silent_checks(unhealthy.health)
+    if (is_silent or chosen.step.kind is StepKind.RESET) and _may_work(builder, unhealthy):
+        why = (
+            "The system may still be working. It used its disks or network in the last two"
+            " minutes, or PVE does not report this"
+        )
+        return _for_people(unhealthy, why)
     return None
+
+
+def _may_work(builder: PlanBuilder, unhealthy: UnhealthyGuest) -> bool:
+    """Return whether a VM may have used its disks or network lately. If so, plan again soon."""
+    if builder.source.observed.silent_s.get(unhealthy.guest.vmid, 0) >= SILENCE.total_seconds():
+        return False
+    builder.replan_at(builder.source.now)
+    return True
+
+
+def _silent_checks(health: Health) -> set[str]:
+    """Return the commands and queries that have failed only because the agent fell silent."""
+    return {check.check for check in health.checks if check.is_silent}
+
+
+def _silence_counts(builder: PlanBuilder, unhealthy: UnhealthyGuest) -> bool:
+    """Return whether a silent agent shows that the cause is in the guest.
+
+    It does if the VM does nothing. For the steps of a silent check, ``_step_hold`` requires this.
+    """
+    silent = _silent_checks(unhealthy.health)
+    is_next = any(rule.check in silent for rule in unhealthy.rules)
+    return bool(silent) and (is_next or not _may_work(builder, unhealthy))
 
 
 def _waiting(unhealthy: UnhealthyGuest, reason: str) -> Held:

@@ -99,11 +99,12 @@ class SharedFailures:
             and starting_until(source, guest, wait) is None
         )
 
-    def is_own_fault(self, want: DesiredGuest) -> bool:
+    def is_own_fault(self, want: DesiredGuest, *, with_silent: bool) -> bool:
         """Return whether the checks of a guest alone show that the network is not the cause.
 
         Either the guest reports that its application fails. Or its system hangs: it has stopped
-        answering both over the network and through its agent, at the same time.
+        answering both over the network and through its agent, at the same time. A command or query
+        that has failed by a silent agent counts only ``with_silent``.
         """
         source, guest = self._builder.source, self._checked[want.name]
         untried = passed_checks.untried(self._builder, want, guest)
@@ -111,6 +112,7 @@ class SharedFailures:
             state.check: state.since
             for state in source.observed.health[guest.vmid].checks
             if state.condition is Condition.UNHEALTHY and state.check not in untried
+            if with_silent or not state.is_silent
         }
         checks = source.desired.services[want.service].checks
         failed = {one: since[check_text(one)] for one in checks if check_text(one) in since}

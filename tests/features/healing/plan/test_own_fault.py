@@ -19,7 +19,18 @@ from qlop.model.guest.health import (
 from qlop.model.verdict import Hold
 from qlop.observer.health import check_state
 from tests import builders as b
-from tests.features.healing.plan.site import BAD, CHECK, GOOD, UNKNOWN, Site, health, rule
+from tests.features.healing.plan.site import (
+    BAD,
+    CHECK,
+    GOOD,
+    RESET,
+    RESTART,
+    UNIT,
+    UNKNOWN,
+    Site,
+    health,
+    rule,
+)
 from tests.features.healing.plan.test_heal_guests import (
     ALWAYS,
     MINUTE,
@@ -27,6 +38,7 @@ from tests.features.healing.plan.test_heal_guests import (
     alone_in_its_network,
     node_is_unhealthy,
     planning,
+    taken,
 )
 
 COMMAND, QUERY, AGENT = (
@@ -126,3 +138,52 @@ def test_step_waits_for_the_new_reply_of_each_query():
     site.health["web"] = health_of((failed, replace(query, is_awaited=True)))
 
     assert "checks it again" in planning.held(site.plan(), WEB).message
+
+
+def with_silent_agent(site, replies=(Reply.SILENT,) * 3):
+    """Let the command of web fail with these replies."""
+    progress = check_state.begin(b.NOW - 9 * MINUTE)
+    for reply in replies:
+        progress = check_state.fold(COMMAND, progress, Answer(reply=reply), b.NOW - MINUTE)
+    others = site.health["web"].checks if CHECK in site.checks else ()
+    site.health["web"] = health_of((*others, check_state.state_of(COMMAND, progress)))
+    return site
+
+
+@pytest.mark.parametrize("step", [UNIT, RESTART, RESET])
+@pytest.mark.parametrize("silent_s", [None, 119, 120])
+def test_silent_agent_leads_to_a_step_only_if_the_vm_does_nothing(step, silent_s):
+    rules = {"web": (replace(rule(step), check="command"),)}
+    plan = with_silent_agent(Site(checks=(COMMAND,), rules=rules, silent_s=silent_s)).plan()
+
+    if silent_s == 120:
+        assert planning.answer(plan, WEB) == (step.text().split()[0],)
+    else:
+        assert "may still be working" in planning.held(plan, WEB).message
+        assert plan.reconsider_at is not None
+
+
+@pytest.mark.parametrize(("reported", "answer"), [(2, Hold.UNHEALTHY), (3, ("restart",))])
+def test_silence_during_a_reboot_does_not_add_to_reported_failures(reported, answer):
+    site = Site(checks=(COMMAND,), rules={"web": (replace(rule(RESTART), check="command"),)})
+    with_silent_agent(site, [Reply.SILENT] * 2 + [Reply.WRONG] * reported)
+
+    assert planning.answer(site.plan(), WEB) == answer
+
+
+@pytest.mark.parametrize("place", [alone_in_its_network, in_ha])
+@pytest.mark.parametrize(("silent_s", "answer"), [(0, Hold.HEALING), (120, ("restart-unit",))])
+def test_stopped_agent_does_not_show_that_the_network_works(place, silent_s, answer):
+    site = with_silent_agent(Site(checks=(CHECK, COMMAND), silent_s=silent_s))
+    place(site)
+
+    assert planning.answer(site.plan(), WEB) == answer
+
+
+@pytest.mark.parametrize(("is_tried", "answer"), [(False, "reset"), (True, "restart")])
+def test_steps_of_a_silent_check_come_last(is_tried, answer):
+    rules = {"web": (replace(rule(RESTART), check="command"), rule(RESET))}
+    records = taken(RESET.text(), 10) if is_tried else ()
+    site = Site(checks=(CHECK, COMMAND), rules=rules, silent_s=120, records=records)
+
+    assert planning.answer(with_silent_agent(site).plan(), WEB) == (answer,)
