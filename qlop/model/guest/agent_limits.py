@@ -8,6 +8,10 @@ from datetime import timedelta
 BOOT = timedelta(minutes=3)
 """For this time after a start, a silent agent is no problem that a person has to solve."""
 
+SILENT = "QEMU guest agent is not running"
+"""The error of ``assert_agent_available`` (PVE/QemuServer/Agent.pm). The VM may hang or boot, or
+only the service of the agent is stopped."""
+
 RUN_COMMANDS = frozenset({"guest-exec", "guest-exec-status"})
 READ_COMMANDS = frozenset({"guest-file-open", "guest-file-read", "guest-file-close"})
 

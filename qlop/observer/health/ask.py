@@ -5,6 +5,7 @@ from collections.abc import Callable
 from dataclasses import replace
 from typing import assert_never
 
+from qlop.model.guest import agent_limits
 from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.health import (
     GOOD,
@@ -89,6 +90,26 @@ class CheckRunner:
             raise PortError(ErrorKind.TRANSIENT, "PVE does not answer") from None
 
     async def _ask_inside(self, checked: CheckedGuest, check: ProgramCheck) -> Answer:
+        """Run a command or query. Silence is a failure only if the agent of a VM has fallen silent.
+
+        A login may fail because of the network, so then PVE is asked for the agent.
+        """
+        turn, uses_agent = checked.turn, not needs_login(check, checked.kind)
+        answer = await self._run_program(checked, check)
+        if answer.reply is Reply.SILENT:
+            if checked.may_hang(check) and (
+                uses_agent or agent_limits.SILENT in (await self._ask_agent(checked)).text
+            ):
+                return replace(answer, text="the guest agent has stopped answering")
+            return replace(answer, reply=Reply.NOT_SENT)
+        is_from_vm = answer.reply is not Reply.NOT_SENT and checked.kind is GuestKind.VM
+        if is_from_vm and (uses_agent or checked.had_agent is None):
+            has_agent = uses_agent or await self._ask_agent(checked) == GOOD
+            if checked.turn == turn:
+                checked.had_agent = has_agent or bool(checked.had_agent)
+        return answer
+
+    async def _run_program(self, checked: CheckedGuest, check: ProgramCheck) -> Answer:
         if self.programs is None:
             text = "this qlop only reads, so it runs no program in a guest"
             return Answer(reply=Reply.NOT_SENT, text=text)
@@ -99,7 +120,7 @@ class CheckRunner:
             return Answer(reply=Reply.NOT_SENT, text=text)
         address = await self._address(checked)
         if isinstance(address, Answer):
-            return replace(address, reply=Reply.NOT_SENT)
+            return address
         async with self._probes:
             return await self.programs.over_ssh(address, checked, check)
 

@@ -72,6 +72,9 @@ class CheckedGuest:
     recovered_at: datetime | None = None
     """When a failed check has last stopped failing."""
     found: str = ""
+    had_agent: bool | None = None
+    """Whether its agent has answered since it was started or changed. None until a command or
+    query has run."""
     turn: int = 0
     progress: list[CheckProgress] = field(default_factory=list)
     """The state of each check."""
@@ -92,6 +95,18 @@ class CheckedGuest:
         self.replies.clear()
         known: list[CheckProgress | None] = [*self.progress] or [None for _ in self.checks]
         self.progress = [check_state.begin(now, before, acted_at) for before in known]
+        if all(one.condition is not Condition.UNHEALTHY for one in self.progress):
+            self.had_agent = None
+
+    def may_hang(self, check: Check) -> bool:
+        """Return whether a silent agent fails ``check``, instead of leaving it unknown.
+
+        The agent must have answered before. A backup can block it. And if the guest answers
+        another check, only the agent has stopped.
+        """
+        others = (reply for at, reply in self.replies.items() if self.checks[at] is not check)
+        is_silent = all(reply in {Reply.SILENT, Reply.NOT_SENT} for reply in others)
+        return bool(self.had_agent) and not self.is_locked and is_silent
 
     def health(self) -> Health:
         """Return the health of the guest from all of its checks."""

@@ -1,7 +1,8 @@
 """Run a command or a query inside a guest, as its health check.
 
-Only the guest's own report is a failure. If its agent or login does not work, the application may
-still work, so the health is unknown. The output is never shown: it may have secrets or patient data.
+If the agent or the login refuses the check, the application may still work, so the health is unknown.
+``CheckRunner`` decides whether silence is a failure. The output is never shown: it may have secrets
+or patient data.
 """
 
 import re
@@ -13,7 +14,7 @@ from qlop.model.guest import agent_limits
 from qlop.model.guest.guest_run import RunPlace
 from qlop.model.guest.health import GOOD, Answer, CommandCheck, ProgramCheck, QueryCheck, Reply
 from qlop.observer.health.checked_guest import CheckedGuest
-from qlop.ports import Clock, CommandResult, GuestLogins, PortError, PveApi
+from qlop.ports import Clock, CommandResult, ErrorKind, GuestLogins, PortError, PveApi
 from qlop.pve.reads import guest_agent
 
 _SPARE_S = 7
@@ -58,7 +59,9 @@ class Programs:
             result = await program.wait(self.clock, [1.0] * (_limit_s(check) + _SPARE_S))
         except PortError as error:
             remedy = agent_limits.remedy(str(error)) or "`qlop doctor` checks it and the token."
-            return _unknown(f"the guest agent can't run the check: {error}. {remedy}")
+            reply = Reply.SILENT if agent_limits.SILENT in str(error) else Reply.NOT_SENT
+            text = f"the guest agent can't run the check: {error}. {remedy}"
+            return Answer(reply=reply, text=text)
         return _too_late(check) if result is None else _answer_of(check, result)
 
     async def over_ssh(self, address: str, checked: CheckedGuest, check: ProgramCheck) -> Answer:
@@ -79,7 +82,8 @@ class Programs:
                 result = await shell.run(_command(checked, check), timeout_s=timeout_s)
         except PortError as error:
             checked.found = ""  # The guest may have another address now.
-            return _unknown(f"the check can't run over SSH: {error}")
+            reply = Reply.NOT_SENT if error.kind is ErrorKind.DENIED else Reply.SILENT
+            return Answer(reply=reply, text=f"the check can't run over SSH: {error}")
         return _answer_of(check, result)
 
 

@@ -13,6 +13,7 @@ from typing import NoReturn
 
 from qlop.model.action.traits import TRAITS, Boot
 from qlop.model.action.verb import Verb
+from qlop.model.guest import agent_limits
 from qlop.model.guest.guest import GuestKind
 from qlop.model.history.records import AnyIntended, History, Intended
 from qlop.model.ids import NodeName, VmId
@@ -26,8 +27,6 @@ BOOT_MAX = timedelta(minutes=2)
 """After this time a VM is read like every other one."""
 PAUSE_FIRST, PAUSE_MAX = timedelta(milliseconds=250), timedelta(seconds=4)
 
-_SILENT = "QEMU guest agent is not running"
-"""The error of ``assert_agent_available`` (PVE/QemuServer/Agent.pm)."""
 _NOT_YET = "the guest was just started"
 
 
@@ -109,5 +108,5 @@ class BootingAgents:
                 await self.api.call(read_calls.agent_info(boot.node, boot.vmid))
         except PortError as error:
             boot.error = str(error)
-            return _SILENT in boot.error
+            return agent_limits.SILENT in boot.error
         return False

@@ -1,21 +1,30 @@
-"""A check inside a guest fails only if the guest says so."""
+"""A check inside a guest fails only if the guest says so, or its agent falls silent."""
 
 import asyncio
+from contextlib import asynccontextmanager
 from dataclasses import replace
 from datetime import timedelta
 
 import pytest
 
 from qlop.model.guest.guest import GuestKind, Power
-from qlop.model.guest.health import AgentCheck, Answer, CommandCheck, Condition, QueryCheck, Reply
+from qlop.model.guest.health import (
+    GOOD,
+    AgentCheck,
+    Answer,
+    CommandCheck,
+    Condition,
+    QueryCheck,
+    Reply,
+)
 from qlop.model.reading import Known
 from qlop.observer.health.ask import CheckRunner
 from qlop.observer.health.checked_guest import CheckedGuest, without_logins
 from qlop.observer.health.programs import Programs
-from qlop.ports import ErrorKind, PortError
+from qlop.ports import CommandResult, ErrorKind, PortError
 from tests import builders as b
 from tests.observer.fake_cluster import VirtualClock
-from tests.observer.health.test_monitor import HTTP, MonitorSetup
+from tests.observer.health.test_monitor import HTTP, NO_ANSWER, WRONG, MonitorSetup
 
 COMMAND, QUERY = CommandCheck(words=("pg_isready",)), QueryCheck(sql="SELECT 1")
 
@@ -119,3 +128,115 @@ async def test_recheck_waits_for_a_query_that_was_healthy(monkeypatch):
     assert (before.is_awaited, before.is_declined) == (True, False)
     assert (after.is_awaited, after.is_declined) == (False, True)
     assert setup.changes == changes + 1
+
+
+SILENT = PortError(ErrorKind.CONFLICT, "QEMU guest agent is not running")
+NO_LOGIN = PortError(ErrorKind.TRANSIENT, "no connection in time")
+
+
+class Vm(MonitorSetup):
+    """A VM whose agent and login work until they get an error."""
+
+    def __init__(self, *checks):
+        super().__init__(*checks)
+        self.agent_error = self.login_error = None
+        self.api.call = self.call
+        self.monitor.allow_programs(self.login)
+
+    async def call(self, call):
+        self.api.paths.append(call.path)
+        if self.agent_error:
+            raise self.agent_error
+        return ended(0) if call.path.endswith("exec-status") else {"pid": 7}
+
+    @asynccontextmanager
+    async def login(self, _):
+        if self.login_error:
+            raise self.login_error
+        yield self
+
+    async def run(self, *_, **__):
+        return CommandResult(status=0)
+
+    def change(self, **fields):
+        self.observed = b.observed(replace(self.observed.guests[10001], **fields))
+        self.health()
+
+    async def state_after(self, event):
+        """Return the state of the first check, two minutes after an event in the healthy VM."""
+        async with self.running():
+            await asyncio.sleep(95)
+            assert self.condition() is Condition.HEALTHY
+            self.agent_error, self.login_error = SILENT, NO_LOGIN
+            event(self)
+            await asyncio.sleep(120)
+        return self.health().checks[0]
+
+
+def with_agent_error(kind, text):
+    return lambda vm: setattr(vm, "agent_error", PortError(kind, text))
+
+
+@pytest.mark.parametrize("check", [COMMAND, QUERY])
+async def test_agent_that_falls_silent_fails_the_check(check):
+    state = await Vm(check).state_after(lambda _: None)
+
+    assert (state.condition, state.is_silent) == (Condition.UNHEALTHY, True)
+    assert state.message == "the guest agent has stopped answering"
+
+
+@pytest.mark.parametrize("check", [COMMAND, QUERY])
+@pytest.mark.parametrize(
+    "event",
+    [
+        pytest.param(lambda vm: vm.monitor.touch(10001), id="boots"),
+        pytest.param(lambda vm: vm.change(lock="backup"), id="backup"),
+        pytest.param(with_agent_error(ErrorKind.TRANSIENT, "No route to host"), id="dead-node"),
+        pytest.param(with_agent_error(ErrorKind.DENIED, "Permission check failed"), id="token"),
+        pytest.param(with_agent_error(ErrorKind.INVALID, "is in frozen state"), id="frozen"),
+        pytest.param(with_agent_error(ErrorKind.CONFLICT, "VM 10001 is not running"), id="off"),
+    ],
+)
+async def test_silence_with_another_explanation_is_no_failure(check, event):
+    assert (await Vm(check).state_after(event)).condition is Condition.UNKNOWN
+
+
+@pytest.mark.parametrize(
+    ("answer", "condition"),
+    [(GOOD, Condition.UNKNOWN), (WRONG, Condition.UNKNOWN), (NO_ANSWER, Condition.UNHEALTHY)],
+)
+async def test_silence_is_no_failure_while_the_guest_answers_another_check(answer, condition):
+    vm = Vm(COMMAND, HTTP)
+
+    state = await vm.state_after(lambda _: vm.prober.answers.update({"10.0.0.1": answer}))
+
+    assert state.condition is condition
+
+
+@pytest.mark.parametrize(
+    ("name", "error"),
+    [("agent_error", None), ("login_error", PortError(ErrorKind.DENIED, "refuses the key"))],
+    ids=["agent-answers", "sshd-answers"],
+)
+async def test_failed_login_to_a_system_that_works_is_no_failure(name, error):
+    state = await Vm(QUERY).state_after(lambda vm: setattr(vm, name, error))
+
+    assert state.condition is Condition.UNKNOWN
+
+
+async def test_agent_that_never_answered_is_asked_once_and_fails_no_query():
+    vm = Vm(QUERY)
+    vm.agent_error = SILENT
+
+    state = await vm.state_after(lambda _: None)
+
+    assert (state.condition, len(vm.api.paths)) == (Condition.UNKNOWN, 1)
+
+
+async def test_agent_that_never_answered_fails_no_command():
+    setup = MonitorSetup(COMMAND)
+    setup.monitor.allow_programs(None)
+
+    await after_ten_minutes(setup, SILENT)
+
+    assert setup.condition() is Condition.UNKNOWN
