@@ -174,8 +174,8 @@ class WholeDaemon:
         self._observer.touch(vmid)
         self.triggers.request_cycle()
 
-    def _note_end(self, intended: AnyIntended, _: Finished) -> None:
+    def _note_end(self, intended: AnyIntended, finished: Finished) -> None:
         self._agents.note_end(intended)
         self._observer.note_end(intended)
-        self._monitor.note_end(intended)
+        self._monitor.note_end(intended, finished.outcome)
         self.triggers.request_cycle()

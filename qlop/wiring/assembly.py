@@ -96,7 +96,7 @@ def _add_executor(
             parts.cycle_runner.trail.note_end(intended, finished)
         parts.agents.note_end(intended)
         parts.observer.note_end(intended)
-        parts.health_monitor.note_end(intended)
+        parts.health_monitor.note_end(intended, finished.outcome)
         parts.triggers.request_cycle()
 
     parts.path_prober = SiteProber(

@@ -27,7 +27,7 @@ from qlop.model.guest.health import (
     RunningCheck,
 )
 from qlop.model.guest.impact import Impact
-from qlop.model.history.records import AnyIntended, Intended
+from qlop.model.history.records import AnyIntended, Intended, Outcome
 from qlop.model.ids import VmId
 from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.renames import Renamings
@@ -167,13 +167,14 @@ class HealthMonitor:
                     ]
                     self._schedule(checked, self._clock.now())
 
-    def note_end(self, intended: AnyIntended) -> None:
+    def note_end(self, intended: AnyIntended, outcome: Outcome = Outcome.SUCCEEDED) -> None:
         """Check a guest again after an action that may have changed its health.
 
         A change that needs a reboot has no effect yet. A VM in a new VLAN can't answer before that
-        reboot, which would wait for the answer.
+        reboot, which would wait for the answer. An action that could not be sent has no effect at
+        all, and is repeated so often that the checks would never have a result.
         """
-        if not isinstance(intended, Intended):
+        if not isinstance(intended, Intended) or outcome is Outcome.SUPERSEDED:
             return
         is_pending = intended.verb is Verb.CONFIGURE and intended.impact is Impact.REBOOT
         is_pending = is_pending or expect.UNBOOTED.is_in(intended)

@@ -10,6 +10,7 @@ from qlop.model.verdict import Hold
 from tests.laws.edits import care
 
 _AUTOMATIC = "set changes.impact.reboot do"
+_QCOW2 = "set disks.1.format qcow2"
 _TRIO = "set replicas 3"
 HOLDS = {
     Hold.APPROVAL: ("", "set memory 3GiB"),
@@ -19,16 +20,17 @@ HOLDS = {
     Hold.DENIED: ("", "set args -no-hpet"),
     Hold.NO_DEVICE: ("", "insert usbDevices.0 {mapping: usb9}"),
     Hold.NO_BRIDGE: ("", "set networks.2.bridge vmbr9"),
+    Hold.NO_SNAPSHOT: (f"{_AUTOMATIC} & set rollback {{mode: auto}}", "set memory 3GiB"),
     Hold.NO_POOL: ("", "set pool nowhere"),
     Hold.BACKOFF: ("", "fail */resize; set disks.1.size 6GiB"),
     Hold.BUDGET: (
         f"{_AUTOMATIC} & set update.maxUnavailable 0",
-        "set power stopped; revert; set machine q35; approve",
+        "set machine q35; approve",
     ),
     Hold.REPLACEMENT: ("", "set machine q35 & remove networks.1"),
     Hold.REVISION_BAD: (
-        f"{_AUTOMATIC} & set rollback {{mode: auto, watch: 3m}}",
-        "needs cores=2; set cpu.cores 4; wait",
+        f"{_AUTOMATIC} & set rollback {{mode: auto, watch: 3m}} & {_QCOW2}",
+        "needs cores=2; set cpu.cores 4",
     ),
     Hold.ROLLOUT_STALLED: (
         f"{_AUTOMATIC} & {_TRIO}",
@@ -54,15 +56,24 @@ def test_hold_delays_no_backup_healing_or_restart(hold: Hold) -> None:
     found = care.play(f"vm; {cause}", common)
 
     assert found.holds["backup"] is hold, "\n".join(found.site.log)
-    assert None not in (found.delays["backup"], found.delays["healing"]), "\n".join(found.site.log)
+    assert found.delays["backup"] is not None
+    assert found.delays["healing"] or found.excuses["healing"] == "it was replaced"
     care.compare(found, twin("vm", common))
 
 
-def test_failing_snapshot_delays_no_backup() -> None:
-    found = care.play("vm; fail */snapshot; set snapshots {schedule: hourly}")
+@pytest.mark.parametrize(
+    ("steps", "call"),
+    [
+        ("fail */snapshot; set snapshots {schedule: hourly}", "/snapshot"),
+        ("drop */resize; set disks.1.size 6GiB", "/resize"),
+    ],
+)
+def test_failing_call_delays_no_care(steps: str, call: str) -> None:
+    found = care.play(f"vm; {steps}", _QCOW2)
 
-    assert found.holds["backup"] is Hold.BACKOFF
-    care.compare(found, twin("vm", ""))
+    assert sum(call in line for line in found.site.log) > 3
+    assert None not in found.delays.values()
+    care.compare(found, twin("vm", _QCOW2))
 
 
 @settings(phases=[Phase.generate], max_examples=max(settings().max_examples // 7, 1))

@@ -161,6 +161,7 @@ def compare(care: Care, twin: Care) -> None:
 _ACCIDENTS = (
     "fail */resize",
     "fail */config",
+    "drop */config",
     "fail */snapshot",
     "fail */clone",
     "set rollback {mode: auto, watch: 1m}",

@@ -108,7 +108,12 @@ async def kill(site: Site, records: str) -> None:
 async def fail(site: Site, route: str) -> None:
     """Let PVE refuse each change with this route from now on."""
     for method in ("PUT", "POST"):
-        in_pve(site, f"fault refuse route='{method} {route}' times=all")
+        in_pve(site, f"fault 5xx route='{method} {route}' status=500 text=refused times=all")
+
+
+async def drop(site: Site, route: str) -> None:
+    """Let no such change reach PVE from now on."""
+    in_pve(site, f"fault refuse route='PUT {route}' times=all")
 
 
 async def needs(site: Site, option: str) -> None:
@@ -145,6 +150,7 @@ STEPS = {
     "kill": Step(kill, 5, (*"122334456789", "12", "16", "20")),
     "wait": Step(wait, 2),
     "fail": Step(fail, 0),
+    "drop": Step(drop, 0),
     "needs": Step(needs, 0),
 }
 

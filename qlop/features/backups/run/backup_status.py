@@ -23,8 +23,9 @@ from qlop.model.local_time import local_text
 from qlop.model.observed.state import BackupContent, ObservedGuest
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.reading import Known
+from qlop.model.text import after_colon
 from qlop.model.units import rounded_size
-from qlop.model.verdict import Hold, held_in
+from qlop.model.verdict import STOPS_ROUTINE_CARE, Hold, held_in
 from qlop.text.duration import age_text
 
 COMPARED_MAX = 7
@@ -39,6 +40,7 @@ disk that is no longer included, gives such backups."""
 
 _MOMENT = timedelta(microseconds=1)
 _PASSING = frozenset({Hold.IN_FLIGHT, Hold.TASK_RUNNING})
+_STOPPING = (STOPS_ROUTINE_CARE - _PASSING) | {Hold.SUSPENDED, Hold.FROZEN, Hold.NO_QUORUM}
 
 
 def backups(source: PlanInput, plan: Plan) -> tuple[BackupStatus, ...]:
@@ -81,10 +83,12 @@ def _status(builder: PlanBuilder, plan: Plan, want: DesiredGuest) -> BackupStatu
     vmid = verdict.vmid if verdict is not None and not is_missing else None
     guest = source.observed.guests.get(vmid) if vmid is not None else None
     policy, found = service.backup, _find(source, want, judged)
+    is_own = guest is not None and backup_jobs.is_made_by_qlop_itself(builder, service, guest.vmid)
     usual = _usual_size(found.usable)
     state, message = BackupState.UNDECLARED, found.doubt
     if policy is not None:
-        state, message = _judge(policy, found, usual, source.cluster_now)
+        cause = _cause(plan, want) if is_own else ""
+        state, message = _judge(policy, found, usual, source.cluster_now, cause)
     newest = found.usable[-1] if found.usable else None
     if state is BackupState.GOOD and newest is not None:
         state, message = _objection(source, plan, want, newest) or (state, message)
@@ -100,10 +104,17 @@ def _status(builder: PlanBuilder, plan: Plan, want: DesiredGuest) -> BackupStatu
         data_loss_max=policy.data_loss_max if policy is not None else None,
         is_guest_missing=is_missing,
         needs_root=_needs_root(source, guest) if guest is not None else (),
-        needs_qlop=guest is not None
-        and backup_jobs.is_made_by_qlop_itself(builder, service, guest.vmid),
+        needs_qlop=is_own,
         shared_storage=policy.storage if policy and policy.storage in _saved_on(guest) else "",
     )
+
+
+def _cause(plan: Plan, want: DesiredGuest) -> str:
+    """Return the hold that keeps qlop from making a backup, empty if none does. PVE has no task then."""
+    held = held_in(plan.verdicts[want.name].verdict)
+    if held is None or held.reason not in _STOPPING:
+        return ""
+    return f"qlop makes none now: {after_colon(held.message).rstrip('.')}"
 
 
 def _saved_on(guest: ObservedGuest | None) -> set[str | None]:
@@ -144,7 +155,7 @@ def _usual_size(usable: Sequence[Archive]) -> int:
 
 
 def _judge(
-    policy: BackupPolicy, found: _Found, usual: int, now: datetime
+    policy: BackupPolicy, found: _Found, usual: int, now: datetime, cause: str
 ) -> tuple[BackupState, str]:
     """Return the state of a guest's backups, and what is wrong."""
     newest = found.usable[-1] if found.usable else None
@@ -154,10 +165,14 @@ def _judge(
     if newest is None:
         following = schedule_times.next_due(policy.schedule, now)
         at = f" at {local_text(following, policy.schedule.zone)}" if following else ""
-        return BackupState.MISSING, f"no usable backup exists; the next one is scheduled{at}"
+        return (
+            BackupState.MISSING,
+            f"no usable backup exists; {cause or f'the next one is scheduled{at}'}",
+        )
     if is_late:
         age = age_text(now - newest.taken_at)
-        return BackupState.LATE, f"the newest backup is {age} old; look at the backup tasks in PVE"
+        advice = cause or "look at the backup tasks in PVE"
+        return BackupState.LATE, f"the newest backup is {age} old; {advice}"
     last = found.backups[-1]
     if last != newest:
         what = "failed its verification" if last.size_bytes else "is empty"

@@ -5,6 +5,8 @@ from datetime import timedelta
 
 import pytest
 
+from qlop.features.backups.plan import routine_copies
+from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.model.action.action import BackUpGuest, DeleteBackup
 from qlop.model.action.action_id import action_id
 from qlop.model.archives import Archive
@@ -12,7 +14,8 @@ from qlop.model.features.backups import BackupMode
 from qlop.model.guest.impact import Impact
 from qlop.model.history.records import Failure, History, Repetition
 from qlop.model.plan.plan import Plan, PlanInput
-from qlop.model.verdict import Act, Held, Hold
+from qlop.model.reading import Unknown
+from qlop.model.verdict import STOPS_ROUTINE_CARE, Act, Held, Hold, held_in
 from qlop.planner import planner
 from qlop.safety.audit import audit
 from tests import builders as b
@@ -134,3 +137,25 @@ def test_backup_does_not_wait_for_held_changes() -> None:
     assert isinstance(verdict, Act)
     assert verdict.held is not None
     assert [type(planned.action) for planned in plan.on_guests] == [BackUpGuest]
+
+
+@pytest.mark.parametrize("reason", Hold, ids=lambda reason: reason.value)
+def test_only_the_holds_in_the_table_stop_a_backup(reason: Hold) -> None:
+    builder, name = PlanBuilder(source(lacking=NO_JOBS)), b.desired_guest().name
+    held = Held(reason=reason, message="A change waits.")
+    builder.set_verdict(name, b.WEB_VMID, held)
+
+    routine_copies.plan_copies(builder)
+
+    assert (name in builder.actions) is (reason not in STOPS_ROUTINE_CARE)
+    assert held_in(builder.verdicts[name].verdict) == held
+
+
+def test_due_backup_does_not_wait_for_the_list_of_backups() -> None:
+    plan_input = source(lacking=NO_JOBS)
+    unlisted = replace(plan_input.observed.archives, on_storage={b.NAS: Unknown("too slow")})
+    plan_input = replace(plan_input, observed=replace(plan_input.observed, archives=unlisted))
+    done = History(repetitions={action_id(due_backup()): Repetition(count=1, at=b.NOW)})
+
+    assert planning.verbs(plan_of(plan_input)) == ("back-up",)
+    assert planning.verbs(plan_of(replace(plan_input, history=done))) == ()
