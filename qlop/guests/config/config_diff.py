@@ -6,7 +6,7 @@ from dataclasses import dataclass, field, replace
 from qlop.guests.config import drives, select_fields
 from qlop.guests.ownership.ownership import needs_hardware_id
 from qlop.model.desired.state import DesiredDisk, DesiredGuest
-from qlop.model.guest import hotplug, variables
+from qlop.model.guest import hotplug, node_device, variables
 from qlop.model.guest.device import (
     ANY_MEDIUM,
     CLOUD_INIT_VOLUME,
@@ -268,6 +268,15 @@ def _compare_size(
             f"{disk.slot} is {old}, should be {new}. qlop does not shrink disks: the data at the"
             " end would be lost.",
             f"Write {old} in the manifest. For a smaller disk, create a new one and copy the data.",
+        )
+        return old_bytes
+    owner = node_device.owner_of(current.volume)
+    if have.mark is not None and owner not in {None, have.mark.vmid} and not disk.existing_volume:
+        diff.hold(
+            Hold.UNSUPPORTED_CHANGE,
+            f"{disk.slot} is {old}, should be {new}. qlop does not grow {current.volume}, because"
+            f" its name says that it belongs to guest {owner}.",
+            f"Write {old} in the manifest, or grow the disk in PVE.",
         )
         return old_bytes
     if disk.slot in have.pending:

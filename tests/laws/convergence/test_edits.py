@@ -102,6 +102,8 @@ PINNED = {
     " & insert container.devices.0 {path: /dev/ttyS1}; approve; revert; set container.unprivileged false",
     "key reverted while its successor waits": "vm; set cpu.affinity 4-7 & set bios ovmf;"
     " insert pciDevices.0 {mapping: pci3}; approve; revert",
+    "volume of another owner after a revert": "vm; set disks.1 {slot: scsi1, volume:"
+    " 'local-lvm:vm-999-disk-0'}; remedy; revert",
     "trunks of a container": "container; set networks.0.trunks [7]",
     "commit while a replacement waits for root": "container;"
     " insert container.devices.0 {path: /dev/ttyS1}; set container.arch i386; approve;"

@@ -7,7 +7,7 @@ import re
 from collections.abc import Collection, Iterator
 from dataclasses import dataclass, field
 
-from tests.laws.edits import remedies, steps, twin
+from tests.laws.edits import facts, manifests, remedies, steps, twin
 from tests.laws.edits.oracles import LawError
 from tests.laws.edits.site import ORACLES, Site
 from tests.laws.support import closed_loop
@@ -23,6 +23,8 @@ class Outcome:
     """The numbers of the steps from each reverted commit to its revert."""
     pending: dict[int, set[str]] = field(default_factory=dict)
     """The options that people had left pending in PVE before each commit."""
+    changed: dict[int, set[str]] = field(default_factory=dict)
+    """The options that each step has changed, in the manifest or by hand."""
 
 
 def _run(start: str, taken: list[str], oracles: Collection[str]) -> Outcome:
@@ -34,7 +36,11 @@ def _run(start: str, taken: list[str], oracles: Collection[str]) -> Outcome:
             await site.begin()
             for number, step in enumerate(taken):
                 before, pending = len(site.commits), site.pending_by_hand()
+                wanted, by_hand = manifests.wanted(site.spec, 1), {*site.scene.by_hand}
                 await steps.take(site, step)
+                edited = facts.differing(wanted, manifests.wanted(site.spec, 1))
+                outcome.changed[number] = {*map(facts.option_of, edited)}
+                outcome.changed[number] |= {option for _, option in site.scene.by_hand - by_hand}
                 if len(site.commits) > before:
                     commits.append(number)
                     outcome.pending[number] = pending
@@ -61,6 +67,9 @@ def _compare_with_twin(outcome: Outcome, start: str, taken: list[str]) -> None:
     edits = " ".join(taken[number] for number in between)
     by_hand = {*re.findall(r"by-hand (?:delete=)?(\w+)", edits)}
     by_hand.update(*(outcome.pending[span[0]] for span in outcome.reverted))
+    for span in outcome.reverted:  # The twin lacks remedies, also those for earlier commits.
+        remedied = (outcome.changed[number] for number in span if taken[number] == "remedy")
+        by_hand |= set().union(*remedied) - outcome.changed[span[0]]
     twin.compare(outcome.site, other.site, by_hand)
 
 
