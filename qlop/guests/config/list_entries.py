@@ -51,7 +51,11 @@ def declared(want: DesiredGuest, base: str) -> dict[str, Entry]:
         return dict(_devices(want.options, base))
     found = {}
     for nic in want.nics:
-        unnamed = {"name": ""} if f"{nic.slot}.name" in want.by_position else {}
+        # A name that only repeats the position or the slot does not say which NIC is meant.
+        repeats = nic.properties.get("name") == nic.slot.replace("net", "eth")
+        has_slot = nic.slot not in want.by_position
+        is_unnamed = f"{nic.slot}.name" in want.by_position or (repeats and has_slot)
+        unnamed = {"name": ""} if is_unnamed else {}
         found[nic.slot] = _nic(
             nic.mac or "", {**nic.properties, **ip_config(want, nic), **unnamed}
         )

@@ -110,9 +110,11 @@ def _renewal(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> 
     why = replacement_reason.reason_for(builder, newest, guest, have)
     if why is None or not other_changes.too_late(builder, rest, guest):
         return None
-    reason = "the manifest has changed since the replacement began"
+    what = replacement_reason.reason_text(why, want, guest, have)
+    reason = f"the manifest has changed since the replacement began. {what}"
+    mark = replace(mark_of(guest), moved_disks=replacement_reason.moved_disks(want, guest, have))
     impact = max(change.impact for change in why.changes)
-    step = handover.marking(want.name, guest, mark_of(guest), reason, impact)
+    step = handover.marking(want.name, guest, mark, reason, impact)
     return other_changes.marking(builder, rest, guest, why, replace(step, changes=why.changes))
 
 

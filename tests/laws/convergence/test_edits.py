@@ -104,6 +104,10 @@ PINNED = {
     " insert pciDevices.0 {mapping: pci3}; approve; revert",
     "volume of another owner after a revert": "vm; set disks.1 {slot: scsi1, volume:"
     " 'local-lvm:vm-999-disk-0'}; remedy; revert",
+    "new NIC in a taken slot": "container; insert networks.2 {bridge: vmbr2, slot: net2, name: eth2}",
+    "persistent volume removed in a replacement": "container slots; set container.unprivileged false"
+    " & insert container.devices.0 {path: /dev/ttyS1}; approve; set mountPoints.1.quota true"
+    " & remove mountPoints.0",
     "trunks of a container": "container; set networks.0.trunks [7]",
     "commit while a replacement waits for root": "container;"
     " insert container.devices.0 {path: /dev/ttyS1}; set container.arch i386; approve;"
