@@ -11,7 +11,7 @@ from qlop.model.guest.guest import Power
 from qlop.model.ids import NodeName
 from qlop.model.status import ObjectStatus, Status, SubjectStatus
 from qlop.model.subject import Subject, SubjectKind
-from qlop.model.verdict import Hold, held_in
+from qlop.model.verdict import Held, Hold, held_in
 
 CLUSTER = "cluster"
 
@@ -169,10 +169,18 @@ def _of_guest(guest: SubjectStatus, status: Status, offline: list[NodeName]) -> 
         cause=cause,
         message=f"Guest {guest.name} {state}.",
         detail=detail,
-        remedy=held.remedy if held is not None else "",
+        remedy=_remedy(guest, held) if held is not None else "",
         node=guest.node,
         since=since,
     )
+
+
+def _remedy(guest: SubjectStatus, held: Held) -> str:
+    """Return the remedy of a hold for a guest that is down. These holds don't repair it."""
+    if held.reason not in {Hold.FROZEN, Hold.SUSPENDED, Hold.VERIFYING}:
+        return held.remedy
+    rest = held.remedy.removeprefix("No action needed.").strip()
+    return f"Check the guest: `qlop explain {guest.name}`. {rest}".strip()
 
 
 def subjects_down(status: Status) -> frozenset[str] | None:
