@@ -1,23 +1,26 @@
-"""Check that a plan respects the budgets, and only rolls back changes that failed."""
+"""Check that a plan respects the budgets, and only rolls back changes that failed, in time."""
 
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from collections.abc import Set as AbstractSet
+from dataclasses import replace
 
-from qlop.model.action.action import RollbackSnapshot
+from qlop.model.action.action import ConfigureGuest, RollbackSnapshot, StartGuest
 from qlop.model.action.traits import takes_down
+from qlop.model.active_orders import in_force
 from qlop.model.desired.state import DesiredService
 from qlop.model.finding import Finding
 from qlop.model.guest.guest import Power
 from qlop.model.guest.guest_run import RunKind
 from qlop.model.guest.health import Condition
-from qlop.model.history.trial import Trial
+from qlop.model.history.trial import LATE, PROMPT, SNAPSHOT_AGE_MAX, Trial
 from qlop.model.ids import ReplicaId, VmId
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import Plan, PlanInput, PlannedAction
 from qlop.model.reading import Known
 from qlop.safety.finding import broken, refused
-from qlop.safety.managed_guests import managed_guests
+from qlop.safety.managed_guests import known_config, managed_guests
+from qlop.safety.orders import is_approved
 
 
 def check_budgets(source: PlanInput, plan: Plan) -> Iterator[Finding]:
@@ -103,6 +106,7 @@ def _available(
 
 def check_rollbacks(source: PlanInput, plan: Plan) -> Iterator[Finding]:
     """Yield the rollbacks that no manifest allows, or that follow no failed change."""
+    yield from _late_rollbacks(source, plan)
     for planned in plan.on_guests:
         action = planned.action
         if not isinstance(action, RollbackSnapshot):
@@ -123,6 +127,57 @@ def check_rollbacks(source: PlanInput, plan: Plan) -> Iterator[Finding]:
             yield broken(
                 "not-ours", f"{planned.id} rolls back to a snapshot that qlop did not create"
             )
+
+
+def _late_rollbacks(source: PlanInput, plan: Plan) -> Iterator[Finding]:
+    """Yield the steps of rollbacks that are late, unless a person has approved one of them since."""
+    approved: set[VmId] = set()
+    for planned in plan.on_guests:
+        action, trial = planned.action, source.history.trials.get((planned.service, planned.index))
+        if not (planned.undoes or isinstance(action, RollbackSnapshot)):
+            continue
+        if trial is None or trial.bad is None or action.vmid in approved:
+            continue
+        orders = in_force(source.orders, source.now)
+        since = {key: one for key, one in orders.approvals.items() if one.at >= trial.bad.at}
+        if is_approved(source, replace(orders, approvals=since), planned):
+            approved.add(action.vmid)
+        elif _has_effect(source, planned) and _is_late(source, planned, trial):
+            yield refused(planned, "consent", "is a late rollback that nobody has approved")
+
+
+def _has_effect(source: PlanInput, planned: PlannedAction) -> bool:
+    """Return whether a step does more than to start its guest, or to overwrite pending values."""
+    action, config = planned.action, known_config(source.observed.guests.get(planned.action.vmid))
+    if isinstance(action, ConfigureGuest) and config is not None:
+        return not config.pending.issuperset((*action.set, *action.delete))
+    return not isinstance(action, StartGuest)
+
+
+def _is_late(source: PlanInput, planned: PlannedAction, trial: Trial) -> bool:
+    service = source.desired.services.get(planned.service)
+    guest = source.observed.guests.get(planned.action.vmid)
+    if service is None or guest is None or trial.bad is None:
+        return False  # Other rules refuse this.
+    has_begun = trial.undone_at is not None and not isinstance(planned.action, RollbackSnapshot)
+    last = trial.undone_at if has_begun and trial.undone_at else trial.bad.at
+    health = source.observed.health.get(guest.vmid)
+    is_broken = guest.power is not Power.RUNNING or (
+        health is not None and health.condition is Condition.UNHEALTHY
+    )
+    if not is_broken and source.now - last >= PROMPT:
+        return True
+    changed_at = trial.run.ends_by if trial.run is not None else trial.applied_at
+    if has_begun or changed_at is None:
+        return False
+    ages = [source.now - changed_at]
+    if trial.run is None and isinstance(guest.snapshots, Known):
+        ages += [
+            source.cluster_now - one.taken_at - SNAPSHOT_AGE_MAX
+            for one in guest.snapshots.value
+            if one.name == trial.snapshot and one.taken_at is not None
+        ]
+    return max(ages) >= service.rollback.watch + LATE
 
 
 def _may_roll_back(service: DesiredService, trial: Trial | None) -> bool:

@@ -385,6 +385,13 @@ CASES = {
         ),
     ),
     "backups/retention/consent: qlop approve": Case("retention-mistyped"),
+    "rollback/bad_revision: qlop approve": Case(
+        "change-fails-checks", first=("sim", "guest 10000 app needs memory=4096"), returns=True
+    ),
+    "rollback/bad_revision: qlop revoke": Case(
+        "change-fails-checks", ((300, "order", "refuse web-1 1h"),)
+    ),
+    "rollback/late_rollback: qlop approve": Case("rollback-waits-for-a-freeze"),
     "rollback/rollback_snapshot: qm snapshot": replace(
         web(
             (1, "hand", "PUT /nodes/pve1/qemu/10000/config tpmstate0=nas:1,format=qcow2"),

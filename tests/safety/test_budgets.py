@@ -1,6 +1,7 @@
 """The audit refuses too much downtime at once, and rollbacks that follow no failed change."""
 
 from dataclasses import replace
+from datetime import timedelta
 
 from qlop.model.action.action import ConfigureGuest, RebootGuest, RollbackSnapshot
 from qlop.model.desired.change_policy import Rollback
@@ -9,13 +10,15 @@ from qlop.model.features.software import OsUpdates
 from qlop.model.guest.guest_run import RunKind
 from qlop.model.guest.health import Condition, Health
 from qlop.model.guest.impact import Impact
-from qlop.model.history.trial import RunOnTrial
+from qlop.model.history.trial import RunOnTrial, TrialRole
 from qlop.model.observed.state import ObservedSnapshot
+from qlop.model.orders import EVERYTHING, NO_END, Approve, BreakGlass
 from qlop.model.reading import Known
 from tests import builders as b
 from tests.safety.cases import (
     OFF,
     UNREAD,
+    A,
     B,
     C,
     Case,
@@ -23,6 +26,7 @@ from tests.safety.cases import (
     assert_refusals,
     mark,
     on_trial,
+    order,
     step,
     vm,
     want,
@@ -83,6 +87,39 @@ ROLLBACK = Case(
     history=on_trial(failed=True, snapshot="before"),
 )
 UPDATE = ROLLBACK.but(history=after_run(RunKind.UPDATE))
+
+
+def test_late_rollback_needs_an_approval_from_after_the_verdict():
+    def trial(**more):
+        return on_trial(failed=True, snapshot="before", applied_at=b.NOW, **more)
+
+    def after(minutes):
+        return {"now": b.NOW + timedelta(minutes=minutes)}
+
+    def approval(**more):
+        return [order(Approve, action=f"RollbackSnapshot-{A}", **more)]
+
+    prompt = ROLLBACK.but(history=trial())
+    broken = prompt.but(guests=[replace(prompt.guests[0], power=OFF)], source=after(3))
+    works = prompt.but("consent", source=after(3))
+    reboot = works.but("consent", steps=[step(RebootGuest, role=TrialRole.UNDO)])
+    old = ObservedSnapshot(
+        name="before", taken_at=b.NOW - timedelta(days=3), ours=True, with_memory=False
+    )
+    assert_refusals(
+        prompt=prompt,
+        still_broken=broken,
+        works_again=works,
+        watch_is_long_over=broken.but("consent", source=after(30)),
+        old_snapshot=prompt.but("consent", guests=[replace(vm(), snapshots=Known((old,)))]),
+        approved=works.but(orders=approval(at=b.NOW)),
+        approved_before_the_verdict=works.but("consent", orders=approval()),
+        refused=works.but("consent", orders=approval(at=b.NOW, since=NO_END)),
+        emergency=works.but("consent", orders=[order(BreakGlass, scope=EVERYTHING)]),
+        without_disks=reboot,
+        next_step=reboot.but(history=trial(undone_at=after(2)["now"])),
+        disks_are_no_next_step=works.but("consent", history=trial(undone_at=after(2)["now"])),
+    )
 
 
 def test_only_a_failed_change_is_rolled_back():

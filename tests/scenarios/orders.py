@@ -213,6 +213,11 @@ def _approve(sign: Sign, what: str, seen: CycleResult) -> list[Order]:
     return [Approve(**sign(), action=approval_key(ask.action)) for ask in asks]
 
 
+def _refuse(sign: Sign, what: str, seen: CycleResult) -> list[Order]:
+    asked = _approve(sign, what, seen)
+    return [replace(one, since=NO_END) for one in asked if isinstance(one, Approve)]
+
+
 def _acknowledge(sign: Sign, _what: str, seen: CycleResult) -> list[Order]:
     assert seen.plan is not None
     return [
@@ -274,6 +279,7 @@ _KINDS: Mapping[str, Callable[[Sign, str, CycleResult], list[Order]]] = {
     "rename-cluster": _rename_cluster,
     "confirm-missing": _confirm_missing,
     "approve": _approve,
+    "refuse": _refuse,
     "acknowledge": _acknowledge,
     "suspend": lambda sign, what, seen: [Suspend(**sign(), scope=_scope(what, seen))],
     "break-glass": lambda sign, what, seen: [BreakGlass(**sign(), scope=_scope(what, seen))],

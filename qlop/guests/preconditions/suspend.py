@@ -4,7 +4,7 @@ from collections.abc import Iterable
 from dataclasses import replace
 
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.model.action.action import ProtectBackup
+from qlop.model.action.action import ProtectBackup, RollbackSnapshot
 from qlop.model.action.traits import nodes_of
 from qlop.model.active_orders import Orders
 from qlop.model.desired.state import DesiredGuest
@@ -13,6 +13,7 @@ from qlop.model.local_time import utc_text
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.orders import Freeze, Head, Revoke, Suspend
 from qlop.model.plan.plan import PlannedAction
+from qlop.model.text import sentence
 from qlop.model.verdict import Held, Hold
 
 
@@ -33,8 +34,19 @@ def hold_suspended(builder: PlanBuilder) -> None:
 
 
 def _with_risk(held: Held, first: PlannedAction) -> Held:
-    """Return a hold with the backup that it leaves to the retention. PVE's jobs keep running."""
+    """Return a hold with the rollback that it delays, or the backup that it leaves to PVE's jobs."""
     action = first.action
+    if first.undoes:
+        loss = (
+            f" All data written since snapshot {action.snapshot} would be lost."
+            if isinstance(action, RollbackSnapshot)
+            else ""
+        )
+        return replace(
+            held,
+            message=f"{held.message} {sentence(f'A rollback waits, because {first.reason}')}{loss}",
+            remedy=held.remedy.removeprefix("No action needed. "),
+        )
     if not isinstance(action, ProtectBackup) or not action.protected:
         return held
     return replace(

@@ -1,21 +1,24 @@
 """Do not apply a revision again if it made a guest of the service unhealthy.
 
-A bad revision is known by its fingerprint, until the manifest changes. Healthy guests with this
-revision stay as they are. No guest is created from it.
+A bad revision is known by its fingerprint, until the manifest changes or a person approves one more
+trial. Healthy guests with this revision stay as they are. No guest is created from it.
 """
 
 from collections.abc import Sequence
+from dataclasses import replace
 from functools import partial
 
 from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.builder.plan_facts import PlanFacts, once_per_plan
 from qlop.guests.config.allowed_changes import AllowedWrites
 from qlop.guests.existence.interrupted_creation import never_started
 from qlop.guests.gates.rollout import is_visible
+from qlop.guests.rollback import questions
 from qlop.model.action.action import ConfigureGuest, Creation, ResizeDisk, StartGuest
 from qlop.model.action.action_id import action_id
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Power
-from qlop.model.history.trial import TrialJudged, TrialResult, TrialRole
+from qlop.model.history.trial import WHOLE_SERVICE, TrialJudged, TrialResult, TrialRole
 from qlop.model.ids import ServiceName
 from qlop.model.local_time import utc_text
 from qlop.model.observed.state import ObservedGuest
@@ -65,33 +68,99 @@ def without_bad_revision(
     guest: ObservedGuest,
     held: Held,
 ) -> tuple[list[ProposedAction], Held | None]:
-    """Return the actions without those that would apply a bad revision.
+    """Return the actions without those that would apply a bad revision, and the hold of these."""
+    kept = _harmless(builder, want, steps, guest)
+    if len(kept) == len(steps):
+        return kept, None
+    visible = [step for step in steps if is_visible(step)]
+    if visible and guest.power is Power.RUNNING:
+        step = max(reversed(visible), key=lambda step: (not step.prepares, step.impact))
+        held = _with_offer(builder, want, step, held)
+    return kept, held
+
+
+def _harmless(
+    builder: PlanBuilder, want: DesiredGuest, steps: Sequence[ProposedAction], guest: ObservedGuest
+) -> list[ProposedAction]:
+    """Return the actions that don't apply the revision.
 
     A stopped guest could otherwise get the bad revision unnoticed, and start with it. A new
     guest with this revision is completed, but not started.
     """
     if never_started(builder, want, guest):
-        kept = [step for step in steps if not isinstance(step.action, StartGuest)]
-    elif guest.power is not Power.STOPPED:
+        return [step for step in steps if not isinstance(step.action, StartGuest)]
+    if guest.power is not Power.STOPPED:
         first = next((i for i, step in enumerate(steps) if is_visible(step)), len(steps))
-        kept = list(steps[:first])
-    else:
-        kept = [step for step in steps if not isinstance(step.action, ConfigureGuest | ResizeDisk)]
-    return kept, held if len(kept) < len(steps) else None
+        return list(steps[:first])
+    return [step for step in steps if not isinstance(step.action, ConfigureGuest | ResizeDisk)]
 
 
 def withdraw_requests(
     builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, writes: AllowedWrites
 ) -> Held | None:
     """Remove the waits for actions that would apply a bad revision. Return the hold instead."""
-    found = None
+    held = why_not_applied(builder, want) if writes.waiting else None
+    if held is None:
+        return None
+    withdrawn = []
     for step, request in writes.waiting:
-        held = why_not_applied(builder, want)
-        if held is not None and without_bad_revision(builder, want, [step], guest, held)[1]:
+        if not _harmless(builder, want, [step], guest):
             builder.awaiting_approval.pop(action_id(step.action), None)
             writes.holds.remove(request)
-            found = held
-    return found
+            withdrawn.append(step)
+    return without_bad_revision(builder, want, withdrawn, guest, held)[1]
+
+
+def _with_offer(
+    builder: PlanBuilder, want: DesiredGuest, step: ProposedAction, held: Held
+) -> Held:
+    """Return the hold with the command for one more trial. One guest asks for the whole service.
+
+    The request is that of the held step. So its approval also covers the step, if that needs one.
+    """
+    source, remedies = builder.source, _remedies(builder)
+    judged = _judged(builder, want.service, source.desired.services[want.service].fingerprint)
+    is_undoing = any(
+        service == want.service and trial.bad and (service, index) in builder.ownership.owned
+        for (service, index), trial in source.history.trials.items()
+    )
+    if judged is None or is_undoing:
+        return held
+    if want.service not in remedies:
+        answer = questions.answer_to(builder, step, judged.at)
+        if answer is None:
+            reason = f"one more trial of a bad revision. {_text(judged).removesuffix('.')}"
+            key = questions.ask(builder, want, replace(step, reason=reason))
+            remedy = f"Change the manifest. To try it once more: `qlop approve {key}`."
+        elif answer.is_refusal:
+            remedy = f"{REMEDY} To be asked again: `qlop revoke {answer.id}`."
+        else:
+            remedy = f"No action needed: {answer.by} has approved one more trial."
+            if questions.is_valid_now(builder, answer):
+                forget(builder, want, judged.fingerprint, f"{answer.by} allows one more trial")
+        remedies[want.service] = remedy
+    return replace(held, remedy=held.remedy.replace(REMEDY, remedies[want.service]))
+
+
+@once_per_plan
+def _remedies(_: PlanFacts) -> dict[ServiceName, str]:
+    """Return the remedies of the services that have asked for one more trial in this plan."""
+    return {}
+
+
+def forget(builder: PlanBuilder, want: DesiredGuest, fingerprint: str, reason: str) -> None:
+    """Add the result that a revision is no longer bad. The next plan may apply it."""
+    builder.trial_results.append(
+        TrialJudged(
+            at=builder.source.now,
+            subject=want.name,
+            service=want.service,
+            index=WHOLE_SERVICE,
+            fingerprint=fingerprint,
+            result=TrialResult.GOOD,
+            reason=reason,
+        )
+    )
 
 
 def hold_same_revision(builder: PlanBuilder) -> None:

@@ -1,7 +1,7 @@
 """Take the snapshot before a risky change, and delete it afterwards."""
 
 from dataclasses import replace
-from datetime import datetime, timedelta
+from datetime import datetime
 
 from qlop.guests.builder.capacity import storage_on
 from qlop.guests.builder.plan_builder import PlanBuilder
@@ -12,17 +12,13 @@ from qlop.model.desired.change_policy import RollbackMode
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.impact import Impact
-from qlop.model.history.trial import Trial, TrialRole
+from qlop.model.history.trial import SNAPSHOT_AGE_MAX, Trial, TrialRole
 from qlop.model.observed.state import GuestConfig, ObservedGuest, ObservedSnapshot
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.plan.questions import Questions
 from qlop.model.reading import Known
 from qlop.model.text import sentence
 from qlop.model.verdict import Held, Hold
-
-AGE_MAX = timedelta(hours=1)
-"""How old the snapshot of an earlier attempt may be. qlop replaces older ones, because a rollback
-to them would lose more data than necessary."""
 
 
 def prepare(
@@ -80,6 +76,12 @@ def prepare(
     return tuple(replace(step, prepares=True) for step in steps)
 
 
+def time_of(guest: ObservedGuest, trial: Trial) -> datetime | None:
+    """Return when the snapshot of a trial was taken, by the clock of the cluster."""
+    listed = guest.snapshots.value if isinstance(guest.snapshots, Known) else ()
+    return next((one.taken_at for one in listed if one.name == trial.snapshot), None)
+
+
 def _is_usable(builder: PlanBuilder, want: DesiredGuest, snapshot: ObservedSnapshot) -> bool:
     """Return whether the snapshot of an earlier attempt is complete, recent and in the journal."""
     taken = builder.source.history.leftovers.get(want.replica, frozenset())
@@ -87,7 +89,7 @@ def _is_usable(builder: PlanBuilder, want: DesiredGuest, snapshot: ObservedSnaps
         snapshot.name in taken
         and not snapshot.stage
         and snapshot.taken_at is not None
-        and builder.source.now - snapshot.taken_at <= AGE_MAX
+        and builder.source.now - snapshot.taken_at <= SNAPSHOT_AGE_MAX
     )
 
 

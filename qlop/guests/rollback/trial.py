@@ -4,7 +4,8 @@ A change that interrupts a guest is a *trial* if its service has ``rollback: aut
 is taken right before the change. Then the guest is watched, and not changed otherwise. If it
 stays healthy, the change is kept. If not, its configuration is restored (and its disks, if the
 manifest allows it). The revision is then bad for the service, and is not applied again until
-the manifest changes.
+the manifest changes or a person approves another trial. ``late_rollback`` asks before a rollback
+that had to wait.
 """
 
 from collections.abc import Sequence
@@ -17,7 +18,13 @@ from qlop.guests.changes import reboot
 from qlop.guests.config import allowed_changes, config_diff, reboot_writes
 from qlop.guests.gates.rollout import is_visible
 from qlop.guests.preconditions.readiness import condition_of
-from qlop.guests.rollback import bad_revision, previous_values, rollback_snapshot, undo
+from qlop.guests.rollback import (
+    bad_revision,
+    late_rollback,
+    previous_values,
+    rollback_snapshot,
+    undo,
+)
 from qlop.model.action.action_id import action_id
 from qlop.model.action.traits import takes_down
 from qlop.model.desired.change_policy import RollbackMode
@@ -94,6 +101,9 @@ def watch(
     if now < trial.applied_at + SETTLE:
         builder.replan_at(trial.applied_at + SETTLE)
     elif condition is Condition.UNHEALTHY:
+        guest = builder.ownership.owned.get(want.replica)
+        if guest is not None and late_rollback.is_watch_long_over(builder, want, guest, trial):
+            why += " (seen long after the change, so it may have another cause)"
         judge(builder, want, trial, TrialResult.BAD, why)
         return verifying(
             f"The guest is not healthy after its change: {why}. The change will be undone."
@@ -119,6 +129,13 @@ def _undo(
     assert trial.bad is not None
     service = builder.source.desired.services[want.service]
     undoing = undo.undo_actions(builder, want, guest, trial, service)
+    if why := late_rollback.why_late(builder, want, guest, trial, undoing):
+        if service.rollback.mode is RollbackMode.NONE:
+            return _keep(builder, want, trial, "the manifest now says rollback: none")
+        asked = late_rollback.ask(builder, want, guest, trial, undoing, why=why)
+        if isinstance(asked, str):
+            return _keep(builder, want, trial, f"{asked} has refused the rollback")
+        return asked
     if any(action_id(step.action) in builder.source.history.failures for step in undoing.steps):
         if service.rollback.mode is RollbackMode.NONE:
             judge(builder, want, trial, TrialResult.LOST, f"not undone: {trial.bad.reason}")
@@ -134,6 +151,20 @@ def _undo(
         reason = f"{trial.bad.reason}; not undone: {left}"
         trial = replace(trial, bad=replace(trial.bad, reason=reason))
     return await_recovery(builder, want, trial, service)
+
+
+def _keep(builder: PlanBuilder, want: DesiredGuest, trial: Trial, why: str) -> Proposal:
+    """End a trial without its rollback. The snapshot stays unless the guest works.
+
+    The revision stays bad if other guests could get it. This one may have been repaired by hand.
+    """
+    if condition_of(builder, want)[0] is not Condition.HEALTHY:
+        judge(builder, want, trial, TrialResult.LOST, f"not undone: {why}")
+    else:
+        judge(builder, want, trial, TrialResult.GOOD, why)
+        if len(builder.source.desired.services[want.service].guests) == 1:
+            bad_revision.forget(builder, want, trial.fingerprint, "its revision is no longer bad")
+    return verifying(f"The guest is kept as it is, because {why}.")
 
 
 def await_recovery(

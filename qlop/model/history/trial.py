@@ -6,7 +6,7 @@ with the write and ends with a judgment.
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
-from datetime import datetime
+from datetime import datetime, timedelta
 from enum import Enum
 
 from qlop.model.action.traits import TRAITS
@@ -18,6 +18,17 @@ from qlop.model.lifetime import Lifetime
 
 BAD_KEPT = 8
 """Number of bad revisions that are remembered for each service."""
+PROMPT = timedelta(minutes=2)
+"""After this time since its verdict or its last step, only an unhealthy guest is rolled back unasked."""
+LATE = timedelta(minutes=15)
+"""After this time since the end of the watch, no rollback begins unasked: users went on working."""
+SNAPSHOT_AGE_MAX = timedelta(hours=1)
+"""How old the snapshot of an earlier attempt may be. qlop replaces older ones, because a rollback
+to them would lose more data than necessary."""
+WHOLE_SERVICE = 0
+"""The index of a result that ends no trial, but says that its revision is no longer bad.
+
+No guest has this index, so older versions of qlop read the record and do nothing."""
 
 
 def is_visible(verb: Verb, impact: Impact) -> bool:
@@ -42,13 +53,13 @@ class TrialResult(Enum):
     """The result of a trial. After ``BAD``, ``RESTORED`` or ``LOST`` follows."""
 
     GOOD = "good"
-    """The guest stayed healthy, so the change stays."""
+    """The guest stayed healthy, or works again and a person keeps it. So the change stays."""
     BAD = "bad"
     """The guest is unhealthy. The change is undone, and its revision is not tried again."""
     RESTORED = "restored"
     """The previous state is restored, and the guest is healthy."""
     LOST = "lost"
-    """The previous state is restored, but the guest is still unhealthy. Or a run was not undone."""
+    """The previous state is restored, but the guest is still unhealthy. Or nothing was undone."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -11,6 +11,7 @@ from qlop.executor.intent import intended_for
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.gates.dependency import start_hold
 from qlop.journal.compact import forgettable
+from qlop.model.action.action_id import approval_key
 from qlop.model.action.traits import takes_down
 from qlop.model.desired.change_policy import ChangeMode, ChangePolicy
 from qlop.model.features.software import DesiredProvision, DriftMode, OsUpdates
@@ -29,7 +30,7 @@ from qlop.model.history.records import (
 )
 from qlop.model.history.trial import TrialResult
 from qlop.model.ids import CycleId, ObjectId, OrderId, ServiceName
-from qlop.model.orders import BreakGlass, Freeze, Order, Scope, ScopeKind
+from qlop.model.orders import NO_END, Approve, BreakGlass, Freeze, Order, Scope, ScopeKind
 from qlop.model.plan.plan import Plan, PlanInput, PlannedAction
 from qlop.model.reading import Known, Unknown
 from qlop.model.verdict import Hold, held_in
@@ -180,7 +181,6 @@ DISKS = replace(three.AUTO, disks=True)
     [
         pytest.param({"rollback": three.AUTO}, 0, RUN, id="previous-playbook"),
         pytest.param({"rollback": DISKS}, 0, ("rollback",), id="disks"),
-        pytest.param({"rollback": DISKS}, 2, (), id="too-late"),
         pytest.param(
             {"rollback": DISKS, "os_updates": OsUpdates(windows=window(0))},
             0,
@@ -216,7 +216,35 @@ def test_disks_are_rolled_back_only_if_the_update_may_have_installed_something(
     assert planning.verbs(plan) == expected
 
 
-def plan_after_failure(service: dict[str, Any], hours: int, **result: Any) -> Plan:
+@pytest.mark.parametrize("hours", [0.1, 72])
+@pytest.mark.parametrize(
+    ("service", "verbs"),
+    [
+        ({"rollback": three.AUTO}, RUN),
+        ({"rollback": DISKS}, ("rollback",)),
+        ({"os_updates": OsUpdates(windows=window(0), rolls_back=True)}, ("rollback",)),
+    ],
+)
+def test_late_rollback_of_a_run_asks_and_takes_both_answers(
+    service: dict[str, Any], verbs: tuple[str, ...], hours: float
+) -> None:
+    asking = plan_after_failure(service, hours, changes=4)
+    (request,) = (one for one in asking.awaiting_approval if one.action.subject == "web-1")
+    head: Any = {**HEAD, "at": b.NOW + timedelta(hours=hours), "until": NO_END}
+    approval = Approve(**head, action=approval_key(request.action))
+    approved = plan_after_failure(service, hours, [approval], changes=4)
+    refused = plan_after_failure(service, hours, [replace(approval, since=NO_END)], changes=4)
+
+    assert (planning.answer(asking, "web-1"), asking.trial_results) == (Hold.APPROVAL, ())
+    assert ("would be lost" in request.reason) == (verbs != RUN)
+    assert planning.verbs(approved, "web-1") == verbs
+    assert planning.verbs(refused, "web-1") == ()
+    assert [one.result for one in refused.trial_results] == [TrialResult.LOST]
+
+
+def plan_after_failure(
+    service: dict[str, Any], hours: float, orders: Sequence[Order] = (), **result: Any
+) -> Plan:
     """Return the plan some hours after a run has failed in the first guest."""
     before = {**OLD, **OUTDATED}
     snapshot, run = planning.audited(site([before] * 3, **service)).on_guests
@@ -233,7 +261,7 @@ def plan_after_failure(service: dict[str, Any], hours: int, **result: Any) -> Pl
     )
     runs = [{**before, **failed}, before, before]
     records += planning.audited(site(runs, fold(records), **service)).trial_results
-    source = site(runs, fold(records), **service)
+    source = site(runs, fold(records), orders=orders, **service)
     first = three.guest(1, "4", snapshots=(three.snapshot(intended.expects["snapshot"]),))
     observed = replace(source.observed, guests={**source.observed.guests, first.vmid: first})
 

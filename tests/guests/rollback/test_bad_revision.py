@@ -179,7 +179,9 @@ def test_trial_of_an_earlier_guest_does_not_apply_to_its_successor() -> None:
 
 @pytest.mark.parametrize("mode", [ChangeMode.ASK, ChangeMode.WINDOW])
 @pytest.mark.parametrize("waits", ["write", "reboot"])
-def test_change_that_was_undone_is_not_offered_again(mode: ChangeMode, waits: str) -> None:
+def test_change_that_was_undone_is_only_offered_as_one_more_trial(
+    mode: ChangeMode, waits: str
+) -> None:
     policy = ChangePolicy(reboot=mode, fields={"cores": mode} if waits == "write" else {})
     want = replace(three_replicas.want(1), change_policy=policy)
 
@@ -187,5 +189,7 @@ def test_change_that_was_undone_is_not_offered_again(mode: ChangeMode, waits: st
         three_replicas.desired(want, rollback=AUTO), observed(guest(1)), BAD, three_replicas.LATER
     )
 
-    assert (plan.actions, plan.awaiting_approval) == ((), ())
+    (request,) = plan.awaiting_approval
+    assert plan.actions == ()
+    assert request.reason == f"one more trial of a bad revision. {BAD_REVISION[:-1]}"
     assert planning.held(plan, "web-1").message == BAD_REVISION

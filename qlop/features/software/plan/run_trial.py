@@ -11,8 +11,8 @@ from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal, on_guest, precondition_of
 from qlop.guests.ownership.marks import config_of
 from qlop.guests.preconditions.readiness import condition_of
+from qlop.guests.rollback import late_rollback, undo
 from qlop.guests.rollback import trial as trials
-from qlop.guests.rollback import undo
 from qlop.model.action import expect
 from qlop.model.action.action import RebootGuest
 from qlop.model.desired.change_policy import RollbackMode
@@ -26,8 +26,8 @@ from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.text import sentence
 
-LATE = timedelta(hours=1)
-"""If qlop was stopped or frozen for longer, a person decides about undoing: users went on working."""
+RESULT_WITHIN = timedelta(hours=1)
+"""How long after the watch qlop still waits for the result of a run."""
 
 
 def plan_trial(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> Proposal | None:
@@ -91,9 +91,7 @@ def _undo(builder: PlanBuilder, one: RunGuest, trial: Trial, run: RunOnTrial) ->
     if is_update and _installed_nothing(builder, one, run):
         trials.judge(builder, one.want, trial, TrialResult.RESTORED, "no package was installed")
         return trials.verifying("The update has failed before it installed a package.")
-    if _is_late(builder, one, run):
-        undoing = Proposal()
-    elif bool(updates and updates.rolls_back) if is_update else service.rollback.disks:
+    if bool(updates and updates.rolls_back) if is_update else service.rollback.disks:
         with_disks = replace(service, rollback=replace(service.rollback, disks=True))
         undoing = undo.undo_actions(builder, one.want, one.guest, trial, with_disks)
     elif is_update:
@@ -103,11 +101,13 @@ def _undo(builder: PlanBuilder, one: RunGuest, trial: Trial, run: RunOnTrial) ->
         undoing = trials.verifying(sentence(f"The run can't be undone yet: {one.unread}"))
     else:
         undoing = _previous_playbooks(one, run)
+    reason = f"the run failed: {trial.bad.reason}"
+    undoing = replace(undoing, steps=tuple(replace(step, reason=reason) for step in undoing.steps))
+    if why := late_rollback.why_late(builder, one.want, one.guest, trial, undoing):
+        asked = late_rollback.ask(builder, one.want, one.guest, trial, undoing, why=why)
+        undoing = Proposal() if isinstance(asked, str) else asked
     if undoing.steps or undoing.held is not None:
-        reason = f"the run failed: {trial.bad.reason}"
-        return replace(
-            undoing, steps=tuple(replace(step, reason=reason) for step in undoing.steps)
-        )
+        return undoing
     trials.judge(builder, one.want, trial, TrialResult.LOST, f"not undone: {trial.bad.reason}")
     return trials.verifying("The run has failed, and is not undone.")
 
@@ -137,7 +137,7 @@ def _previous_playbooks(one: RunGuest, run: RunOnTrial) -> Proposal:
 
 
 def _is_late(builder: PlanBuilder, one: RunGuest, run: RunOnTrial) -> bool:
-    limit = run.ends_by + one.service.rollback.watch + LATE
+    limit = run.ends_by + one.service.rollback.watch + RESULT_WITHIN
     builder.replan_at(limit)
     return builder.source.now >= limit
 

@@ -11,6 +11,7 @@ from qlop.model.history.folds import software
 from qlop.model.history.records import Finished, Inflight, Intended, Outcome
 from qlop.model.history.trial import (
     BAD_KEPT,
+    WHOLE_SERVICE,
     Changed,
     RunOnTrial,
     Trial,
@@ -49,15 +50,19 @@ class Trials:
     def judge(self, judged: TrialJudged) -> None:
         """Add the result of a trial."""
         replica = judged.replica
+        others = tuple(
+            other
+            for other in self.bad.get(judged.service, ())
+            if other.fingerprint != judged.fingerprint
+        )
         if judged.result is TrialResult.BAD:
             trial = self.trials.get(replica) or Trial(fingerprint=judged.fingerprint)
             self.trials[replica] = replace(trial, bad=judged, undone_at=None)
-            others = [
-                other
-                for other in self.bad.get(judged.service, ())
-                if other.fingerprint != judged.fingerprint
-            ]
             self.bad[judged.service] = (*others, judged)[-BAD_KEPT:]
+            return
+        if judged.index == WHOLE_SERVICE:
+            self.bad.pop(judged.service, None)
+            self.bad |= {judged.service: others} if others else {}
             return
         ended = self.trials.pop(replica, None)
         self.lost.discard(replica)
