@@ -17,12 +17,11 @@ from qlop.safety.managed_guests import known_config
 def check_node_limits(source: PlanInput, plan: Plan) -> Iterator[Finding]:
     """Yield the actions that need more than their node has.
 
-    Values that the guest already has are not checked. The undoing of a bad change is always
-    allowed, because nothing else would end that change.
+    Values that the guest already has are not checked.
     """
     for planned in plan.on_guests:
         action = planned.action
-        if isinstance(action, ConfigureGuest | CreateGuest) and not planned.undoes:
+        if isinstance(action, ConfigureGuest | CreateGuest):
             written = action.set if isinstance(action, ConfigureGuest) else action.params
             for missing in _missing(source, planned, written):
                 why = f"needs {missing}, which node {action.node} does not have"

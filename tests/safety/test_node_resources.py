@@ -68,7 +68,7 @@ def create(written: Mapping[str, str]) -> CreateGuest:
         pytest.param({"memory": "60000"}, "", id="less-memory-than-now"),
     ],
 )
-def test_configuration_that_the_node_lacks_is_refused_except_to_undo(
+def test_configuration_that_the_node_lacks_is_refused_also_to_undo(
     written: Mapping[str, str], missing: str
 ) -> None:
     source = planning.source_of(b.desired(b.desired_guest()), replace(b.observed(HAVE), site=SITE))
@@ -79,7 +79,7 @@ def test_configuration_that_the_node_lacks_is_refused_except_to_undo(
 
     assert [one.code for one in found] == ["audit-node-limits"] * bool(missing)
     assert all(f"needs {missing}, which node pve1" in one.message for one in found)
-    assert undone == ()
+    assert undone == found
 
 
 def test_new_guest_is_refused_if_the_node_lacks_its_bridge_or_memory() -> None:

@@ -119,6 +119,17 @@ def plan_writes(
     return writes
 
 
+def checked_writes(
+    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, have: GuestConfig, reason: str
+) -> list[ProposedAction]:
+    """Return the writes that PVE and the node can make, for a rule that needs no permission."""
+    diff, history = _difference(builder, want, guest, have), builder.source.history
+    limits = [*limit_cuts.lowered(diff, guest, have, builder)]
+    steps = config_actions.steps_for(want, guest, have, diff, history, digest=have.digest)
+    steps = tuple(recording.added_to(builder, guest, step) for step in steps)
+    return [limit_cuts.with_harm(replace(step, reason=reason), limits) for step in steps]
+
+
 def _before_second_boot(want: DesiredGuest, have: GuestConfig) -> DesiredGuest:
     """Return a VM without what has to wait for its user data: the password, and PVE's drive."""
     if not marks.is_pending(have):

@@ -337,12 +337,6 @@ def _differs(needs: StartNeeds, nic: Mapping[str, str], node: NodeName, site: Si
     return own.get(nic["bridge"]) != site.bridges[node][nic["bridge"]]
 
 
-def lacks_iso(volume: str, node: NodeName, capacity: Capacity) -> bool:
-    """Return whether a volume is an ISO file that a node certainly can't use now."""
-    found = _of_volume(volume, node, capacity, is_new=False) if ":iso/" in volume else ()
-    return any(one.weight is not Weight.UNKNOWN for one in found)
-
-
 def _of_volume(
     volume: str, node: NodeName, capacity: Capacity, *, is_new: bool
 ) -> Iterator[Obstacle]:

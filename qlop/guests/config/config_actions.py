@@ -1,7 +1,6 @@
 """Turn differences between a guest and its manifest into actions."""
 
 from collections.abc import Iterable, Mapping
-from dataclasses import replace
 
 from qlop.guests.builder.proposal import on_guest, on_vmid, precondition_of
 from qlop.guests.config import clone_check, config_diff, disk_growth, root_only
@@ -14,14 +13,12 @@ from qlop.model.guest.guest import Disk, GuestKind
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.option import base_of, is_met, merged, render
 from qlop.model.guest.option_table import DISK_BASES
-from qlop.model.guest.owner_mark import parse_mark, signed_description
 from qlop.model.guest.value_record import strip_record
 from qlop.model.history.records import History
 from qlop.model.ids import NodeName, VmId
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.reading import Known
-from qlop.model.secret import PASSWORD_OPTION
 from qlop.model.units import format_size
 
 
@@ -187,12 +184,7 @@ def values_before(
     ``predecessor`` has the values from before earlier writes of the same trial. They take
     precedence.
     """
-    before = {**values_in_effect(write.kind, (*write.set, *write.delete), have), **predecessor}
-    notes = before.get("description", "")
-    if PASSWORD_OPTION in write.set and (mark := parse_mark(notes)) is not None:
-        # The old password does not come back, so the owner mark must not name it.
-        before["description"] = signed_description(notes, replace(mark, login=""))
-    return before
+    return {**values_in_effect(write.kind, (*write.set, *write.delete), have), **predecessor}
 
 
 def differing(kind: GuestKind, before: Mapping[str, str], have: GuestConfig) -> dict[str, str]:

@@ -15,7 +15,7 @@ from qlop.model.desired.change_policy import ChangeMode
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest import node_device
 from qlop.model.guest.guest import GuestKind, OptionValue, Power
-from qlop.model.guest.option import base_of, canonical, is_met
+from qlop.model.guest.option import base_of, is_met
 from qlop.model.guest.option_table import DISK_BASES
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.verdict import Held, Hold
@@ -132,18 +132,6 @@ def refused_at_creation(want: DesiredGuest) -> tuple[str, ...]:
     """Return the options that a token must not send for a new guest, even with their defaults."""
     reserved = (key for key, value in want.options.items() if _is_reserved(want, key, value, None))
     return (*missing(want, None), *reserved)
-
-
-def is_refused(want: DesiredGuest, key: str, text: str, have: GuestConfig) -> bool:
-    """Return whether only root@pam may write this text. It keeps the volume of a disk."""
-    if (disk := have.disks.get(key)) is not None:
-        is_declared = any(one.existing_volume == disk.volume for one in want.disks)
-        return disk.volume.startswith("/") or (
-            is_declared and not node_device.owner_of(disk.volume)
-        )
-    value = text and canonical(want.kind, key, text)
-    removes = key == "features" and _changes_more_than_nesting(have.options.get(key, ""), value)
-    return removes or _is_reserved(want, key, value, have)
 
 
 def _is_reserved(

@@ -17,8 +17,10 @@ from qlop.guests.builder.proposal import Proposal
 from qlop.guests.changes import reboot
 from qlop.guests.config import allowed_changes, config_diff, reboot_writes
 from qlop.guests.gates.rollout import is_visible
+from qlop.guests.ownership.marks import config_of
 from qlop.guests.preconditions.readiness import condition_of
 from qlop.guests.rollback import (
+    as_before,
     bad_revision,
     late_rollback,
     previous_values,
@@ -147,7 +149,7 @@ def _undo(
         return replace(undoing, warnings=(way_out,))
     if undoing.steps or undoing.held is not None:
         return undoing
-    if left := ", ".join(undo.not_undone(builder, want, guest, trial)):
+    if left := ", ".join(as_before.not_undone(want, guest, config_of(guest), trial.before)):
         reason = f"{trial.bad.reason}; not undone: {left}"
         trial = replace(trial, bad=replace(trial.bad, reason=reason))
     return await_recovery(builder, want, trial, service)

@@ -5,12 +5,10 @@ from dataclasses import replace
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal, on_guest, precondition_of
 from qlop.guests.changes import pending_changes, power
-from qlop.guests.config import can_start, config_actions, root_only
+from qlop.guests.config import allowed_changes, config_actions
 from qlop.guests.ownership.marks import config_of
-from qlop.guests.reverts import recording
-from qlop.model.action import expect
+from qlop.guests.rollback import as_before
 from qlop.model.action.action import (
-    ConfigureGuest,
     GuestAction,
     RebootGuest,
     RollbackSnapshot,
@@ -18,14 +16,11 @@ from qlop.model.action.action import (
     StartGuest,
 )
 from qlop.model.desired.state import DesiredGuest, DesiredService
-from qlop.model.guest.device import CLOUD_INIT_VOLUME, is_cloud_init
-from qlop.model.guest.guest import GuestKind, Power
+from qlop.model.guest.guest import Power
 from qlop.model.guest.impact import Impact
-from qlop.model.guest.option import base_of
-from qlop.model.guest.option_table import DISK_BASES
 from qlop.model.history.trial import Trial, TrialRole
 from qlop.model.observed.state import GuestConfig, ObservedGuest
-from qlop.model.plan.plan import Change, Precondition, ProposedAction
+from qlop.model.plan.plan import Precondition, ProposedAction
 from qlop.model.reading import Known, Unknown
 from qlop.model.verdict import Hold
 
@@ -40,7 +35,7 @@ def undo_actions(
     """Return the remaining actions that undo a change, or why that is not possible now.
 
     If the manifest allows it, the disks are rolled back first, and the snapshot also restores the
-    configuration. Then the options that still differ are written, and the guest is started or
+    configuration. Then the options that still differ are written, as far as the checks allow, and the guest is started or
     rebooted.
     """
     if guest.power not in {Power.RUNNING, Power.STOPPED, Power.PAUSED}:
@@ -60,7 +55,12 @@ def undo_actions(
         rollback = _rollback(want, guest, have, trial)
         if rollback is not None:
             return rollback
-    writes = _configure(builder, want, guest, have, trial)
+    earlier = as_before.as_before(want, have, trial.before)
+    impact = Impact.REBOOT if guest.power is Power.RUNNING else Impact.NONE
+    writes = [
+        replace(write, impact=impact, role=TrialRole.UNDO)
+        for write in allowed_changes.checked_writes(builder, earlier, guest, have, _reason(trial))
+    ]
     return Proposal(steps=(*writes, *_restart(want, guest, have, trial, written=bool(writes))))
 
 
@@ -86,69 +86,6 @@ def _rollback(
         **on_guest(want.name, guest), snapshot=trial.snapshot, start=want.power is Power.RUNNING
     )
     return Proposal(steps=(_step(action, trial, Impact.DATA_LOSS, precondition_of(have)),))
-
-
-def not_undone(
-    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, trial: Trial
-) -> list[str]:
-    """Return the changed options that a rollback leaves as they are.
-
-    A disk that was moved or detached since would get outdated data. And PVE refuses a whole write
-    for one option that only root@pam may set, or for one drive.
-    """
-    have = config_of(guest)
-    options = config_actions.differing(want.kind, trial.before, have)
-    return [
-        key
-        for key, value in options.items()
-        if (base_of(key) in DISK_BASES[want.kind] and _keeps_drive(builder, guest, key, value))
-        or root_only.is_refused(want, key, value, have)
-        or root_only.by_version({key}, builder.capacity)
-    ]
-
-
-def _keeps_drive(builder: PlanBuilder, guest: ObservedGuest, slot: str, old: str) -> bool:
-    have, (volume, *properties) = config_of(guest), old.split(",")
-    disk = have.disks.get(slot)
-    if guest.kind is GuestKind.CONTAINER and have.options.get("protection") == "1":
-        return True  # ``update_pct_config`` (pve-container)
-    if "media=cdrom" in properties and (disk is None or disk.is_cdrom):
-        return can_start.lacks_iso(volume, guest.node, builder.capacity)
-    return disk is None or disk.volume != volume
-
-
-def _configure(
-    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, have: GuestConfig, trial: Trial
-) -> tuple[ProposedAction, ...]:
-    """Return the write that restores the options which still differ."""
-    options = config_actions.differing(want.kind, trial.before, have)
-    for key in not_undone(builder, want, guest, trial):
-        del options[key]
-    if not options:
-        return ()
-    expects = expect.DIGEST.of(have.digest)
-    has_drive = any(CLOUD_INIT_VOLUME in disk.volume for disk in have.disks.values())
-    if has_drive and any(is_cloud_init(key) for key in options):
-        expects |= expect.CLOUD_INIT.of("changed")
-    action = ConfigureGuest(
-        **on_guest(want.name, guest),
-        digest=have.digest,
-        set={key: value for key, value in options.items() if value},
-        delete=tuple(key for key, value in options.items() if not value),
-        discards=config_actions.discarded(want.kind, options, have),
-    )
-    changes = tuple(
-        Change(
-            field=key,
-            old=config_actions.value_of(want.kind, key, have),
-            new=value,
-            impact=Impact.REBOOT,
-        )
-        for key, value in options.items()
-    )
-    impact = Impact.REBOOT if guest.power is Power.RUNNING else Impact.NONE
-    step = _step(action, trial, impact, precondition_of(have))
-    return (recording.added_to(builder, guest, replace(step, expects=expects, changes=changes)),)
 
 
 def _restart(
@@ -188,13 +125,17 @@ def _reboot(want: DesiredGuest, guest: ObservedGuest, trial: Trial) -> RebootGue
     )
 
 
+def _reason(trial: Trial) -> str:
+    assert trial.bad is not None, "only a bad change is undone"
+    return f"the change made the guest unhealthy: {trial.bad.reason}"
+
+
 def _step(
     action: GuestAction, trial: Trial, impact: Impact, precondition: Precondition
 ) -> ProposedAction:
-    assert trial.bad is not None, "only a bad change is undone"
     return ProposedAction(
         action=action,
-        reason=f"the change made the guest unhealthy: {trial.bad.reason}",
+        reason=_reason(trial),
         impact=impact,
         precondition=precondition,
         role=TrialRole.UNDO,

@@ -1,10 +1,14 @@
 """The values from before a change are kept as PVE accepts them, without secrets."""
 
+from dataclasses import replace
+
 import pytest
 
-from qlop.guests.config import config_actions
+from qlop.guests.config import config_actions, config_diff
+from qlop.guests.rollback.as_before import as_before
 from qlop.model.action.action import ConfigureGuest
 from qlop.model.guest.guest import GuestKind
+from qlop.model.guest.owner_mark import signed_description
 from qlop.model.ids import GuestName
 from tests import builders as b
 
@@ -80,9 +84,11 @@ def test_restored_disk_keeps_its_current_size() -> None:
     )
 
 
-def test_undone_owner_mark_does_not_name_the_old_password() -> None:
-    mark = "qlop/v1 cluster=c service=web index=1 vmid=100 login=secret:a@1 witness=uuid:1"
+def test_undone_notes_keep_the_present_owner_mark_with_its_password() -> None:
+    old, new = (replace(b.mark(), login=f"secret:a@{version}") for version in (1, 2))
+    have = b.config(new, options={"description": signed_description("new", new)})
+    want = as_before(b.desired_guest(), have, {"description": signed_description("old", old)})
 
-    before = config_actions.values_before(write(cipassword="new"), HAVE, {"description": mark})
+    diff = config_diff.config_diff(want, b.guest(config=have), have)
 
-    assert before == {"description": mark.replace(" login=secret:a@1", "")}
+    assert diff.set == {"description": signed_description("old", new)}

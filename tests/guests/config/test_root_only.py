@@ -5,6 +5,7 @@ from dataclasses import replace
 import pytest
 
 from qlop.guests.config import root_only
+from qlop.guests.rollback.as_before import as_before
 from qlop.model.action.action import CloneGuest, ConfigureGuest, CreateGuest
 from qlop.model.action.verb import Verb
 from qlop.model.desired.change_policy import UNUSED_GUEST_POLICY, ChangeMode
@@ -191,8 +192,14 @@ def test_ignored_option_does_not_prevent_the_first_start() -> None:
 def test_old_value_that_only_root_may_restore(key: str, text: str, *, is_refused: bool) -> None:
     have = b.config(
         b.mark(),
-        options={"unprivileged": "1", "features": {"keyctl": "1", "nesting": "1"}},
+        options={
+            "unprivileged": "1",
+            "features": {"keyctl": "1", "nesting": "1"},
+            "dev0": {"path": "/dev/kvm"},
+        },
         disks=[b.disk("mp0", volume="/srv/data"), b.disk("mp1", volume="linstor:pm-12cf742a_100")],
     )
 
-    assert root_only.is_refused(container({}), key, text, have) == is_refused
+    earlier = as_before(container({}), have, {key: text})
+
+    assert (key in root_only.missing(earlier, have)) == is_refused

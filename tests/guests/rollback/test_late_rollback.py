@@ -105,13 +105,16 @@ def test_freeze_does_not_hide_the_rollback(until, reason):
     assert held.reason is reason
     assert "rollback" in held.message
     assert "would be lost" in held.message
-    assert not any("No action needed" in one.remedy for one in outages(played.last.status))
+    remedy = "Check the guest: `qlop explain web`. To end the freeze now: `qlop revoke freeze`."
+    assert [one.remedy for one in outages(played.last.status)] == [remedy] * (
+        reason is Hold.FROZEN
+    )
 
 
 def test_outage_of_a_watched_guest_does_not_say_that_no_action_is_needed():
     steps = [(350, "sim", "guest 10000 app needs memory=7")]
 
-    played, _, held = played_with(steps, until=520)
+    played, _, held = played_with(steps, disks=False, until=520)
 
     (outage,) = outages(played.last.status)
     assert held.reason is Hold.VERIFYING

@@ -176,17 +176,48 @@ def test_second_edit_before_the_reboot_keeps_the_old_values_of_cloud_init():
     assert [guest.config[key] for key in ("ciuser", "cores")] == ["admin", "1"]
 
 
+def test_option_that_pve_would_refuse_blocks_no_other():
+    steps = [*BAD_CHANGE, edit(200, "cores: 1", "cores: 2"), *by_hand(320, "balloon=3072")]
+
+    played, guest = play(steps, manifests={"site.yaml": SITE}, until=700)
+
+    assert (guest.config["cores"], guest.is_running, guest.pending) == ("1", True, {})
+    assert "not undone: memory" in played.transcript
+    assert "action-failed" not in played.transcript
+
+
+def test_rollback_restores_nics_properties_and_notes_exactly():
+    changed = "vlan: 30, rate: 5}, {bridge: vmbr0}]\n  description: new\n  startup: {order: 2}"
+    site = SITE + "  description: old\n  changes: {impact: {disconnect: do}}\n"
+    steps = [
+        *BAD_CHANGE,
+        edit(200, "  description: old\n", ""),
+        edit(200, "/24}]", f"/24, {changed}"),
+    ]
+    _, before = play([], manifests={"site.yaml": site}, until=10)
+
+    played, guest = play(steps, manifests={"site.yaml": site}, until=700)
+
+    keys = ("net0", "net1", "ipconfig1", "memory")
+    assert "net1=virtio" in played.transcript
+    assert [guest.config.get(key) for key in keys] == [before.config.get(key) for key in keys]
+    assert "not undone" not in played.transcript
+
+
+REFUSED = (320, "sim", "fault 5xx route='PUT */config' status=400 text='not this value' times=all")
+
+
 @pytest.mark.parametrize("follows_the_remedy", [False, True])
 def test_rollback_that_pve_refuses_can_be_ended(follows_the_remedy):
-    steps = [*BAD_CHANGE, *by_hand(320, "balloon=3072")]
+    steps = [*BAD_CHANGE, REFUSED]
     if follows_the_remedy:
         steps += [edit(500, "auto, watch: 3m", "none"), edit(500, "4GiB", "2GiB")]
-        steps += by_hand(550, "balloon=1024")
+        steps.append((550, "sim", "faults clear"))
     steps.append((600, "hand", "POST /nodes/pve1/qemu/10000/status/stop"))
 
     played, guest = play(steps, manifests={"site.yaml": SITE}, until=900)
 
-    assert "balloon value too large" in played.transcript
+    assert "not this value" in played.transcript
     assert guest.is_running == follows_the_remedy
     assert guest.snapshots
     (web,) = played.last.status.subjects
@@ -232,8 +263,8 @@ def test_new_pending_value_does_not_revive_the_record_of_a_completed_change():
 
 
 def test_journal_can_be_compacted_after_a_rollback_was_ended():
-    steps = [*BAD_CHANGE, *by_hand(320, "balloon=3072"), edit(500, "auto, watch: 3m", "none")]
-    steps += [*by_hand(540, "balloon=1024"), edit(550, "4GiB", "2GiB")]
+    steps = [*BAD_CHANGE, REFUSED, edit(500, "auto, watch: 3m", "none")]
+    steps += [(540, "sim", "faults clear"), edit(550, "4GiB", "2GiB")]
     steps.append((600, "order", "approve web 1h"))
 
     played, guest = play(steps, manifests={"site.yaml": SITE}, until=900)

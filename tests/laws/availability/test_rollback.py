@@ -2,6 +2,7 @@
 
 from collections import Counter
 from collections.abc import Iterator
+from dataclasses import replace
 from datetime import timedelta
 
 import hypothesis
@@ -31,6 +32,9 @@ from tests.laws.support.trials import (
 
 FRESH_S = 25.0
 """What happens to a guest so shortly before a judgment may not be visible yet."""
+LOST_MAX = timedelta(minutes=80)
+"""The watch, the time after it, and the age of a snapshot of an earlier attempt."""
+WORKING_MAX = timedelta(seconds=150)
 STEPS_MAX = 12
 """Maximum number of actions per guest and revision, including rollback and failures."""
 
@@ -53,6 +57,21 @@ WITH_DISKS = Case(
     foreign_snapshots=(),
 )
 """The change makes the guest unhealthy, and its disks are rolled back."""
+
+REPAIRED_DURING_A_FREEZE = replace(
+    WITH_DISKS,
+    disruptions=(
+        Disruption(at_s=20, what=Event.SHORT_FREEZE, index=1),
+        Disruption(at_s=100, what=Event.HAND_REPAIRS, index=1),
+    ),
+)
+OFF_FOR_DAYS = replace(WITH_DISKS, kills=(9,), off_s=3 * 86400)
+INVALID_BY_NOW = replace(
+    WITH_DISKS,
+    rollback=replace(WITH_DISKS.rollback, disks=False),
+    disruptions=(Disruption(at_s=20, what=Event.HAND_BALLOON, index=1),),
+)
+"""PVE would refuse the old memory, because it is less than a balloon that a person has set."""
 
 DESTROYED_AS_IT_MIGRATES = Case(
     kind=VM,
@@ -130,6 +149,8 @@ def check_health(trial: TrialRun) -> Iterator[str]:
         if revision(trial) != judged.fingerprint or was_disrupted:
             continue
         verdict = verdict_of(trial, index)
+        if "not undone: " in judged.reason:
+            continue  # See ``check_undo``.
         match judged.result:
             case TrialResult.BAD if not isinstance(verdict, Held):
                 yield f"web-{index} was bad and not undone, but is not held"
@@ -192,6 +213,37 @@ def check_disks(trial: TrialRun) -> Iterator[str]:
     for index, count in back.items():
         if count > bad[index]:
             yield f"web-{index} was rolled back {count} times, and judged bad {bad[index]} times"
+
+
+def check_undo(trial: TrialRun) -> Iterator[str]:
+    """Yield the writes of rollbacks that PVE refused, and options that stayed without a reason."""
+    writes = {one.action for one, _ in trial.undone if one.verb is Verb.CONFIGURE}
+    for one in trial.new_records():
+        if isinstance(one, Finished) and one.action in writes and one.error == "invalid":
+            yield f"PVE refused {one.action}: {one.message}"
+    has_balloon = any(what is Event.HAND_BALLOON for _, _, what in trial.disrupted)
+    for judged in judgments(trial):
+        if "; not undone: " in judged.reason and not has_balloon:
+            yield f"nothing prevented the rollback of {judged.subject}: {judged.reason}"
+
+
+def check_in_time(trial: TrialRun) -> Iterator[str]:
+    """Yield late rollbacks, and those of guests that work again. Nobody approves them here."""
+    for step, is_healthy in trial.undone:
+        earlier = [one for one in trial.new_records() if one.at <= step.at and one is not step]
+        own = [one for one in earlier if isinstance(one, Intended) and one.vmid == step.vmid]
+        taken = [one.at for one in own if one.role is TrialRole.SNAPSHOT]
+        if step.verb is Verb.ROLLBACK and step.at - taken[-1] > LOST_MAX:
+            yield f"{step.summary} loses the data of {step.at - taken[-1]}"
+        times = [one.at for one in own if one.role is TrialRole.UNDO]
+        times += [
+            one.at for one in earlier if isinstance(one, TrialJudged) and one.index == step.index
+        ]
+        at = step.at.timestamp()
+        is_seen = not any(at - FRESH_S <= when <= at for when, _, _ in trial.disrupted)
+        interrupts = step.verb in {Verb.ROLLBACK, Verb.REBOOT, Verb.SHUTDOWN}
+        if interrupts and is_healthy and is_seen and step.at - max(times) > WORKING_MAX:
+            yield f"{step.summary} interrupts a guest that works again"
 
 
 def check_snapshots(trial: TrialRun) -> Iterator[str]:
@@ -265,6 +317,7 @@ def count(trial: TrialRun) -> None:
     for result in TrialResult:
         COUNTER.note(result.value, when=result in judged)
     COUNTER.note("disks", when=any(call.endswith("/rollback") for call in sent(trial)))
+    COUNTER.note("not_undone", when=any("not undone" in one.reason for one in judgments(trial)))
     COUNTER.note("killed", when=bool(trial.case.kills) and bool(judged))
     COUNTER.note("was_disrupted", when=bool(trial.disrupted) and bool(judged))
     reasons = {
@@ -282,7 +335,16 @@ async def _played(case: Case) -> None:
     simulation = trial.simulation
     simulation.invariants.check_end()
     broken = [*simulation.invariants.broken, *simulation.errors]
-    for check in (check_end, check_health, check_blame, check_disks, check_snapshots, check_bad):
+    for check in (
+        check_end,
+        check_health,
+        check_blame,
+        check_disks,
+        check_snapshots,
+        check_bad,
+        check_undo,
+        check_in_time,
+    ):
         broken += check(trial)
     assert not broken, "\n".join([*broken, "", *report(trial)])
     count(trial)
@@ -290,9 +352,14 @@ async def _played(case: Case) -> None:
 
 @pytest.mark.slow  # builds a service and changes it, some dozens of times
 @pytest.mark.timeout(300)
-@requires_cases(COUNTER, bad=3, restored=2, disks=1, was_disrupted=2, killed=1)
+@requires_cases(
+    COUNTER, bad=3, restored=2, disks=1, was_disrupted=2, killed=1, approval=2, not_undone=1
+)
 @given(cases())
 @hypothesis.example(WITH_DISKS)
+@hypothesis.example(REPAIRED_DURING_A_FREEZE)
+@hypothesis.example(OFF_FOR_DAYS)
+@hypothesis.example(INVALID_BY_NOW)
 @hypothesis.example(DESTROYED_AS_IT_MIGRATES)
 @hypothesis.settings(max_examples=max(50, hypothesis.settings().max_examples // 4))
 def test_risky_change_ends_healthy_or_held_with_a_reason(case: Case) -> None:

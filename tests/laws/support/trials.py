@@ -21,9 +21,10 @@ from qlop.model.desired.change_policy import Rollback, RollbackMode, Update
 from qlop.model.desired.state import Desired, DesiredGuest
 from qlop.model.guest.guest import GuestKind, OptionValue
 from qlop.model.guest.health import AgentCheck, Check, HttpCheck
-from qlop.model.history.records import JournalRecord
-from qlop.model.history.trial import TrialJudged, TrialResult
-from qlop.model.ids import GuestName
+from qlop.model.history.records import Intended, JournalRecord
+from qlop.model.history.trial import TrialJudged, TrialResult, TrialRole
+from qlop.model.ids import GuestName, OrderId
+from qlop.model.orders import Freeze, Head
 from qlop.ports import Method, PortError, PveCall
 from tests import builders as b
 from tests.laws.support.closed_loop import Simulation
@@ -62,6 +63,11 @@ class Event(Enum):
     FILE_EDITED = "guest {vmid} set cpuunits=99"
     HAND_MEMORY = "memory"
     HAND_ONBOOT = "onboot"
+    HAND_BALLOON = "balloon"
+    HAND_PROTECTS = "protection"
+    HAND_REPAIRS = "guest {vmid} app needs {new}"
+    SHORT_FREEZE = "200"
+    LONG_FREEZE = "1100"
     HAND_SNAPSHOT = "snapshot"
     HAND_MIGRATES = "migrate"
     SNAPSHOT_REFUSED = "POST */snapshot"
@@ -99,6 +105,8 @@ class Case:
     """When the manifest changes again, and how: ``back``, ``third`` or ``plain``."""
     foreign_snapshots: tuple[str, ...]
     """Names of snapshots that people have created before."""
+    off_s: float = 3
+    """How long the daemon stays off after a kill."""
 
     def desired(self, revision: str, *, mode: RollbackMode = RollbackMode.AUTO) -> Desired:
         """Return the desired state of a revision."""
@@ -155,6 +163,7 @@ class Case:
         return values.get(need, "")
 
 
+NEW = {VM: "memory=1024", CT: "features=nesting=0"}
 MEMORY = {GOOD: "512", RISKY: "1024", THIRD: "768"}
 FEATURES = {
     GOOD: {"nesting": "1"},
@@ -170,7 +179,9 @@ def address(index: int) -> str:
 DISRUPTIONS = st.builds(
     Disruption,
     at_s=st.one_of(st.floats(0.5, 40), st.floats(0.5, 150)),
-    what=st.sampled_from([*Event, *[Event.APP_DOWN] * 4, *[Event.DESTROYED] * 2]),
+    what=st.sampled_from(
+        [*Event, *[Event.APP_DOWN] * 4, *[Event.DESTROYED] * 2, Event.SHORT_FREEZE]
+    ),
     index=st.integers(1, 3),
 )
 
@@ -206,6 +217,7 @@ def cases(draw: st.DrawFn) -> Case:
             )
         ),
         foreign_snapshots=tuple(draw(st.sampled_from([(), (), (MINE,), (MINE, f"qlop-{RISKY}")]))),
+        off_s=draw(st.sampled_from([3, 3, 3, 300, 3 * 86400])),
     )
 
 
@@ -222,6 +234,8 @@ class TrialRun:
     """Each judgment with its time, and whether the guest was really healthy then."""
     disrupted: list[tuple[float, int, Event]] = field(default_factory=list)
     """Time, VMID and event of each disruption."""
+    undone: list[tuple[Intended, bool]] = field(default_factory=list)
+    """Each step of a rollback, and whether the guest was really healthy then."""
     foreign_snapshots: set[tuple[int, str]] = field(default_factory=set)
     """Snapshots that people have created."""
     rested: bool = False
@@ -268,11 +282,18 @@ class TrialRun:
     async def _run_daemon(self) -> None:
         for more in self.case.kills:
             if not await self.simulation.run(kill_after=len(self.simulation.records) + more):
-                await asyncio.sleep(3)
-        left_s = self.began_s + DISRUPTIONS_S + 20 - VirtualClock().now().timestamp()
+                await asyncio.sleep(self.case.off_s)
+        thaws = (
+            one.at_s + int(one.what.value) for one in self.case.disruptions if one.what in FREEZES
+        )
+        left_s = (
+            self.began_s + max([DISRUPTIONS_S, *thaws]) + 20 - VirtualClock().now().timestamp()
+        )
         self.rested = await self.simulation.run(min_s=left_s)
 
     def _note_result(self, record: JournalRecord) -> None:
+        if isinstance(record, Intended) and record.role is TrialRole.UNDO:
+            self.undone.append((record, self.is_healthy(record.vmid)))
         if isinstance(record, TrialJudged):
             now = VirtualClock().now().timestamp()
             self.simulation.cluster.advance(now)
@@ -290,11 +311,15 @@ class TrialRun:
             return
         if disruption.what in SENT:
             self.simulation.cluster.arm(replace(SENT[disruption.what]))
+        elif disruption.what in FREEZES:
+            now, span = VirtualClock().now(), timedelta(seconds=int(disruption.what.value))
+            head = Head(id=OrderId(f"{now}"), at=now, by="siti", reason="", until=now + span)
+            self.simulation.book.append(Freeze(**head))
         elif disruption.what in BY_HAND:
             await self._act_by_hand(disruption.what, index)
         else:
             for command in disruption.what.value.split("; "):
-                self._sim(command.format(vmid=vmid, node=guest.node))
+                self._sim(command.format(vmid=vmid, node=guest.node, new=NEW[self.case.kind]))
         self.disrupted.append((VirtualClock().now().timestamp(), vmid, disruption.what))
 
     async def _act_by_hand(self, what: Event, index: int) -> None:
@@ -304,6 +329,10 @@ class TrialRun:
                 await self._call(Method.PUT, vmid, "/config", memory="640")
             case Event.HAND_ONBOOT:
                 await self._call(Method.PUT, vmid, "/config", onboot="1")
+            case Event.HAND_BALLOON:  # PVE accepts this only with the new memory.
+                await self._call(Method.PUT, vmid, "/config", balloon="900")
+            case Event.HAND_PROTECTS:
+                await self._call(Method.PUT, vmid, "/config", protection="1")
             case Event.HAND_SNAPSHOT:
                 await self._snapshot(index, f"{MINE}2")
             case _:
@@ -350,8 +379,16 @@ class TrialRun:
 
 
 BY_HAND = frozenset(
-    {Event.HAND_MEMORY, Event.HAND_ONBOOT, Event.HAND_SNAPSHOT, Event.HAND_MIGRATES}
+    {
+        Event.HAND_MEMORY,
+        Event.HAND_ONBOOT,
+        Event.HAND_SNAPSHOT,
+        Event.HAND_MIGRATES,
+        Event.HAND_BALLOON,
+        Event.HAND_PROTECTS,
+    }
 )
+FREEZES = frozenset({Event.SHORT_FREEZE, Event.LONG_FREEZE})
 SENT = {
     Event.SNAPSHOT_REFUSED: Fault(
         effect=Effect.REFUSE, match=Match(route="POST */snapshot"), times=2
