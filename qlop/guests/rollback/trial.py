@@ -4,7 +4,8 @@ A change that interrupts a guest is a *trial* if its service has ``rollback: aut
 is taken right before the change. Then the guest is watched, and not changed otherwise. If it
 stays healthy, the change is kept. If not, its configuration is restored (and its disks, if the
 manifest allows it). The revision is then bad for the service, and is not applied again until
-the manifest changes.
+the manifest changes or a person approves another trial. ``late_rollback`` asks before a rollback
+that had to wait.
 """
 
 from collections.abc import Sequence
@@ -13,11 +14,19 @@ from datetime import timedelta
 
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal
-from qlop.guests.changes import reboot
+from qlop.guests.changes import power, reboot
 from qlop.guests.config import allowed_changes, config_diff, reboot_writes
 from qlop.guests.gates.rollout import is_visible
+from qlop.guests.ownership.marks import config_of
 from qlop.guests.preconditions.readiness import condition_of
-from qlop.guests.rollback import bad_revision, previous_values, rollback_snapshot, undo
+from qlop.guests.rollback import (
+    as_before,
+    bad_revision,
+    late_rollback,
+    previous_values,
+    rollback_snapshot,
+    undo,
+)
 from qlop.model.action.action_id import action_id
 from qlop.model.action.traits import takes_down
 from qlop.model.desired.change_policy import RollbackMode
@@ -63,6 +72,12 @@ def plan_trial(
         return None  # The manifest has changed: its next change becomes a trial of its own.
     if guest.power is Power.RUNNING and _awaits_reboot(builder, want, guest, have, trial):
         return None
+    if trial.failed and guest.power is Power.STOPPED and builder.was_stopped(want.name):
+        # The guest has ignored its reboot, and was stopped by force. Its start applies the change.
+        start = power.plan_power(builder, want, guest, have)
+        return replace(
+            start, steps=tuple(replace(one, role=TrialRole.APPLY) for one in start.steps)
+        )
     return watch(builder, want, trial, service)
 
 
@@ -94,6 +109,9 @@ def watch(
     if now < trial.applied_at + SETTLE:
         builder.replan_at(trial.applied_at + SETTLE)
     elif condition is Condition.UNHEALTHY:
+        guest = builder.ownership.owned.get(want.replica)
+        if guest is not None and late_rollback.is_watch_long_over(builder, want, guest, trial):
+            why += " (seen long after the change, so it may have another cause)"
         judge(builder, want, trial, TrialResult.BAD, why)
         return verifying(
             f"The guest is not healthy after its change: {why}. The change will be undone."
@@ -119,6 +137,13 @@ def _undo(
     assert trial.bad is not None
     service = builder.source.desired.services[want.service]
     undoing = undo.undo_actions(builder, want, guest, trial, service)
+    if why := late_rollback.why_late(builder, want, guest, trial, undoing):
+        if service.rollback.mode is RollbackMode.NONE:
+            return _keep(builder, want, trial, "the manifest now says rollback: none")
+        asked = late_rollback.ask(builder, want, guest, trial, undoing, why=why)
+        if isinstance(asked, str):
+            return _keep(builder, want, trial, f"{asked} has refused the rollback")
+        return asked
     if any(action_id(step.action) in builder.source.history.failures for step in undoing.steps):
         if service.rollback.mode is RollbackMode.NONE:
             judge(builder, want, trial, TrialResult.LOST, f"not undone: {trial.bad.reason}")
@@ -130,10 +155,24 @@ def _undo(
         return replace(undoing, warnings=(way_out,))
     if undoing.steps or undoing.held is not None:
         return undoing
-    if left := ", ".join(undo.not_undone(builder, want, guest, trial)):
+    if left := ", ".join(as_before.not_undone(want, guest, config_of(guest), trial.before)):
         reason = f"{trial.bad.reason}; not undone: {left}"
         trial = replace(trial, bad=replace(trial.bad, reason=reason))
     return await_recovery(builder, want, trial, service)
+
+
+def _keep(builder: PlanBuilder, want: DesiredGuest, trial: Trial, why: str) -> Proposal:
+    """End a trial without its rollback. The snapshot stays unless the guest works.
+
+    The revision stays bad if other guests could get it. This one may have been repaired by hand.
+    """
+    if condition_of(builder, want)[0] is not Condition.HEALTHY:
+        judge(builder, want, trial, TrialResult.LOST, f"not undone: {why}")
+    else:
+        judge(builder, want, trial, TrialResult.GOOD, why)
+        if len(builder.source.desired.services[want.service].guests) == 1:
+            bad_revision.forget(builder, want, trial.fingerprint, "its revision is no longer bad")
+    return verifying(f"The guest is kept as it is, because {why}.")
 
 
 def await_recovery(
