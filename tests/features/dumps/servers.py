@@ -177,7 +177,7 @@ def postgresql(privileges: Mapping[str, str]) -> Iterator[Server]:
 
 
 @contextlib.contextmanager
-def mariadb(privileges: Mapping[str, str]) -> Iterator[Server]:
+def mariadb(privileges: Mapping[str, str], *options: str) -> Iterator[Server]:
     """Run MariaDB."""
     with _folder() as folder:
         data, socket = folder / "data", folder / "socket"
@@ -197,7 +197,7 @@ def mariadb(privileges: Mapping[str, str]) -> Iterator[Server]:
             shutil.which("mariadbd", path="/usr/sbin:/usr/bin") or "mariadbd", "--no-defaults",
             f"--datadir={data}", f"--socket={socket}", "--skip-networking",
             f"--pid-file={folder}/pid", f"--init-file={folder}/start.sql",
-            "--innodb-flush-log-at-trx-commit=0", LOG_SIZE, temporary,
+            "--innodb-flush-log-at-trx-commit=0", LOG_SIZE, temporary, *options,
         ]  # fmt: skip
         with _running(command, folder / "log") as process:
             ready = ["mariadb", "-u", ADMIN, "-e", "SELECT 1"]

@@ -33,6 +33,7 @@ from tests.features.dumps.test_dumps import names
 from tests.features.dumps.test_worker import guest_of, worker
 from tests.features.dumps.zoo import steps
 from tests.guides.guide import Guide
+from tests.remote import sshd
 
 pytestmark = [
     pytest.mark.real,
@@ -463,6 +464,87 @@ def test_reader_from_another_database_is_named_before_the_load(ward: Ward) -> No
             ward.restore(report=reports.append)
 
     assert (reports, numbers(ward.live)) == ([], {2})
+
+
+@pytest.mark.parametrize("dumped", ["mariadb"], indirect=True)
+def test_loader_that_waits_for_a_table_with_the_name_of_its_database_stays_connected(
+    ward: Ward, tmp_path: Path
+) -> None:
+    live = ward.live
+    live.sql("CREATE TABLE ward_1 AS SELECT seq no FROM seq_1_to_3", "ward")
+    dump = Pair(source=ward.pair.test, test=ward.pair.test).take(tmp_path, "ward")
+    live.sql("DELETE FROM ward_1", "ward")
+    with subprocess.Popen(
+        ["mariadb", "-Nnu", "admin"], env=os.environ | dict(live.environment), text=True,
+        stdin=subprocess.PIPE, stdout=subprocess.PIPE,
+    ) as client:  # fmt: skip
+
+        def hold_up(step: str) -> None:
+            if step.startswith("restoring"):
+                lock = (
+                    f"BACKUP LOCK {beside(live)[0]}.ward_1; SELECT 1; DO sleep(2); BACKUP UNLOCK;"
+                )
+                print(lock, file=client.stdin, flush=True)
+                client.stdout.readline()
+
+        Ward(ward.pair, tmp_path, replace(dump, test=ward.dump.test)).restore(report=hold_up)
+
+    assert numbers(live, table="ward_1") == {1, 2, 3}
+
+
+@pytest.mark.parametrize("dumped", ["mariadb"], indirect=True)
+def test_only_waiting_clients_that_use_the_database_are_disconnected(ward: Ward) -> None:
+    live = ward.live
+    live.sql(
+        "CREATE DATABASE bills; CREATE TABLE bills.ward (a text); CREATE TABLE bills.reg (a int)"
+    )
+    is_disconnected = {
+        "SELECT ward.a FROM ward": False,
+        "INSERT ward VALUES ('see ward.reg') /* ward.reg */": False,
+        'INSERT ward VALUES ("see ward.reg")': False,
+        "SELECT * FROM reg AS WARD WHERE WARD.a OR a IN (SELECT a FROM bills.ward)": False,
+        "INSERT ward SELECT no FROM ward.reg": True,
+        "INSERT ward SELECT 'it''s' FROM `ward` . `highest`": True,
+    }
+    start = partial(
+        subprocess.Popen, env=os.environ | dict(live.environment), text=True,
+        stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL,
+    )  # fmt: skip
+    command = ["mariadb", "-Nncu", "admin", "--skip-reconnect", "bills"]
+    waiting = (
+        "SELECT count(*) FROM information_schema.PROCESSLIST WHERE STATE LIKE 'Waiting for t%'"
+    )
+    with contextlib.ExitStack() as stack, start(command) as holder:
+        print("LOCK TABLES ward WRITE; SELECT 1;", file=holder.stdin, flush=True)
+        holder.stdout.readline()
+        found = {one: stack.enter_context(start([*command, "-e", one])) for one in is_disconnected}
+        wait_until(lambda: live.sql(waiting) == str(len(found)))
+        ward.restore()
+        holder.communicate()
+
+        assert {one: client.wait() != 0 for one, client in found.items()} == is_disconnected
+
+
+def test_dump_is_loaded_after_the_server_got_stricter_settings(tmp_path: Path) -> None:
+    settings = "SELECT @@log_bin_trust_function_creators, @@innodb_force_primary_key"
+    (root := tmp_path / "dumps").mkdir()
+    with (
+        servers.mariadb(servers.ALL, "--log-bin=binlog") as live,
+        sshd.guest(tmp_path, live.environment) as node,
+    ):
+        guest = site.Guest(node=node, server=live)
+        live.sql("SET GLOBAL log_bin_trust_function_creators = 1")
+        fill(live, 1)
+        live.sql("CREATE FUNCTION f(a int) RETURNS int RETURN a + 1", "ward")
+        dump = Pair(source=guest, test=guest).take(root, "ward")
+        live.sql(
+            "SET GLOBAL log_bin_trust_function_creators = 0, GLOBAL innodb_force_primary_key = 1"
+        )
+        dump = replace(dump, test=RestoreTest(at=dump.ended_at, guest="test"))
+
+        steps.restore(guest, root, dump, replace=True)
+
+        assert live.sql(f"SELECT f(no) FROM reg; {settings}", "ward") == "2\n0\t1"
 
 
 @pytest.mark.parametrize("dumped", ["mariadb"], indirect=True)

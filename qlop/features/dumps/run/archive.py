@@ -21,6 +21,7 @@ from qlop.features.dumps.run import encrypted_stream, failure
 from qlop.features.dumps.run.encrypted_stream import Write
 from qlop.features.dumps.run.failure import DumpError
 from qlop.features.dumps.run.mariadb import mariadb_scripts
+from qlop.features.dumps.run.mariadb.mariadb_swap import FOR_LOAD
 from qlop.features.dumps.run.mariadb.mariadb_tables import quoted
 from qlop.model import retention
 from qlop.model.features.dumps import DatabaseEngine, RestoreTest, StoredDump, StoredFile
@@ -323,7 +324,6 @@ views() {{ decrypt "$1" | LC_ALL=C sed -E {shlex.quote(mariadb_scripts.VIEWS)} |
 # This ignores privileges on tables that do not exist.
 grant() {{ sed '/^GRANT PROXY ON ..@/d' | {{ sql --force 2>&1 || true; }} | sed -nE '/^ERROR (1054|1146|1305) /d; /^ERROR/p'; }}
 own=$(sql -Ne 'SELECT current_user()' | sed 's/@/`@`/; s/.*/`&`.* IDENTIFIED /')
-packet=$(sql -Ne 'SELECT @@global.max_allowed_packet')
 """
 
 
@@ -354,11 +354,12 @@ def _mariadb(dump: StoredDump) -> Iterator[str]:
         yield f"sql -e {shlex.quote(f'CREATE DATABASE {quoted(one.name)} {options}')}"
     parts = [shlex.join([one.file.name, f"--database={one.name}"]) for one in dump.databases]
     yield 'accounts | grep -av -- "$own" | grant'
-    yield "sql -e 'SET GLOBAL max_allowed_packet = 1073741824'"
+    for name, value in FOR_LOAD.items():
+        yield f"{name}=$(sql -Ne 'SELECT @@global.{name}'); sql -e 'SET GLOBAL {name} = {value}'"
     yield from (f"sequences {one}" for one in parts[1:])  # An earlier database may use them.
     yield from (f"tables {one}" for one in parts)
     yield """accounts | grep -a '^GRANT .* ON ' | grep -av -- "$own" | grant"""
     yield from (f"views {one}" for one in parts)
-    yield 'sql -e "SET GLOBAL max_allowed_packet = $packet"'
+    yield from (f'sql -e "SET GLOBAL {name} = ${name}"' for name in FOR_LOAD)
     yield "# Your own account is the last, because it gets the password of the dumped server."
     yield 'accounts | { grep -a -- "$own" || true; } | grant'

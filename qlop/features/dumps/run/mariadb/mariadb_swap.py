@@ -8,7 +8,7 @@ The guest gets all these statements first, and runs them to the end, also if qlo
 
 import itertools
 import re
-from collections.abc import AsyncIterator, Callable, Sequence
+from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager
 from dataclasses import dataclass, field, replace
 from typing import Final
@@ -32,6 +32,14 @@ from qlop.ports import CommandResult, ErrorKind, PortError
 
 DEFINITIONS: Final = "qlop_definitions"
 """A table in the kept database, with the script of its former triggers, routines, events and views."""
+FOR_LOAD: Final = {
+    "max_allowed_packet": 1024**3,  # A BLOB has twice its size in a dump.
+    "log_bin_trust_function_creators": 1,
+    "innodb_force_primary_key": 0,
+}
+"""Without these settings, a server can refuse to create what it already has. No session can set them."""
+_FOR_CODE: Final = {"log_bin_trust_function_creators": 1, "automatic_sp_privileges": 0}
+"""Without the second, the routines would lose their privileges when they are created again."""
 _PART: Final = 1024**2
 _NEXT: Final = "\n-- qlop: next part\n"
 _SCRIPT: Final = f"""
@@ -87,6 +95,11 @@ JOIN information_schema.INNODB_TRX ON trx_mysql_thread_id = ID
 _IS_BLOCKING: Final = """USER <> substring_index(user(), '@', 1) AND substring_index(user(), '@', 1)
 IN (SELECT USER FROM information_schema.PROCESSLIST WHERE STATE LIKE 'Waiting for % metadata lock')"""
 """True for the clients of other accounts, while qlop waits for a lock."""
+_NO_CODE: Final = (
+    r"""(?:'(?:[^'\\]++|\\.)*+'|"(?:[^"\\]++|\\.)*+"(?!\s*\.)"""
+    r"|/\*(?!M?!).*?\*/|(?:#|--\s)[^\n]*+)(*SKIP)(*FAIL)"
+)
+"""A pattern that passes over the texts and comments in a statement."""
 _REFUSE: Final = (
     "FOR EACH ROW SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT ="
     " 'qlop restores this database. If this lasts, run qlop restore-dump --replace again.'"
@@ -152,13 +165,11 @@ async def replacing(
             await _check_same_disk(keeper, swap)
     definitions = {name: await _definitions(server, name) for name in old}
     holder_id = await holder.value("SELECT connection_id()")
-    uses = "".join(
-        f" OR BINARY DB = {name} OR STATE LIKE 'Waiting for table%' AND instr(INFO, {name})"
-        for name in map(literal, old)
-    )
+    loaded = ", ".join(literal(one.load.name) for one in swaps) or "NULL"
     clients = (
-        f"FROM information_schema.PROCESSLIST WHERE (0{uses}) AND USER <> 'system user'"
-        f" AND ID NOT IN (connection_id(), {holder_id})"
+        f"FROM information_schema.PROCESSLIST WHERE ({' OR '.join(['0', *map(_uses, old)])})"
+        f" AND USER <> 'system user' AND ID NOT IN (connection_id(), {holder_id})"
+        f" AND coalesce(DB, '') NOT IN ({loaded})"
     )
     evict = _kill(f"SELECT ID {clients}")
     who = f"SELECT hex(concat(USER, '@', regexp_replace(HOST, ':[0-9]+$', ''))) {clients}"
@@ -173,15 +184,13 @@ async def replacing(
         _add_keys(steps, await _keys(keeper) if old else (), swaps)
         for swap, script in zip(swaps, code, strict=True):
             await _add_new(steps, keeper, swap, script)
-        # Otherwise the routines would lose their privileges when they are created again.
-        automatic = "SET GLOBAL automatic_sp_privileges = {};".format
-        before = await keeper.value("SELECT @@automatic_sp_privileges")
+        relax, reset = await relaxing(keeper, _FOR_CODE)
         rename = [f"RENAME TABLE {', '.join(steps.renames)}"] if steps.renames else []
         unlock = [evict, _kill(f"SELECT {holder_id} ID")]
         parts = (
             [f"{one};" for one in (*steps.prepare, *unlock, *rename)],
             steps.undo,
-            [*steps.keep, automatic(0), *steps.code, automatic(before)],
+            [*steps.keep, *relax, *steps.code, *reset],
             grants,
             steps.views,
             [_kill(f"SELECT ID {clients} AND {_IS_BLOCKING}")],
@@ -207,6 +216,37 @@ async def replacing(
         except DumpError as error:
             raise await _with_remedy(server, error) from None
         yield Replacement(server=server, gate=gate, commit=commit, notes=steps.notes)
+
+
+def _uses(database: str) -> str:
+    """Return the condition for a client that is in a database, or waits for one of its tables.
+
+    Only the text of a statement shows what it waits for. There, the name of the database alone
+    can also be that of a table or an alias.
+    """
+    name = re.escape(database.replace("`", "``"))
+    before = rf"""(?s){_NO_CODE}|(?<![\w$.`"])[`"]?{name}[`"]?\s*\.\s*[`"]?\Q"""
+    pattern = (
+        f"concat(if(@@lower_case_table_names, '(?i)', '(?-i)'), {literal(before)},"
+        r" replace(TABLE_NAME, '`', '``'), '\\E(?![\\w$])')"
+    )
+    return (
+        f"BINARY DB = {literal(database)} OR STATE LIKE 'Waiting for table%' AND EXISTS (SELECT 1"
+        f" FROM information_schema.TABLES WHERE TABLE_SCHEMA = {literal(database)}"
+        f" AND INFO REGEXP {pattern})"
+    )
+
+
+async def relaxing(session: SqlSession, wanted: Mapping[str, int]) -> tuple[list[str], list[str]]:
+    """Return the statements that give the server these settings, and those that undo them."""
+    (values,) = await session.rows(f"SELECT {', '.join(f'@@global.{one}' for one in wanted)}")
+    other = {
+        name: old for name, old in zip(wanted, values, strict=True) if int(old) != wanted[name]
+    }
+    return (
+        [f"SET GLOBAL {name} = {wanted[name]};" for name in other],
+        [f"SET GLOBAL {name} = {old};" for name, old in other.items()],
+    )
 
 
 async def _check_same_disk(session: SqlSession, swap: Swap) -> None:

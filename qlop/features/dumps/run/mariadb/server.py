@@ -75,7 +75,6 @@ SELECT hex(User), hex(Host) FROM mysql.user WHERE Select_priv = 'Y' AND Execute_
 _FUNCTIONS: Final = """
 SELECT hex(name), hex(definer) FROM mysql.proc WHERE db = database() AND type = 'FUNCTION'
 """
-_LARGEST_PACKET: Final = 1024**3
 
 
 @dataclass(frozen=True, slots=True)
@@ -209,19 +208,18 @@ class Mariadb(DatabaseServer):
     @override
     async def load(self, load: Load) -> None:
         async with self._connected() as session:
-            ((packet, events),) = await session.rows(
-                "SELECT @@global.max_allowed_packet, @@event_scheduler"
-            )
+            events = await session.value("SELECT @@event_scheduler")
+            relax, reset = await mariadb_swap.relaxing(session, mariadb_swap.FOR_LOAD)
         if load.purpose is Purpose.TEST and events == "ON":
             raise DumpError(
                 "The event scheduler of the test guest is on, so it would run events of the"
                 " dump. Run `SET GLOBAL event_scheduler = OFF` there."
             )
-        await self._limit_packets(_LARGEST_PACKET)  # A BLOB has twice its size in a dump.
+        await self._set(relax)
         try:
             checked("mariadb", await self._load(load, mariadb_scripts.TABLES, '"$@"'))
         finally:
-            await self._limit_packets(int(packet))
+            await self._set(reset)
 
     @override
     async def load_by_name(self, swap: Swap, begin: Callable[[], None]) -> set[str] | None:
@@ -294,11 +292,10 @@ class Mariadb(DatabaseServer):
             finally:
                 await session.rows(f"DROP USER {LOADER}")
 
-    async def _limit_packets(self, size: int) -> None:
-        """Set the size of the largest statement for new connections, if the account may do this."""
+    async def _set(self, statements: Sequence[str]) -> None:
+        """Change settings of the server, as far as the account may do this."""
         with contextlib.suppress(DumpError, PortError):
-            async with self._connected() as session:
-                await session.rows(f"SET GLOBAL max_allowed_packet = {size}")
+            await self._run(statements)
 
     @override
     async def contents(self, database: str, *, like: Mapping[str, str]) -> Contents:
