@@ -637,7 +637,8 @@ groups:
           summary: The newest database dump {{ $labels.dump }} is much smaller than the one before.
           description: >-
             Run `qlop dumps {{ $labels.dump }}`, and check the data. If rows were deleted on
-            purpose, this alert ends after a week.
+            purpose, that command shows how to accept the new size. Otherwise this alert ends after a
+            week.
 
       - alert: QlopDumpSpaceMissing
         expr: qlop_dump_missing_bytes > 0

@@ -17,7 +17,7 @@ from typing import Final
 import structlog
 
 from qlop.model.event import Event, EventKind
-from qlop.model.features.dumps import DumpRequest, TakeRequest
+from qlop.model.features.dumps import AcceptRequest, DumpRequest, TakeRequest
 from qlop.model.masking import MASK, Masker, is_secret_name
 from qlop.model.orders import Order
 from qlop.render.order import order_document
@@ -78,7 +78,7 @@ class Trail:
 
     def write_dump_request(self, request: DumpRequest, by: str) -> None:
         """Write that a person has started a dump or restore."""
-        work = "dump" if isinstance(request, TakeRequest) else "database-restore"
+        work = "dump" if isinstance(request, TakeRequest | AcceptRequest) else "database-restore"
         self.write(f"{work}-requested", {"by": by, "request": json_value(request)})
 
     def note_event(self, event: Event) -> None:

@@ -1,6 +1,6 @@
 """Check that a server can be copied into a guest. Neither machine is changed."""
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from ipaddress import IPv4Address
 
 from qlop.moving_in import databases, file_rules, machine
@@ -28,11 +28,8 @@ async def checked_record(
     """
     source, guest = machines
     old, new = await source.facts([*request.units, *_CRON]), await guest.facts()
-    servers = (
-        await source.databases(old, request.units)
-        if request.is_whole
-        else await _dumpable(source, old)
-    )
+    running = await source.databases(old, request.units)
+    servers = running if request.is_whole else await _dumpable(source, old)
     copy_id = earlier if isinstance(earlier, str) else earlier.id
     before = earlier if isinstance(earlier, ServerRecord) and new.copy_id else None
     mounts = {
@@ -56,7 +53,8 @@ async def checked_record(
         addresses=addresses(request, old, new) if request.spare_address else None,
         is_used=new.is_used,
     )
-    if found := [*obstacles(record, old, new), *(changes(before, record) if before else ())]:
+    found = [*obstacles(record, old, new), *undumped_obstacles(record, running)]
+    if found := [*found, *(changes(before, record) if before else ())]:
         raise CopyError("\n".join(found))
     if missing := {*request.paths} - {*await source.do("real_folders", *request.paths)}:
         raise CopyError(
@@ -131,6 +129,21 @@ def obstacles(record: ServerRecord, old: Facts, new: Facts) -> Iterator[str]:
     yield from _mount_obstacles(request, old, new)
     if request.is_whole:
         yield from _database_obstacles(record, new)
+
+
+def undumped_obstacles(record: ServerRecord, running: Iterable[Database]) -> Iterator[str]:
+    """Yield why a server without a dump would not arrive in the guest with its files."""
+    request, dumped = record.request, {one.folder for one in record.databases}
+    for one in (one for one in running if one.folder not in dumped):
+        about = f"qlop can't dump the {one.engine.value} server in {one.folder}"
+        named = (*request.paths, *request.excluded)
+        if not file_rules.is_within(one.folder, named):
+            yield (
+                f"{about}, and no --path has this folder. To copy its files, add --path {one.folder},"
+                f" or copy without --path. To leave its data behind, add --exclude {one.folder}."
+            )
+        if one.unit not in request.units:
+            yield f"{about}, so it must stop for the switch. Add --stop {one.unit}."
 
 
 def _database_obstacles(record: ServerRecord, new: Facts) -> Iterator[str]:
@@ -280,4 +293,4 @@ def notes(record: ServerRecord, old: Facts) -> Iterator[str]:
         yield "Each subvolume and snapshot of btrfs is copied in full. To leave one out, use --exclude."
     if len(old.database_processes) > len(record.databases):
         names = ", ".join(sorted(old.database_processes))
-        yield f"Running database servers: {names}. Each one that is not named above needs --stop. Its files are copied."
+        yield f"Running database servers: {names}. Each one that is not named above needs --stop. Its files are copied{'' if record.request.is_whole else ' only if they are inside a --path'}."

@@ -8,7 +8,7 @@ from typing import Final
 from qlop.model.action.action_id import action_name
 from qlop.model.action.verb import Verb
 from qlop.model.desired.state import DesiredGuest
-from qlop.model.features.dumps import DumpStatus, DumpTask
+from qlop.model.features.dumps import DumpStatus, DumpTask, whole_dumps
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition
 from qlop.model.ids import GuestName
@@ -37,6 +37,8 @@ class GuestProgress:
     restoring_since: datetime | None = None
     is_error: bool = False
     """Whether ``message`` is about a failed attempt, which a waiting person has to see."""
+    is_back: bool = False
+    """Whether the guest works, and is held only because newer rows were left out."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -62,6 +64,9 @@ def progress(source: PlanInput, status: Status, dumps: Sequence[DumpStatus]) -> 
             *_guest(want, guest, source, status)
         )
         notes = [one.note for one in loads.values() if one and found.stage is Stage.DONE]
+        left = [one.left_out for one in dumps if one.guest == name and one.left_out]
+        if left and found.stage is Stage.DONE:
+            found, notes = replace(found, stage=Stage.HELD, is_back=True), [*notes, *left]
         guests[name] = replace(
             found,
             message=" ".join(filter(None, [found.message, *notes])),
@@ -99,7 +104,8 @@ def _dumps(
                 f"The manifests don't have it. To go on without it: `qlop revoke {order.id}`."
             )
             missing = DumpTask(doing="", has_ended=True, problem=problem)
-            tasks = {name: one for name in order.dumps if (one := loads.get(name, missing))}
+            names = sorted(whole_dumps(order.dumps))
+            tasks = {name: one for name in names if (one := loads.get(name, missing))}
             failed = {name: one for name, one in tasks.items() if one.problem}
             errors = " ".join(
                 f"Its dump {name} failed: {one.problem}" for name, one in failed.items()

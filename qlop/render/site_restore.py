@@ -60,11 +60,18 @@ def _dump_texts(row: Comeback) -> list[str]:
         else "is newer than the backup. To use it, add --dumps."
     )
     offered = [
-        f"The dump {one.name} from {utc_text(one.at)} {use}"
+        (
+            f"Database {database} comes from the dump {name} from {utc_text(one.at)}, because it is"
+            " small or missing in the later ones."
+            if database
+            else f"The dump {name} from {utc_text(one.at)} {use}"
+        )
         + (f" This dump is not verified: {one.doubt}" if one.doubt else "")
         for one in row.dumps
+        for name, _, database in [one.name.partition("/")]
+        if row.restores_dump or not database
     ]
-    return offered + [
+    return [*offered, *row.newer_rows] + [
         f"No dump of {name} is restored, so its databases stay as in the backup."
         f" To see its dumps: `qlop dumps {name}`."
         for name in row.dumps_left_out
@@ -107,9 +114,12 @@ def results(guests: Sequence[Comeback], found: SiteProgress) -> dict[GuestName, 
         end = found.guests.get(row.name) or GuestProgress(Stage.HELD, "Its state is unknown.")
         if row.way is Way.LOST and not end.exists:
             end = GuestProgress(Stage.HELD, row.note)
-        if row.way is not Way.LEFT:
+        if row.newer_rows and end.stage is Stage.DONE:
+            message = " ".join([end.message, *row.newer_rows])
+            ends[row.name] = GuestProgress(Stage.HELD, message, is_back=True)
+        elif row.way is not Way.LEFT:
             ends[row.name] = GuestProgress(
-                end.stage if end.stage in _TONES else Stage.HELD, end.message
+                end.stage if end.stage in _TONES else Stage.HELD, end.message, is_back=end.is_back
             )
     return ends
 
@@ -122,9 +132,13 @@ def result_lines(ends: Mapping[GuestName, GuestProgress], desired: Desired) -> l
     ]
     services = {desired.guests[name].service for name in ends}
     bad = {
-        desired.guests[name].service for name, end in ends.items() if end.stage is not Stage.DONE
+        desired.guests[name].service
+        for name, end in ends.items()
+        if end.stage is not Stage.DONE and not end.is_back
     }
     rest = f" Not back: {', '.join(sorted(bad))}. The orders stay in force." if bad else ""
+    if older := [name for name, end in ends.items() if end.is_back]:
+        rest += f" Newer rows were left out in: {', '.join(older)}."
     return [
         *table(rows),
         line(f"{len(services - bad)} of {len(services)} services are back.{rest}"),

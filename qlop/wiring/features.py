@@ -13,7 +13,8 @@ from qlop.features.backups.show import in_daemon as backups
 from qlop.features.balancer.show import in_daemon as balancer
 from qlop.features.drain.show import in_daemon as drain
 from qlop.features.dumps.run import requests
-from qlop.features.dumps.run.runner import DumpAccess, DumpRunner
+from qlop.features.dumps.run.job import DumpAccess
+from qlop.features.dumps.run.runner import DumpRunner
 from qlop.features.dumps.show import in_daemon as dumps
 from qlop.features.firewall.run import proof
 from qlop.features.firewall.show import in_daemon as firewall

@@ -33,6 +33,7 @@ def test_verified_dumps_are_listed_and_a_missing_folder_is_refused(tmp_path):
     described["began_at"], described["test"]["problem"] = "2020-01-02T03:04:05Z", ""
     verified = shutil.copytree(failed, failed.with_name("2020-01-02T03-04-05Z"))
     (verified / "dump.json").write_text(json.dumps(described))
-    [found] = verified_dumps.read(*given, are_needed=True)[dump.guest]["db"]
+    found, newer = verified_dumps.read(*given, are_needed=True)[dump.guest]["db"]
 
     assert (found.name, f"{found.at:%F %T}") == ("db", "2020-01-02 03:04:05")
+    assert (found.problem, newer.problem) == ("", "It is not verified.")

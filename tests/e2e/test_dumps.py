@@ -3,6 +3,7 @@
 import contextlib
 import json
 import re
+import subprocess
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -15,7 +16,7 @@ from tests.e2e import served
 from tests.e2e.served import Daemon, Site, managed_vm, service, wait_until
 from tests.features.dumps import servers
 from tests.features.dumps.servers import Server
-from tests.features.dumps.site import OFFLINE_KEY, TEST_KEY, public
+from tests.features.dumps.site import OFFLINE_KEY, OTHER_KEY, TEST_KEY, public
 from tests.guides.guide import Guide
 from tests.guides.shell import Shell
 from tests.remote import sshd
@@ -163,3 +164,56 @@ def test_dumps_are_taken_verified_shown_and_restored(guide: Guide, hospital: Hos
         again = ("restore-dump", "lis", "--into=lis-test", "--database=lis", "--as=lis_restored")
         assert "already exists" in place.qlop(*again, "--confirm", "lis-test").stderr
     assert place.cluster.changes == []
+
+
+def test_each_printed_remedy_works(hospital: Hospital, tmp_path: Path) -> None:
+    place, source, key = hospital.place, hospital.source, tmp_path / "age.key"
+    shell = Shell(directory=place.home, environment=place.environment)
+    (offline := tmp_path / "offline.key").write_text(f"{OFFLINE_KEY}\n")
+    source.sql("INSERT INTO patients SELECT generate_series(3, 40)", "lis")
+    place.confirm_missing()
+    hospital.declare()
+
+    def remedies(text: str) -> list[str]:
+        return " ".join(text.split()).split("`")[1::2]
+
+    with served.run_daemon(place) as daemon:
+        wait_until(lambda: status_of(daemon).get("verified_at"))
+        first = status_of(daemon)["verified_at"]
+
+        copy = "qlop restore-dump lis --into lis-db --database lis --as lis_restored"
+        refusal = shell.run(copy, code=1)
+        assert "Type the name" not in refusal
+        source.sql(remedies(refusal)[0])
+        source.sql(remedies(shell.run(copy, typed="lis-db\n"))[-1])
+        shell.run("qlop dump lis")
+        source.sql("DROP DATABASE lis_restored")
+        source.sql("DELETE FROM patients WHERE id > 5", "lis")
+        [accept] = remedies(shell.run("qlop dump lis"))
+        assert accept == "qlop dumps lis --accept lis"
+        assert "small," not in shell.run(accept)
+
+        key.unlink()
+        assert "age.key can't be read" in " ".join(place.qlop("doctor").stdout.split())
+        key.touch(0o600)
+        key.write_text(f"{OTHER_KEY}\n")
+        hospital.declare(recipients={"test": public(OTHER_KEY), "offline": public(OFFLINE_KEY)})
+        wait_until(lambda: [one["verified"] for one in status_of(daemon)["dumps"]] == [True] * 4)
+        dumps = status_of(daemon)["dumps"]
+        assert [one["needs_offline_key"] for one in dumps] == [True, True, True, False]
+        assert not dumps[-1]["small"]
+        assert place.qlop("dumps", "lis", "--try-key", str(key)).returncode == 1
+        assert place.qlop("dumps", "lis", "--try-key", str(offline)).returncode == 0
+
+        old = (
+            "restore-dump",
+            "lis",
+            "--into=lis-test",
+            "--database=lis",
+            f"--at={first}",
+            "--yes",
+        )
+        [append] = remedies(place.qlop(*old).stderr)
+        subprocess.run(["sh", "-c", append.replace("OFFLINE_KEY_FILE", str(offline))], check=True)
+        assert place.qlop(*old).returncode == 0
+        assert hospital.test.sql("SELECT count(*) FROM patients", "lis") == "40"

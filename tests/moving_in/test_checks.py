@@ -70,6 +70,31 @@ def test_guest_may_not_share_the_files_of_a_database_with_the_source() -> None:
     assert "mysql.service has data on /nas, a nfs4 mount in the guest" in found
 
 
+@pytest.mark.parametrize(
+    ("paths", "excluded", "units", "remedies"),
+    [
+        (("/srv/app",), (), ("mysql.service",), ["add --path /var/lib/mysql"]),
+        (("/srv/app", "/var/lib"), (), (), ["Add --stop mysql.service"]),
+        (("/srv/app", "/var/lib/mysql"), (), ("mysql.service",), []),
+        (("/srv/app",), ("/var/lib/mysql",), ("mysql.service",), []),
+    ],
+)
+def test_server_without_a_dump_needs_its_folder_and_its_unit(
+    paths: tuple[str, ...], excluded: tuple[str, ...], units: tuple[str, ...], remedies: list[str]
+) -> None:
+    server = Database(
+        engine=Engine.MYSQL, unit="mysql.service", program="", folder="/var/lib/mysql"
+    )
+    record = replace(RECORD, request=replace(REQUEST, paths=paths, excluded=excluded, units=units))
+
+    found = server_checks.undumped_obstacles(record, [server])
+
+    assert all(remedy in text for remedy, text in zip(remedies, found, strict=True))
+    assert [
+        *server_checks.undumped_obstacles(replace(record, databases=(server,)), [server])
+    ] == []
+
+
 def test_each_file_system_that_is_not_copied_is_named() -> None:
     mounts = {"/": "btrfs", "/a": "nfs4", "/b": "overlay", "/c": "xfs", "/run": "tmpfs"}
     facts = replace(FACTS, mounts=mounts, fstab={"/c": "xfs", "/d": "ext4", "/srv/x": "ext4"})

@@ -1,11 +1,12 @@
 """Check that qlop can dump the database servers, and supports those that test the dumps."""
 
 import asyncio
+from pathlib import Path
 
-from qlop.features.dumps.run import reachable_guest
+from qlop.features.dumps.run import keys, reachable_guest
 from qlop.features.dumps.run.database_server import DatabaseServer
-from qlop.features.dumps.run.failure import DumpError
-from qlop.features.dumps.run.restore import major_version
+from qlop.features.dumps.run.failure import NEW_KEY, DumpError
+from qlop.features.dumps.run.restore import check_test_privileges, major_version
 from qlop.features.dumps.run.take import Request, readable_databases
 from qlop.features.dumps.run.worker import database_server
 from qlop.guests.ownership import ownership
@@ -57,15 +58,29 @@ async def check(
             return [_compared(dump, source, test)]
         return [one for one in (source, test) if not isinstance(one, str)]
 
-    return [one for found in await asyncio.gather(*map(results, desired.dumps)) for one in found]
+    servers = await asyncio.gather(*map(results, desired.dumps))
+    found = [_key(dump, settings.dumps.key_file) for dump in desired.dumps]
+    return [*filter(None, found), *(one for pair in servers for one in pair)]
+
+
+def _key(dump: DesiredDump, file: Path) -> CheckResult | None:
+    """Return why qlop can't decrypt new dumps, None if it can."""
+    try:
+        keys.private_key(file, dump.test_recipient, dump.offline_recipient)
+    except DumpError as error:
+        return failure(f"Dump {dump.name}: {error}", NEW_KEY)
+    return None
 
 
 async def _version(dump: DesiredDump, name: GuestName, server: DatabaseServer) -> str:
     """Return the version of a server. The dumped one gets the same checks as before a dump."""
+    version = await server.version()
+    if name == dump.test_on:
+        await check_test_privileges(server, name)
     if name != dump.guest:
-        return await server.version()
-    survey, _ = await readable_databases(Request.of(dump, is_manual=True), server)
-    return survey.version
+        return version
+    await readable_databases(Request.of(dump, is_manual=True), server)
+    return version
 
 
 def _compared(dump: DesiredDump, source: str, test: str) -> CheckResult:

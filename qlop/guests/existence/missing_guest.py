@@ -131,6 +131,14 @@ def _reported_missing(builder: PlanBuilder, want: DesiredGuest, gone: VanishedGu
         newest = choice.found.backup
         if choice.unseen and builder.catalogue.is_searched:
             remains += f" A newer one may exist: {catalogue.summary(choice.unseen)}."
+    if newest is None and choice.future is not None:
+        return Held(
+            reason=Hold.MISSING,
+            message=f"{message} Its backup from {utc_text(choice.future)} is dated in the future,"
+            f" so its age is unknown. {remains}".rstrip(),
+            remedy="Check the clock and the time zone of the nodes. To restore that backup:"
+            f" `qlop restore {want.name} --at {choice.future.isoformat()}`.",
+        )
     return Held(
         reason=Hold.MISSING,
         message=f"{message} {_backup_text(data, newest)} {remains.lstrip()}".rstrip(),

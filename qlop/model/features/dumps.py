@@ -1,6 +1,6 @@
 """The values of database dumps: what is declared, what is stored, and their status."""
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from enum import Enum
@@ -109,6 +109,8 @@ class StoredDatabase:
     """Tables that are not compared: scratch tables, and those that a flaw names."""
     notes: tuple[str, ...] = ()
     """Known differences from the database that change no value as a client reads it."""
+    is_copy: bool = False
+    """Whether its rows are from another database, as after ``--as``. Its loss is no alert."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -148,6 +150,24 @@ class StoredDump:
     """What is much smaller than in an earlier dump, empty if nothing is."""
     damage: str = ""
     """Why the files are not those that were written. Each read of the folder finds this again."""
+    small_databases: Mapping[str, str] = field(default_factory=dict)
+    """The part of ``small`` about each database. A dropped database is here too."""
+    accepted: tuple[str, ...] = ()
+    """The databases whose small size a person has accepted."""
+    recipients: tuple[str, ...] = ()
+    """The public keys for which it is encrypted. Empty in the dumps of older versions."""
+    key_fits: bool | None = None
+    """Whether the key file opened it at the last read of the folder. None if this is unknown."""
+
+    def database(self, name: str) -> StoredDatabase | None:
+        """Return a database of the dump, None if it has none of this name."""
+        return next((one for one in self.databases if one.name == name), None)
+
+    @property
+    def shrunk(self) -> Mapping[str, str]:
+        """Return why each small database is small. Older versions judged only the whole dump."""
+        whole = {one.name: self.small for one in self.databases if self.small}
+        return self.small_databases or whole
 
     @property
     def files(self) -> tuple[StoredFile, ...]:
@@ -236,6 +256,8 @@ class DumpStatus:
     """Missing space for the next dump."""
     ordered: "DumpTask | None" = None
     """How far the dump is that was ordered with a backup of the guest."""
+    left_out: str = ""
+    """The newer rows that a recent order has left out, until a person restores a dump."""
     unread: str = ""
     """Why it is unknown which dumps exist now."""
     read_at: ReadTimes = field(default_factory=dict, compare=False, repr=False)
@@ -291,9 +313,39 @@ class RestoreRequest:
     databases: tuple[tuple[str, str], ...]
     replace: bool = False
     accounts: bool = False
+    earlier: tuple[tuple[str, datetime], ...] = field(default=(), repr=False)
+    """The databases that an order takes from an earlier dump, each with the time of that dump."""
 
 
-DumpRequest = TakeRequest | VerifyRequest | RestoreRequest
+@dataclass(frozen=True, slots=True, kw_only=True)
+class CheckRequest:
+    """Check the key, the server and its account for a restore, and change nothing."""
+
+    dump: str
+    began_at: datetime
+    into: GuestName
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class AcceptRequest:
+    """Take the size of small databases in a dump as their usual one."""
+
+    dump: str
+    began_at: datetime
+    databases: tuple[str, ...]
+
+
+DumpRequest = TakeRequest | VerifyRequest | RestoreRequest | CheckRequest | AcceptRequest
+
+
+def part_name(dump: str, database: str) -> str:
+    """Return the name under which an order has the dump of one database."""
+    return f"{dump}/{database}"
+
+
+def whole_dumps(ordered: Iterable[str]) -> set[str]:
+    """Return the names of the DatabaseDumps in an order, without those of ``part_name``."""
+    return {name for name in ordered if "/" not in name}
 
 
 class DumpWork(Protocol):

@@ -1,7 +1,7 @@
 """Describe how the guests of a lost site or node come back."""
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import datetime
 from enum import Enum
 
@@ -25,12 +25,17 @@ class Way(Enum):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class OfferedDump:
-    """A dump of the DatabaseDump ``name`` that was restored in a test."""
+    """A dump of the DatabaseDump ``name``. With a ``part_name``, only one database of it."""
 
     name: str
     at: datetime
     doubt: str = ""
     """Why it is not verified, empty if it is."""
+    problem: str = field(default="", repr=False)
+    """Why it may not replace databases, empty if it was restored in a test and is intact."""
+    databases: tuple[str, ...] = field(default=(), repr=False)
+    small: Mapping[str, str] = field(default_factory=dict, repr=False)
+    """The small and the dropped databases, each with the reason."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -57,7 +62,9 @@ class Comeback:
     """The newest restorable dump of each DatabaseDump, if it is newer than the backup."""
     dumps_left_out: tuple[str, ...] = ()
     """The other DatabaseDumps of the guest, if dumps were asked for."""
+    newer_rows: tuple[str, ...] = ()
+    """The newer data that stays out although dumps were asked for, each with its remedy."""
 
 
 Restorable = Mapping[str, Sequence[OfferedDump]]
-"""The dumps that were restored in a test, for each DatabaseDump of a guest."""
+"""The dumps of each DatabaseDump of a guest."""

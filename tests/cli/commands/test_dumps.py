@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from qlop.cli import main
+from qlop.cli import main, options
 from qlop.model.features.dumps import DumpTask, RestoreRequest, TakeRequest
 from qlop.model.ids import GuestName
 from qlop.ports import ErrorKind, PortError
@@ -109,6 +109,15 @@ def test_newest_verified_dump_is_restored(
     assert restored(tmp_path, "old-lis", "--confirm", "db") == expected
     assert (
         "A newer dump exists, but it is not verified. To use it: --at " in capsys.readouterr().err
+    )
+
+
+def test_restore_that_leaves_a_newer_dump_out_unasked_does_not_end_with_0(tmp_path: Path) -> None:
+    command = ("restore-dump", "old-lis", "--into", "db", "--yes")
+
+    assert qlop(tmp_path, Obedient(), *command) == options.HELD
+    assert (
+        qlop(tmp_path, Obedient(), *command, "--at", (NOW - timedelta(hours=53)).isoformat()) == 0
     )
 
 

@@ -2,12 +2,17 @@
 
 from datetime import timedelta
 
+import pytest
+
 from qlop.controller.site_restore import site_orders
 from qlop.controller.site_restore.site_plan import Wishes
+from qlop.features.dumps.plan import choose
 from qlop.journal import order_json
 from qlop.model.orders import Restore
-from qlop.model.plan.site_restore import OfferedDump
+from qlop.model.plan.site_restore import Comeback, OfferedDump, Way
 from qlop.render import site_restore
+from qlop.render.order_progress import Stage
+from qlop.render.site_progress import GuestProgress, SiteProgress
 from tests.controller.site_restore.test_bad_days import on_new_site
 from tests.virtual_time import BEGAN
 
@@ -38,3 +43,35 @@ async def test_newest_restorable_dump_of_each_is_ordered_and_the_rest_is_named(n
     assert lab.endswith("replaces the databases of the backup.")
     assert records.endswith("This dump is not verified: Table bills changed.")
     assert mail.startswith("db: No dump of mail is restored")
+
+
+def offered(hours: int, *databases: str, **more) -> OfferedDump:
+    at = BEGAN + timedelta(hours=hours)
+    return OfferedDump(name="db", at=at, databases=databases, **more)
+
+
+EMPTIED = {"lab": "Database lab has 0 rows in the dump instead of 20."}
+
+
+@pytest.mark.parametrize(
+    ("dumps", "ordered", "command"),
+    [
+        pytest.param([offered(5, "lis", "lab"), offered(6, "lis", small=EMPTIED)], {"db": NEWEST, "db/lab": NEW}, "", id="dropped"),
+        pytest.param([offered(5, "lis", "lab"), offered(6, "lis", "lab", small=EMPTIED)], {"db": NEWEST, "db/lab": NEW}, "lab --replace", id="emptied"),
+        pytest.param([offered(-5, "lis", "lab"), offered(6, "lis", "lab", small=EMPTIED)], {"db": NEWEST}, "lab --replace", id="backup-is-newer"),
+        pytest.param([offered(6, "lab", small=EMPTIED)], {}, "lab --replace", id="nothing-else"),
+        pytest.param([offered(5, "lis"), offered(6, "lis", problem="It is not verified.")], {"db": NEW}, "lis --as lis_newer", id="not-verified"),
+    ],
+)  # fmt: skip
+def test_each_database_has_its_own_dump_and_rows_that_stay_out_hold_the_result(
+    dumps, ordered, command
+):
+    row = Comeback(name="db", way=Way.RESTORE, taken_at=BEGAN)
+
+    row = choose.added(row, {"db": dumps}, until=None, are_wanted=True, given=None)
+
+    assert {one.name: one.at for one in row.dumps} == ordered
+    works = SiteProgress(at=BEGAN, guests={"db": GuestProgress(Stage.DONE, "")})
+    end = site_restore.results([row], works)["db"]
+    assert end.stage is (Stage.HELD if command else Stage.DONE)
+    assert not command or f"--at {NEWEST.isoformat()} --database {command}`" in end.message

@@ -111,7 +111,7 @@ def restored(nas: Nas, at: str | None = None) -> object:
 def offered(nas: Nas) -> object:
     settings = SimpleNamespace(guest_ssh=ACCESS.guests, dumps=ACCESS.dumps, journal=nas.root / "j")
     found = verified_dumps.read(settings, nas.root, nas.site.source(), are_needed=True)
-    return [one.at for one in found[DUMP.guest][DUMP.name]]
+    return [one.at for one in found[DUMP.guest][DUMP.name] if not one.problem]
 
 
 def offered_without_daemon(nas: Nas) -> object:
@@ -192,11 +192,11 @@ def test_small_dump_is_restored_only_by_its_time(nas: Nas) -> None:
     assert [str(restored(nas, at))[:10] for at in times] == ["2026-12-19", "2026-12-18"]
 
 
-@pytest.mark.parametrize("command", [offered, offered_without_daemon])
-def test_site_restore_leaves_out_a_small_dump_and_names_it(
-    nas: Nas, capsys: pytest.CaptureFixture[str], command: Command
-) -> None:
-    nas.fill(small=SMALL)
+def test_intact_database_is_restored_from_a_dump_with_a_small_one(nas: Nas) -> None:
+    nas.fill(small=SMALL, small_databases={"copy": SMALL})
 
-    assert command(nas) == [dump(2).began_at, dump(1).began_at]
-    assert SMALL in " ".join(capsys.readouterr().err.split())
+    chosen, _, _ = restore_dump.chosen_dump(DUMP.name, nas.root, None, "lis")
+
+    assert str(chosen["began_at"])[:10] == "2026-12-19"
+    with pytest.raises(CommandError, match=SMALL):
+        restore_dump.chosen_dump(DUMP.name, nas.root, None, "copy")

@@ -70,3 +70,14 @@ def test_program_that_is_missing_is_named() -> None:
     assert str(failed_command("pg_dump", CommandResult(status=127, errors=errors))) == (
         "A program is not installed in the guest: bash: line 1: zstd: command not found"
     )
+
+
+@pytest.mark.parametrize(
+    ("errors", "file"),
+    [
+        ("ERROR 1045 (28000): Access denied for user 'qlop'@'localhost'", "~/.my.cnf"),
+        ('psql: error: FATAL:  password authentication failed for user "qlop"', "~/.pgpass"),
+    ],
+)
+def test_refused_password_names_its_file(errors: str, file: str) -> None:
+    assert file in str(failed_command("client", CommandResult(status=1, output="", errors=errors)))

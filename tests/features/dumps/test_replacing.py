@@ -145,7 +145,12 @@ def dumped(
         fill(source, 1)
         source.sql(NEWER[source.engine], "ward")
         if source.engine == "mariadb":
-            source.sql(f"ALTER USER {USER}@localhost IDENTIFIED BY 'secret'")
+            source.sql(
+                ";".join(
+                    f"ALTER USER {one}@localhost IDENTIFIED BY 'secret'"
+                    for one in (USER, servers.ADMIN)
+                )
+            )
             with (source.folder / "my.cnf").open("a") as settings:
                 settings.write("password=secret\n")
         dump = pair.take(root, "ward")
@@ -222,6 +227,49 @@ def test_connected_client_is_disconnected_and_named(ward: Ward) -> None:
     assert "These clients were disconnected: admin@localhost." in note
     assert client.returncode != 0
     assert (numbers(live), numbers(live, *beside(live))) == ({1}, {2})
+
+
+def test_account_that_only_reads_is_told_what_to_grant_and_to_take_back(dumped: Ward) -> None:
+    guest, wanted = dumped.pair.source, [(dumped.dump.databases[0], "copy")]
+
+    def restore() -> str:
+        return guest.using(
+            lambda one: site.restorer(dumped.root, dumped.dump, one).restore(wanted)
+        )
+
+    with pytest.raises(DumpError, match="lacks the privileges to restore") as refusal:
+        restore()
+    grant, revoke = str(refusal.value).split("`")[1::2]
+    guest.server.sql(grant)
+    restore()
+    note = guest.using(lambda one: site.restorer(dumped.root, dumped.dump, one).revocation())
+    assert numbers(guest.server, "copy") == {1}
+    guest.server.sql(f"DROP DATABASE copy; {revoke}")
+
+    assert revoke in note
+    guest.using(lambda one: one.check_privileges(()))
+    with pytest.raises(DumpError, match="lacks the privileges to restore"):
+        restore()
+
+
+def test_databases_of_two_dumps_are_replaced_together(ward: Ward, tmp_path: Path) -> None:
+    live, pair = ward.live, Pair(source=ward.pair.test, test=ward.pair.test)
+    shutil.copytree(ward.root, root := tmp_path / "dumps")
+    live.sql("CREATE DATABASE bills")
+    live.sql("CREATE TABLE reg (no int); INSERT INTO reg VALUES (7)", "bills")
+    newest = pair.take(root, "bills")
+    asyncio.run(folder_in(root).note_test(newest, ward.dump.test))
+    live.sql("DELETE FROM reg", "bills")
+    job = Ward(ward.pair, root, newest).job(tmp_path, LoadRecord(tmp_path / "record"))
+    request = replace(
+        job.steps[0].request,
+        databases=(("bills", "bills"), ("ward", "ward")),
+        earlier=(("ward", ward.dump.began_at),),
+    )
+    steps = (replace(job.steps[0], request=request),)
+
+    assert asyncio.run(process.run(replace(job, steps=steps))).problem == ""
+    assert (numbers(live), numbers(live, "bills")) == ({1}, {7})
 
 
 def test_database_that_differs_from_the_dump_replaces_nothing(ward: Ward) -> None:

@@ -6,11 +6,15 @@ import os
 import signal
 from collections.abc import Iterator
 from dataclasses import replace
+from datetime import timedelta
 from pathlib import Path
 
 import pytest
 
-from qlop.features.dumps.run import process
+from qlop.features.dumps.plan.due import Due, due
+from qlop.features.dumps.run import keys, process
+from qlop.features.dumps.run.archive import DumpFolder
+from qlop.features.dumps.run.directory import Directory
 from qlop.features.dumps.run.failure import DumpError
 from qlop.features.dumps.run.job import (
     Access,
@@ -21,12 +25,16 @@ from qlop.features.dumps.run.job import (
     TakeDump,
     VerifyDump,
 )
-from qlop.features.dumps.run.worker import private_key
-from qlop.model.features.dumps import RemoteFolder
+from qlop.features.dumps.run.keys import private_key
+from qlop.features.dumps.run.worker import run
+from qlop.model.features.dumps import LocalFolder, RemoteFolder
+from qlop.model.retention import Retention
+from qlop.ports import ErrorKind, PortError
 from tests.e2e.served import wait_until
-from tests.features.dumps import servers
+from tests.features.dumps import servers, site
 from tests.features.dumps.plan.test_due import NIGHTLY
 from tests.features.dumps.site import OTHER_KEY, RECIPIENTS, TEST_KEY
+from tests.features.dumps.test_archive import add, dump
 from tests.remote import sshd
 from tests.remote.sshd import Node
 
@@ -88,6 +96,45 @@ def test_dumps_are_kept_and_tested_over_sftp(job: Job, node: Node) -> None:
     assert result.archive is not None
     assert [one.is_verified for one in result.archive.dumps] == [True]
     assert result.archive.free_bytes
+
+
+@pytest.mark.parametrize("is_told", [True, False], ids=["free-space-is-known", "write-fails"])
+def test_full_storage_first_loses_the_dumps_that_keep_does_not_name(
+    job: Job, node: Node, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, *, is_told: bool
+) -> None:
+    root, create = tmp_path / "dumps", Directory.create
+    folder = DumpFolder(Directory(root), "hospital/lis", site.now)
+    add(
+        folder,
+        *(
+            replace(dump(0), began_at=site.now().replace(microsecond=0) - timedelta(days=n))
+            for n in range(1, 5)
+        ),
+    )
+
+    def is_full() -> bool:
+        return len([*root.glob("*/*/2*")]) > 3
+
+    async def free_bytes(_: Directory) -> int | None:
+        return (0 if is_full() else 2**30) if is_told else None
+
+    def limited(directory: Directory, path: str) -> object:
+        if is_full():
+            raise PortError(ErrorKind.TRANSIENT, f"{root}: No space left on device")
+        return create(directory, path)
+
+    monkeypatch.setattr(Directory, "free_bytes", free_bytes)
+    monkeypatch.setattr(Directory, "create", limited)
+
+    def taken(keep: Retention, *removal: RemoveExpired) -> tuple[bool, int]:
+        wanted = replace(job.dump, to=LocalFolder(path=str(root)), keep=keep)
+        steps = (TakeDump(source=guest_of(node)), *removal)
+        result = asyncio.run(run(replace(job, dump=wanted, steps=steps), lambda _: None))
+        return not result.problem, len(result.archive.dumps)
+
+    assert taken(Retention(), RemoveExpired()) == (False, 4)
+    assert taken(Retention(daily=2)) == (False, 4)  # The clocks disagree.
+    assert taken(Retention(daily=2), RemoveExpired()) == (True, 3)
 
 
 def test_reason_of_an_impossible_test_is_stored_with_the_dump(job: Job, node: Node) -> None:
@@ -195,3 +242,18 @@ def test_key_file_that_can_t_be_used_is_refused(
         private_key(file, RECIPIENTS[0])
 
     assert text is None or text not in str(caught.value)
+
+
+def test_dump_of_an_older_version_is_marked_if_the_key_does_not_open_it(tmp_path: Path) -> None:
+    written = Path(__file__).parent / "written_by_0_2"
+    folder = site.folder_in(written / "postgresql")
+    folder = replace(folder, now=lambda: site.now().replace(year=2100))
+    (other := tmp_path / "other").write_text(OTHER_KEY)
+
+    def tried(file: Path) -> tuple[bool | None, Due]:
+        [found] = asyncio.run(keys.tried(asyncio.run(folder.read()), folder, file)).dumps
+        return found.key_fits, due(NIGHTLY, [found], found.ended_at)
+
+    assert tried(written / "key")[0] is True
+    assert tried(written / "key")[1] is not Due.TAKE
+    assert tried(other) == tried(tmp_path / "lost") == (False, Due.TAKE)

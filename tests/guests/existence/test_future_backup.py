@@ -27,6 +27,20 @@ def test_future_backup_needs_a_choice(tmp_path, choice, data):
     assert site.in_use() == [data]
 
 
+def test_missing_guest_with_only_a_future_backup_is_restored_by_its_remedy(tmp_path):
+    site = Clinic(tmp_path)
+    site.days("old")
+    for backup in site.backups():
+        backup.ctime += 365 * DAY_S
+    site.do("guest 10000 destroy"), site.qlop("apply", None)
+
+    explained = " ".join(site.qlop("explain db", None).split())
+    assert "qlop recreate" not in explained
+    site.qlop(f"{RESTORE} {re.search('`qlop restore db (--at .+?)`', explained)[1]}")
+
+    assert site.in_use() == ["old"]
+
+
 def test_site_in_another_time_zone_is_restored_with_the_printed_option(tmp_path):
     site = Clinic(tmp_path)
     site.days("old", "new"), site.lose_site()

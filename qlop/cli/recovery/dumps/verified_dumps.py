@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Mapping
+from dataclasses import replace
 from pathlib import Path
 
 from qlop.cli import daemon_client, terminal
@@ -9,8 +10,8 @@ from qlop.cli.daemon_client import DaemonReply
 from qlop.cli.recovery.dumps import dump_tasks
 from qlop.features.dumps.plan.choose import former_folders, offered_dumps
 from qlop.features.dumps.run import process
-from qlop.features.dumps.run.job import Job
-from qlop.features.dumps.run.runner import DumpAccess
+from qlop.features.dumps.run.archive import Archive
+from qlop.features.dumps.run.job import DumpAccess, Job
 from qlop.features.dumps.show.dumps import dump_document
 from qlop.model.features.dumps import DesiredDump
 from qlop.model.ids import GuestName
@@ -19,11 +20,13 @@ from qlop.model.plan.site_restore import OfferedDump
 from qlop.settings.settings import Settings
 from qlop.text.json_value import Plain, documents_in
 
+_NO_SETTINGS = "The settings guest_ssh and dumps are missing."
+
 
 def read(
     settings: Settings, socket: Path, source: PlanInput, *, are_needed: bool
 ) -> dict[GuestName, dict[str, list[OfferedDump]]]:
-    """Return the restorable dumps of each DatabaseDump of each server.
+    """Return the dumps of each DatabaseDump of each server.
 
     Raises:
         CommandError: if some can't be read, and ``are_needed``.
@@ -47,7 +50,7 @@ def _listed(
     settings: Settings, socket: Path, source: PlanInput, dump: DesiredDump
 ) -> list[Mapping[str, Plain]] | str:
     if settings.guest_ssh is None or settings.dumps is None:
-        return "The settings guest_ssh and dumps are missing."
+        return _NO_SETTINGS
     answer = daemon_client.ask(socket, "dumps", dump.name)
     if isinstance(answer, DaemonReply):
         server = next(iter(documents_in(answer.document)), {})
@@ -56,18 +59,26 @@ def _listed(
         )
     if answer is not None:
         return answer.message
+    archive = archive_of(settings, source, dump)
+    if isinstance(archive, str):
+        return archive
+    dumps: list[Plain] = [dump_document(dump.name, one) for one in archive.dumps]
+    return dump_tasks.listed({"dumps": dumps, "remarks": [*archive.problems]})
+
+
+def archive_of(
+    settings: Settings, source: PlanInput, dump: DesiredDump, key_file: Path | None = None
+) -> Archive | str:
+    """Return the dumps in the folder, read without the daemon, or why they can't be read."""
+    if settings.guest_ssh is None or settings.dumps is None:
+        return _NO_SETTINGS
     locks = settings.journal.parent
+    access = DumpAccess(guests=settings.guest_ssh, dumps=settings.dumps, locks=locks).of(dump.name)
     job = Job(
         cluster=source.desired.cluster.name,
         dump=dump,
-        access=DumpAccess(guests=settings.guest_ssh, dumps=settings.dumps, locks=locks).of(
-            dump.name
-        ),
-        steps=(),
+        access=replace(access, key_file=key_file or access.key_file),
         former_folders=former_folders(source, dump),
     )
     result = asyncio.run(process.run(job, lambda _: None))
-    if result.archive is None:
-        return result.problem
-    dumps: list[Plain] = [dump_document(one) for one in result.archive.dumps]
-    return dump_tasks.listed({"dumps": dumps, "remarks": [*result.archive.problems]})
+    return result.archive or result.problem

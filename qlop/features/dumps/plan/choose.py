@@ -1,17 +1,18 @@
 """Choose the dumps that the restore of a site takes."""
 
-from collections.abc import Mapping, Sequence
+import shlex
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from datetime import datetime
 
-from qlop.model.features.dumps import DesiredDump
-from qlop.model.local_time import local_text
+from qlop.model.features.dumps import DesiredDump, part_name
+from qlop.model.local_time import local_text, utc_text
 from qlop.model.orders import Restore
 from qlop.model.plan.plan import PlanInput
 from qlop.model.plan.site_restore import Comeback, OfferedDump, Restorable
 from qlop.model.renames import cluster_names, former_names
 from qlop.model.retention import Kept
-from qlop.text.json_value import Plain, texts_in
+from qlop.text.json_value import Plain, documents_in, texts_in
 
 # Choose the dumps that follow the backup of a guest: one of each of its DatabaseDumps.
 
@@ -28,12 +29,20 @@ def added(
     assert row.taken_at is not None, "the guest has a backup"
     ordered = given.dumps if given is not None else {}
     chosen = {name: OfferedDump(name=name, at=at) for name, at in ordered.items()}
+    left: list[str] = []
     for name, dumps in restorable.items():
         newer = [one for one in dumps if row.taken_at < one.at <= (until or one.at)]
+        newer.sort(key=lambda one: one.at)
+        usable = [one for one in newer if not one.problem]
         if ordered:
-            newer = [one for one in newer if one.at == ordered.get(name)]
-        if newer:
-            chosen[name] = max(newer, key=lambda one: one.at)
+            usable = [one for one in usable if one.at <= ordered.get(name, row.taken_at)]
+        chosen |= {
+            one.name: one
+            for one in _parts(usable)
+            if not ordered or ordered.get(one.name) == one.at
+        }
+        if are_wanted or name in ordered:
+            left += _left_out(row.name, newer, usable)
     first = next(iter(chosen.values()), None)
     return replace(
         row,
@@ -42,7 +51,50 @@ def added(
         dumps=tuple(chosen.values()),
         restores_dump=bool(ordered or (chosen and are_wanted)),
         dumps_left_out=tuple(name for name in restorable if are_wanted and name not in chosen),
+        newer_rows=tuple(left),
     )
+
+
+def _parts(usable: Sequence[OfferedDump]) -> list[OfferedDump]:
+    """Return the newest dump, and for each of its small databases the last dump of the usual size."""
+    if not usable:
+        return []
+    newest, parts = usable[-1], []
+    for database in newest.small:
+        usual = [one for one in usable if database in one.databases and database not in one.small]
+        parts += [replace(one, name=part_name(one.name, database)) for one in usual[-1:]]
+    has_nothing = newest.small and newest.small.keys() >= {*newest.databases} and not parts
+    return [] if has_nothing else [newest, *parts]
+
+
+def _left_out(
+    guest: str, newer: Sequence[OfferedDump], usable: Sequence[OfferedDump]
+) -> Iterator[str]:
+    """Yield the newer rows that are not restored, with the command that restores them."""
+    for one in usable[-1:]:
+        yield from small_rows(guest, one)
+    for one in newer[-1:] if newer[-1:] != usable[-1:] else ():
+        copies = (_command(guest, one, name, "--as", f"{name}_newer") for name in one.databases)
+        yield (
+            f"The rows of the newer dump {one.name} from {utc_text(one.at)} are left out."
+            f" {one.problem or 'It was not ordered.'} To try it beside the restored data:"
+            f" {', '.join(copies)}"
+        )
+
+
+def small_rows(guest: str, dump: OfferedDump) -> Iterator[str]:
+    """Yield a text for each small database of a dump, with the command that restores it."""
+    for database in filter(dump.small.get, dump.databases):
+        yield (
+            f"The newest rows of database {database} are left out, because it is small in the dump"
+            f" {dump.name} from {utc_text(dump.at)}. {dump.small[database]} If that dump is right,"
+            f" run: {_command(guest, dump, database, '--replace')}"
+        )
+
+
+def _command(guest: str, dump: OfferedDump, database: str, *how: str) -> str:
+    words = [dump.name, "--into", guest, "--at", dump.at.isoformat(), "--database", database]
+    return f"`qlop restore-dump {shlex.join([*words, *how])}`"
 
 
 # Find the folders in which dumps were kept before a rename.
@@ -69,17 +121,31 @@ def former_folders(source: PlanInput, dump: DesiredDump) -> tuple[str, ...]:
 def offered_dumps(
     dump: DesiredDump, listed: Sequence[Mapping[str, Plain]]
 ) -> tuple[list[OfferedDump], list[str]]:
-    """Return the dumps that may replace databases, and a warning for each other one."""
+    """Return the dumps, and a warning for each one that may not replace databases."""
     offered, warnings = [], []
     for one in listed:
         at = datetime.fromisoformat(str(one["began_at"]))
-        if one["restorable"] and not one.get("small"):
-            doubt = "".join(texts_in(one.get("flaws"))[:1])
-            offered.append(OfferedDump(name=dump.name, at=at, doubt=doubt))
-            continue
-        reason = one.get("damage") or one.get("small") or "It is not verified."
-        when = local_text(at, dump.schedule.zone)
-        text = f"--dumps leaves out the dump {dump.name} from {when}: {reason}"
-        command = f'qlop restore-dump {dump.name} --into {dump.guest} --at "{when}" --replace'
-        warnings.append(f"{text} To use it later: `{command}`" if one["restorable"] else text)
+        problem = "" if one["restorable"] else str(one.get("damage") or "It is not verified.")
+        offered.append(
+            OfferedDump(
+                name=dump.name,
+                at=at,
+                doubt="".join(texts_in(one.get("flaws"))[:1]),
+                problem=problem,
+                databases=tuple(texts_in(one.get("databases"))),
+                small=small_in(one),
+            )
+        )
+        if problem:
+            when = local_text(at, dump.schedule.zone)
+            warnings.append(f"--dumps leaves out the dump {dump.name} from {when}: {problem}")
     return offered, warnings
+
+
+def small_in(dump: Mapping[str, Plain]) -> dict[str, str]:
+    """Return the small databases of a listed dump. An older daemon judges only the whole dump."""
+    found = {
+        str(one["name"]): str(one["reason"]) for one in documents_in(dump.get("small_databases"))
+    }
+    whole = texts_in(dump.get("databases")) if dump.get("small") else []
+    return found or dict.fromkeys(whole, str(dump.get("small")))

@@ -1,9 +1,10 @@
 """Find the dump that a person has ordered on top of a restored guest."""
 
 from collections.abc import Mapping, Sequence
-from datetime import timedelta
+from datetime import datetime, timedelta
 from typing import Final
 
+from qlop.features.dumps.plan.choose import small_rows
 from qlop.guests.ownership import ownership
 from qlop.model.active_orders import in_force
 from qlop.model.features.dumps import DesiredDump, DumpTask, RestoreRequest, StoredDump
@@ -12,6 +13,7 @@ from qlop.model.guest.health import Condition
 from qlop.model.local_time import local_text
 from qlop.model.orders import Restore
 from qlop.model.plan.plan import PlanInput
+from qlop.model.plan.site_restore import OfferedDump
 
 TRIED_FOR: Final = timedelta(days=1)
 """Later, people may have worked with the databases of the backup. The dump would replace that."""
@@ -40,24 +42,48 @@ def request(
     """Return the restore of an ordered dump, or why there is none.
 
     ``stored`` has the dumps of each DatabaseDump of this server. A database that is in several
-    ordered dumps is restored only from the newest one.
+    ordered dumps is restored only from the newest one in which it is not small.
     """
-    newest: dict[str, str] = {}
-    for name, at in sorted(order.dumps.items(), key=lambda pair: (pair[1], pair[0])):
+    newest: dict[str, tuple[str, datetime]] = {}
+    began_at = order.dumps[dump.name]
+    for key, at in sorted(order.dumps.items(), key=lambda pair: (pair[1], pair[0])):
+        name, _, part = key.partition("/")
         found = [one for one in stored.get(name, ()) if one.began_at == at]
-        if name in stored and not found and at >= order.dumps[dump.name]:
+        if name in stored and not found and (at >= began_at or name == dump.name):
             return (
                 f"The ordered dump of {name} is missing, or can't be read."
                 f" To go on without it: `qlop revoke {order.id}`."
             )
-        newest |= {database.name: name for one in found for database in one.databases}
+        newest |= {
+            database.name: (name, at)
+            for one in found
+            for database in one.databases
+            if part in {"", database.name} and database.name not in one.shrunk
+        }
+    own = {database: at for database, (name, at) in newest.items() if name == dump.name}
     return RestoreRequest(
         dump=dump.name,
-        began_at=order.dumps[dump.name],
+        began_at=began_at,
         into=dump.guest,
-        databases=tuple((one, one) for one, name in newest.items() if name == dump.name),
+        databases=tuple((one, one) for one in own),
         replace=True,
+        earlier=tuple((one, at) for one, at in own.items() if at != began_at),
     )
+
+
+def left_out(order: Restore, dump: DesiredDump, stored: Sequence[StoredDump]) -> str:
+    """Return the small databases that an order does not take from its dump, with the remedy."""
+    offered = (
+        OfferedDump(
+            name=dump.name,
+            at=one.began_at,
+            databases=tuple(database.name for database in one.databases),
+            small=one.shrunk,
+        )
+        for one in stored
+        if one.began_at == order.dumps[dump.name]
+    )
+    return " ".join(text for one in offered for text in small_rows(dump.guest, one))
 
 
 def needs_person(order: Restore, dump: DesiredDump, end: DumpTask) -> str:

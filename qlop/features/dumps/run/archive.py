@@ -17,6 +17,7 @@ from typing import Final
 
 from pydantic import TypeAdapter, ValidationError
 
+from qlop.features.dumps.plan.small import by_database
 from qlop.features.dumps.run import encrypted_stream, failure
 from qlop.features.dumps.run.encrypted_stream import Write
 from qlop.features.dumps.run.failure import DumpError
@@ -28,7 +29,7 @@ from qlop.model.features.dumps import DatabaseEngine, RestoreTest, StoredDump, S
 from qlop.model.local_time import is_usable
 from qlop.model.retention import Retention
 from qlop.ports import ErrorKind, FileReader, FileStorage, PortError
-from qlop.system.age import AgeError
+from qlop.system.age import AgeError, decrypt_small
 
 DESCRIPTION: Final = "dump.json"
 CHECKSUMS: Final = "SHA256SUMS"
@@ -60,6 +61,8 @@ class Archive:
     dumps: tuple[StoredDump, ...]
     problems: tuple[str, ...] = ()
     free_bytes: int | None = None
+    key_problem: str = ""
+    """Why qlop's key file can't be used."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -125,7 +128,7 @@ class DumpFolder:
                 dumps.append(replace(dump, damage=await self._damage(dump)))
         dumps.sort(key=lambda one: one.began_at)
         free = await self.storage.free_bytes()
-        return Archive(dumps=tuple(dumps), problems=tuple(problems), free_bytes=free)
+        return Archive(dumps=by_database(dumps), problems=tuple(problems), free_bytes=free)
 
     @asynccontextmanager
     async def new_dump(self) -> AsyncIterator[str]:
@@ -151,12 +154,30 @@ class DumpFolder:
         await self._write(f"{path}/{DESCRIPTION}", _description(dump))
         await self.storage.rename(path, self.path_of(dump))
 
+    async def describe(self, dump: StoredDump) -> None:
+        """Replace the description of a stored dump."""
+        partial = f"{self.path}/{PARTIAL}{DESCRIPTION}"
+        await self._write(partial, _description(replace(dump, damage="", key_fits=None)))
+        await self.storage.rename(partial, f"{self.path_of(dump)}/{DESCRIPTION}")
+
+    async def is_opened_by(self, dump: StoredDump, key: str) -> bool | None:
+        """Return whether ``key`` decrypts the accounts of a dump, None if that file is not intact."""
+        try:
+            async with self.storage.open(f"{self.path_of(dump)}/{dump.accounts.name}") as file:
+                content = await failure.read_whole(parts_of(file), dump.accounts.name)
+        except (DumpError, PortError):
+            return None
+        if hashlib.sha256(content).hexdigest() != dump.accounts.sha256:
+            return None
+        try:
+            decrypt_small(content, key)
+        except AgeError:
+            return False
+        return True
+
     async def note_test(self, dump: StoredDump, test: RestoreTest) -> None:
         """Store the result of a test with ``dump``."""
-        text = _description(replace(dump, test=test, damage=""))
-        partial = f"{self.path}/{PARTIAL}{DESCRIPTION}"
-        await self._write(partial, text)
-        await self.storage.rename(partial, f"{self.path_of(dump)}/{DESCRIPTION}")
+        await self.describe(replace(dump, test=test))
         if dump.damage and replace(dump, test=test).was_restored:
             with contextlib.suppress(PortError):  # Then the dump still counts as damaged.
                 await self.storage.remove(f"{self.path_of(dump)}/{DAMAGED}")
@@ -209,8 +230,8 @@ class DumpFolder:
                 return f"File {file.name} has {sizes[file.name]:,} bytes instead of {file.size:,}."
         return "A file was damaged or unreadable at the last restore." if DAMAGED in sizes else ""
 
-    async def remove_expired(self, keep: Retention, zone: str) -> None:
-        """Remove the dumps that ``keep`` does not name."""
+    async def remove_expired(self, keep: Retention, zone: str) -> bool:
+        """Remove the dumps that ``keep`` does not name, and return whether there were any."""
         dumps = (await self.read()).dumps
         wanted = kept(dumps, keep, zone)
         for dump in dumps:
@@ -218,6 +239,7 @@ class DumpFolder:
                 # First renamed, because a half-deleted folder must not look like a dump.
                 await self.storage.rename(self.path_of(dump), f"{self.path}/{PARTIAL}removed")
                 await self.remove_partial()
+        return len(wanted) < len(dumps)
 
     async def remove_partial(self) -> None:
         """Remove the files of an interrupted dump."""
@@ -281,7 +303,8 @@ def kept(dumps: Sequence[StoredDump], keep: Retention, zone: str) -> frozenset[d
     The rules apply to all dumps, and again to those that are better in any way. So a dump never
     replaces a better one, or one that a schedule took. A manual dump stays for at least a day.
     """
-    groups = [dumps]
+    names = {name for one in dumps for name in one.shrunk}
+    groups = [dumps, *([one for one in dumps if name not in one.shrunk] for name in names)]
     for is_better in _BETTER:
         groups += [[one for one in group if is_better(one)] for group in groups]
     times = {frozenset(one.began_at for one in group) for group in groups}

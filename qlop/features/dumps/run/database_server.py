@@ -30,6 +30,22 @@ class Survey:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class Privileges:
+    """What qlop's account may do. ``grant`` gives it all privileges, ``revoke`` only those to dump."""
+
+    account: str
+    can_restore: bool
+    """False if each restore would fail. Without ``has_all``, some dumps may still need more."""
+    has_all: bool
+    grant: str
+    revoke: str
+
+    def lack(self, guest: str) -> str:
+        """Return the sentence that says that privileges are missing."""
+        return f"Account {self.account} lacks the privileges to restore in guest {guest}."
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class DumpedDatabase:
     """Facts about a dumped database.
 
@@ -154,6 +170,9 @@ class DatabaseServer(Protocol):
 
     async def check_privileges(self, databases: Sequence[str]) -> None:
         """Check that the account can read all that belongs into a dump of ``databases``."""
+
+    async def privileges(self) -> Privileges:
+        """Return whether the account can restore."""
 
     async def dump(
         self, database: str, store: Store, scratch: Sequence[str] = ()

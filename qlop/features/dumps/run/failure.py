@@ -11,6 +11,15 @@ from qlop.ports import CommandResult
 
 LOAD_FAILED: Final = "The restore failed, and no database was changed"
 """The beginning of the error of a restore that has come as far as keeping clients out."""
+NEW_KEY: Final = (
+    "If the key is lost, create a new one with `age-keygen`, and commit it as recipients.test."
+    " Older dumps then need the offline key."
+)
+_PASSWORDS: Final = {
+    r"(ERROR|error:) (1045|1698)\b": ".my.cnf",
+    r"password authentication failed|no password supplied": ".pgpass",
+}
+"""The errors of a login, each with the file of the password."""
 _NOT_FOUND: Final = 127
 """What a shell returns if a program does not exist."""
 _MESSAGE: Final = re.compile(
@@ -42,6 +51,12 @@ def failed_command(program: str, result: CommandResult) -> DumpError:
     text = " ".join(messages) or f"exit status {result.status}"
     if result.status == _NOT_FOUND:
         return DumpError(f"A program is not installed in the guest: {text}")
+    for error, file in _PASSWORDS.items():
+        if re.search(error, text):
+            text += (
+                f". If the password has changed, write it into ~/{file} of qlop's SSH user in the"
+                " guest, with mode 0600."
+            )
     return DumpError(f"{program} failed: {text}")
 
 

@@ -7,8 +7,9 @@ from pathlib import Path
 
 from qlop.features.dumps.run.archive import Archive
 from qlop.features.dumps.run.load_record import LoadRecord
-from qlop.model.features.dumps import DesiredDump, RestoreRequest
+from qlop.model.features.dumps import AcceptRequest, CheckRequest, DesiredDump, RestoreRequest
 from qlop.remote.login import Login
+from qlop.settings.connections import DumpSettings, GuestSshSettings
 
 Report = Callable[[str], None]
 """Receives the name of the current step, for users."""
@@ -32,6 +33,25 @@ class Access:
     sftp_known_hosts: Path
     lock_file: Path
     """Locked while a process changes the dumps of this name."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class DumpAccess:
+    """The settings for access to guests and dumps."""
+
+    guests: GuestSshSettings
+    dumps: DumpSettings
+    locks: Path
+    """The directory for the locks."""
+
+    def of(self, name: str) -> Access:
+        """Return the files for the dumps called ``name``."""
+        return Access(
+            key_file=self.dumps.key_file,
+            sftp_key_file=self.dumps.sftp_key_file or self.guests.key_file,
+            sftp_known_hosts=self.dumps.sftp_known_hosts or self.guests.known_hosts,
+            lock_file=self.locks / f"dump-{name}.lock",
+        )
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -69,7 +89,15 @@ class Restore:
     """The time of that order, if this restore carries it out."""
 
 
-Step = TakeDump | VerifyDump | RemoveExpired | Restore
+@dataclass(frozen=True, slots=True, kw_only=True)
+class CheckRestore:
+    """Check that a restore into a guest can begin."""
+
+    request: CheckRequest
+    guest: ReachableGuest
+
+
+Step = TakeDump | VerifyDump | RemoveExpired | Restore | CheckRestore | AcceptRequest
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -15,7 +15,7 @@ from pydantic import TypeAdapter, ValidationError
 from qlop.features.dumps.plan import ordered_dump
 from qlop.features.dumps.run.dump_state import DumpState
 from qlop.features.dumps.run.failure import LOAD_FAILED, DumpError
-from qlop.model.features.dumps import DumpTask
+from qlop.model.features.dumps import DumpTask, whole_dumps
 from qlop.model.ids import OrderId
 from qlop.model.orders import Restore
 
@@ -107,9 +107,18 @@ class OrderedLoads:
             return replace(last, problem=ordered_dump.needs_person(order, state.dump, last))
         return last if last.has_ended else replace(last, doing=state.doing)
 
+    def is_next(self, order: Restore, name: str) -> bool:
+        """Return whether the DatabaseDump ``name`` has to restore its dump, or to end the order."""
+        return name not in self.done(order) or self.are_all_done(order)
+
+    def are_all_done(self, order: Restore) -> bool:
+        """Return whether each dump of an order was restored without a fault."""
+        return self.done(order) == whole_dumps(order.dumps)
+
     def done(self, order: Restore) -> set[str]:
         """Return the dumps of an order that were restored without a fault."""
-        return {one for one in order.dumps if (end := self.end(order, one)) and not end.problem}
+        names = whole_dumps(order.dumps)
+        return {one for one in names if (end := self.end(order, one)) and not end.problem}
 
 
 def _sync(path: Path) -> None:

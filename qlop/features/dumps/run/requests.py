@@ -3,7 +3,14 @@
 from dataclasses import replace
 from datetime import datetime
 
-from qlop.model.features.dumps import DumpRequest, RestoreRequest, TakeRequest, VerifyRequest
+from qlop.model.features.dumps import (
+    AcceptRequest,
+    CheckRequest,
+    DumpRequest,
+    RestoreRequest,
+    TakeRequest,
+    VerifyRequest,
+)
 from qlop.model.ids import GuestName
 from qlop.model.view import View
 from qlop.ports import PortError
@@ -20,6 +27,10 @@ def document(request: DumpRequest) -> Document:
             return {"verify": dump}
         case RestoreRequest():
             return {"restore": json_value(request)}
+        case CheckRequest():
+            return {"check": json_value(request)}
+        case AcceptRequest():
+            return {"accept": json_value(request)}
 
 
 def parse(sent: object) -> DumpRequest:
@@ -51,8 +62,14 @@ def parse(sent: object) -> DumpRequest:
                 replace=replace,
                 accounts=accounts,
             )
+        case {"check": {"dump": str() as dump, "began_at": str() as at, "into": str() as into}}:
+            began = datetime.fromisoformat(at)
+            return CheckRequest(dump=dump, began_at=began, into=GuestName(into))
+        case {"accept": {"dump": str() as dump, "began_at": str() as at, "databases": [*names]}}:
+            began = datetime.fromisoformat(at)
+            return AcceptRequest(dump=dump, began_at=began, databases=tuple(map(str, names)))
         case _:
-            raise ValueError("expected `take`, `verify` or `restore`")
+            raise ValueError("expected `take`, `verify`, `restore`, `check` or `accept`")
 
 
 def start(view: View, sent: object, by: str) -> Answer:
@@ -61,7 +78,7 @@ def start(view: View, sent: object, by: str) -> Answer:
         asked = parse(sent)
     except ValueError as error:
         raise NoAnswerError(400, f"This request is not valid: {error}\n") from error
-    if isinstance(asked, RestoreRequest):
+    if isinstance(asked, RestoreRequest | CheckRequest):
         asked = replace(asked, into=GuestName(view.named(asked.into).name))
     if view.dump_work is None:
         raise NoAnswerError(409, "This daemon only observes, so it takes no dumps.\n")

@@ -10,7 +10,7 @@ import itertools
 import re
 from collections import Counter
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from dataclasses import replace as changed
 from datetime import datetime
 from functools import partial
@@ -49,6 +49,8 @@ TEST_COMMENT: Final = "qlop tests a dump with this database and deletes it."
 _VERSION_PARTS: Final = {DatabaseEngine.POSTGRESQL: 1, DatabaseEngine.MARIADB: 2}
 """PostgreSQL 15.4 and 15.18 have the same major version, as have MariaDB 10.11.2 and 10.11.19."""
 
+_DENIED: Final = re.compile(r"denied|must be ")
+
 Wanted = Sequence[tuple[StoredDatabase, str]]
 """Databases of a dump, each with the name that it gets."""
 
@@ -70,11 +72,14 @@ class Restorer:
     server: DatabaseServer
     guest: str
     key_file: str
+    earlier: Mapping[str, StoredDump] = field(default_factory=dict)
+    """The dump of each database that does not come from ``dump``."""
 
     async def test(self) -> RestoreTest:
         """Restore all accounts and databases, compare their contents, and delete them again."""
         try:
             await self.check_same_version()
+            await check_test_privileges(self.server, self.guest)
             await self._try()
         except (DumpError, PortError) as error:
             return RestoreTest(at=self.folder.now(), guest=self.guest, problem=str(error))
@@ -97,6 +102,33 @@ class Restorer:
         if self._major(version) != self._major(self.dump.server_version):
             raise DumpError(f"{self._versions(version)} Both need the same major version.")
 
+    async def check(self) -> str:
+        """Check that a restore can begin, and return the version of the server.
+
+        Raises:
+            DumpError: if the server is too old, or qlop's account may not restore.
+        """
+        version = await self.server.version()
+        if self._major(version) < self._major(self.dump.server_version):
+            raise DumpError(f"{self._versions(version)} Use this version or a newer one.")
+        found = await self.server.privileges()
+        if not found.can_restore:
+            raise DumpError(
+                f"{found.lack(self.guest)} Nothing was changed. Run this there as the administrator,"
+                f" and try again: `{found.grant}` After the restore, take it back: `{found.revoke}`"
+            )
+        return version
+
+    async def revocation(self) -> str:
+        """Return how a person takes back the privileges for a restore, empty if this is unknown."""
+        with contextlib.suppress(DumpError, PortError):
+            if (found := await self.server.privileges()).has_all:
+                return (
+                    f"If account {found.account} got its privileges only for this restore, take"
+                    f" them back in guest {self.guest}: `{found.revoke}`"
+                )
+        return ""
+
     async def restore(
         self,
         wanted: Wanted,
@@ -118,9 +150,7 @@ class Restorer:
             DumpError: if it failed. The message says which databases are in use now.
             PortError: if the guest or the storage does not respond, before anything was changed.
         """
-        version = await self.server.version()
-        if self._major(version) < self._major(self.dump.server_version):
-            raise DumpError(f"{self._versions(version)} Use this version or a newer one.")
+        version = await self.check()
         existing = await self._remove_test(accounts=accounts or ordered_at is not None)
         for _, name in wanted:  # A standby that took over does not have the record.
             if ordered_at and (kept := swap.side_names(name, ordered_at, ())[1]) in existing:
@@ -136,11 +166,16 @@ class Restorer:
             if left := " ".join(re.findall(f"(?m)^{LEFT_OUT}(.*)", script)):
                 notes.append(f"Existing accounts lack roles of the dump. To add them, run: {left}")
         else:
-            needed = [await self.server.create_needed_accounts(script, one.load) for one in swaps]
-            if roles := ", ".join(itertools.chain(*needed)):
-                notes.append(f"These roles were missing, and were created without login: {roles}.")
             script = ""
-        is_newer = self._major(version) != self._major(self.dump.server_version)
+        needed = [
+            await self.server.create_needed_accounts(await self._accounts(one.stored), one.load)
+            for one in swaps
+            if not (accounts or ordered_at) or one.stored.name in self.earlier
+        ]
+        if roles := ", ".join(itertools.chain(*needed)):
+            notes.append(f"These roles were missing, and were created without login: {roles}.")
+        dumps = (self.dump, *self.earlier.values())
+        is_newer = any(self._major(version) != self._major(one.server_version) for one in dumps)
         end = await self._swap(swaps, script, report, record, checksums=not is_newer)
         note = " ".join(filter(None, [end.note, *notes]))
         record(DumpTask(doing="", has_ended=True, problem=end.problem, note=note))
@@ -158,7 +193,7 @@ class Restorer:
                 await self._check_replacement(database, name, replace=replace)
             loaded, kept = swap.side_names(name, at or self.folder.now(), taken)
             taken.add(loaded)
-            feed = partial(self._read, database.file)
+            feed = partial(self._read, self._dump_of(database), database.file)
             load = Load(
                 original=database.name, name=loaded, feed=feed, purpose=Purpose.USE, is_beside=True
             )
@@ -198,7 +233,7 @@ class Restorer:
                 raise DumpError(f"{unknown} The cause: {error}") from None
             record(None)
             await self._remove_loaded()
-            raise DumpError(f"{LOAD_FAILED}: {error}") from None
+            raise DumpError(f"{LOAD_FAILED}: {error}{await self._grant(error)}") from None
         if kept:
             kept.append(
                 "Delete old databases with DROP DATABASE when you no longer need their rows."
@@ -245,6 +280,16 @@ class Restorer:
             notes.append(f"These clients were disconnected: {', '.join(sorted(clients))}.")
         return problems, notes
 
+    async def _grant(self, error: Exception) -> str:
+        """Return the remedy for an error of an account with only some of the privileges."""
+        with contextlib.suppress(DumpError, PortError):
+            if (
+                _DENIED.search(str(error))
+                and not (found := await self.server.privileges()).has_all
+            ):
+                return f" {found.lack(self.guest)} Run this there as the administrator: `{found.grant}`"
+        return ""
+
     async def _remove_loaded(self) -> None:
         with contextlib.suppress(DumpError, PortError):  # The next restore or test removes them.
             await self._remove_test(accounts=False)
@@ -254,12 +299,13 @@ class Restorer:
     ) -> None:
         if not replace:
             raise DumpError(f"Database {name} already exists in guest {self.guest}.")
-        if not self.dump.was_restored:
+        if not self._dump_of(database).was_restored:
             raise DumpError(
                 f"Database {name} exists, and the dump is not verified, so it may not replace"
                 " it. Restore it under another name."
             )
-        await self._read(database.file, _discard)  # It may be damaged since its test.
+        # It may be damaged since its test.
+        await self._read(self._dump_of(database), database.file, _discard)
 
     async def _try(self) -> None:
         """Restore the databases and delete them again. Each has its own name, if that is free."""
@@ -306,13 +352,17 @@ class Restorer:
         if problems:
             raise DumpError(" ".join(problems[:3]))
 
-    async def _accounts(self) -> str:
-        feed = partial(self._read, self.dump.accounts)
+    def _dump_of(self, database: StoredDatabase) -> StoredDump:
+        return self.earlier.get(database.name, self.dump)
+
+    async def _accounts(self, database: StoredDatabase | None = None) -> str:
+        dump = self.dump if database is None else self._dump_of(database)
+        feed = partial(self._read, dump, dump.accounts)
         return checked("zstd", await exchange(self.server.shell, EXPAND, feed=feed))
 
-    async def _read(self, file: StoredFile, write: Write) -> None:
+    async def _read(self, dump: StoredDump, file: StoredFile, write: Write) -> None:
         """Decrypt ``file`` into ``write``, and compare its checksum."""
-        await self.folder.decrypt(self.dump, file, write, self.key_file)
+        await self.folder.decrypt(dump, file, write, self.key_file)
 
     def _major(self, version: str) -> tuple[int, ...]:
         return major_version(self.dump.engine, version)
@@ -321,6 +371,14 @@ class Restorer:
         return (
             f"Guest {self.guest} has {self.dump.engine.value} {version}, but the dump is from"
             f" version {self.dump.server_version}."
+        )
+
+
+async def check_test_privileges(server: DatabaseServer, guest: str) -> None:
+    """Raise ``DumpError`` if qlop's account can't restore in a test guest."""
+    if not (found := await server.privileges()).can_restore:
+        raise DumpError(
+            f"{found.lack(guest)} Run this there as the administrator: `{found.grant}`"
         )
 
 

@@ -21,7 +21,8 @@ from qlop.features.dumps.plan.due import Due
 from qlop.features.dumps.run import process, reachable_guest
 from qlop.features.dumps.run.dump_state import DumpState
 from qlop.features.dumps.run.job import (
-    Access,
+    CheckRestore,
+    DumpAccess,
     Job,
     JobResult,
     ReachableGuest,
@@ -37,6 +38,8 @@ from qlop.features.dumps.run.take import missing_bytes
 from qlop.model.event import Event, EventKind
 from qlop.model.evidence import Fact
 from qlop.model.features.dumps import (
+    AcceptRequest,
+    CheckRequest,
     DesiredDump,
     DumpRequest,
     DumpStatus,
@@ -55,7 +58,6 @@ from qlop.model.plan.plan import PlanInput
 from qlop.model.retention import Kept, approved_policy
 from qlop.model.units import rounded_size
 from qlop.ports import Clock, ErrorKind, Ids, PortError, PveApi
-from qlop.settings.connections import DumpSettings, GuestSshSettings
 
 CHECK_EVERY: Final = timedelta(seconds=20)
 FIRST_CHECK: Final = timedelta(seconds=1)
@@ -77,25 +79,6 @@ log = structlog.get_logger(__name__)
 
 def _ignore(_: str) -> None:
     """Report nothing."""
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class DumpAccess:
-    """The settings for access to guests and dumps."""
-
-    guests: GuestSshSettings
-    dumps: DumpSettings
-    locks: Path
-    """The directory for the locks."""
-
-    def of(self, name: str) -> Access:
-        """Return the files for the dumps called ``name``."""
-        return Access(
-            key_file=self.dumps.key_file,
-            sftp_key_file=self.dumps.sftp_key_file or self.guests.key_file,
-            sftp_known_hosts=self.dumps.sftp_known_hosts or self.guests.known_hosts,
-            lock_file=self.locks / f"dump-{name}.lock",
-        )
 
 
 @dataclass(slots=True, kw_only=True)
@@ -184,6 +167,7 @@ class DumpRunner:
                 remarks=state.archive.problems if state.archive is not None else (),
                 missing_bytes=missing_bytes(state.archive) if state.archive is not None else 0,
                 ordered=self._loads.status(self._pending(state), state, self._missing_settings()),
+                left_out=state.rows_left_out(self.clock.now()),
                 unread=self._missing_settings() or state.why_unknown,
                 read_at=state.seen,
             )
@@ -213,7 +197,8 @@ class DumpRunner:
         for old in [*self._tasks][:-TASKS_KEPT]:
             del self._tasks[old]
         state.requests.append((number, request))
-        self.on_request(request, by)
+        if not isinstance(request, CheckRequest):
+            self.on_request(request, by)
         self._news.set()
         return number
 
@@ -230,10 +215,9 @@ class DumpRunner:
         if source is None:
             return []
         for dump in source.desired.dumps:
-            state = self._states.get(dump.name)
-            if state is None or (state.dump != dump and state.is_idle):
-                requests = state.requests if state is not None else []
-                self._states[dump.name] = DumpState(dump, requests=requests)
+            state = self._states.setdefault(dump.name, DumpState(dump))
+            if state.dump != dump and state.is_idle:
+                self._states[dump.name] = state.changed_to(dump)
         return [self._states[dump.name] for dump in source.desired.dumps]
 
     def _next(self, state: DumpState) -> Work | None:
@@ -247,8 +231,7 @@ class DumpRunner:
             is_recent = state.read_at is not None and now - state.read_at < SHORT_PAUSE
             return None if is_recent else partial(self._job, state, ())
         source, order = self.source(), self._pending(state)
-        done = self._loads.done(order) if order is not None else set()
-        if source and order and (state.dump.name not in done or done == order.dumps.keys()):
+        if source and order and self._loads.is_next(order, state.dump.name):
             # No dump is taken meanwhile: it would have the older data, and be the newest one.
             state.wanted = Due.NOTHING
             waits = state.failed is Due.NOTHING and now < (state.retry_at or now)
@@ -289,6 +272,10 @@ class DumpRunner:
                     problem = await self._test(state, report)
                 case RestoreRequest():
                     problem, note = await self._restore(state, request, report)
+                case CheckRequest():
+                    problem = await self._check(state, request)
+                case AcceptRequest():
+                    problem = (await self._job(state, (request,))).problem
                 case _ as never:
                     assert_never(never)
         finally:
@@ -308,7 +295,7 @@ class DumpRunner:
                 state, Due.NOTHING, problem, max(SHORT_PAUSE, LOAD_PAUSES * (now - began))
             )
             return
-        if self._loads.done(order) == order.dumps.keys() and order.id not in self._loads.revoked:
+        if self._loads.are_all_done(order) and order.id not in self._loads.revoked:
             number, reason = OrderId(self.ids.cycle_id()), "the dump is restored"
             self.give(
                 Revoke(id=number, at=now, by="qlop", reason=reason, until=now, order=order.id)
@@ -329,6 +316,8 @@ class DumpRunner:
         )
         if isinstance(request, str):
             return request, ""
+        left_out = ordered_dump.left_out(order, state.dump, stored[state.dump.name])
+        state.left_out = left_out, self.clock.now() + ordered_dump.TRIED_FOR
         if not request.databases:
             return "", ""
         self.on_request(request, order.by)
@@ -364,6 +353,13 @@ class DumpRunner:
             self._emit(state, EventKind.DUMP_VERIFIED, text)
         return self._succeeded(state)
 
+    async def _check(self, state: DumpState, request: CheckRequest) -> str:
+        """Return why a restore could not begin, otherwise an empty text."""
+        async with self._occupied(request.into) as guest:
+            if isinstance(guest, str):
+                return guest
+            return (await self._job(state, (CheckRestore(request=request, guest=guest),))).problem
+
     async def _restore(
         self,
         state: DumpState,
@@ -384,6 +380,7 @@ class DumpRunner:
             step = Restore(request=request, guest=guest, record=record, ordered_at=ordered_at)
             result = await self._job(state, (step,), report)
         if not result.problem:
+            state.left_out = state.left_out if ordered_at else None
             names = ", ".join(new for _, new in request.databases)
             at = local_text(request.began_at, state.dump.schedule.zone)
             text = f"{names} in {request.into}, as of {at}"

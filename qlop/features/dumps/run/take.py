@@ -1,11 +1,11 @@
 """Take a dump of a database server."""
 
 from collections.abc import AsyncIterator, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from typing import Final
 from urllib.parse import quote
 
-from qlop.features.dumps.plan.small import small
+from qlop.features.dumps.plan.small import judged
 from qlop.features.dumps.run import encrypted_stream
 from qlop.features.dumps.run.archive import Archive, DumpFolder
 from qlop.features.dumps.run.database_server import DatabaseServer, Store, Survey
@@ -98,8 +98,9 @@ async def take(request: Request, server: DatabaseServer, folder: DumpFolder) -> 
             databases=tuple(stored),
             accounts=files[ACCOUNTS],
             is_manual=request.is_manual,
+            recipients=request.recipients,
         )
-        await folder.finish(path, replace(dump, small=small(dump, archive.dumps)))
+        await folder.finish(path, judged(dump, archive.dumps, has_all=not request.databases))
 
 
 def missing_bytes(archive: Archive) -> int:
@@ -113,7 +114,8 @@ def _check_free_space(archive: Archive, folder: DumpFolder) -> None:
     if missing := missing_bytes(archive):
         raise DumpError(
             f"{folder.storage.title} is too full: {rounded_size(missing)} are missing for a dump as"
-            f" large as the last one ({rounded_size(archive.dumps[-1].size)})."
+            f" large as the last one ({rounded_size(archive.dumps[-1].size)}). Free some space, or keep fewer dumps with"
+            " `keep` in the manifest, and approve that. The next dump first deletes what `keep` does not name."
         )
 
 

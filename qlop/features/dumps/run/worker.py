@@ -10,10 +10,9 @@ import fcntl
 import os
 import signal
 import socket
-import stat
 import sys
 import time
-from collections.abc import AsyncIterator, Iterator
+from collections.abc import AsyncIterator, Iterator, Mapping, Sequence
 from contextlib import asynccontextmanager, contextmanager
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
@@ -21,11 +20,14 @@ from functools import partial
 from pathlib import Path
 from typing import assert_never
 
+from qlop.features.dumps.plan import small
+from qlop.features.dumps.run import keys
 from qlop.features.dumps.run.archive import DumpFolder
 from qlop.features.dumps.run.database_server import DatabaseServer
 from qlop.features.dumps.run.directory import Directory
 from qlop.features.dumps.run.failure import DumpError
 from qlop.features.dumps.run.job import (
+    CheckRestore,
     Job,
     JobResult,
     ReachableGuest,
@@ -39,8 +41,9 @@ from qlop.features.dumps.run.job import (
 from qlop.features.dumps.run.mariadb.server import Mariadb
 from qlop.features.dumps.run.postgresql.server import Postgresql
 from qlop.features.dumps.run.restore import Restorer
-from qlop.features.dumps.run.take import Request, take
+from qlop.features.dumps.run.take import Request, missing_bytes, take
 from qlop.model.features.dumps import (
+    AcceptRequest,
     DatabaseEngine,
     DesiredDump,
     DumpTask,
@@ -55,7 +58,7 @@ from qlop.remote.guest_identity import check_guest
 from qlop.remote.guest_shell import SshGuestShell
 from qlop.remote.login import Login
 from qlop.remote.sftp import SftpFolder
-from qlop.system import age, workers
+from qlop.system import workers
 
 
 def main() -> None:
@@ -90,7 +93,9 @@ async def run(job: Job, report: Report) -> JobResult:
                         note += await _do(step, job, folder, report)
             except (DumpError, PortError) as error:
                 problem = str(error)
-            return JobResult(archive=await folder.read(), problem=problem, note=note)
+            wanted = job.dump.test_recipient, job.dump.offline_recipient
+            archive = await keys.tried(await folder.read(), folder, job.access.key_file, *wanted)
+            return JobResult(archive=archive, problem=problem, note=note)
     except PortError as error:
         return JobResult(archive=None, problem=problem or str(error))
 
@@ -150,20 +155,54 @@ async def _do(step: Step, job: Job, folder: DumpFolder, report: Report) -> str:
     """Take a step, and return its note for the user."""
     dump = job.dump
     match step:
-        case TakeDump(source=guest):
+        case TakeDump():
             report(f"dumping {dump.guest}")
-            request = Request.of(dump, is_manual=step.is_manual)
-            async with database_server(dump, guest) as server:
-                await take(request, server, folder)
+            await _take(job, step, folder)
         case RemoveExpired():
             await folder.remove_expired(dump.keep, dump.schedule.zone)
         case VerifyDump(guest=guest):
             await _test(job, guest, folder, report)
         case Restore():
             return await _restore(job, step, folder, report)
+        case CheckRestore(request=request, guest=guest):
+            found = _dump_at(job, (await folder.read()).dumps, request.began_at)
+            async with database_server(dump, guest) as server:
+                await (await _restorer(job, folder, found, server, request.into)).check()
+        case AcceptRequest():
+            found = _dump_at(job, (await folder.read()).dumps, step.began_at)
+            if usual := [name for name in step.databases if name not in found.shrunk]:
+                raise DumpError(f"Database {usual[0]} is not small in this dump.")
+            await folder.describe(small.accepted(found, step.databases))
         case _ as never:
             assert_never(never)
     return ""
+
+
+async def _take(job: Job, step: TakeDump, folder: DumpFolder) -> None:
+    """Take a dump. If it does not fit, the removal of expired dumps comes first."""
+    dump, may_remove = job.dump, RemoveExpired() in job.steps
+    await folder.remove_partial()  # An interrupted dump may take the room that is missing.
+    if may_remove and missing_bytes(await folder.read()):
+        await folder.remove_expired(dump.keep, dump.schedule.zone)
+    async with database_server(dump, step.source) as server:
+        attempt = partial(take, Request.of(dump, is_manual=step.is_manual), server, folder)
+        try:
+            await attempt()
+        except PortError as error:
+            # The dump may have grown, and not each storage tells its free space, or why it fails.
+            is_of_storage = str(error).startswith(folder.storage.title)
+            if not (may_remove and is_of_storage):
+                raise
+            if not await folder.remove_expired(dump.keep, dump.schedule.zone):
+                raise
+            await attempt()
+
+
+def _dump_at(job: Job, dumps: Sequence[StoredDump], began_at: datetime) -> StoredDump:
+    for one in dumps:
+        if one.began_at == began_at:
+            return one
+    raise DumpError(f"There is no dump from {local_text(began_at, job.dump.schedule.zone)}.")
 
 
 async def _test(job: Job, guest: ReachableGuest | str, folder: DumpFolder, report: Report) -> None:
@@ -196,7 +235,7 @@ async def _timed_test(
     began = time.monotonic()
     try:
         async with database_server(job.dump, guest) as server:
-            restorer = _restorer(job, folder, dump, server, job.dump.test_on)
+            restorer = await _restorer(job, folder, dump, server, job.dump.test_on)
             await restorer.check_same_version()
             test = await restorer.test()
     except (DumpError, PortError) as error:
@@ -208,17 +247,17 @@ async def _timed_test(
 
 async def _restore(job: Job, step: Restore, folder: DumpFolder, report: Report) -> str:
     request = step.request
-    found = [one for one in (await folder.read()).dumps if one.began_at == request.began_at]
-    if not found:
-        at = local_text(request.began_at, job.dump.schedule.zone)
-        raise DumpError(f"There is no dump from {at}.")
-    databases = {one.name: one for one in found[0].databases}
-    if missing := [old for old, _ in request.databases if old not in databases]:
-        raise DumpError(f"The dump has no database {missing[0]}.")
+    dumps = (await folder.read()).dumps
+    found = _dump_at(job, dumps, request.began_at)
+    earlier = {name: _dump_at(job, dumps, at) for name, at in request.earlier}
+    wanted = []
+    for old, new in request.databases:
+        if (database := earlier.get(old, found).database(old)) is None:
+            raise DumpError(f"The dump has no database {old}.")
+        wanted.append((database, new))
     async with database_server(job.dump, step.guest) as server:
-        restorer = _restorer(job, folder, found[0], server, request.into)
-        wanted = [(databases[old], new) for old, new in request.databases]
-        return await restorer.restore(
+        restorer = await _restorer(job, folder, found, server, request.into, earlier=earlier)
+        note = await restorer.restore(
             wanted,
             replace=request.replace,
             accounts=request.accounts,
@@ -226,6 +265,9 @@ async def _restore(job: Job, step: Restore, folder: DumpFolder, report: Report) 
             report=report,
             record=partial(_record, step),
         )
+        if step.ordered_at is None and request.into != job.dump.test_on:
+            note = f"{note} {await restorer.revocation()}".strip()
+        return note
 
 
 def _record(step: Restore, end: DumpTask | None) -> None:
@@ -236,17 +278,28 @@ def _record(step: Restore, end: DumpTask | None) -> None:
         step.record.write(replace(end, problem="A person has run `qlop restore-dump` meanwhile."))
 
 
-def _restorer(
-    job: Job, folder: DumpFolder, dump: StoredDump, server: DatabaseServer, guest: str
+async def _restorer(
+    job: Job,
+    folder: DumpFolder,
+    dump: StoredDump,
+    server: DatabaseServer,
+    guest: str,
+    *,
+    earlier: Mapping[str, StoredDump] | None = None,
 ) -> Restorer:
+    """Return what restores a dump. It is an error if the key file does not open it."""
+    file, earlier = job.access.key_file, earlier or {}
+    wanted = job.dump.test_recipient, job.dump.offline_recipient, *dump.recipients
+    try:
+        key = keys.private_key(file, *wanted)
+    except DumpError as error:
+        raise DumpError(f"{error} {keys.offline_remedy(file)}") from None
+    for one in (dump, *earlier.values()):
+        if await folder.is_opened_by(one, key) is False:
+            problem = f"The key file {file} does not open the dump, which has other recipients."
+            raise DumpError(f"{problem} {keys.offline_remedy(file)}")
     return Restorer(
-        folder=folder,
-        dump=dump,
-        server=server,
-        guest=guest,
-        key_file=private_key(
-            job.access.key_file, job.dump.test_recipient, job.dump.offline_recipient
-        ),
+        folder=folder, dump=dump, server=server, guest=guest, key_file=key, earlier=earlier
     )
 
 
@@ -267,26 +320,6 @@ async def database_server(
                 assert_never(never)
     finally:
         await shell.close()
-
-
-def private_key(file: Path, *wanted: str) -> str:
-    """Return the text of the key file, which must have the private key of one of the recipients.
-
-    Raises:
-        DumpError: if the file can't be used.
-    """
-    try:
-        mode, text = stat.S_IMODE(file.stat().st_mode), file.read_text(encoding="utf-8")
-        recipients = age.recipients_of(text)
-    except OSError as error:
-        raise DumpError(f"The key file {file} can't be read: {error.strerror}.") from None
-    except (ValueError, age.AgeError) as error:
-        raise DumpError(f"The key file {file} is not valid: {error}.") from None
-    if mode & stat.S_IRWXO:
-        raise DumpError(f"Every user can read the key file {file}. Run `chmod 600 {file}`.")
-    if not any(one in recipients for one in wanted):
-        raise DumpError(f"The key file {file} has no key of the recipient {' or '.join(wanted)}.")
-    return text
 
 
 def _now() -> datetime:

@@ -1,5 +1,6 @@
 """Show database dumps: time, size, and the result of the test."""
 
+import shlex
 from collections.abc import Sequence
 from datetime import datetime, timedelta
 
@@ -65,11 +66,16 @@ def _problem(status: DumpStatus) -> Span:
     if status.missing_bytes:
         missing = rounded_size(status.missing_bytes)
         return Span(f"The next dump does not fit: {missing} are missing.", Tone.BAD)
-    return Span(_small(status.small), Tone.WARN) if status.small else Span("")
+    return Span(small_text(status.name, status.dumps[-1]), Tone.WARN) if status.small else Span("")
 
 
-def _small(what: str) -> str:
-    return f"{what} Check the data. Larger dumps are kept."
+def small_text(name: str, dump: StoredDump) -> str:
+    """Return what is small in a dump, and what a person can do."""
+    accept = " ".join(f"--accept {shlex.quote(one)}" for one in dump.shrunk)
+    return (
+        f"{dump.small} Check the data. Larger dumps are kept. If this is intended:"
+        f" `qlop dumps {name} {accept}`"
+    )
 
 
 def _limits(dump: StoredDump) -> list[str]:
@@ -97,6 +103,9 @@ def _row(dump: StoredDump, zone: str) -> tuple[Span, ...]:
         count = len(dump.only_counted)
         limit = f", {counted(count, 'table')} only counted" if count else ""
         result = Span(f"verified in {dump.test.guest}{limit}", Tone.GOOD)
+    if dump.key_fits is False:
+        tone = Tone.WARN if dump.is_verified else result.tone
+        result = Span(f"needs the offline key, {result.text}", tone)
     if dump.small:
         result = Span(f"small, {result.text}", Tone.WARN if dump.is_verified else result.tone)
     return (
@@ -125,13 +134,16 @@ def dumps_document(dumps: Sequence[DumpStatus]) -> list[Plain]:
     """Return all dumps of each server for JSON, the oldest first."""
     return [
         summary_document(status)
-        | {"remarks": [*status.remarks], "dumps": [dump_document(one) for one in status.dumps]}
+        | {
+            "remarks": [*status.remarks],
+            "dumps": [dump_document(status.name, one) for one in status.dumps],
+        }
         | {"unread": status.unread}
         for status in dumps
     ]
 
 
-def dump_document(dump: StoredDump) -> Document:
+def dump_document(name: str, dump: StoredDump) -> Document:
     """Return one dump for JSON."""
     return {
         "began_at": json_value(dump.began_at),
@@ -147,10 +159,12 @@ def dump_document(dump: StoredDump) -> Document:
         "flaws": [*dump.flaws],
         "damage": dump.damage,
         "small": dump.small,
+        "small_databases": [{"name": one, "reason": text} for one, text in dump.shrunk.items()],
+        "needs_offline_key": dump.key_fits is False,
         "manual": dump.is_manual,
         "only_counted": [*dump.only_counted],
         "not_compared": [*dump.unchecked],
-        "warnings": [*([_small(dump.small)] if dump.small else []), *_limits(dump)],
+        "warnings": [*([small_text(name, dump)] if dump.small else []), *_limits(dump)],
         "test": json_value(dump.test),
     }
 

@@ -74,7 +74,7 @@ GAUGES = (
     ),
     _of_dumps(
         "small",
-        "1 if the newest dump has at most half the usual rows or size.",
+        "1 if a database in the newest dump has at most half the usual rows or size.",
         lambda dump: bool(dump.small),
     ),
     _of_dumps(

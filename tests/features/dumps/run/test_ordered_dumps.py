@@ -12,6 +12,7 @@ from qlop.features.dumps.run.load_record import OrderedLoads
 from qlop.model.features.dumps import DumpTask
 from qlop.model.orders import Revoke
 from tests import builders as b
+from tests.features.dumps.plan.test_small import history
 from tests.features.dumps.run.test_runner import ACCESS, DUMP, Site, ordered_site
 
 DONE = DumpTask(doing="", has_ended=True, note="The old database lis is kept as qlop_old.")
@@ -106,3 +107,28 @@ def test_database_in_two_ordered_dumps_comes_from_the_newer_one() -> None:
         (first.name, first.name),
     )
     assert "hourly is missing" in ordered_dump.request(order, DUMP, stored | {"hourly": []})
+
+
+async def test_small_database_comes_from_its_own_dump_and_is_named_for_a_day() -> None:
+    here, requests = ordered_site(), []
+    earlier, newest = history({"lis": 50, "lab": 60}, {"lis": 70, "lab": 0})
+    earlier, newest = (
+        replace(one, began_at=b.NOW - timedelta(hours=hours))
+        for one, hours in ((earlier, 9), (newest, 5))
+    )
+    here.processes.dumps = earlier, newest
+    here.orders[0] = replace(here.orders[0], more_dumps=(("lis/lab", earlier.began_at),))
+    here.runner.on_request = lambda request, _: requests.append(request)
+
+    await here.after(5)
+
+    [request] = requests
+    assert (request.began_at, dict(request.earlier)) == (
+        newest.began_at,
+        {"lab": earlier.began_at},
+    )
+    assert {*request.databases} == {("lis", "lis"), ("lab", "lab")}
+    assert [type(one) for one in here.orders[1:]] == [Revoke]
+    assert "--database lab --replace" in here.runner.statuses()[0].left_out
+    await here.after(24 * 60)
+    assert here.runner.statuses()[0].left_out == ""

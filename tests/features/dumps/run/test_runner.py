@@ -11,12 +11,13 @@ from typing import Any
 import pytest
 
 from qlop.features.dumps.run.archive import Archive
-from qlop.features.dumps.run.job import Job, JobResult, RemoveExpired, Step
-from qlop.features.dumps.run.runner import DumpAccess, DumpRunner
+from qlop.features.dumps.run.job import DumpAccess, Job, JobResult, RemoveExpired, Step
+from qlop.features.dumps.run.runner import DumpRunner
 from qlop.model.event import Event, EventKind
 from qlop.model.features.dumps import (
     DesiredDump,
     DumpTask,
+    LocalFolder,
     RestoreRequest,
     RestoreTest,
     StoredDump,
@@ -323,3 +324,15 @@ async def test_ordered_dump_is_not_restored_after_a_day() -> None:
 
     assert await here.after(30) == []
     assert "qlop revoke o1" in here.runner.statuses()[0].problem
+
+
+async def test_dumps_stay_known_after_a_commit_unless_their_folder_changes() -> None:
+    here = site()
+    await here.after(1)
+
+    here.desired = replace(DUMP, keep=Retention(last=9))
+    assert [len(one.dumps) for one in here.runner.statuses() if not one.unread] == [1]
+    assert [len(times) for times in here.runner.stored().values()] == [1]
+    here.desired = replace(DUMP, to=LocalFolder(path="/mnt/other"))
+    assert here.runner.statuses()[0].unread
+    assert here.runner.stored() == {}

@@ -1,5 +1,6 @@
 """``qlop restore-dump NAME``: restore databases from a dump into a guest."""
 
+import sys
 from collections.abc import Mapping, Sequence
 from datetime import datetime, timedelta
 from pathlib import Path
@@ -12,7 +13,8 @@ from qlop.cli import options, order_options, terminal
 from qlop.cli.order_options import Confirm, OrderOptions
 from qlop.cli.recovery.dumps import dump_tasks
 from qlop.cli.terminal import CommandError
-from qlop.model.features.dumps import RestoreRequest
+from qlop.features.dumps.plan.choose import small_in
+from qlop.model.features.dumps import CheckRequest, RestoreRequest
 from qlop.model.ids import GuestName
 from qlop.model.local_time import local_text, parse_typed
 from qlop.text.json_value import Plain, texts_in
@@ -86,7 +88,7 @@ def restore_dump(
     if yes and replace and database is None:
         raise typer.BadParameter("--yes --replace needs --database: name what may be replaced")
     socket = options.socket_of(config, overrides)
-    chosen, zone = chosen_dump(name, socket, at)
+    chosen, zone, newer = chosen_dump(name, socket, at, database)
     into = order_options.state_if_possible(
         OrderOptions(config=config, overrides=overrides)
     ).one_guest(into)
@@ -100,6 +102,11 @@ def restore_dump(
         accounts=accounts,
     )
     _show(request, zone, chosen)
+    is_asked = not yes and confirm is None and sys.stdin.isatty()
+    if is_asked:  # Otherwise the restore itself checks this first.
+        dump_tasks.do(
+            CheckRequest(dump=name, began_at=request.began_at, into=request.into), socket
+        )
     if not yes:
         _confirm(request, confirm)
     note = dump_tasks.do(request, socket)
@@ -108,31 +115,44 @@ def restore_dump(
     terminal.say(Span("restored", Tone.GOOD), text)
     if note:
         dump_tasks.warn(note)
+    if newer and not is_asked:
+        dump_tasks.warn(f"Newer rows were left out. {newer}")
+        return options.HELD
     return options.CONVERGED
 
 
-def chosen_dump(name: str, socket: Path, at: str | None) -> tuple[Mapping[str, Plain], ZoneInfo]:
-    """Return the dump to restore, and the time zone of the site. A small dump needs ``at``."""
+def chosen_dump(
+    name: str, socket: Path, at: str | None, database: str | None = None
+) -> tuple[Mapping[str, Plain], ZoneInfo, str]:
+    """Return the dump to restore, the time zone of the site, and a warning about a newer dump.
+
+    A dump in which a wanted database is small needs ``at``.
+    """
     dumps, zone = dump_tasks.dumps_of(name, socket)
     chosen = _chosen(dumps, None if at is None else _time(at, zone), zone)
 
     def option(dump: Mapping[str, Plain]) -> str:
         return f'--at "{local_text(_began_at(dump), zone.key)}"'
 
+    newer = ""
     if at is None and chosen is not dumps[-1]:
-        dump_tasks.warn(
-            f"A newer dump exists, but it is not verified. To use it: {option(dumps[-1])}"
-        )
-    if at is None and chosen.get("small"):
-        usual = [one for one in dumps if one.get("restorable") and not one.get("small")]
+        newer = f"A newer dump exists, but it is not verified. To use it: {option(dumps[-1])}"
+        dump_tasks.warn(newer)
+    if at is None and (small := _small(chosen, database)):
+        usual = [one for one in dumps if one.get("restorable") and not _small(one, database)]
         raise CommandError(
-            f"The dump is unusually small: {chosen['small']} Nothing was changed.",
+            f"The dump is unusually small: {small} Nothing was changed.",
             f"To use it, add {option(chosen)}"
             + "".join(
                 f". For the last one of the usual size: {option(one)}" for one in usual[-1:]
             ),
         )
-    return chosen, zone
+    return chosen, zone, newer
+
+
+def _small(dump: Mapping[str, Plain], database: str | None) -> str:
+    """Return why a database is small in a dump. Without one, why any is."""
+    return str(dump.get("small") or "") if database is None else small_in(dump).get(database, "")
 
 
 def _time(text: str, zone: ZoneInfo) -> datetime:
@@ -172,8 +192,8 @@ def _show(request: RestoreRequest, zone: ZoneInfo, dump: Mapping[str, Plain]) ->
         terminal.show_on_stderr([line(f"  {old}" if old == new else f"  {old} as {new}")])
     if not dump.get("verified"):
         dump_tasks.warn("This dump is not verified. It may be incomplete.")
-    if dump.get("small"):
-        dump_tasks.warn(f"This dump is unusually small: {dump['small']}")
+    for small in dict.fromkeys(filter(None, (_small(dump, old) for old, _ in request.databases))):
+        dump_tasks.warn(f"This dump is unusually small: {small}")
     for flaw in texts_in(dump.get("flaws")):
         dump_tasks.warn(flaw)
 

@@ -18,6 +18,7 @@ from qlop.features.dumps.run.database_server import (
     DatabaseServer,
     DumpedDatabase,
     Load,
+    Privileges,
     Purpose,
     Replacement,
     Store,
@@ -106,6 +107,26 @@ class Mariadb(DatabaseServer):
     @override
     async def check_privileges(self, databases: Sequence[str]) -> None:
         await mariadb_dump.check_privileges(self._connected, databases)
+
+    @override
+    async def privileges(self) -> Privileges:
+        async with self._connected() as session:
+            name = await session.value("SELECT current_user()")
+            grants = "\n".join(row[0] for row in await session.rows("SHOW GRANTS"))
+        lines = re.findall(r"(?m)^GRANT ([A-Z_, ]+) ON \*\.\* TO (.*)", grants)
+        has = {one for privileges, _ in lines for one in privileges.split(", ")}
+        may_grant = any("WITH GRANT OPTION" in rest for _, rest in lines)
+        # A shell would run a name between backticks.
+        account = "@".join(map(mariadb_tables.literal, name.rpartition("@")[::2]))
+        reading = ", ".join([*mariadb_dump.NEEDED, "EXECUTE"])
+        return Privileges(
+            account=name,
+            can_restore=may_grant and bool(has & {"ALL PRIVILEGES", "SUPER"}),
+            has_all=may_grant and "ALL PRIVILEGES" in has,
+            grant=f"GRANT ALL ON *.* TO {account} WITH GRANT OPTION;",
+            revoke=f"REVOKE ALL ON *.* FROM {account}; REVOKE GRANT OPTION ON *.* FROM {account};"
+            f" GRANT {reading} ON *.* TO {account};",
+        )
 
     @override
     async def dump(

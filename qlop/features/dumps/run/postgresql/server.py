@@ -17,6 +17,7 @@ from qlop.features.dumps.run.database_server import (
     DatabaseServer,
     DumpedDatabase,
     Load,
+    Privileges,
     Purpose,
     Replacement,
     Store,
@@ -104,6 +105,21 @@ class Postgresql(DatabaseServer):
     @override
     async def check_privileges(self, databases: Sequence[str]) -> None:
         await postgresql_dump.check_privileges(self._connected, databases)
+
+    @override
+    async def privileges(self) -> Privileges:
+        async with self._connected(self.maintenance) as session:
+            ((role, is_superuser, may_create),) = await session.rows(
+                "SELECT quote_ident(rolname), rolsuper, rolcreatedb FROM pg_roles"
+                " WHERE rolname = current_user"
+            )
+        return Privileges(
+            account=role,
+            can_restore="t" in {is_superuser, may_create},
+            has_all=is_superuser == "t",
+            grant=f"ALTER ROLE {role} SUPERUSER;",
+            revoke=f"ALTER ROLE {role} NOSUPERUSER;",
+        )
 
     @override
     async def dump(
