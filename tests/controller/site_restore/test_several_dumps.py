@@ -1,5 +1,6 @@
 """A guest with several DatabaseDumps gets a dump of each, or the plan names those left out."""
 
+from dataclasses import replace
 from datetime import timedelta
 
 import pytest
@@ -10,10 +11,12 @@ from qlop.features.dumps.plan import choose
 from qlop.journal import order_json
 from qlop.model.orders import Restore
 from qlop.model.plan.site_restore import Comeback, OfferedDump, Way
-from qlop.render import site_restore
+from qlop.render import site_progress, site_restore
 from qlop.render.order_progress import Stage
 from qlop.render.site_progress import GuestProgress, SiteProgress
+from qlop.text import line
 from tests.controller.site_restore.test_bad_days import on_new_site
+from tests.render import worlds
 from tests.virtual_time import BEGAN
 
 OLD, NEW, NEWEST = (BEGAN + timedelta(hours=hours) for hours in (-5, 5, 6))
@@ -75,3 +78,33 @@ def test_each_database_has_its_own_dump_and_rows_that_stay_out_hold_the_result(
     end = site_restore.results([row], works)["db"]
     assert end.stage is (Stage.HELD if command else Stage.DONE)
     assert not command or f"--at {NEWEST.isoformat()} --database {command}`" in end.message
+
+
+@on_new_site
+async def test_order_has_the_dump_of_a_small_database_also_after_a_second_run(new):
+    site = new()
+    dumps = {"db": [offered(5, "lis", "lab"), offered(6, "lis", "lab", small=EMPTIED)]}
+
+    plan = await site.plan(Wishes(dumps={"db": dumps}, with_dumps=True))
+
+    orders = site_orders.orders(plan, site.signer())
+    [order] = [one for one in orders if isinstance(one, Restore) and one.name == "db"]
+    assert order_json.decode(order_json.encode(order)).dumps == {"db": NEWEST, "db/lab": NEW}
+    [row] = [one for one in plan.guests if one.name == "db"]
+    assert choose.added(row, dumps, until=None, are_wanted=False, given=order) == row
+
+
+@on_new_site
+async def test_later_run_still_reports_the_rows_that_were_left_out(new):
+    site, results = new(), []
+    plan = await site.restore(Wishes())
+    await site.run_until(lambda result: results.append(result) or True)
+    status = replace(worlds.DUMPS[0], guest="db", left_out="The newest rows are left out.")
+
+    found = site_progress.progress(results[0].source, results[0].status, [status])
+
+    ends = site_restore.results(plan.guests, found)
+    assert (ends["db"].stage, ends["db"].is_back) == (Stage.HELD, True)
+    assert ends["db"].message.endswith(status.left_out)
+    last = line.plain(site_restore.result_lines({"db": ends["db"]}, plan.source.desired)[-1:])
+    assert last.strip() == "1 of 1 services are back. Newer rows were left out in: db."
