@@ -33,6 +33,7 @@ from tests.features.dumps.test_dumps import names
 from tests.features.dumps.test_worker import guest_of, worker
 from tests.features.dumps.zoo import steps
 from tests.guides.guide import Guide
+from tests.remote import sshd
 
 pytestmark = [
     pytest.mark.real,
@@ -144,7 +145,12 @@ def dumped(
         fill(source, 1)
         source.sql(NEWER[source.engine], "ward")
         if source.engine == "mariadb":
-            source.sql(f"ALTER USER {USER}@localhost IDENTIFIED BY 'secret'")
+            source.sql(
+                ";".join(
+                    f"ALTER USER {one}@localhost IDENTIFIED BY 'secret'"
+                    for one in (USER, servers.ADMIN)
+                )
+            )
             with (source.folder / "my.cnf").open("a") as settings:
                 settings.write("password=secret\n")
         dump = pair.take(root, "ward")
@@ -221,6 +227,49 @@ def test_connected_client_is_disconnected_and_named(ward: Ward) -> None:
     assert "These clients were disconnected: admin@localhost." in note
     assert client.returncode != 0
     assert (numbers(live), numbers(live, *beside(live))) == ({1}, {2})
+
+
+def test_account_that_only_reads_is_told_what_to_grant_and_to_take_back(dumped: Ward) -> None:
+    guest, wanted = dumped.pair.source, [(dumped.dump.databases[0], "copy")]
+
+    def restore() -> str:
+        return guest.using(
+            lambda one: site.restorer(dumped.root, dumped.dump, one).restore(wanted)
+        )
+
+    with pytest.raises(DumpError, match="lacks the privileges to restore") as refusal:
+        restore()
+    grant, revoke = str(refusal.value).split("`")[1::2]
+    guest.server.sql(grant)
+    restore()
+    note = guest.using(lambda one: site.restorer(dumped.root, dumped.dump, one).revocation())
+    assert numbers(guest.server, "copy") == {1}
+    guest.server.sql(f"DROP DATABASE copy; {revoke}")
+
+    assert revoke in note
+    guest.using(lambda one: one.check_privileges(()))
+    with pytest.raises(DumpError, match="lacks the privileges to restore"):
+        restore()
+
+
+def test_databases_of_two_dumps_are_replaced_together(ward: Ward, tmp_path: Path) -> None:
+    live, pair = ward.live, Pair(source=ward.pair.test, test=ward.pair.test)
+    shutil.copytree(ward.root, root := tmp_path / "dumps")
+    live.sql("CREATE DATABASE bills")
+    live.sql("CREATE TABLE reg (no int); INSERT INTO reg VALUES (7)", "bills")
+    newest = pair.take(root, "bills")
+    asyncio.run(folder_in(root).note_test(newest, ward.dump.test))
+    live.sql("DELETE FROM reg", "bills")
+    job = Ward(ward.pair, root, newest).job(tmp_path, LoadRecord(tmp_path / "record"))
+    request = replace(
+        job.steps[0].request,
+        databases=(("bills", "bills"), ("ward", "ward")),
+        earlier=(("ward", ward.dump.began_at),),
+    )
+    steps = (replace(job.steps[0], request=request),)
+
+    assert asyncio.run(process.run(replace(job, steps=steps))).problem == ""
+    assert (numbers(live), numbers(live, "bills")) == ({1}, {7})
 
 
 def test_database_that_differs_from_the_dump_replaces_nothing(ward: Ward) -> None:
@@ -463,6 +512,87 @@ def test_reader_from_another_database_is_named_before_the_load(ward: Ward) -> No
             ward.restore(report=reports.append)
 
     assert (reports, numbers(ward.live)) == ([], {2})
+
+
+@pytest.mark.parametrize("dumped", ["mariadb"], indirect=True)
+def test_loader_that_waits_for_a_table_with_the_name_of_its_database_stays_connected(
+    ward: Ward, tmp_path: Path
+) -> None:
+    live = ward.live
+    live.sql("CREATE TABLE ward_1 AS SELECT seq no FROM seq_1_to_3", "ward")
+    dump = Pair(source=ward.pair.test, test=ward.pair.test).take(tmp_path, "ward")
+    live.sql("DELETE FROM ward_1", "ward")
+    with subprocess.Popen(
+        ["mariadb", "-Nnu", "admin"], env=os.environ | dict(live.environment), text=True,
+        stdin=subprocess.PIPE, stdout=subprocess.PIPE,
+    ) as client:  # fmt: skip
+
+        def hold_up(step: str) -> None:
+            if step.startswith("restoring"):
+                lock = (
+                    f"BACKUP LOCK {beside(live)[0]}.ward_1; SELECT 1; DO sleep(2); BACKUP UNLOCK;"
+                )
+                print(lock, file=client.stdin, flush=True)
+                client.stdout.readline()
+
+        Ward(ward.pair, tmp_path, replace(dump, test=ward.dump.test)).restore(report=hold_up)
+
+    assert numbers(live, table="ward_1") == {1, 2, 3}
+
+
+@pytest.mark.parametrize("dumped", ["mariadb"], indirect=True)
+def test_only_waiting_clients_that_use_the_database_are_disconnected(ward: Ward) -> None:
+    live = ward.live
+    live.sql(
+        "CREATE DATABASE bills; CREATE TABLE bills.ward (a text); CREATE TABLE bills.reg (a int)"
+    )
+    is_disconnected = {
+        "SELECT ward.a FROM ward": False,
+        "INSERT ward VALUES ('see ward.reg') /* ward.reg */": False,
+        'INSERT ward VALUES ("see ward.reg")': False,
+        "SELECT * FROM reg AS WARD WHERE WARD.a OR a IN (SELECT a FROM bills.ward)": False,
+        "INSERT ward SELECT no FROM ward.reg": True,
+        "INSERT ward SELECT 'it''s' FROM `ward` . `highest`": True,
+    }
+    start = partial(
+        subprocess.Popen, env=os.environ | dict(live.environment), text=True,
+        stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL,
+    )  # fmt: skip
+    command = ["mariadb", "-Nncu", "admin", "--skip-reconnect", "bills"]
+    waiting = (
+        "SELECT count(*) FROM information_schema.PROCESSLIST WHERE STATE LIKE 'Waiting for t%'"
+    )
+    with contextlib.ExitStack() as stack, start(command) as holder:
+        print("LOCK TABLES ward WRITE; SELECT 1;", file=holder.stdin, flush=True)
+        holder.stdout.readline()
+        found = {one: stack.enter_context(start([*command, "-e", one])) for one in is_disconnected}
+        wait_until(lambda: live.sql(waiting) == str(len(found)))
+        ward.restore()
+        holder.communicate()
+
+        assert {one: client.wait() != 0 for one, client in found.items()} == is_disconnected
+
+
+def test_dump_is_loaded_after_the_server_got_stricter_settings(tmp_path: Path) -> None:
+    settings = "SELECT @@log_bin_trust_function_creators, @@innodb_force_primary_key"
+    (root := tmp_path / "dumps").mkdir()
+    with (
+        servers.mariadb(servers.ALL, "--log-bin=binlog") as live,
+        sshd.guest(tmp_path, live.environment) as node,
+    ):
+        guest = site.Guest(node=node, server=live)
+        live.sql("SET GLOBAL log_bin_trust_function_creators = 1")
+        fill(live, 1)
+        live.sql("CREATE FUNCTION f(a int) RETURNS int RETURN a + 1", "ward")
+        dump = Pair(source=guest, test=guest).take(root, "ward")
+        live.sql(
+            "SET GLOBAL log_bin_trust_function_creators = 0, GLOBAL innodb_force_primary_key = 1"
+        )
+        dump = replace(dump, test=RestoreTest(at=dump.ended_at, guest="test"))
+
+        steps.restore(guest, root, dump, replace=True)
+
+        assert live.sql(f"SELECT f(no) FROM reg; {settings}", "ward") == "2\n0\t1"
 
 
 @pytest.mark.parametrize("dumped", ["mariadb"], indirect=True)

@@ -17,17 +17,19 @@ from typing import Final
 
 from pydantic import TypeAdapter, ValidationError
 
+from qlop.features.dumps.plan.small import by_database
 from qlop.features.dumps.run import encrypted_stream, failure
 from qlop.features.dumps.run.encrypted_stream import Write
 from qlop.features.dumps.run.failure import DumpError
 from qlop.features.dumps.run.mariadb import mariadb_scripts
+from qlop.features.dumps.run.mariadb.mariadb_swap import FOR_LOAD
 from qlop.features.dumps.run.mariadb.mariadb_tables import quoted
 from qlop.model import retention
 from qlop.model.features.dumps import DatabaseEngine, RestoreTest, StoredDump, StoredFile
 from qlop.model.local_time import is_usable
 from qlop.model.retention import Retention
 from qlop.ports import ErrorKind, FileReader, FileStorage, PortError
-from qlop.system.age import AgeError
+from qlop.system.age import AgeError, decrypt_small
 
 DESCRIPTION: Final = "dump.json"
 CHECKSUMS: Final = "SHA256SUMS"
@@ -59,6 +61,8 @@ class Archive:
     dumps: tuple[StoredDump, ...]
     problems: tuple[str, ...] = ()
     free_bytes: int | None = None
+    key_problem: str = ""
+    """Why qlop's key file can't be used."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -124,7 +128,7 @@ class DumpFolder:
                 dumps.append(replace(dump, damage=await self._damage(dump)))
         dumps.sort(key=lambda one: one.began_at)
         free = await self.storage.free_bytes()
-        return Archive(dumps=tuple(dumps), problems=tuple(problems), free_bytes=free)
+        return Archive(dumps=by_database(dumps), problems=tuple(problems), free_bytes=free)
 
     @asynccontextmanager
     async def new_dump(self) -> AsyncIterator[str]:
@@ -150,12 +154,30 @@ class DumpFolder:
         await self._write(f"{path}/{DESCRIPTION}", _description(dump))
         await self.storage.rename(path, self.path_of(dump))
 
+    async def describe(self, dump: StoredDump) -> None:
+        """Replace the description of a stored dump."""
+        partial = f"{self.path}/{PARTIAL}{DESCRIPTION}"
+        await self._write(partial, _description(replace(dump, damage="", key_fits=None)))
+        await self.storage.rename(partial, f"{self.path_of(dump)}/{DESCRIPTION}")
+
+    async def is_opened_by(self, dump: StoredDump, key: str) -> bool | None:
+        """Return whether ``key`` decrypts the accounts of a dump, None if that file is not intact."""
+        try:
+            async with self.storage.open(f"{self.path_of(dump)}/{dump.accounts.name}") as file:
+                content = await failure.read_whole(parts_of(file), dump.accounts.name)
+        except (DumpError, PortError):
+            return None
+        if hashlib.sha256(content).hexdigest() != dump.accounts.sha256:
+            return None
+        try:
+            decrypt_small(content, key)
+        except AgeError:
+            return False
+        return True
+
     async def note_test(self, dump: StoredDump, test: RestoreTest) -> None:
         """Store the result of a test with ``dump``."""
-        text = _description(replace(dump, test=test, damage=""))
-        partial = f"{self.path}/{PARTIAL}{DESCRIPTION}"
-        await self._write(partial, text)
-        await self.storage.rename(partial, f"{self.path_of(dump)}/{DESCRIPTION}")
+        await self.describe(replace(dump, test=test))
         if dump.damage and replace(dump, test=test).was_restored:
             with contextlib.suppress(PortError):  # Then the dump still counts as damaged.
                 await self.storage.remove(f"{self.path_of(dump)}/{DAMAGED}")
@@ -208,8 +230,8 @@ class DumpFolder:
                 return f"File {file.name} has {sizes[file.name]:,} bytes instead of {file.size:,}."
         return "A file was damaged or unreadable at the last restore." if DAMAGED in sizes else ""
 
-    async def remove_expired(self, keep: Retention, zone: str) -> None:
-        """Remove the dumps that ``keep`` does not name."""
+    async def remove_expired(self, keep: Retention, zone: str) -> bool:
+        """Remove the dumps that ``keep`` does not name, and return whether there were any."""
         dumps = (await self.read()).dumps
         wanted = kept(dumps, keep, zone)
         for dump in dumps:
@@ -217,6 +239,7 @@ class DumpFolder:
                 # First renamed, because a half-deleted folder must not look like a dump.
                 await self.storage.rename(self.path_of(dump), f"{self.path}/{PARTIAL}removed")
                 await self.remove_partial()
+        return len(wanted) < len(dumps)
 
     async def remove_partial(self) -> None:
         """Remove the files of an interrupted dump."""
@@ -280,7 +303,8 @@ def kept(dumps: Sequence[StoredDump], keep: Retention, zone: str) -> frozenset[d
     The rules apply to all dumps, and again to those that are better in any way. So a dump never
     replaces a better one, or one that a schedule took. A manual dump stays for at least a day.
     """
-    groups = [dumps]
+    names = {name for one in dumps for name in one.shrunk}
+    groups = [dumps, *([one for one in dumps if name not in one.shrunk] for name in names)]
     for is_better in _BETTER:
         groups += [[one for one in group if is_better(one)] for group in groups]
     times = {frozenset(one.began_at for one in group) for group in groups}
@@ -323,7 +347,6 @@ views() {{ decrypt "$1" | LC_ALL=C sed -E {shlex.quote(mariadb_scripts.VIEWS)} |
 # This ignores privileges on tables that do not exist.
 grant() {{ sed '/^GRANT PROXY ON ..@/d' | {{ sql --force 2>&1 || true; }} | sed -nE '/^ERROR (1054|1146|1305) /d; /^ERROR/p'; }}
 own=$(sql -Ne 'SELECT current_user()' | sed 's/@/`@`/; s/.*/`&`.* IDENTIFIED /')
-packet=$(sql -Ne 'SELECT @@global.max_allowed_packet')
 """
 
 
@@ -354,11 +377,12 @@ def _mariadb(dump: StoredDump) -> Iterator[str]:
         yield f"sql -e {shlex.quote(f'CREATE DATABASE {quoted(one.name)} {options}')}"
     parts = [shlex.join([one.file.name, f"--database={one.name}"]) for one in dump.databases]
     yield 'accounts | grep -av -- "$own" | grant'
-    yield "sql -e 'SET GLOBAL max_allowed_packet = 1073741824'"
+    for name, value in FOR_LOAD.items():
+        yield f"{name}=$(sql -Ne 'SELECT @@global.{name}'); sql -e 'SET GLOBAL {name} = {value}'"
     yield from (f"sequences {one}" for one in parts[1:])  # An earlier database may use them.
     yield from (f"tables {one}" for one in parts)
     yield """accounts | grep -a '^GRANT .* ON ' | grep -av -- "$own" | grant"""
     yield from (f"views {one}" for one in parts)
-    yield 'sql -e "SET GLOBAL max_allowed_packet = $packet"'
+    yield from (f'sql -e "SET GLOBAL {name} = ${name}"' for name in FOR_LOAD)
     yield "# Your own account is the last, because it gets the password of the dumped server."
     yield 'accounts | { grep -a -- "$own" || true; } | grant'
