@@ -143,6 +143,8 @@ def _difference(
     disk_growth.hold_back(builder, diff, want, guest)
     device_check.hold_back(diff, want, guest, builder.source.observed, builder.capacity)
     existing_volumes.hold_back(builder, diff, want, guest, have)
+    if diff.set.keys() & root_only.ALWAYS:  # Root must get no command that breaks the next start.
+        combinations.hold_back(diff, want.kind, have)
     root_only.hold_back(diff, want, guest, have, builder.capacity)
     combinations.hold_back(diff, want.kind, have)
     mount_paths.hold_back(diff, want, have)

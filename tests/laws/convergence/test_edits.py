@@ -108,6 +108,7 @@ PINNED = {
     "persistent volume removed in a replacement": "container slots; set container.unprivileged false"
     " & insert container.devices.0 {path: /dev/ttyS1}; approve; set mountPoints.1.quota true"
     " & remove mountPoints.0",
+    "huge pages without NUMA": "vm; set hugepages 2MiB",
     "trunks of a container": "container; set networks.0.trunks [7]",
     "commit while a replacement waits for root": "container;"
     " insert container.devices.0 {path: /dev/ttyS1}; set container.arch i386; approve;"
