@@ -20,9 +20,12 @@ def wanted_reads(desired: Desired) -> WantedReads:
         for service in desired.services.values()
         if service.rollback.mode is RollbackMode.AUTO
     }
+    ranges = sorted({want.vmid_range for want in desired.guests.values()})
+    fixed = sorted(want.vmid for want in desired.guests.values() if want.vmid is not None)
     return WantedReads(
         cluster=desired.cluster.name,
         snapshots_of=frozenset(with_snapshots | with_rollback),
+        own_vmids=(*(range(low, high + 1) for low, high in ranges), tuple(fixed)),
     )
 
 

@@ -73,12 +73,16 @@ class Archives:
     """The storages that encrypt backups."""
     zones: Mapping[NodeName, str] = field(default_factory=dict)
     """The time zone of each node that answered."""
+    single: Mapping[StorageId, Mapping[VmId, tuple[Archive, ...]]] = field(default_factory=dict)
+    """The VMIDs for which a storage has answered, although its whole list is unknown."""
 
     def of(
         self, vmid: VmId, kind: GuestKind | None, storage: StorageId
     ) -> Reading[tuple[Archive, ...]]:
         """Return the backups of a guest on a storage, oldest first. ``kind`` None: of any kind."""
         found = self.on_storage.get(storage, Unknown(f"storage {storage} is not available"))
+        if vmid in self.single.get(storage, ()):
+            found = Known(self.single[storage])
         if not isinstance(found, Known):
             return found
         backups = found.value.get(vmid, ())

@@ -152,12 +152,12 @@ def _times_of_day(policy: RetentionPolicy) -> set[tuple[int, int]]:
 def unprotected(source: PlanInput, vmid: VmId, storage: str) -> list[Archive] | None:
     """Return the backups that PVE could delete. A missing guest may have been of any kind."""
     archives, guest = source.observed.archives, source.observed.guests.get(vmid)
-    listed = archives.on_storage.get(StorageId(storage)) if archives is not None else None
+    listed = archives.of(vmid, None, StorageId(storage)) if archives is not None else None
     if not isinstance(listed, Known):
         return None
     return [
         backup
-        for backup in listed.value.get(vmid, ())
+        for backup in listed.value
         if not backup.is_protected and (guest is None or guest.kind is backup.kind)
     ]
 
@@ -298,8 +298,8 @@ def _is_kept_snapshot(source: PlanInput, planned: PlannedAction, name: str) -> b
 def _archives(source: PlanInput, planned: PlannedAction, volume: str) -> tuple[Archive, ...]:
     archives = source.observed.archives
     storage = StorageId(volume.partition(":")[0])
-    listed = archives.on_storage.get(storage) if archives is not None else None
-    return listed.value.get(planned.action.vmid, ()) if isinstance(listed, Known) else ()
+    listed = archives.of(planned.action.vmid, None, storage) if archives is not None else None
+    return listed.value if isinstance(listed, Known) else ()
 
 
 def _is_own_snapshot(source: PlanInput, planned: PlannedAction, name: str) -> bool:

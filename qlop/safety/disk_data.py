@@ -150,8 +150,8 @@ def _deletion(source: PlanInput, action: DeleteBackup) -> str:
     is_at_risk = any(
         backup.volume == action.volume and backup.taken_at <= at
         for _, at in known.disks.cuts
-        for listed in archives.on_storage.values()
-        if isinstance(listed, Known)
-        for backup in listed.value.get(action.vmid, ())
+        for storage in archives.on_storage
+        if isinstance(listed := archives.of(action.vmid, None, storage), Known)
+        for backup in listed.value
     )
     return f"deletes {action.volume}, which may be the last one with a disk" if is_at_risk else ""

@@ -170,10 +170,10 @@ def _with_archives(
         if isinstance(action, act.BackUpGuest)
         else StorageId(action.volume.partition(":")[0])
     )
-    listed = known.on_storage.get(storage)
+    listed, whole = known.of(action.vmid, None, storage), known.on_storage.get(storage)
     if not isinstance(listed, Known):
         return observed
-    own = listed.value.get(action.vmid, ())
+    own = listed.value
     match action:
         case act.BackUpGuest():
             own = (*own, _new_archive(action, at))
@@ -188,7 +188,10 @@ def _with_archives(
             )
         case _ as never:
             assert_never(never)
-    on_storage = {**known.on_storage, storage: Known({**listed.value, action.vmid: own})}
+    if not isinstance(whole, Known):
+        single = {**known.single, storage: {**known.single[storage], action.vmid: own}}
+        return replace(observed, archives=replace(known, single=single))
+    on_storage = {**known.on_storage, storage: Known({**whole.value, action.vmid: own})}
     return replace(observed, archives=replace(known, on_storage=on_storage))
 
 

@@ -118,14 +118,14 @@ class OwnBackups:
     def archives(self) -> list[Judged[Archive]]:
         """Return the backups in ``Observed.archives``, in the order of ``preferred``."""
         archives = self._builder.source.observed.archives
-        readings = archives.on_storage.values() if archives is not None else ()
+        if archives is None:
+            return []
         return self.preferred(
             self._judge(vmid, backup)
-            for reading in readings
-            if isinstance(reading, Known)
+            for storage in archives.on_storage
             for vmid in self.vmids
-            for backup in reading.value.get(vmid, ())
-            if backup.kind is self._kind
+            if isinstance(reading := archives.of(vmid, self._kind, storage), Known)
+            for backup in reading.value
         )
 
     def restorable(self, at: datetime | None = None) -> list[Judged[ObservedBackup]] | Unknown:

@@ -113,6 +113,7 @@ class AnswerReader:
             overview=overview,
             vmids=asked.vmids,
             all_backups=asked.archived,
+            own_vmids=wanted_reads.own_vmids,
         )
         await self._site.read_due(
             now,
@@ -129,6 +130,8 @@ class AnswerReader:
             previews=asked.previews,
             tasks=tasks,
             overview=overview,
+            own_vmids=wanted_reads.own_vmids,
+            guests=guests,
         )
         await self._backup_contents.read_due(now, asked.backup_contents, overview)
         await self._guest_runs.read_due(now, asked.guest_runs)

@@ -10,7 +10,8 @@ from collections import deque
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from datetime import datetime, timedelta
-from itertools import count
+from functools import partial
+from itertools import chain, count
 
 from qlop.model.ids import StorageId, VmId
 from qlop.model.observed.node import ObservedStorage
@@ -19,7 +20,7 @@ from qlop.model.reading import Known, Unknown
 from qlop.ports import PveApi
 from qlop.pve.calls import read_calls
 from qlop.pve.parsers import parse_site
-from qlop.pve.reads import api_reads
+from qlop.pve.reads import api_reads, single_vmids
 from qlop.pve.reads.assemble import Overview
 
 TIMEOUT_S = 30.0
@@ -59,6 +60,7 @@ class VmidUseReader:
         overview: Overview,
         vmids: frozenset[VmId] = frozenset(),
         all_backups: bool = False,
+        own_vmids: Sequence[Sequence[int]] = (),
     ) -> None:
         """Read the data if it is needed and missing or old; forget it if it is not needed."""
         if not wanted:
@@ -73,10 +75,10 @@ class VmidUseReader:
             uses = await self._list([store for store in stores if store not in slow], overview)
             uses = replace(uses, checked=frozenset() if slow else None)
             self._read_at, self._storages = now, storages
-        if uses.checked is not None and not (uses.unread or vmids <= uses.checked):
+        if uses.checked is not None and not vmids <= uses.checked:
             uses = await self._look_for(uses, vmids, slow)
-        if all_backups and not (uses.has_all_backups or uses.unread):
-            uses = await self._list_backups(uses, slow)
+        if all_backups and not uses.has_all_backups:
+            uses = await self._list_backups(uses, _answering(uses, slow), own_vmids)
         self.found = uses
 
     def _is_old(self, uses: VmidUses, now: datetime) -> bool:
@@ -104,9 +106,9 @@ class VmidUseReader:
         loop, checked = asyncio.get_running_loop(), {*(uses.checked or ())}
         due, deadline = deque(sorted(vmids - checked)), loop.time() + TIMEOUT_S
         passed = {*checked, *due, *self._guests, *uses.volumes, *uses.in_jobs}
-        while due and not uses.unread and loop.time() < deadline:
+        while due and loop.time() < deadline:
             vmid = due.popleft()
-            asked = [store for store in stores if store.storage not in uses.unread_disks]
+            asked = _answering(uses, stores)
             answers = await asyncio.gather(*(self._volumes(store, vmid) for store in asked))
             uses = _with(uses, zip(asked, answers, strict=True))
             checked.add(vmid)
@@ -115,12 +117,20 @@ class VmidUseReader:
                 passed.add(due[-1])
         return replace(uses, checked=frozenset(checked))
 
-    async def _list_backups(self, uses: VmidUses, slow: Sequence[ObservedStorage]) -> VmidUses:
+    async def _list_backups(
+        self, uses: VmidUses, slow: Sequence[ObservedStorage], own_vmids: Sequence[Sequence[int]]
+    ) -> VmidUses:
         stores = [store for store in slow if "backup" in store.content]
         answers = await asyncio.gather(*(self._volumes(store, "backup") for store in stores))
         read = [*zip(stores, answers, strict=True)]
         unlisted = {store.storage for store, answer in read if isinstance(answer, Unknown)}
         uses = _with(uses, [one for one in read if isinstance(one[1], Known)])
+        for store, answer in read:
+            if isinstance(answer, Unknown) and store.plugin in single_vmids.PLUGINS:
+                found = await single_vmids.read(
+                    partial(self._volumes, store), own_vmids, self._guests
+                )
+                uses = _with(uses, [(store, Known(tuple(chain.from_iterable(found.values()))))])
         return replace(uses, unlisted=tuple(sorted(unlisted)), has_all_backups=True)
 
     async def _volumes(self, store: ObservedStorage, only: str | VmId) -> _Volumes:
@@ -129,6 +139,11 @@ class VmidUseReader:
         if isinstance(answer, Unknown):
             return Unknown(f"storage {store.storage} on {store.node} does not answer")
         return parse_site.parse_stored(answer.value, store.node)
+
+
+def _answering(uses: VmidUses, stores: Iterable[ObservedStorage]) -> list[ObservedStorage]:
+    silent = uses.unread_backups | uses.unread_disks.keys()
+    return [store for store in stores if store.storage not in silent]
 
 
 def _is_slow(store: ObservedStorage) -> bool:

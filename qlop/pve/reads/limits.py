@@ -1,5 +1,6 @@
 """Define what is observed, and the limits for it."""
 
+from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import timedelta
 
@@ -20,6 +21,8 @@ class WantedReads:
 
     cluster: ClusterName
     snapshots_of: frozenset[ServiceName]
+    own_vmids: tuple[Sequence[int], ...] = ()
+    """The VMIDs that the manifests allow. A slow backup server is asked for each of them."""
     backups_of: frozenset[VmId] = frozenset()
     """Guests that may be destroyed only with a backup."""
     reread: frozenset[VmId] = frozenset()

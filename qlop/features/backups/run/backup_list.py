@@ -57,11 +57,14 @@ def _unreadable(source: PlanInput, want: DesiredGuest, found: list[Judged[Archiv
     ]
 
 
-def unread_storages(source: PlanInput, want: DesiredGuest) -> tuple[StorageId, ...]:
+def unread_storages(builder: PlanBuilder, want: DesiredGuest) -> tuple[StorageId, ...]:
     """Return the storages that may have backups of a guest, and do not answer."""
+    source = builder.source
     archives, policy = source.observed.archives, source.desired.services[want.service].backup
     lists = archives.on_storage if archives is not None else {}
     names = {*lists, *([policy.storage] if policy else [])}
+    if archives is not None and archives.single and (vmids := OwnBackups(builder, want).vmids):
+        names -= {name for name, found in archives.single.items() if vmids <= found.keys()}
     return tuple(sorted(name for name in names if not isinstance(lists.get(name), Known)))
 
 
@@ -98,7 +101,7 @@ def backups_of(source: PlanInput, plan: Plan, want: DesiredGuest) -> GuestBackup
     return GuestBackups(
         guest=want.name,
         backups=tuple(sorted(listed, key=lambda one: (one.taken_at, one.volume), reverse=True)),
-        unread=unread_storages(source, want),
+        unread=unread_storages(PlanBuilder(source), want),
         unreadable=tuple(_unreadable(source, want, found)),
         hint="" if found else deleted_guests.rename_hint(PlanBuilder(source), want),
     )

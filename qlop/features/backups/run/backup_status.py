@@ -80,7 +80,7 @@ def _status(builder: PlanBuilder, plan: Plan, want: DesiredGuest) -> BackupStatu
     is_missing = want.replica in source.history.vanished
     vmid = verdict.vmid if verdict is not None and not is_missing else None
     guest = source.observed.guests.get(vmid) if vmid is not None else None
-    policy, found = service.backup, _find(source, want, judged)
+    policy, found = service.backup, _find(builder, want, judged)
     usual = _usual_size(found.usable)
     state, message = BackupState.UNDECLARED, found.doubt
     if policy is not None:
@@ -114,18 +114,19 @@ def _saved_on(guest: ObservedGuest | None) -> set[str | None]:
     return {one.storage for one in disks if not one.is_cdrom and is_in_backups(guest.kind, one)}
 
 
-def _find(source: PlanInput, want: DesiredGuest, judged: Sequence[Judged[Archive]]) -> _Found:
+def _find(builder: PlanBuilder, want: DesiredGuest, judged: Sequence[Judged[Archive]]) -> _Found:
     """Return the backups that count.
 
     qlop reads the owner marks only in the newest backups of guests with declared backups. So a
     doubt about any other backup does not speak against it.
     """
+    source = builder.source
     is_declared = source.desired.services[want.service].backup is not None
     possible = [one for one in judged if not one.refusal]
     unproven = [*takewhile(lambda one: not (one.counts and one.backup.is_usable), possible)]
     doubtful = [one for one in unproven if is_declared and one.doubt and one.backup.is_usable]
     doubt = ""
-    if unread := backup_list.unread_storages(source, want):
+    if unread := backup_list.unread_storages(builder, want):
         doubt = f"storage {', '.join(unread)} does not answer"
     elif source.observed.archives is None:
         doubt = "the storages have not answered yet"

@@ -1,10 +1,11 @@
 """Read the backups of all guests, and what PVE would delete of them.
 
-This takes one call for each storage and node, and one for each preview.
+This takes one call for each storage and node, and one for each preview. A backup server that can't
+list everything is asked for single VMIDs.
 """
 
 import asyncio
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime, timedelta
 from functools import partial
 from itertools import chain
@@ -18,7 +19,7 @@ from qlop.model.reading import Known, Reading, Unknown
 from qlop.ports import PveApi
 from qlop.pve.calls import read_calls
 from qlop.pve.parsers import parse_archives
-from qlop.pve.reads import api_reads
+from qlop.pve.reads import api_reads, single_vmids
 from qlop.pve.reads.archives import VERIFYING
 from qlop.pve.reads.assemble import Overview
 
@@ -79,6 +80,8 @@ class ArchiveReader:
         previews: frozenset[PruneRequest],
         tasks: Iterable[ObservedTask],
         overview: Overview,
+        own_vmids: Sequence[Sequence[int]] = (),
+        guests: frozenset[VmId] = frozenset(),
     ) -> None:
         """Read what is needed and missing or old; forget what is not needed.
 
@@ -95,7 +98,9 @@ class ArchiveReader:
         self._ended = ended
         if self._reading is None and (self._is_outdated or not self._is_fresh(now)):
             self._is_outdated, self._began_at = False, {Fact.BACKUPS: now}
-            self._reading = asyncio.create_task(self._read(overview), name="read backups")
+            self._reading = asyncio.create_task(
+                self._read(overview, own_vmids, guests), name="read backups"
+            )
         await self._collect(now)
         if self.found is not None and previews != self.pruned.keys():
             await self._read_previews(previews, overview)
@@ -122,10 +127,15 @@ class ArchiveReader:
     def _is_fresh(self, now: datetime) -> bool:
         if self.found is None or self._read_at is None:
             return False
-        is_complete = all(isinstance(found, Known) for found in self.found.on_storage.values())
+        is_complete = all(
+            isinstance(found, Known) or self.found.single.get(name)
+            for name, found in self.found.on_storage.items()
+        )
         return now - self._read_at < (PERIOD if is_complete else RETRY)
 
-    async def _read(self, overview: Overview) -> Archives:
+    async def _read(
+        self, overview: Overview, own_vmids: Sequence[Sequence[int]], guests: frozenset[VmId]
+    ) -> Archives:
         stores = list(overview.stores(BACKUP))
         nodes = sorted(overview.online)
         encrypting, lists, zones = await asyncio.gather(
@@ -145,7 +155,18 @@ class ArchiveReader:
                 )
             ),
         )
+        single = {
+            store.storage: await single_vmids.read(
+                partial(self._archives, store), own_vmids, guests
+            )
+            for store, listed in zip(stores, lists, strict=True)
+            if isinstance(listed, Unknown) and store.plugin in single_vmids.PLUGINS
+        }
         return Archives(
+            single={
+                name: {**found, **by_guest(chain(*found.values()))}
+                for name, found in single.items()
+            },
             on_storage=_joined(zip(stores, lists, strict=True)),
             encrypting=encrypting,
             zones={
@@ -155,7 +176,9 @@ class ArchiveReader:
             },
         )
 
-    async def _archives(self, store: ObservedStorage) -> Known[tuple[Archive, ...]] | Unknown:
+    async def _archives(
+        self, store: ObservedStorage, vmid: VmId | None = None
+    ) -> Known[tuple[Archive, ...]] | Unknown:
         parse_answer = partial(
             parse_archives.parse_archives,
             node=store.node,
@@ -163,6 +186,8 @@ class ArchiveReader:
             verifies=store.plugin in VERIFYING,
         )
         call = read_calls.storage_backups(store.node, store.storage)
+        if vmid is not None:
+            call = read_calls.guest_backups(store.node, store.storage, vmid)
         return await api_reads.ask(self._api, call, parse_answer, TIMEOUT_S)
 
     async def _pruned(self, asked: PruneRequest, overview: Overview) -> Pruned:
