@@ -52,6 +52,12 @@ class Orders:
     drains: tuple[kind.Drain, ...] = ()
     cancelled_returns: tuple[kind.CancelReturn, ...] = ()
 
+    def ignore_unreadable(self, replica: tuple[ServiceName, int]) -> bool:
+        """Return whether a person lets a missing guest be created while a storage is silent."""
+        order, confirmed = self.recreations.get(replica), self.confirmed
+        is_confirmed = confirmed and confirmed.ignores_unreadable and replica in confirmed.replicas
+        return bool(is_confirmed or (order and order.ignores_unreadable))
+
     def __iter__(self) -> Iterator[Order]:
         """Yield all orders, grouped by kind. Within a kind, the oldest comes first."""
         kinds: tuple[Iterable[Order], ...] = (

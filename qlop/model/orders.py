@@ -221,6 +221,8 @@ class Recreate(ReplicaOrder):
     """The disks with data that come back empty. None in orders of older versions."""
     lost_with: NodeName | None = field(default=None, repr=False)
     """The node of the ``qlop restore --node`` that gave the order."""
+    ignores_unreadable: bool | None = field(default=None, repr=False)
+    """The guest may get a VMID that a silent backup storage could not be asked for."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -247,6 +249,10 @@ class Restore(ReplicaOrder):
     """The same for the other DatabaseDumps of the guest. The order is revoked after the last."""
     lost_with: NodeName | None = field(default=None, repr=False)
     """The node of the ``qlop restore --node`` that gave the order."""
+    ignores_unreadable: bool | None = field(default=None, repr=False)
+    """The guest may get a VMID that a silent backup storage could not be asked for."""
+    ignores_disk_size: bool | None = field(default=None, repr=False)
+    """A disk may be larger than the free space of its thin storage."""
 
     @property
     def dumps(self) -> dict[str, datetime]:
@@ -362,6 +368,8 @@ class ConfirmMissing(_Order):
 
     replicas: frozenset[tuple[ServiceName, int]]
     names: frozenset[str] = field(default=frozenset(), repr=False)
+    ignores_unreadable: bool | None = field(default=None, repr=False)
+    """These guests are created although a backup storage does not answer."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

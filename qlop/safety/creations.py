@@ -59,7 +59,8 @@ def _is_unchecked(source: PlanInput, planned: PlannedAction) -> bool:
         or (known is not None and known.replica == replica)
     ):
         return False
-    if uses is None or uses.unread:
+    is_ignored = in_force(source.orders, source.now).ignore_unreadable(replica)
+    if uses is None or (uses.unread and not is_ignored):
         return True
     return not (uses.checked is None or vmid in uses.checked or vmid in source.observed.guests)
 

@@ -1,27 +1,22 @@
 """Choose the backup that a restore takes."""
 
-import asyncio
-import time
-from dataclasses import replace
 from datetime import UTC, datetime
-from typing import Annotated, Final
+from typing import Annotated
 
 import typer
 
-from qlop.cli import arguments, daemon_client, read_cluster, terminal
+from qlop.cli import arguments, read_cluster, terminal
+from qlop.cli.recovery import journal_record
 from qlop.controller import guest_in_use, restore_orders
 from qlop.controller.cycle import CycleResult
 from qlop.controller.restore_orders import Ignored
 from qlop.model.desired.state import DesiredGuest
-from qlop.model.history.folds.fold import fold
-from qlop.model.ids import GuestName, ReplicaId
+from qlop.model.ids import GuestName
 from qlop.model.local_time import utc_text
 from qlop.model.observed.state import ObservedBackup
 from qlop.settings.settings import Settings
 from qlop.text.duration import age_text
 from qlop.text.line import Span, Tone, line
-from qlop.wiring import for_commands
-from qlop.wiring.reading import stored_records
 
 # Find the backup of a guest that a person means, and show its age.
 
@@ -60,7 +55,7 @@ def read(
     replica = restore_orders.wanted_guest(seen, guest).replica
     if replica not in seen.source.history.vanished and restore_orders.is_missing(seen, guest):
         terminal.show_note(f"{guest} is missing. qlop first records that in its journal.")
-        record_missing(settings, replica)
+        journal_record.wait(settings, lambda history: replica in history.vanished)
         seen = read_backups()
     chosen = restore_orders.choose(
         seen, restore_orders.wanted_guest(seen, guest), until, ignores=ignores
@@ -110,38 +105,3 @@ def _show(seen: CycleResult, backup: ObservedBackup) -> None:
     age = age_text(datetime.now(UTC) + seen.status.cluster_ahead - backup.taken_at)
     lines = [line(f"Backup: {utc_text(backup.taken_at)} ({age} old), {backup.volume}")]
     terminal.show_on_stderr(lines)
-
-
-# Get a missing guest into the journal, because the order for its restore refers to that record.
-
-POLL_S: Final = 1.0
-PATIENCE_S: Final = 60.0
-"""A daemon reads the cluster at least once in this time, unless its interval was raised."""
-
-
-def record_missing(settings: Settings, replica: ReplicaId) -> None:
-    """Wait until the daemon has recorded the guest. Without one, run cycles that change nothing."""
-    end_s = time.monotonic() + PATIENCE_S
-    if daemon_client.ask(settings.socket_file, "time-zone") is None:
-        asyncio.run(_observe(settings, replica, end_s))
-        return
-    while replica not in fold(stored_records(settings)).vanished and time.monotonic() < end_s:
-        time.sleep(POLL_S)
-
-
-async def _observe(settings: Settings, replica: ReplicaId, end_s: float) -> None:
-    errors = list[Exception]()
-    async with for_commands.read_write(settings, lambda _: None) as parts:
-
-        def on_cycle(_result: CycleResult, _seconds: float) -> None:
-            if replica in parts.cycle_runner.history().vanished or time.monotonic() > end_s:
-                parts.stop()
-
-        def on_error(error: Exception) -> None:
-            errors.append(error)
-            parts.stop()
-
-        parts.cycle_runner.allow = lambda plan: replace(plan, actions=())
-        await parts.run(on_cycle=on_cycle, on_error=on_error)
-    if errors:
-        raise errors[0]

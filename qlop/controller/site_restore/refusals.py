@@ -34,10 +34,7 @@ def check(plan: SitePlan) -> None:
         _check_removed(source, node)
     else:
         _check_nodes(source)
-    uses = source.observed.vmid_uses
-    if uses is None or uses.unread or uses.unlisted:
-        why = "; ".join((*uses.unread, *uses.unlisted)) if uses else "no storage has answered"
-        raise CommandError(f"Not all backups could be listed: {why}.", "try again in a minute")
+    _check_lists(plan)
     if node is not None:
         return
     if not plan.vanished and all(row.way is not Way.EXISTS for row in plan.guests):
@@ -45,6 +42,10 @@ def check(plan: SitePlan) -> None:
         if doubts := [row.note for row in plan.guests if row.hold and row.way is Way.LOST]:
             raise CommandError(
                 "qlop can't tell whose the backups are. Nothing was changed.", doubts[0]
+            )
+        if why := plan.builder.catalogue.unanswered or plan.builder.catalogue.unlisted:
+            raise CommandError(
+                f"No backup was found, but {why[0]}.", "repair the storage, and try again"
             )
         others = sorted(
             {one.cluster for one in deleted_guests.unnamed(plan.builder) if one.cluster}
@@ -55,6 +56,20 @@ def check(plan: SitePlan) -> None:
             "add the backup storage in PVE, and keep the old name in the Cluster document",
         )
     _check_journal(plan)
+
+
+def _check_lists(plan: SitePlan) -> None:
+    catalogue = plan.builder.catalogue
+    is_known = plan.wishes.node is not None and not plan.has_gap  # The journal has the VMIDs.
+    why = "; ".join((*catalogue.unanswered, *(() if is_known else catalogue.unlisted)))
+    if not catalogue.is_searched:
+        raise CommandError(f"Not all backups could be listed: {why}.", "try again in a minute")
+    if why and not plan.wishes.ignores_unreadable:
+        raise CommandError(
+            f"Not all backups could be listed: {why}.",
+            "repair the storage, and try again. To take the backups that were found, although newer ones may exist, add"
+            " `--ignore-unreadable`.",
+        )
 
 
 def _check_nodes(source: PlanInput) -> None:

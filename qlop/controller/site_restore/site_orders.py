@@ -55,9 +55,12 @@ def orders(plan: SitePlan, sign: Sign, history: History | None = None) -> list[O
         and confirmed.id != plan.source.history.former_confirmation
         and replicas <= confirmed.replicas
     )
+    ignores = plan.wishes.ignores_unreadable or None
     if plan.has_gap and plan.wishes.node is None and not is_confirmed:
         names = frozenset(want.name for want in unborn)
-        found.append(ConfirmMissing(**sign(), replicas=replicas, names=names))
+        found.append(
+            ConfirmMissing(**sign(), replicas=replicas, names=names, ignores_unreadable=ignores)
+        )
     return found
 
 
@@ -66,12 +69,19 @@ def _of(
 ) -> Iterator[Order]:
     gone = (plan.vanished if history is None else history.vanished).get(want.replica)
     suspension, given = plan.suspensions.get(want.name), plan.ordered(want)
+    ignores = plan.wishes.ignores_unreadable or None
+    is_agreed = plan.is_confirmed(want) and (
+        not ignores or plan.builder.orders.ignore_unreadable(want.replica)
+    )
     if suspension is not None and row.way not in _MISSING:
         yield Revoke(**sign(), order=suspension.id)
     if row.way is Way.RESTORE and gone is not None:
         dumps = {one.name: one.at for one in row.dumps if row.restores_dump}
-        wanted = (row.backup, row.storage, dumps)
-        if not given or (given.volume, given.storage, given.dumps) != wanted:
+        wanted = (row.backup, row.storage, dumps, plan.ignores_disk_size(want))
+        if (
+            not given
+            or (given.volume, given.storage, given.dumps, given.ignores_disk_size) != wanted
+        ):
             order = Restore(
                 **sign(),
                 service=want.service,
@@ -81,12 +91,13 @@ def _of(
                 storage=row.storage,
                 missing_since=gone.since,
                 lost_with=plan.wishes.node,
+                ignores_disk_size=plan.ignores_disk_size(want),
             )
             if dumps:
                 (name, at), *more = dumps.items()
                 order = replace(order, dump=name, dump_at=at, more_dumps=tuple(more) or None)
             yield replace(order, until=NO_END) if dumps else order
-    elif row.way in _NEW and gone is not None and not plan.is_confirmed(want):
+    elif row.way in _NEW and gone is not None and not is_agreed:
         yield Recreate(
             **sign(),
             service=want.service,
@@ -94,6 +105,7 @@ def _of(
             name=want.name,
             missing_since=gone.since,
             empty=DiskData(plan.builder, want).emptied(gone.guest),
+            ignores_unreadable=ignores,
             lost_with=plan.wishes.node,
         )
     elif row.way in _MISSING:

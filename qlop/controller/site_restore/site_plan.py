@@ -54,6 +54,7 @@ class Wishes:
     skip: frozenset[GuestName] = frozenset()
     with_dumps: bool = False
     ignores_unreadable: bool = False
+    ignores_disk_size: bool = False
     dumps: Mapping[GuestName, site_restore.Restorable] = field(default_factory=dict)
 
 
@@ -98,6 +99,11 @@ class SitePlan:
         order, gone = self._given.get(want.replica), self.vanished.get(want.replica)
         is_open = isinstance(order, Restore) and gone and order.missing_since == gone.since
         return order if is_open and isinstance(order, Restore) else None
+
+    def ignores_disk_size(self, want: DesiredGuest) -> bool | None:
+        """Return this field for the order of a guest. A later run keeps it."""
+        given = self.ordered(want)
+        return self.wishes.ignores_disk_size or (given.ignores_disk_size if given else None)
 
     def is_confirmed(self, want: DesiredGuest) -> bool:
         """Return whether qlop may already create a guest, empty."""
@@ -285,6 +291,7 @@ class SitePlan:
             volume=row.backup,
             storage=row.storage,
             missing_since=gone.since,
+            ignores_disk_size=self.ignores_disk_size(want),
         )
         builder.orders = replace(builder.orders, restores={**self._given, want.replica: order})
         missing.plan_guests(builder, [want])

@@ -3,6 +3,8 @@
 A guest with such a VMID would inherit the old backups, and the retention would delete them.
 """
 
+from dataclasses import replace
+
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.existence import last_seen
 from qlop.guests.ownership import ownership
@@ -11,6 +13,7 @@ from qlop.model.desired.state import DesiredGuest
 from qlop.model.ids import StorageId, VmId
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.observed.vmid_uses import NOT_READ, VmidUses
+from qlop.model.orders import Restore
 from qlop.model.plan.questions import Questions
 from qlop.model.verdict import Held, Hold
 
@@ -30,9 +33,9 @@ def choose(builder: PlanBuilder, want: DesiredGuest) -> VmId | Held:
         and reserved.vmid not in uses.volumes
         and reserved.vmid not in uses.in_jobs
     ):
-        return unread_hold(builder, reserved.vmid, _storages(want)) or reserved.vmid
+        return _unread_hold_of(builder, want, reserved.vmid) or reserved.vmid
     if vmid := builder.free_vmid(low, high):
-        return unread_hold(builder, vmid, _storages(want)) or vmid
+        return _unread_hold_of(builder, want, vmid) or vmid
     return Held(
         reason=Hold.NO_FREE_VMID,
         message=f"Every VMID from {low} to {high} is in use, by a guest or by the backups,"
@@ -45,6 +48,32 @@ def _storages(want: DesiredGuest) -> set[StorageId]:
     """Return the storages that the manifest names for the disks of a guest."""
     named = (getattr(want.source, "storage", None), *(disk.storage for disk in want.disks))
     return {storage for storage in named if storage is not None}
+
+
+def _unread_hold_of(builder: PlanBuilder, want: DesiredGuest, vmid: VmId) -> Held | None:
+    """Return ``unread_hold`` for a guest. The order for it may ignore silent backup storages."""
+    storages, uses = _storages(want), builder.source.observed.vmid_uses
+    held = unread_hold(builder, vmid, storages)
+    if held is None or uses is None or not uses.unread or uses.unread_backups & storages:
+        return held
+    order = builder.orders.restores.get(want.replica)
+    if isinstance(order, Restore) and getattr(want.source, "replaces", None):
+        command, is_ignored = "restore", bool(order.ignores_unreadable)
+    elif want.replica in builder.ownership.owned:
+        return held
+    else:
+        command = "recreate" if want.replica in last_seen.vanished(builder) else ""
+        is_ignored = builder.orders.ignore_unreadable(want.replica)
+    if is_ignored and not replace(uses, unread=()).gaps(vmid, storages):
+        return None
+    if is_ignored or not command:
+        return held
+    name = f" {want.name}" if command == "recreate" else ""
+    return replace(
+        held,
+        remedy="Bring the storage back. To accept that the retention may delete such backups,"
+        f" repeat `qlop {command}{name}` with `--ignore-unreadable`.",
+    )
 
 
 def unread_hold(
@@ -101,7 +130,7 @@ def _declared(builder: PlanBuilder, want: DesiredGuest, vmid: VmId, uses: VmidUs
         )
     if _belonged_to(builder, want, vmid):
         return vmid
-    unread, remains = unread_hold(builder, vmid, _storages(want)), uses.volumes.get(vmid)
+    unread, remains = _unread_hold_of(builder, want, vmid), uses.volumes.get(vmid)
     if remains is None:
         return unread or vmid
     return Held(

@@ -23,9 +23,11 @@ from qlop.guests.ownership import ownership
 from qlop.guests.placement import choose_node
 from qlop.guests.preconditions import suspend
 from qlop.guests.rollback import bad_revision
+from qlop.model.action.verb import Verb
 from qlop.model.desired.state import BackupSource, CloneSource, DesiredGuest, FileSource
 from qlop.model.guest.lineage import Lineage, extended
 from qlop.model.ids import NodeName, VmId
+from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.questions import Questions
 from qlop.model.verdict import Held, Hold
 
@@ -57,7 +59,7 @@ def creation(
     ``generation``, ``reason`` and ``only_on`` are for a guest that replaces another one.
     ``only_on`` is the only node that has the persistent disks.
     """
-    held = existence_hold(builder, want, generation)
+    held, remains = existence_hold(builder, want, generation), _remains_of_swap(builder, want)
     if held is not None:
         is_short = held.reason is Hold.CONFIG_UNREAD  # Each clone of a build causes this briefly.
         return Proposal(held=(_template_hold(builder, want) if is_short else None) or held)
@@ -66,12 +68,11 @@ def creation(
     held = held or _backup_hold(builder, want) or _template_hold(builder, want)
     if held is not None:
         return Proposal(held=held)
-    vmid = choose_vmid.choose(builder, want)
+    vmid = choose_vmid.choose(builder, want) if remains is None else remains.vmid
     if isinstance(vmid, Held):
         return Proposal(held=vmid)
-    held = bad_revision.creation_hold(builder, want) or node_check.pool_hold(
-        want, builder.capacity
-    )
+    held = None if _is_swap(want) else bad_revision.creation_hold(builder, want)
+    held = held or node_check.pool_hold(want, builder.capacity)
     held = held or existing_volumes.creation_hold(builder, want, vmid)
     held = held or slot_check.creation_hold(builder, want)
     held = held or password.creation_hold(builder.source, want)
@@ -88,6 +89,7 @@ def creation(
         generation=generation,
         line=_line(builder, want, generation, vmid),
         reason=reason,
+        over_remains=remains is not None,
     )
 
     agreed = builder.source.placements.get(want.name)
@@ -95,18 +97,13 @@ def creation(
     def refuses(node: NodeName) -> choose_node.Refusal:
         if agreed is not None and node != agreed:
             return Hold.NO_NODE, f"is not the agreed node ({agreed})"
+        if remains is not None and node != remains.node:
+            return Hold.NO_NODE, f"is not {remains.node}, which has the incomplete guest"
         if only_on is not None and node != only_on:
             return Hold.NO_NODE, f"does not have the persistent disks, which are on {only_on}"
-        return creation_actions.refusal(request, node)
+        return None
 
-    node = choose_node.choose(
-        want,
-        builder.source.desired.cluster,
-        builder.source.observed,
-        builder.capacity,
-        refuses=refuses,
-        memory_bytes=creation_actions.memory_needed(want),
-    )
+    node = creation_actions.place(request, builder.source.desired.cluster, refuses)
     builder.vmids.add(vmid)
     if isinstance(node, Held):
         return Proposal(held=node)
@@ -114,6 +111,18 @@ def creation(
     image = want.source.image if isinstance(want.source, FileSource) else None
     held = source_images.wait(builder, image, node) if image is not None else None
     return proposal if held is None else Proposal(held=held)
+
+
+def _is_swap(want: DesiredGuest) -> bool:
+    return isinstance(want.source, BackupSource) and want.source.replaces is not None
+
+
+def _remains_of_swap(builder: PlanBuilder, want: DesiredGuest) -> ObservedGuest | None:
+    """Return the empty VM of a failed restore. The next attempt of a swap overwrites it."""
+    found = interrupted_creation.find(builder, want.replica) if _is_swap(want) else None
+    if found is None or found.creation.verb is not Verb.RESTORE or found.guest.lock:
+        return None
+    return found.guest if interrupted_creation.is_empty_vm(found.guest) else None
 
 
 def _template_hold(builder: PlanBuilder, want: DesiredGuest) -> Held | None:
@@ -160,7 +169,7 @@ def existence_hold(builder: PlanBuilder, want: DesiredGuest, generation: int) ->
     if unrecorded is not None:
         return unrecorded
     leftover = interrupted_creation.find(builder, want.replica)
-    if leftover is not None:
+    if leftover is not None and _remains_of_swap(builder, want) is None:
         return interrupted_creation.why_not_created(leftover)
     return (
         builder.renamed.get(want.name)

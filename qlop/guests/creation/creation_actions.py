@@ -1,7 +1,7 @@
 """Return the actions that create a guest: clone or create, then configure, resize and start."""
 
 from collections import Counter
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, replace
 
 from qlop.guests.builder.capacity import THIN_PLUGINS, Capacity, queue_of, storage_on
@@ -27,6 +27,7 @@ from qlop.model.desired.state import (
     ArchiveSource,
     BackupSource,
     CloneSource,
+    DesiredCluster,
     DesiredDisk,
     DesiredGuest,
     EmptySource,
@@ -59,7 +60,7 @@ from qlop.model.plan.plan import ProposedAction
 from qlop.model.reading import Known
 from qlop.model.secret import PASSWORD_OPTION, ROOT_PASSWORD
 from qlop.model.units import GIB
-from qlop.model.verdict import Hold
+from qlop.model.verdict import Held, Hold
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -97,6 +98,68 @@ def propose_creation(request: CreationRequest, node: NodeName) -> Proposal:
     if isinstance(guest.source, BackupSource):
         return _restore(request, node, guest.source)
     return _create(request, node)
+
+
+def place(
+    request: CreationRequest,
+    cluster: DesiredCluster,
+    refuses: Callable[[NodeName], choose_node.Refusal],
+) -> NodeName | Held:
+    """Return the node for a new guest, or why there is none. ``refuses`` excludes some.
+
+    The size of a thin disk is only an upper bound of its data. If no node has that much space for
+    an ordered restore, a person decides. The guest then goes to the node with the most free space.
+    """
+    source = request.guest.source
+
+    def choose(asked: CreationRequest, only: NodeName | None = None) -> NodeName | Held:
+        def all_refusals(node: NodeName) -> choose_node.Refusal:
+            is_other = only not in {None, node}
+            return (Hold.NO_NODE, "") if is_other else refuses(node) or refusal(asked, node)
+
+        memory = memory_needed(asked.guest)
+        return choose_node.choose(
+            asked.guest,
+            cluster,
+            asked.observed,
+            asked.capacity,
+            refuses=all_refusals,
+            memory_bytes=memory,
+        )
+
+    if not isinstance(source, BackupSource) or source.identity is Identity.NEW:
+        return choose(request)
+    full, thin = (
+        replace(
+            request, guest=replace(request.guest, source=replace(source, ignores_disk_size=one))
+        )
+        for one in (False, True)
+    )
+    found = choose(full)
+    if not isinstance(found, Held):
+        return found
+    nodes = sorted(request.observed.nodes, key=lambda node: (-_room(full, node), node))
+    best = next((node for node in nodes if choose(thin, node) == node), None)
+    if source.ignores_disk_size:
+        return best or choose(thin)
+    if best is None:
+        return found
+    return replace(
+        found,
+        remedy="That is the size of the disks, and their data may be much smaller. If it fits into"
+        f" the {_room(full, best) / GIB:.1f}GiB on {best}, repeat `qlop restore` with"
+        " `--ignore-disk-size`. If it does not fit, all guests on that storage can no longer"
+        f" write. {found.remedy}",
+    )
+
+
+def _room(request: CreationRequest, node: NodeName) -> int:
+    """Return the free bytes of the fullest storage on which a guest needs space."""
+    needed = (name for name, size in _bytes_needed(request, node).items() if size)
+    storages = (storage_on(request.observed, name, node) for name in needed)
+    return min(
+        (max(0, request.capacity.storage_free(one)) if one else 0 for one in storages), default=0
+    )
 
 
 def refusal(request: CreationRequest, node: NodeName) -> choose_node.Refusal:
@@ -446,7 +509,13 @@ def _bytes_needed(request: CreationRequest, node: NodeName) -> Mapping[StorageId
         content = _restored(request, source).content
         layout = restored_disks.layout(content, source.storage, guest.disks)
         before = (request.last_node or node) if source.identity is Identity.SAME else None
-        return restored_disks.bytes_needed(request.observed, layout, node, returns_from=before)
+        return restored_disks.bytes_needed(
+            request.observed,
+            layout,
+            node,
+            returns_from=before,
+            ignores_size=source.ignores_disk_size,
+        )
     needed: Counter[StorageId] = Counter()
     cloned_slots: frozenset[str] = frozenset()
     if isinstance(source, CloneSource):

@@ -89,14 +89,20 @@ def _is_created(content: BackupContent, disk: Disk, paths: Mapping[str, Disk]) -
 
 
 def bytes_needed(
-    observed: Observed, planned: Layout, node: NodeName, *, returns_from: NodeName | None = None
+    observed: Observed,
+    planned: Layout,
+    node: NodeName,
+    *,
+    returns_from: NodeName | None = None,
+    ignores_size: bool = False,
 ) -> Mapping[StorageId, int]:
     """Return the space that a restore needs on each storage that it uses.
 
     PVE does not show how full the disks in a backup are, so each counts with its size. There are
     two exceptions on thin storages. A mount point that is not in the backup stays empty. And the
     disk of a missing guest, last seen on ``returns_from``, has had room on its own storage: it is
-    refused only if the size of the backup proves that it no longer fits.
+    refused only if the size of the backup proves that it no longer fits. ``ignores_size`` treats each
+    disk on a thin storage like this: PVE writes no zeros there.
     """
     content = planned.content
     needed: Counter[StorageId] = Counter()
@@ -109,7 +115,7 @@ def bytes_needed(
         is_thin = seen is not None and seen.plugin in THIN_PLUGINS
         is_shared = seen is not None and seen.shared
         is_own = name == disk.storage and returns_from and (is_shared or node == returns_from)
-        needed[name] += 0 if is_thin and (is_empty or is_own) else size
+        needed[name] += 0 if is_thin and (is_empty or is_own or ignores_size) else size
     for name, size in with_data.items():
         seen = storage_on(observed, name, node)
         at_least = min(size, content.data_bytes - (with_data.total() - size))

@@ -193,7 +193,8 @@ def _unsearched(builder: PlanBuilder, first: PlannedAction) -> Held | None:
         return Held(
             reason=Hold.MISSING, message=message, remedy="qlop is looking for its newest backup."
         )
-    if not catalogue.unanswered:
+    is_ignored = catalogue.is_searched and builder.orders.ignore_unreadable(want.replica)
+    if not catalogue.unanswered or is_ignored:
         return None
     return Held(
         reason=Hold.OBSERVATION_INCOMPLETE,
@@ -259,7 +260,13 @@ def _evidence(builder: PlanBuilder, *, is_needed: bool) -> tuple[str, ...]:
     builder.ask(Questions(vmid_uses=True, archived=True))
     catalogue = builder.catalogue
     uses = source.observed.vmid_uses
-    if catalogue.unanswered or (catalogue.unlisted and uses is not None and not uses.checked):
+    is_open = catalogue.unanswered or (
+        catalogue.unlisted and uses is not None and not uses.checked
+    )
+    is_proven = catalogue.is_searched and (
+        found or catalogue.lost.keys() - builder.ownership.owned.keys()
+    )
+    if is_open and not is_proven:  # A silent storage can't take back what the others have shown.
         return catalogue.unanswered or catalogue.unlisted
     found += [
         f"there is a backup of {guest.name} ({guest.vmid}), which does not exist"

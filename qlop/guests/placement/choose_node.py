@@ -213,11 +213,9 @@ def _remedy(guest: DesiredGuest, reason: Hold) -> str:
         return _REMEDIES[reason]
     if source.identity is Identity.NEW:
         return f"{_REMEDIES[reason]} source.backup.storage chooses the storage for all disks."
-    by_hand = " If you know that its data fits, restore the guest in PVE with the same VMID."
-    is_estimate = source.identity is Identity.SAME and reason is Hold.NO_CAPACITY
     return (
         "Free resources or bring the storage back. To put all disks on another storage, repeat"
-        f" `qlop restore` with `--storage STORAGE`.{by_hand if is_estimate else ''}"
+        " `qlop restore` with `--storage STORAGE`."
     )
 
 

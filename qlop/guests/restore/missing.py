@@ -23,6 +23,8 @@ from qlop.model.orders import Restore
 from qlop.model.reading import Unknown
 from qlop.model.verdict import Held, Hold, held_in
 
+_ELSEWHERE = "If the storage is full, repeat `qlop restore` with `--storage STORAGE`."
+
 
 def plan_guests(builder: PlanBuilder, missing: Iterable[DesiredGuest]) -> list[DesiredGuest]:
     """Plan the ordered restores of missing guests; return the other guests."""
@@ -66,11 +68,11 @@ def after_failure(builder: PlanBuilder, want: DesiredGuest, order: Restore) -> s
     own = own_backups.OwnBackups(builder, want)
     before = own.before(order.volume)
     if before is None:
-        give_up = f"The restore has failed. To give it up: `qlop revoke {order.id}`."
-        return give_up if order.replaces else ""
+        give_up = f" To give it up: `qlop revoke {order.id}`." if order.replaces else ""
+        return f"The restore has failed. {_ELSEWHERE}{give_up}"
     return (
         f"The restore has failed. If the backup is damaged, take the one from"
-        f" {utc_text(before.taken_at)}: {own.command(before)}."
+        f" {utc_text(before.taken_at)}: {own.command(before)}. {_ELSEWHERE}"
     )
 
 
@@ -89,6 +91,7 @@ def _restore(
         storage=StorageId(order.storage) if order.storage else None,
         node=content.node,
         identity=Identity.SAME,
+        ignores_disk_size=bool(order.ignores_disk_size),
         build=""
         if isinstance(want.source, ExistingSource)
         else restored_options.kept_build(want, content),
@@ -112,16 +115,9 @@ def _restore(
     def refuses(node: NodeName) -> choose_node.Refusal:
         if remains is not None and node != remains.node:
             return Hold.NO_NODE, f"is not {remains.node}, which has the incomplete guest"
-        return creation_actions.refusal(request, node)
+        return None
 
-    node = choose_node.choose(
-        request.guest,
-        builder.source.desired.cluster,
-        builder.source.observed,
-        builder.capacity,
-        refuses=refuses,
-        memory_bytes=creation_actions.memory_needed(want),
-    )
+    node = creation_actions.place(request, builder.source.desired.cluster, refuses)
     if isinstance(node, Held):
         return Proposal(held=node)
     builder.vmids.add(known.vmid)

@@ -177,6 +177,8 @@ class BackupSource:
     unknown or no longer that of the manifest."""
     replaces: VmId | None = None
     """The guest that the restored one replaces, None if there is none."""
+    ignores_disk_size: bool = field(default=False, repr=False)
+    """A person has said that the data fits on thin storages, whatever the sizes of the disks."""
 
 
 class WhenMissing(Enum):

@@ -83,11 +83,13 @@ class Machine:
             self._limit_s, self._turns = self.seconds + PATIENCE_S, 0
             raise KeyboardInterrupt
 
-    def run(self, words: Sequence[str], fault: Fault | None = None) -> Ended:
+    def run(
+        self, words: Sequence[str], fault: Fault | None = None, patience_s: float = PATIENCE_S
+    ) -> Ended:
         """Run a command to its end."""
         real = InProcessApi(self.cluster, self, token=setup_token.TOKEN)
         api, output = BlindApi(real, self.cluster.world, fault), io.StringIO()
-        self._limit_s, self._turns = self.seconds + PATIENCE_S, 0
+        self._limit_s, self._turns = self.seconds + patience_s, 0
         _import(words[0])
         with (
             self._edges(api),

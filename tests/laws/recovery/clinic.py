@@ -8,7 +8,7 @@ from pathlib import Path
 from pvesim import cluster_spec
 from pvesim.accidents import commands
 from pvesim.cluster import Cluster
-from pvesim.messages import SimRequest
+from pvesim.messages import SimRequest, SimResponse
 from tests.laws.blindness.virtual_machine import Machine
 from tests.laws.support.data_record import name_in, volume_of, with_name
 from tests.scenarios import pool_token, setup_token
@@ -34,6 +34,7 @@ more_storages:
   - {name: pbs, type: pbs, content: [backup], total_gib: 4000, shared: true}
   - {name: zfs, type: zfspool, content: [images, rootdir], total_gib: 500}
 """
+_OFFSITE = "  - {name: offsite, type: pbs, content: [backup], total_gib: 4000, shared: true}\n"
 _CLUSTER = """
 apiVersion: qlop/v1
 kind: Cluster
@@ -56,28 +57,48 @@ def vm(name="db", more=BACKUP, storage="local-lvm"):
     )
 
 
+class _WatchedCluster(Cluster):
+    """Notes how many of qlop's guests have run at the same time."""
+
+    most_running = 0
+
+    def handle(self, request: SimRequest, now: float) -> SimResponse:
+        answer = super().handle(request, now)
+        running = sum(one.is_running for one in self.world.guests.values() if one.vmid >= 10000)
+        self.most_running = max(self.most_running, running)
+        return answer
+
+
 class Clinic:
     """The guests of ``manifests`` run, and PVE has their backup jobs."""
 
-    def __init__(self, root: Path, manifests: str = vm(), *, in_pool: bool = False) -> None:
+    def __init__(
+        self, root: Path, manifests: str = vm(), *, in_pool: bool = False, offsite: bool = False
+    ) -> None:
         text, self._state = _CLUSTER + manifests, root / "state"
-        spec = setup_token.set_up(cluster_spec.load(_PVE), {"all.yaml": text}, ["BACKUP_JOBS"])
+        pve = cluster_spec.load(_PVE + _OFFSITE * offsite)
+        spec = setup_token.set_up(pve, {"all.yaml": text}, ["BACKUP_JOBS"])
         if in_pool:
             spec, text = pool_token.limited(spec), pool_token.with_pool(text)
-        self._cluster = Cluster(spec, seed=1, now=BEGAN.timestamp() - 60)
+        self._cluster = _WatchedCluster(spec, seed=1, now=BEGAN.timestamp() - 60)
         self.world, self.machine = self._cluster.world, Machine(self._cluster, root)
         self._file = root / "desired" / "all.yaml"
         self._file.parent.mkdir()
         self._file.write_text(text)
         self.qlop("apply")
 
-    def qlop(self, command: str, code: int | None = 0) -> str:
+    def qlop(self, command: str, code: int | tuple[int, ...] | None = 0) -> str:
         """Run a command, check its exit code, and return its output as one line."""
         ended = self.machine.run(shlex.split(command))
         output = re.sub(r"\x1b\[[\d;]*m", "", ended.output)
-        assert ended.code in ({0, 2, 3} if code is None else {code}), output
+        codes = (code,) if isinstance(code, int) else code or (0, 2, 3)
+        assert ended.code in codes, output
         self.wait(30)
         return " ".join(output.split())
+
+    def work(self, seconds: float) -> str:
+        """Run `qlop apply`, and interrupt it if it takes longer."""
+        return self.machine.run(["apply"], patience_s=seconds).output
 
     def follow(self, text: str, beginning: str, more: str = "--yes --wait") -> str:
         """Run the command with this beginning that a text recommends."""
@@ -116,9 +137,21 @@ class Clinic:
     def days(self, *written: str) -> None:
         """On each day, users write this to the disks, and PVE's jobs save them. qlop is off."""
         for name in written:
-            for volume in filter(None, self._disks()):
-                volume.software = with_name(volume.software, name)
+            self.write(name)
             self.wait(DAY_S)
+
+    def write(self, name: str) -> None:
+        for volume in filter(None, self._disks()):
+            volume.software = with_name(volume.software, name)
+
+    def starts(self) -> int:
+        """Return how often a VM has booted."""
+        kinds = {"qmstart", "qmreboot", "qmreset"}
+        return sum(one.type in kinds and one.exit == "OK" for one in self.world.tasks.values())
+
+    @property
+    def most_running(self) -> int:
+        return self._cluster.most_running
 
     def _disks(self):
         running = (one for one in self.guests() if one.is_running)

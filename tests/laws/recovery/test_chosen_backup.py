@@ -80,8 +80,6 @@ def test_swap_with_a_damaged_backup_offers_the_one_before(tmp_path):
     site.days("good", "damaged"), site.damage_newest()
 
     said = site.qlop(SWAP, 1)
-    assert "qm destroy 10001" in said
-    site.do("guest 10001 destroy")
     site.follow(said, "restore db --swap --at")
 
     assert site.in_use() == ["good"]
@@ -254,13 +252,11 @@ def test_restore_beside_a_dead_node_names_the_way_on(tmp_path):
     assert site.in_use() == ["new"]
 
 
-def test_confirmation_before_the_first_cycle_says_that_it_must_be_repeated(tmp_path):
+def test_confirmation_before_the_first_cycle_counts(tmp_path):
     site = Clinic(tmp_path, vm() + vm("web", ""))
     site.days("newest"), site.do("guest 10001 destroy"), site.lose_journal(), site.wait(60)
 
-    assert "does not count yet" in site.qlop("confirm-missing --yes")
-    assert "`qlop confirm-missing`" in site.qlop("apply", 3)
-    assert "does not count yet" not in site.qlop("confirm-missing --yes")
+    site.qlop("confirm-missing --yes")
     site.qlop("apply")
 
     assert sorted(one.config["name"] for one in site.guests()) == ["db", "web"]

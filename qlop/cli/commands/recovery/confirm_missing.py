@@ -13,6 +13,7 @@ import typer
 from qlop.cli import options, order_options, read_cluster, terminal
 from qlop.cli.commands.recovery.recreate import missing_guests
 from qlop.cli.order_options import OrderOptions
+from qlop.cli.recovery import journal_record
 from qlop.cli.terminal import CommandError
 from qlop.controller.cycle import CycleResult
 from qlop.controller.prediction.preview import problem_of
@@ -27,16 +28,13 @@ from qlop.model.local_time import utc_text
 from qlop.model.orders import ConfirmMissing
 from qlop.model.plan.questions import Questions
 from qlop.model.verdict import Hold, held_in
+from qlop.settings.settings import Settings
 from qlop.text.line import Line, Span, Tone, line, table
 
 CONFIRMED_FOR = timedelta(hours=1)
 """How long the daemon may take to read the order. The journal then keeps it permanently."""
 
 WORD = "confirmed"
-_TOO_EARLY = (
-    "This confirmation does not count yet: qlop must first record that its journal is incomplete."
-    " Start qlop, or run `qlop apply`. Then run `qlop confirm-missing` again."
-)
 
 
 IgnoresUnreadable = Annotated[
@@ -60,9 +58,7 @@ def confirm_missing(
     Required once after qlop was reinstalled or restored from a backup. Guests that have a backup
     are not created: they stay missing until you restore them or run `qlop recreate`.
     """
-    result = read_cluster.read_more(
-        options.settings_of(given.config, given.overrides), _check, _questions
-    )
+    result = _read(options.settings_of(given.config, given.overrides))
     assert result.source is not None, "_check has checked that the cluster was read"
     created = [*unconfirmed(result)]
     holds = [held.reason for one in result.status.subjects if (held := held_in(one.verdict))]
@@ -71,10 +67,12 @@ def confirm_missing(
         terminal.say("Nothing to confirm: the journal is complete.")
         return options.CONVERGED
     builder = PlanBuilder(result.source)
-    if created and builder.catalogue.unanswered:
+    is_ignored = ignores_unreadable and builder.catalogue.is_searched
+    if created and builder.catalogue.unanswered and not is_ignored:
         raise CommandError(
             f"Not all backups could be listed: {builder.catalogue.unanswered[0]}.",
-            "repair or disable the storage in PVE, and try again",
+            "repair the storage, and try again. To create the guests although they may have a backup"
+            " there, add `--ignore-unreadable`.",
         )
     if created and (why := result.source.observed.past_tasks_error):
         raise CommandError(f"The tasks of qlop could not be read: {why}.", "try again")
@@ -90,11 +88,29 @@ def confirm_missing(
         **order_options.head(given, default=CONFIRMED_FOR),
         replicas=replicas,
         names=frozenset(want.name for want in created if want.replica in replicas),
+        ignores_unreadable=ignores_unreadable or None,
     )
-    code = order_options.give([order], given, as_json=as_json)
-    if result.plan is not None and result.plan.seen is not None and result.plan.seen.gap:
-        terminal.show_on_stderr([line(Span(_TOO_EARLY, Tone.WARN))])
-    return code
+    return order_options.give([order], given, as_json=as_json)
+
+
+def _read(settings: Settings) -> CycleResult:
+    """Return the state of the cluster. A confirmation counts only for a gap that is recorded."""
+    result = read_cluster.read_more(settings, _check, _questions)
+    if not _has_new_gap(result):
+        return result
+    terminal.show_note("qlop first records that its journal is incomplete.")
+    journal_record.wait(settings, lambda history: bool(history.gap))
+    result = read_cluster.read_more(settings, _check, _questions)
+    if _has_new_gap(result):
+        raise CommandError(
+            "The journal has not recorded that it is incomplete. Nothing was confirmed.",
+            "if a daemon runs, restart it, so that it checks its journal. Then try again",
+        )
+    return result
+
+
+def _has_new_gap(result: CycleResult) -> bool:
+    return bool(result.plan and result.plan.seen and result.plan.seen.gap)
 
 
 def _check(result: CycleResult) -> None:
@@ -142,7 +158,7 @@ def list_lines(
     archived, unnamed = builder.catalogue.lost, deleted_guests.unnamed(builder)
     unlisted = [
         line(Span(f"{why[0].upper()}{why[1:]}. Look there yourself.", Tone.WARN))
-        for why in builder.catalogue.unlisted
+        for why in (*builder.catalogue.unanswered, *builder.catalogue.unlisted)
     ]
     trace = "no backup under this name" if unnamed else "no trace of an earlier guest"
     rows = [

@@ -7,8 +7,9 @@ import typer
 
 from qlop.cli import arguments, options, order_options, read_cluster, terminal
 from qlop.cli.order_options import EndOptions, OrderOptions
-from qlop.cli.recovery import follow_order
+from qlop.cli.recovery import follow_order, journal_record
 from qlop.cli.terminal import CommandError
+from qlop.controller import restore_orders
 from qlop.controller.cycle import CycleResult
 from qlop.controller.prediction.preview import problem_of
 from qlop.guests.builder.plan_builder import PlanBuilder
@@ -17,9 +18,10 @@ from qlop.guests.existence import missing_under_old_name
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.ids import GuestName
 from qlop.model.observed.last_known import VanishedGuest
-from qlop.model.orders import Recreate
+from qlop.model.orders import Recreate, Restore
 from qlop.model.plan.plan import PlanInput
 from qlop.model.verdict import Held, Hold, held_in
+from qlop.settings.settings import Settings
 from qlop.text.line import Span, Tone, line
 
 ORDERED_FOR = timedelta(hours=1)
@@ -28,12 +30,21 @@ ORDERED_FOR = timedelta(hours=1)
 Name = Annotated[
     str, typer.Argument(help="A guest that `qlop status` shows as missing, or its service.")
 ]
+IgnoresUnreadable = Annotated[
+    bool,
+    typer.Option(
+        "--ignore-unreadable",
+        help="Do not check the VMID on backup storages that do not answer. If they have backups"
+        " of a deleted guest with this VMID, the retention may delete them.",
+    ),
+]
 OldYes = Annotated[bool, typer.Option("--yes-build-empty", hidden=True)]
 
 
 def recreate(
     name: Name,
     *,
+    ignores_unreadable: IgnoresUnreadable = False,
     yes: options.Yes = False,
     build_empty: OldYes = False,
     wait: follow_order.Wait = None,
@@ -46,25 +57,19 @@ def recreate(
     If you need the data, restore the backup instead. This command shows how.
     The order is valid for one creation, within an hour.
     """
-    result, _ = read_cluster.read(options.settings_of(given.config, given.overrides))
-    if problem := problem_of(result):
-        raise CommandError(
-            f"{name} can't be recreated now: {problem}",
-            "qlop must read the whole cluster, with a quorum, to be sure that the"
-            " guest is missing",
-        )
-    name, missing = arguments.guest_in(result, name), missing_guests(result)
-    held = missing.get(GuestName(name))
-    if held is None:
-        listed = ", ".join(sorted(missing)) or "none"
-        raise CommandError(f"{name} is not a missing guest", f"missing guests: {listed}")
-    assert result.source is not None, "problem_of has checked that the cluster was read"
-    want = result.source.desired.guests[GuestName(name)]
+    settings = options.settings_of(given.config, given.overrides)
+    result, want, held = _read(settings, name)
+    name = want.name
+    if result.source is not None and disappearance(result.source, want) is None:
+        terminal.show_note(f"{name} is missing. qlop first records that in its journal.")
+        journal_record.wait(settings, lambda history: want.replica in history.vanished)
+        result, want, held = _read(settings, name)
+    assert result.source is not None, "_read has checked that the cluster was read"
     vanished = disappearance(result.source, want)
     if vanished is None:
         raise CommandError(
             f"the journal has not recorded the disappearance of {name} yet",
-            "start the daemon, or run `qlop apply`, then try again",
+            "see whether the daemon works: `qlop status`. Restart it, and try again",
         )
     data = DiskData(PlanBuilder(result.source), want)
     empty = data.emptied(vanished.guest)
@@ -89,8 +94,35 @@ def recreate(
         index=want.index,
         missing_since=vanished.since,
         empty=empty,
+        ignores_unreadable=ignores_unreadable or None,
     )
     return follow_order.give([order], given, wait=wait, as_json=as_json)
+
+
+def _read(settings: Settings, typed: str) -> tuple[CycleResult, DesiredGuest, Held]:
+    """Return the cluster, a missing guest, and its hold. That may be the hold of an earlier order."""
+    result, _ = read_cluster.read(settings)
+    if problem := problem_of(result):
+        raise CommandError(
+            f"{typed} can't be recreated now: {problem}",
+            "qlop must read the whole cluster, with a quorum, to be sure that the"
+            " guest is missing",
+        )
+    assert result.source is not None, "problem_of has checked that the cluster was read"
+    name, missing = GuestName(arguments.guest_in(result, typed)), missing_guests(result)
+    for order in result.status.orders:
+        if isinstance(order, Restore) and order.name == name and order.replaces is None:
+            raise CommandError(
+                f"{order.by} has ordered to restore {name}.",
+                f"give up the restore first: `qlop revoke {order.id}`",
+            )
+    held, subject = missing.get(name), result.status.guest_named(name)
+    if held is None and subject is not None and restore_orders.is_missing(result, name):
+        held = held_in(subject.verdict)
+    if held is None:
+        listed = ", ".join(sorted(missing)) or "none"
+        raise CommandError(f"{name} is not a missing guest", f"missing guests: {listed}")
+    return result, result.source.desired.guests[name], held
 
 
 def disappearance(source: PlanInput, want: DesiredGuest) -> VanishedGuest | None:

@@ -21,7 +21,7 @@ from qlop.model.guest.purpose import Purpose
 from qlop.model.ids import GuestName
 from qlop.model.local_time import utc_text
 from qlop.model.observed.state import ObservedBackup
-from qlop.model.orders import Head, MakeCopy
+from qlop.model.orders import Head, MakeCopy, Restore
 from qlop.render.order_progress import Followed
 from qlop.text.duration import age_text
 from qlop.text.line import Span, Tone, line
@@ -117,12 +117,22 @@ def restore(
     else:
         to_swap = _swap_text(name, backup if at is not None else None, storage)
         order = _copy(head, seen, want, backup, to_swap)
+    order = _with_risks(order, site) if isinstance(order, Restore) else order
     orders = PlanBuilder(seen.source).orders
     ends = suspend.revocations(orders, want, order_options.head(given, default=ORDERED_FOR))
     if not ends and (held := suspend.hold_of_guest(orders, want, ())):
         terminal.show_note(f"The restore has to wait. {held.message} {held.remedy}")
     return follow_order.give(
         [replace(order, name=guest), *ends], given, wait=wait, as_json=as_json
+    )
+
+
+def _with_risks(order: Restore, site: SiteOptions) -> Restore:
+    """Return the order with the risks that the person has accepted."""
+    return replace(
+        order,
+        ignores_unreadable=site.ignores_unreadable or None,
+        ignores_disk_size=site.ignores_disk_size or None,
     )
 
 

@@ -69,7 +69,16 @@ class SiteOptions:
         bool,
         typer.Option(
             "--ignore-unreadable",
-            help="Take the newest readable backup, although a newer one may exist.",
+            help="Take the newest readable backup, although a newer one may exist. A new VMID is"
+            " not checked on storages that do not answer.",
+        ),
+    ] = False
+    ignores_disk_size: Annotated[
+        bool,
+        typer.Option(
+            "--ignore-disk-size",
+            help="Restore a disk that is larger than the free space of its thin storage. If its"
+            " data does not fit, all guests on that storage can no longer write.",
         ),
     ] = False
     dry_run: Annotated[
@@ -101,6 +110,7 @@ def restore_site(
         storage=storage,
         with_dumps=site.dumps,
         ignores_unreadable=site.ignores_unreadable,
+        ignores_disk_size=site.ignores_disk_size,
     )
     plan = _read_plan(settings, site, given, wishes)
     total = duration.predicted(plan.guests)
