@@ -81,9 +81,10 @@ def needs(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> Pro
     proposal = undo.plan_undo(builder, want, guest, have)
     if proposal is not None:
         return _until_replaced(builder, want, guest, have, proposal)
-    proposal = run_trial.plan_trial(builder, want, guest) or trial.plan_trial(
-        builder, removed_keys.with_earlier(want, guest, have), guest, have
-    )
+    if not swap.is_ordered(want):
+        proposal = run_trial.plan_trial(builder, want, guest) or trial.plan_trial(
+            builder, removed_keys.with_earlier(want, guest, have), guest, have
+        )
     if proposal is not None:
         return proposal
     if not interrupted_creation.never_started(builder, want, guest):
