@@ -96,21 +96,17 @@ def confirm_missing(
 def _read(settings: Settings) -> CycleResult:
     """Return the state of the cluster. A confirmation counts only for a gap that is recorded."""
     result = read_cluster.read_more(settings, _check, _questions)
-    if not _has_new_gap(result):
+    if not (result.plan and result.plan.seen and result.plan.seen.gap):
         return result
     terminal.show_note("qlop first records that its journal is incomplete.")
     journal_record.wait(settings, lambda history: bool(history.gap))
     result = read_cluster.read_more(settings, _check, _questions)
-    if _has_new_gap(result):
+    if result.source is None or not result.source.history.gap:
         raise CommandError(
             "The journal has not recorded that it is incomplete. Nothing was confirmed.",
             "if a daemon runs, restart it, so that it checks its journal. Then try again",
         )
     return result
-
-
-def _has_new_gap(result: CycleResult) -> bool:
-    return bool(result.plan and result.plan.seen and result.plan.seen.gap)
 
 
 def _check(result: CycleResult) -> None:
