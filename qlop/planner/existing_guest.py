@@ -27,7 +27,7 @@ from qlop.guests.config import (
     shifted_lists,
     waiting_changes,
 )
-from qlop.guests.creation import choose_vmid, first_boot
+from qlop.guests.creation import choose_vmid, first_boot, swapped_guest
 from qlop.guests.data.disk_data import DiskData
 from qlop.guests.existence import interrupted_creation
 from qlop.guests.ownership.marks import config_of, mark_of
@@ -81,7 +81,7 @@ def needs(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> Pro
     proposal = undo.plan_undo(builder, want, guest, have)
     if proposal is not None:
         return _until_replaced(builder, want, guest, have, proposal)
-    if not swap.is_ordered(want):
+    if not swapped_guest.is_ordered(want):
         proposal = run_trial.plan_trial(builder, want, guest) or trial.plan_trial(
             builder, removed_keys.with_earlier(want, guest, have), guest, have
         )

@@ -6,6 +6,7 @@ A guest with such a VMID would inherit the old backups, and the retention would 
 from dataclasses import replace
 
 from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.creation import swapped_guest
 from qlop.guests.existence import last_seen
 from qlop.guests.ownership import ownership
 from qlop.guests.removal import waiting_for_deletion
@@ -57,7 +58,7 @@ def _unread_hold_of(builder: PlanBuilder, want: DesiredGuest, vmid: VmId) -> Hel
     if held is None or uses is None or not uses.unread or uses.unread_backups & storages:
         return held
     order = builder.orders.restores.get(want.replica)
-    if isinstance(order, Restore) and getattr(want.source, "replaces", None):
+    if isinstance(order, Restore) and swapped_guest.is_ordered(want):
         command, is_ignored = "restore", bool(order.ignores_unreadable)
     elif want.replica in builder.ownership.owned:
         return held

@@ -11,6 +11,7 @@ from qlop.guests.creation import (
     first_boot,
     restored_options,
     source_images,
+    swapped_guest,
 )
 from qlop.guests.existence import (
     interrupted_creation,
@@ -23,11 +24,9 @@ from qlop.guests.ownership import ownership
 from qlop.guests.placement import choose_node
 from qlop.guests.preconditions import suspend
 from qlop.guests.rollback import bad_revision
-from qlop.model.action.verb import Verb
 from qlop.model.desired.state import BackupSource, CloneSource, DesiredGuest, FileSource
 from qlop.model.guest.lineage import Lineage, extended
 from qlop.model.ids import NodeName, VmId
-from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.questions import Questions
 from qlop.model.verdict import Held, Hold
 
@@ -59,7 +58,7 @@ def creation(
     ``generation``, ``reason`` and ``only_on`` are for a guest that replaces another one.
     ``only_on`` is the only node that has the persistent disks.
     """
-    held, remains = existence_hold(builder, want, generation), _remains_of_swap(builder, want)
+    held, remains = existence_hold(builder, want, generation), swapped_guest.remains(builder, want)
     if held is not None:
         is_short = held.reason is Hold.CONFIG_UNREAD  # Each clone of a build causes this briefly.
         return Proposal(held=(_template_hold(builder, want) if is_short else None) or held)
@@ -71,7 +70,7 @@ def creation(
     vmid = choose_vmid.choose(builder, want) if remains is None else remains.vmid
     if isinstance(vmid, Held):
         return Proposal(held=vmid)
-    held = None if _is_swap(want) else bad_revision.creation_hold(builder, want)
+    held = None if swapped_guest.is_ordered(want) else bad_revision.creation_hold(builder, want)
     held = held or node_check.pool_hold(want, builder.capacity)
     held = held or existing_volumes.creation_hold(builder, want, vmid)
     held = held or slot_check.creation_hold(builder, want)
@@ -111,18 +110,6 @@ def creation(
     image = want.source.image if isinstance(want.source, FileSource) else None
     held = source_images.wait(builder, image, node) if image is not None else None
     return proposal if held is None else Proposal(held=held)
-
-
-def _is_swap(want: DesiredGuest) -> bool:
-    return isinstance(want.source, BackupSource) and want.source.replaces is not None
-
-
-def _remains_of_swap(builder: PlanBuilder, want: DesiredGuest) -> ObservedGuest | None:
-    """Return the empty VM of a failed restore. The next attempt of a swap overwrites it."""
-    found = interrupted_creation.find(builder, want.replica) if _is_swap(want) else None
-    if found is None or found.creation.verb is not Verb.RESTORE or found.guest.lock:
-        return None
-    return found.guest if interrupted_creation.is_empty_vm(found.guest) else None
 
 
 def _template_hold(builder: PlanBuilder, want: DesiredGuest) -> Held | None:
@@ -169,7 +156,7 @@ def existence_hold(builder: PlanBuilder, want: DesiredGuest, generation: int) ->
     if unrecorded is not None:
         return unrecorded
     leftover = interrupted_creation.find(builder, want.replica)
-    if leftover is not None and _remains_of_swap(builder, want) is None:
+    if leftover is not None and swapped_guest.remains(builder, want) is None:
         return interrupted_creation.why_not_created(leftover)
     return (
         builder.renamed.get(want.name)

@@ -32,7 +32,7 @@ from qlop.guests.config import (
     select_fields,
     waiting_changes,
 )
-from qlop.guests.creation import create_guest
+from qlop.guests.creation import create_guest, swapped_guest
 from qlop.guests.data.disk_data import DiskData
 from qlop.guests.gates import address_conflicts
 from qlop.guests.ownership.marks import config_of, disks_to_move, mark_of
@@ -48,7 +48,6 @@ from qlop.guests.replacement import (
     unwanted,
 )
 from qlop.guests.replacement.replacement_reason import ReplacementReason
-from qlop.guests.restore import swap
 from qlop.guests.reverts import fields
 from qlop.guests.rollback import bad_revision
 from qlop.model.action import expect
@@ -325,7 +324,7 @@ def _successor_writes(
         present = replace(present, disks=tuple(disks))
         if want.source.replaces is not None:  # The order of a swap approves no change.
             present = waiting_changes.for_swap(want, guest, present, successor)
-            present = swap.without_doubtful_revision(builder, present, successor)
+            present = swapped_guest.without_doubtful_revision(builder, present, successor)
         if cuts := allowed_changes.waiting_cuts(builder, want, guest, have):
             waiting = {name for one in cuts for name in one.fields}
             present = select_fields.only_fields(
@@ -357,7 +356,7 @@ def _successor_hold(
     why = replacement_reason.reason_for(builder, want, successor, config_of(successor))
     if why is not None:
         return blockers.manifest_changed_hold(guest, successor, why)
-    if swap.is_ordered(want):
+    if swapped_guest.is_ordered(want):
         return None
     # After the first disk has moved, it is quicker to continue than to go back.
     return bad_revision.why_not_applied(builder, want) if unwanted.has_all_disks(guest) else None

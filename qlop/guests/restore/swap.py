@@ -7,21 +7,15 @@ is restored, the old one is stopped and kept, and the new one starts.
 from dataclasses import replace
 
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.config import environment, select_fields
+from qlop.guests.config import environment
 from qlop.guests.creation import restored_options
 from qlop.guests.ownership.marks import config_of, mark_of
-from qlop.guests.rollback import bad_revision
 from qlop.model.desired.change_policy import REPLACE, ChangeMode
 from qlop.model.desired.source_name import OLD_IMAGE
 from qlop.model.desired.state import BackupSource, DesiredGuest, Identity
 from qlop.model.ids import StorageId
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.orders import Restore
-
-
-def is_ordered(want: DesiredGuest) -> bool:
-    """Return whether ``with_ordered_backup`` has found an order."""
-    return isinstance(want.source, BackupSource) and want.source.replaces is not None
 
 
 def with_ordered_backup(
@@ -51,19 +45,3 @@ def with_ordered_backup(
     policy = want.change_policy
     fields = {**policy.fields, REPLACE: ChangeMode.DO}
     return replace(want, source=source, vmid=None, change_policy=replace(policy, fields=fields))
-
-
-def without_doubtful_revision(
-    builder: PlanBuilder, want: DesiredGuest, restored: ObservedGuest
-) -> DesiredGuest:
-    """Return what a restored guest gets before its turn: nothing of a revision that is in doubt.
-
-    A revision that is bad, or on trial, may be the reason for the swap. The guest in use gets it by
-    the usual rules: in a trial of its own, or not at all.
-    """
-    is_on_trial = want.replica in builder.source.history.trials
-    if not is_on_trial and bad_revision.why_not_applied(builder, want) is None:
-        return want
-    return select_fields.only_fields(
-        environment.left_out(want), config_of(restored), lambda key: key == "onboot"
-    )
