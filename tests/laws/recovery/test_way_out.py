@@ -82,7 +82,6 @@ EMERGENCIES = {
     "reset": Emergency("restart db --reset --wait", "newer"),
 }
 RESTORES = ("restore", "swap", "all", "node")
-OF_EXISTING = ("swap", "undo", "restart", "reset")
 WITH_JOURNAL = EMERGENCIES.keys() - {"all"}
 
 
@@ -127,6 +126,10 @@ def _damage_a_newer_backup(site: Clinic) -> None:
     site.days("newer"), site.damage_newest()
 
 
+def _hang(site: Clinic) -> None:
+    site.do(f"guest {_vmid(site)} hang")
+
+
 def _hold_list(site: Clinic) -> None:
     site.edit("networks: [", "networks: [{bridge: vmbr0, vlan: 30}, ")
 
@@ -166,6 +169,10 @@ OBSTACLES = {
     "freeze": Obstacle(EMERGENCIES, after=_type("suspend --all --for 4h"), way="revoke"),
     "suspension": Obstacle(WITH_JOURNAL, _type("suspend db --for 4h"), way="revoke"),
     "waiting approval": Obstacle(EMERGENCIES, _change_memory),
+    "hung guest": Obstacle(
+        ("swap", "undo", "restart"), after=_hang, way="approve", risk="los[et]"
+    ),
+    "hung guest that is reset": Obstacle(("reset",), after=_hang),
     "held list": Obstacle(EMERGENCIES, _hold_list),
     "lost journal": Obstacle(EMERGENCIES.keys() - {"recreate"}, after=Clinic.lose_journal),
     "lost journal and no data": Obstacle(
@@ -222,6 +229,7 @@ def test_person_can_always_go_on(tmp_path, name, obstacle_name):
     said = site.qlop(emergency.command, ANY)
     if obstacle.way:
         assert site.starts() == started, said
+        said += site.qlop("explain db", ANY) if "`qlop explain db`" in said else ""
         found = _next(said, emergency.command, obstacle.way)
         assert found, said
         assert re.search(obstacle.risk, said), said
