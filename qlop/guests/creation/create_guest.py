@@ -11,6 +11,7 @@ from qlop.guests.creation import (
     first_boot,
     restored_options,
     source_images,
+    swapped_guest,
 )
 from qlop.guests.existence import (
     interrupted_creation,
@@ -57,7 +58,7 @@ def creation(
     ``generation``, ``reason`` and ``only_on`` are for a guest that replaces another one.
     ``only_on`` is the only node that has the persistent disks.
     """
-    held = existence_hold(builder, want, generation)
+    held, remains = existence_hold(builder, want, generation), swapped_guest.remains(builder, want)
     if held is not None:
         is_short = held.reason is Hold.CONFIG_UNREAD  # Each clone of a build causes this briefly.
         return Proposal(held=(_template_hold(builder, want) if is_short else None) or held)
@@ -66,12 +67,11 @@ def creation(
     held = held or _backup_hold(builder, want) or _template_hold(builder, want)
     if held is not None:
         return Proposal(held=held)
-    vmid = choose_vmid.choose(builder, want)
+    vmid = choose_vmid.choose(builder, want) if remains is None else remains.vmid
     if isinstance(vmid, Held):
         return Proposal(held=vmid)
-    held = bad_revision.creation_hold(builder, want) or node_check.pool_hold(
-        want, builder.capacity
-    )
+    held = None if swapped_guest.is_ordered(want) else bad_revision.creation_hold(builder, want)
+    held = held or node_check.pool_hold(want, builder.capacity)
     held = held or existing_volumes.creation_hold(builder, want, vmid)
     held = held or slot_check.creation_hold(builder, want)
     held = held or password.creation_hold(builder.source, want)
@@ -88,6 +88,7 @@ def creation(
         generation=generation,
         line=_line(builder, want, generation, vmid),
         reason=reason,
+        over_remains=remains is not None,
     )
 
     agreed = builder.source.placements.get(want.name)
@@ -95,18 +96,13 @@ def creation(
     def refuses(node: NodeName) -> choose_node.Refusal:
         if agreed is not None and node != agreed:
             return Hold.NO_NODE, f"is not the agreed node ({agreed})"
+        if remains is not None and node != remains.node:
+            return Hold.NO_NODE, f"is not {remains.node}, which has the incomplete guest"
         if only_on is not None and node != only_on:
             return Hold.NO_NODE, f"does not have the persistent disks, which are on {only_on}"
-        return creation_actions.refusal(request, node)
+        return None
 
-    node = choose_node.choose(
-        want,
-        builder.source.desired.cluster,
-        builder.source.observed,
-        builder.capacity,
-        refuses=refuses,
-        memory_bytes=creation_actions.memory_needed(want),
-    )
+    node = creation_actions.place(request, builder.source.desired.cluster, refuses)
     builder.vmids.add(vmid)
     if isinstance(node, Held):
         return Proposal(held=node)
@@ -160,7 +156,7 @@ def existence_hold(builder: PlanBuilder, want: DesiredGuest, generation: int) ->
     if unrecorded is not None:
         return unrecorded
     leftover = interrupted_creation.find(builder, want.replica)
-    if leftover is not None:
+    if leftover is not None and swapped_guest.remains(builder, want) is None:
         return interrupted_creation.why_not_created(leftover)
     return (
         builder.renamed.get(want.name)

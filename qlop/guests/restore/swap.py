@@ -38,6 +38,7 @@ def with_ordered_backup(
         identity=Identity.SUCCESSOR,
         build=restored_options.kept_build(want, content),
         replaces=guest.vmid,
+        ignores_disk_size=bool(order.ignores_disk_size),
     )
     if source.build.endswith(OLD_IMAGE):
         want = environment.left_out(want)
