@@ -84,7 +84,11 @@ def _vm_conflicts(diff: ConfigDiff, have: GuestConfig) -> Iterator[Conflict]:
             yield {"machine", key}, why, "Write machine: q35 in the manifest."
     if after.get("hugepages") and after.get("numa") != "1":
         why = "PVE can't start a VM with hugepages and without NUMA"
-        yield {"numa", "hugepages"}, why, "Write cpu.numa: true in the manifest, or hugepages: none."
+        yield (
+            {"numa", "hugepages"},
+            why,
+            "Write cpu.numa: true in the manifest, or hugepages: none.",
+        )
     if size := start_needs.missed_page_mib(after):
         why = "PVE can't start a VM unless each socket has whole huge pages"
         remedy = f"Write a memory that is a multiple of {format_size(size * MIB)}."

@@ -43,6 +43,7 @@ from qlop.guests.replacement import (
     cancellation,
     following,
     handover,
+    late_order,
     other_changes,
     replacement_reason,
     unwanted,
@@ -438,6 +439,8 @@ def _shutdown(
         reason=f"the guest is being replaced by {new} built from {source}",
         prepares=want.power is Power.RUNNING,
     )
+    if successor is not None and swapped_guest.is_ordered(want):
+        return late_order.checked(builder, want, Proposal(steps=(step,)), step.reason)
     mode = want.change_policy.of(REPLACE, step.impact)
     if mode is ChangeMode.WINDOW:
         return allowed_changes.apply_policy(builder, want, step, mode)

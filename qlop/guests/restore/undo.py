@@ -17,7 +17,7 @@ from qlop.guests.gates import interruption
 from qlop.guests.ownership.marks import config_of, mark_of
 from qlop.guests.ownership.ownership import previous
 from qlop.guests.preconditions import availability
-from qlop.guests.replacement import blockers, cancellation, handover
+from qlop.guests.replacement import blockers, cancellation, handover, late_order
 from qlop.model.desired.source_name import guest_name, is_restored
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Power
@@ -85,12 +85,13 @@ def plan_undo(
         return Proposal(
             steps=(handover.marking(want.name, guest, mark, reason, Impact.DATA_LOSS),)
         )
+    shutdown = late_order.checked(builder, want, shutdown, reason)
     if shutdown.held is not None:
         return shutdown
     turn = Turn(generation=found.next_generation, vmid=previous.vmid)
     end = handover.end_turn(builder, want, guest, turn, unchanged_guest(previous, None))
     end = replace(end, prepares=False)
-    return Proposal(steps=(*(replace(step, reason=reason) for step in shutdown.steps), end))
+    return Proposal(steps=(*shutdown.steps, end))
 
 
 # Name the way back for a restored guest that has replaced another one, and does not start.
