@@ -32,7 +32,6 @@ from qlop.guests import unmanaged_guests
 from qlop.guests.adoption import claim, release, renaming
 from qlop.guests.builder.decisions import Phase
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.changes import forced_stop
 from qlop.guests.creation import create_guest
 from qlop.guests.existence import (
     journal_gap,
@@ -45,6 +44,7 @@ from qlop.guests.gates import (
     address_conflicts,
     budgets,
     dependency,
+    forced_stop,
     fuse,
     ha_manager,
     interruption,

@@ -234,7 +234,10 @@ async def test_observer_reads_the_data_that_the_manifests_need() -> None:
 
     first, second = setup.observer.interests
     assert first == WantedReads(
-        cluster=b.CLUSTER, snapshots_of=frozenset({with_snapshots.service}), questions=FIRST
+        cluster=b.CLUSTER,
+        snapshots_of=frozenset({with_snapshots.service}),
+        own_vmids=(range(10000, 11000), ()),
+        questions=FIRST,
     )
     asked = Questions(vmid_uses=True, vmids=frozenset({VmId(10001)}), site=True, archived=True)
     assert second == replace(first, questions=asked)

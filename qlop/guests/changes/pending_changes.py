@@ -8,7 +8,7 @@ from collections.abc import Collection, Iterator
 from hashlib import sha256
 
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.config import config_diff, drives
+from qlop.guests.config import config_diff
 from qlop.guests.config.config_diff import MAC_KEYS
 from qlop.model.desired.change_policy import ChangeMode, ChangePolicy, strictest
 from qlop.model.desired.state import DesiredGuest
@@ -19,6 +19,7 @@ from qlop.model.guest.impact import Impact
 from qlop.model.guest.option import (
     change_impact,
     is_met,
+    is_windows,
     property_default,
     render,
     render_properties,
@@ -63,7 +64,7 @@ def added_by_pve(have: GuestConfig, written: Collection[str]) -> set[str]:
     if "machine" in have.pending and "ostype" in written:
         family = old.get("machine") or {"type": "pc"}
         is_pin = is_met(GuestKind.VM, "machine", family, have.options.get("machine"))
-        found |= {"machine"} if is_pin and drives.is_windows(have.options.get("ostype")) else set()
+        found |= {"machine"} if is_pin and is_windows(have.options.get("ostype")) else set()
     if "boot" in have.pending:
         before, after = boot_order(old), boot_order(have.options)
         kept = [one for one in before if one in {*have.disks, *have.nics, *have.options}]

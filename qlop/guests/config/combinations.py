@@ -13,7 +13,7 @@ from qlop.model.guest import hotplug, start_needs
 from qlop.model.guest.device import boot_order
 from qlop.model.guest.guest import GuestKind, OptionValue
 from qlop.model.guest.impact import Impact
-from qlop.model.guest.option import base_of, canonical
+from qlop.model.guest.option import base_of, canonical, is_windows
 from qlop.model.guest.option_table import CPU_FLAGS
 from qlop.model.observed.state import GuestConfig
 from qlop.model.units import MIB, format_size
@@ -182,7 +182,7 @@ def _for_next_write(diff: ConfigDiff, kind: GuestKind, have: GuestConfig) -> Ite
             yield "hotplug"
     # PVE pins the machine for Windows only if the same write does not contain it.
     machine = diff.set.get("machine", "").partition(",")[0]
-    if machine in {"pc", "q35"} and drives.is_windows(diff.set.get("ostype")):
+    if machine in {"pc", "q35"} and is_windows(diff.set.get("ostype")):
         yield "ostype"
 
 

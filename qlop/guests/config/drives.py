@@ -6,7 +6,13 @@ from dataclasses import replace
 from qlop.model.desired.state import CloneSource, DesiredDisk, DesiredGuest, ImageSource
 from qlop.model.guest.device import CLOUD_INIT_VOLUME, is_cloud_init_drive
 from qlop.model.guest.guest import Disk, GuestKind, OptionValue
-from qlop.model.guest.option import base_of, excluding, fixed_differences, property_default
+from qlop.model.guest.option import (
+    base_of,
+    excluding,
+    fixed_differences,
+    is_windows,
+    property_default,
+)
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.reading import Known
 from qlop.model.verdict import Held, Hold
@@ -60,11 +66,6 @@ def free_slot(want: DesiredGuest, have: GuestConfig | None) -> str:
 def is_q35(machine: OptionValue | None) -> bool:
     """Return whether the option ``machine`` names a version of q35."""
     return not isinstance(machine, str | None) and "q35" in machine.get("type", "")
-
-
-def is_windows(ostype: OptionValue | None) -> bool:
-    """Return whether an OS type is Windows (``windows_version``, PVE/QemuServer/Helpers.pm)."""
-    return isinstance(ostype, str) and ostype.startswith("w")
 
 
 def image_disk(want: DesiredGuest) -> DesiredDisk | None:

@@ -3,12 +3,13 @@
 from dataclasses import replace
 
 from qlop.guests.builder.proposal import on_vmid
-from qlop.guests.config import config_diff, drives
+from qlop.guests.config import config_diff
 from qlop.model.action.action import ConfigureGuest
 from qlop.model.desired.change_policy import ChangeMode
 from qlop.model.desired.state import ArchiveSource, DesiredGuest
 from qlop.model.guest.guest import Power
 from qlop.model.guest.impact import Impact
+from qlop.model.guest.option import is_windows
 from qlop.model.ids import NodeName, VmId
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.plan.plan import PlanInput, ProposedAction
@@ -50,7 +51,7 @@ def after_os_type(
         return want, []
     now = have.in_effect.get("ostype")
     is_reported = want.change_policy.of("ostype", Impact.REBOOT) is ChangeMode.WARN
-    if is_reported or drives.is_windows(now) is drives.is_windows(want.options.get("ostype", now)):
+    if is_reported or is_windows(now) is is_windows(want.options.get("ostype", now)):
         return want, []
     options = {key: one for key, one in want.options.items() if key != PASSWORD_OPTION}
     warning = "the password is written when the new osType is in effect"

@@ -42,7 +42,7 @@ from qlop.model.guest.device import CLOUD_INIT_VOLUME, boot_order, new_disk_text
 from qlop.model.guest.guest import GuestKind, OptionValue, Power
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.lineage import Lineage
-from qlop.model.guest.option import base_of, merged, render
+from qlop.model.guest.option import base_of, is_windows, merged, render
 from qlop.model.guest.owner_mark import (
     OPEN_HARDWARE_ID,
     OwnerMark,
@@ -547,8 +547,8 @@ def with_cloud_hardware(want: DesiredGuest) -> DesiredGuest:
     """Return a VM from an image by URL with the hardware of a template, where it declares none."""
     if not isinstance(want.source, ImageSource) or want.source.image is None:
         return want
-    is_windows = drives.is_windows(want.options.get("ostype"))  # It has no driver for VirtIO.
-    options: dict[str, OptionValue] = {**({} if is_windows else CLOUD_HARDWARE), **want.options}
+    on_windows = is_windows(want.options.get("ostype"))  # It has no driver for VirtIO.
+    options: dict[str, OptionValue] = {**({} if on_windows else CLOUD_HARDWARE), **want.options}
     cpu = options.get("cpu", {})
     if not isinstance(cpu, str) and options.get("arch") != "aarch64":
         options["cpu"] = {"cputype": CLOUD_CPU, **cpu}

@@ -156,13 +156,10 @@ def _updated(
     if want.declared_devices:  # A list also says which slots are empty.
         slots = (key for key in (*have.options, *old) if base_of(key) in want.declared_devices)
         named = dict.fromkeys(slots, "") | named
-    # A NIC keeps its entries while its removal waits.
-    leaving = after.nics.keys() - {nic.slot for nic in want.nics} if want.networks_declared else ()
     record = {
         name: entry
         for name, entry in old.items()
-        if (name in named and not entry.is_left)
-        or fields.key_of(name).replace("ipconfig", "net") in leaving
+        if (name in named and not entry.is_left) or _outlasts_nic(want, after, name, entry)
     }
     record |= _unfinished(want, guest) if old.keys() - named.keys() else {}
     for name in {*named, *record}:
@@ -188,6 +185,17 @@ def _updated(
     if want.change_policy.restores_removed:
         record |= _others(guest, after, {*named, *(one for one in old if not old[one].is_left)})
     return record
+
+
+def _outlasts_nic(want: DesiredGuest, after: GuestConfig, name: str, entry: Entry) -> bool:
+    """Return whether an entry stays, although its NIC has left the list.
+
+    All stay while the removal waits. Those of the first manifest stay for good: a NIC that a revert
+    brings back is not one that qlop has added.
+    """
+    slot = fields.key_of(name).replace("ipconfig", "net")
+    is_listed = not want.networks_declared or any(nic.slot == slot for nic in want.nics)
+    return base_of(slot) == "net" and not is_listed and (slot in after.nics or entry == _NAMED)
 
 
 def _returns(want: DesiredGuest, entry: Entry) -> bool:

@@ -7,7 +7,6 @@ its checks and approvals. A value that a person has changed since qlop wrote it 
 from collections.abc import Collection, Iterator
 from dataclasses import replace
 
-from qlop.guests.config import drives
 from qlop.guests.ownership.marks import config_of
 from qlop.guests.reverts import fields
 from qlop.model.desired.change_policy import POOL, ChangeMode
@@ -60,7 +59,7 @@ def _can_stay(want: DesiredGuest, have: GuestConfig, name: str) -> bool:
         return name == POOL
     if bool(part) is not (rule.form is Form.PROPERTIES and base not in fields.DEVICES):
         return False
-    if name == "machine.type" and drives.is_windows(have.options.get("ostype")):
+    if name == "machine.type" and option.is_windows(have.options.get("ostype")):
         return (
             record_of(have)[name].earlier != ""
         )  # Windows needs the version that PVE has pinned.

@@ -319,3 +319,8 @@ def _plain(value: str | float) -> str:
 
 def _words(text: str) -> list[str]:
     return text.replace(",", " ").replace(";", " ").split()
+
+
+def is_windows(ostype: OptionValue | None) -> bool:
+    """Return whether an OS type is Windows (``windows_version``, PVE/QemuServer/Helpers.pm)."""
+    return isinstance(ostype, str) and ostype.startswith("w")

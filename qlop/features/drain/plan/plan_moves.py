@@ -10,9 +10,9 @@ from qlop.guests.builder import approvals
 from qlop.guests.builder.approvals import approval_hold
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal, in_sequence, precondition_of
-from qlop.guests.changes import forced_stop, ha_move, migration, pending_changes, power
+from qlop.guests.changes import ha_move, migration, pending_changes, power
 from qlop.guests.config import allowed_changes, can_start
-from qlop.guests.gates import interruption
+from qlop.guests.gates import forced_stop, interruption
 from qlop.guests.ownership.marks import config_of
 from qlop.guests.placement import search
 from qlop.model.action import expect
