@@ -22,6 +22,7 @@ from qlop.model.active_orders import Orders
 from qlop.model.ids import ServiceName
 from qlop.model.orders import (
     EVERYTHING,
+    NO_END,
     Acknowledge,
     Approve,
     BreakGlass,
@@ -107,6 +108,17 @@ def test_approval_has_the_full_action_id(
     assert order.until - order.at == timedelta(hours=24)
     assert "@" in order.by
     assert order.id in capsys.readouterr().out
+
+
+def test_name_of_a_guest_refuses_all_its_changes_but_approves_none_of_several(tmp_path):
+    other = replace(worlds.CONFIGURE, action=replace(worlds.CONFIGURE.action, subject="db"))
+    status = replace(STATUS, awaiting_approval=(worlds.REBOOT, other))
+
+    assert (run(tmp_path, ["approve", "db"], status=status), recorded(tmp_path)) == (1, ())
+    assert run(tmp_path, ["approve", "db", "--refuse"], status=status) == 0
+    assert {(one.action, one.since) for one in recorded(tmp_path)} == {
+        (approval_key(one.action), NO_END) for one in status.awaiting_approval
+    }
 
 
 def test_several_approvals_have_different_ids(

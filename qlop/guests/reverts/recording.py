@@ -164,7 +164,7 @@ def _updated(
     record |= _unfinished(want, guest) if old.keys() - named.keys() else {}
     for name in {*named, *record}:
         entry = record.get(name)
-        if after is have and entry == _NAMED:
+        if entry == _NAMED and (after is have or _outlasts_nic(want, after, name, entry)):
             continue
         value = fields.value_of(guest, after, name)
         is_written = value != fields.value_of(guest, have, name)

@@ -74,6 +74,8 @@ PINNED = {
     "pool kept and named": "container keep; set pool labs; revert",
     "value of root kept and named": "container keep; set container.features.mount [nfs]; remedy;"
     " approve; revert",
+    "NIC that a revert brought back stays without the list": "imported-container;"
+    " remove networks.0; approve; revert; remove networks",
     "NIC removed without hotplug": "vm; set hotplug []; remove networks.2",
     "device added while hotplug ends": "vm; set hotplug [disk] & insert usbDevices.0 {mapping: usb2}",
     "limit together with a default": "vm; set disks.1.iothread false & set disks.1.limits.iops 5000",

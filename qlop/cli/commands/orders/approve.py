@@ -151,7 +151,7 @@ def _refusals(
     return [
         Approve(**order_options.head(given, end, default=REFUSED_FOR), action=action, since=NO_END)
         for name in names
-        for action in _waiting_actions(state, name)
+        for action in _waiting_actions(state, name, is_refusal=True)
     ]
 
 
@@ -182,20 +182,24 @@ def _fuse(state: State, name: str, *, is_for_later: bool) -> Request | None:
     return fuse
 
 
-def _waiting_actions(state: State, typed: str) -> list[ActionId]:
-    """Return the only waiting action that a name matches. For a service: that of each guest."""
+def _waiting_actions(state: State, typed: str, *, is_refusal: bool = False) -> list[ActionId]:
+    """Return the only waiting action that a name matches. For a service: that of each guest.
+
+    A refusal does no harm, so it takes all actions of the guests that it names.
+    """
     requests = state.awaiting_approval
     name = typed if any(matches(one, typed) for one in requests) else state.name_of(typed)
     found = [one for one in requests if matches(one, name)]
     if not found:
         guests = state.guests_of(name)
         found = [one for one in requests if one["subject"] in guests]
-        if len(guests) > 1 and any(one["impact"] == json_value(Impact.DATA_LOSS) for one in found):
+        loses_data = any(one["impact"] == json_value(Impact.DATA_LOSS) for one in found)
+        if len(guests) > 1 and loses_data and not is_refusal:
             problem = f"an action on a guest of {name} loses data: name its id or its guest"
             raise CommandError(problem, _waiting_text(state))
-        is_clear = len(found) == len({str(one["subject"]) for one in found})
+        is_clear = is_refusal or len(found) == len({str(one["subject"]) for one in found})
     else:
-        is_clear = len(found) == 1
+        is_clear = len(found) == 1 or (is_refusal and all(one["subject"] == name for one in found))
     if not found:
         remedy = f"{_waiting_text(state)}\nIf it was refused, `qlop status` shows how to be asked again."
         raise CommandError(f"no action waiting for approval matches {name}", remedy)
