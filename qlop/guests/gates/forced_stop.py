@@ -14,6 +14,7 @@ from qlop.guests.changes import pending_changes, power
 from qlop.guests.ownership.marks import config_of
 from qlop.guests.preconditions import availability
 from qlop.model.action.action_id import action_name, approval_key
+from qlop.model.action.traits import kept_running
 from qlop.model.action.verb import Verb
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition
@@ -33,9 +34,6 @@ GRACE = timedelta(seconds=30)
 
 _FIRST_WAIT, _LONGEST_WAIT = timedelta(minutes=15), timedelta(hours=4)
 """How long qlop waits for the answer. Nobody can approve the stop while another shutdown runs."""
-
-_KEPT_RUNNING = ("powerdown failed", "container did not stop")
-"""The errors of ``_do_vm_stop`` (PVE/QemuServer.pm) and ``vm_stop`` (PVE/LXC.pm) after a timeout."""
 
 
 def offer(builder: PlanBuilder) -> None:
@@ -90,7 +88,7 @@ def _was_ignored(
 ) -> bool:
     """Return whether the guest kept running. One that seems to work gets a second reboot first."""
     verb, health = action_name(failed).verb, builder.source.observed.health.get(guest.vmid)
-    if not any(text in failure.message for text in _KEPT_RUNNING):
+    if not kept_running(failure.message):
         return False
     is_down = health is not None and health.condition is Condition.UNHEALTHY
     return verb is Verb.SHUTDOWN or (verb is Verb.REBOOT and (is_down or failure.count > 1))

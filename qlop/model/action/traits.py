@@ -480,3 +480,11 @@ def destination(action: GuestAction) -> NodeName:
 def nodes_of(action: GuestAction) -> frozenset[NodeName]:
     """Return the nodes that an action uses."""
     return frozenset({action.node, destination(action)})
+
+
+def kept_running(error: str) -> bool:
+    """Return whether an error says that a guest has ignored a shutdown.
+
+    These are the errors of ``_do_vm_stop`` (PVE/QemuServer.pm) and ``vm_stop`` (PVE/LXC.pm).
+    """
+    return "powerdown failed" in error or "container did not stop" in error

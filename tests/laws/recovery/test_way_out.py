@@ -169,8 +169,9 @@ OBSTACLES = {
     "freeze": Obstacle(EMERGENCIES, after=_type("suspend --all --for 4h"), way="revoke"),
     "suspension": Obstacle(WITH_JOURNAL, _type("suspend db --for 4h"), way="revoke"),
     "waiting approval": Obstacle(EMERGENCIES, _change_memory),
-    "hung guest": Obstacle(
-        ("swap", "undo", "restart"), after=_hang, way="approve", risk="los[et]"
+    "hung guest": Obstacle(("swap", "undo"), after=_hang, way="approve", risk="is then lost"),
+    "hung guest that is restarted": Obstacle(
+        ("restart",), after=_hang, way="--reset", risk="is then lost"
     ),
     "hung guest that is reset": Obstacle(("reset",), after=_hang),
     "held list": Obstacle(EMERGENCIES, _hold_list),
