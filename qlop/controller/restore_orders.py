@@ -116,6 +116,28 @@ def backup_question(seen: CycleResult, name: GuestName, at: datetime | None = No
     return builder.questions
 
 
+def ordered_time(seen: CycleResult, name: GuestName) -> datetime | None:
+    """Return the time of the backup in a swap that still waits, if there is a newer backup."""
+    assert seen.source is not None, "the cluster was read"
+    builder, want = PlanBuilder(seen.source), wanted_guest(seen, name)
+    order, guest = (
+        builder.orders.restores.get(want.replica),
+        builder.ownership.owned.get(want.replica),
+    )
+    if not isinstance(order, Restore) or guest is None:
+        return None
+    if (order.replaces, order.generation) != (guest.vmid, mark_of(guest).generation):
+        return None
+    found = own_backups.OwnBackups(builder, want).restorable()
+    times = (
+        {}
+        if isinstance(found, Unknown)
+        else {one.backup.volume: one.backup.taken_at for one in found}
+    )
+    ordered = times.get(order.volume)
+    return ordered if ordered is not None and ordered < max(times.values()) else None
+
+
 def choose(
     seen: CycleResult,
     want: DesiredGuest,

@@ -78,6 +78,8 @@ async def wait_for_effect(
             if text and await _has_switched_itself_off(api, intended):
                 return None
         except PortError as error:
+            if intended.verb is Verb.BACK_UP and upid is not None and waited_s >= timeout_s:
+                return None  # Its task has succeeded. Repeated backups would push out older ones.
             text = f"the guest could not be read: {error}"
             if error.kind is ErrorKind.TRANSIENT:
                 error_kind = ErrorKind.AMBIGUOUS

@@ -80,6 +80,8 @@ def action_text(action: Action) -> str:  # noqa: C901, PLR0912 - one case for ea
             return _run_text(action, guest)
         case act.RestartUnit():
             return f"restart {action.unit} in {guest}"
+        case act.RebootGuest() | act.RestartGuest() if action.kind is GuestKind.CONTAINER:
+            return f"{verb_of(action).value} {guest} on {action.node}, by force if necessary"
         case (
             act.StartGuest()
             | act.ResumeGuest()

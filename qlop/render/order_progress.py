@@ -11,7 +11,7 @@ from qlop.model.action.action_id import action_name
 from qlop.model.action.traits import Aim, kept_running, verbs_for
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.features.restore_tests import TestResult
-from qlop.model.guest.guest import GuestKind, Power
+from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition
 from qlop.model.guest.purpose import Purpose, name_of_copy, service_of_copy
 from qlop.model.history.records import Finished, Intended, JournalRecord, Outcome
@@ -119,18 +119,14 @@ def _restart(
         return _unfinished(status.guest_named(want.name))
     if attempt[1].outcome is not Outcome.SUCCEEDED:
         message = f"The restart of {want.name} has failed: {attempt[1].message}"
-        remedy = _by_force(order, want) if kept_running(attempt[1].message) else ""
-        return OrderProgress(Stage.FAILED, message, remedy or f"See `qlop explain {want.name}`.")
+        remedy = (
+            "The VM does not shut down. To reset it, repeat the command with `--reset`."
+            " Data that it has not written yet is then lost."
+            if kept_running(attempt[1].message)
+            else f"See `qlop explain {want.name}`."
+        )
+        return OrderProgress(Stage.FAILED, message, remedy)
     return _working(order, want, source, status)
-
-
-def _by_force(order: Restart, want: DesiredGuest) -> str:
-    way = (
-        "To reset it, repeat the command with `--reset`."
-        if want.kind is GuestKind.VM
-        else f"To stop it by force, run `pct stop {order.vmid}` on its node. qlop then starts it."
-    )
-    return f"The guest does not shut down. {way} Data that it has not written yet is then lost."
 
 
 def _attempt(

@@ -5,7 +5,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from collections.abc import Set as AbstractSet
 from dataclasses import replace
 
-from qlop.model.action.action import ConfigureGuest, RollbackSnapshot, StartGuest
+from qlop.model.action.action import ConfigureGuest, ResumeGuest, RollbackSnapshot, StartGuest
 from qlop.model.action.traits import takes_down
 from qlop.model.active_orders import in_force
 from qlop.model.desired.state import DesiredService
@@ -35,6 +35,17 @@ def check_budgets(source: PlanInput, plan: Plan) -> Iterator[Finding]:
         if takes_down(planned.action, planned.impact)
     }
     budget = source.desired.cluster.policy.budget
+    if disrupted:
+        orders = in_force(source.orders, source.now)
+        for one in plan.on_guests:
+            replica = one.service, one.index
+            is_ordered = replica in orders.restores or replica in orders.restarts
+            if (
+                is_ordered
+                and takes_down(one.action, one.impact)
+                and is_approved(source, orders, one)
+            ):
+                disrupted.pop(one.action.vmid, None)
     replicas = [
         (want.service, want.index)
         for want in source.desired.guests.values()
@@ -151,7 +162,7 @@ def _has_effect(source: PlanInput, planned: PlannedAction) -> bool:
     action, config = planned.action, known_config(source.observed.guests.get(planned.action.vmid))
     if isinstance(action, ConfigureGuest) and config is not None:
         return not config.pending.issuperset((*action.set, *action.delete))
-    return not isinstance(action, StartGuest)
+    return not isinstance(action, StartGuest | ResumeGuest)
 
 
 def _is_late(source: PlanInput, planned: PlannedAction, trial: Trial) -> bool:
@@ -165,6 +176,8 @@ def _is_late(source: PlanInput, planned: PlannedAction, trial: Trial) -> bool:
     is_broken = guest.power is not Power.RUNNING or (
         health is not None and health.condition is Condition.UNHEALTHY
     )
+    if not has_begun:  # A later failure may have another cause.
+        is_broken &= guest.power is Power.RUNNING and health is not None and health.since <= last
     if not is_broken and source.now - last >= PROMPT:
         return True
     changed_at = trial.run.ends_by if trial.run is not None else trial.applied_at

@@ -33,9 +33,16 @@ At = Annotated[
 
 
 def read(
-    settings: Settings, guest: GuestName, at: str | None, ignores: Ignored = Ignored.STORAGES
+    settings: Settings,
+    guest: GuestName,
+    at: str | None,
+    ignores: Ignored = Ignored.STORAGES,
+    *,
+    is_swap: bool = False,
 ) -> tuple[CycleResult, ObservedBackup]:
     """Return the state of the cluster, and the newest backup of a guest from ``at`` or before.
+
+    A repeated swap keeps its backup. A newer one has the data that the person wants to be rid of.
 
     Raises:
         CommandError: if there is none, or the cluster could not be read.
@@ -56,6 +63,12 @@ def read(
     if replica not in seen.source.history.vanished and restore_orders.is_missing(seen, guest):
         terminal.show_note(f"{guest} is missing. qlop first records that in its journal.")
         journal_record.wait(settings, lambda history: replica in history.vanished)
+        seen = read_backups()
+    if is_swap and at is None and (until := restore_orders.ordered_time(seen, guest)):
+        terminal.show_note(
+            f"A swap of {guest} is ordered already, and its backup stays."
+            " For the newest one, add `--at today`."
+        )
         seen = read_backups()
     chosen = restore_orders.choose(
         seen, restore_orders.wanted_guest(seen, guest), until, ignores=ignores

@@ -31,6 +31,13 @@ _RECOVERED_HA_STATES = frozenset(
 )
 """States in which PVE HA restarts a guest on another node. It does not in ``error`` or ``freeze``."""
 
+PAUSED = Held(
+    reason=Hold.INTERRUPTION_NEEDED,
+    message="The guest is paused, should be stopped. PVE can't shut down a paused VM.",
+    remedy="Resume or stop it by hand, or set spec.shutdown.thenStop: true.",
+)
+"""See ``vm_shutdown`` in PVE/API2/Qemu.pm. qlop then asks for a forced stop."""
+
 
 def plan_power(
     builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, have: GuestConfig
@@ -176,13 +183,7 @@ def _stop(want: DesiredGuest, guest: ObservedGuest, have: GuestConfig) -> Propos
     if guest.power is Power.SUSPENDED:
         return Proposal()
     if guest.power is Power.PAUSED and not want.may_stop:
-        # "VM is paused - cannot shutdown": `vm_shutdown` in PVE/API2/Qemu.pm.
-        return Proposal.hold(
-            Hold.INTERRUPTION_NEEDED,
-            message="The guest is paused, should be stopped. PVE can't shut down a"
-            " paused VM, only stop it by force.",
-            remedy="Resume or stop it by hand, or set spec.shutdown.thenStop: true.",
-        )
+        return Proposal(held=PAUSED)
     step = ProposedAction(
         action=shutdown(want.name, guest, want.shutdown_timeout, force_stop=want.may_stop),
         reason=f"the guest is {guest.power.value}, should be stopped",

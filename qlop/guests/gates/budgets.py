@@ -1,21 +1,24 @@
 """Hold changes that would take down more guests than the budgets allow."""
 
 from collections.abc import Iterable
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
+from datetime import timedelta
 from functools import partial
 from typing import assert_never
 
+from qlop.guests.builder import approvals
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.ownership.marks import mark_of
 from qlop.guests.preconditions.readiness import is_coming_up, is_down, is_uncertain
 from qlop.model.action.action import MarkForReplacement
-from qlop.model.action.traits import TRAITS, Downtime, takes_down
+from qlop.model.action.action_id import action_name, approval_key
+from qlop.model.action.traits import TRAITS, Downtime, kept_running, takes_down
 from qlop.model.action.verb import Verb
 from qlop.model.desired.change_policy import ReplacementOrder
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Power
 from qlop.model.ids import GuestName, NodeName, ServiceName
-from qlop.model.orders import Restore, UndoRestore
+from qlop.model.orders import Restore, UndoRestore, approval_id
 from qlop.model.plan.plan import PlannedAction
 from qlop.model.verdict import Held, Hold
 
@@ -25,6 +28,8 @@ _STOPS_OR_STARTS = frozenset(
     if traits.brings_up or traits.downtime is Downtime.ALWAYS or verb is Verb.MIGRATE
 )
 """Actions that take a guest down, or start it again."""
+
+_UNKNOWN_MAX = timedelta(minutes=10)
 
 
 @dataclass(slots=True)
@@ -73,10 +78,24 @@ def hold_over_budget(builder: PlanBuilder) -> None:
             down.repairing.add(want.service)
             continue
         held = _exceeded_budget(builder, want, node, down)
+        if held is not None and _is_ordered(builder, want):
+            held = _unless_approved(builder, first_disruptions[subject], held)
         if held is None:
             down.add(want, node)
         else:
             builder.hold_from(subject, first_disruptions[subject].id, held)
+
+
+def _unless_approved(builder: PlanBuilder, planned: PlannedAction, held: Held) -> Held | None:
+    """Return the hold of an ordered restore or restart. A person may let it exceed the budget."""
+    key = approval_id(approval_key(planned.action))
+    request = replace(
+        held,
+        remedy=f"To go on now: `qlop approve {key}`. More guests are then down than the budget"
+        " allows, so users may lose the service.",
+        approval=key,
+    )
+    return approvals.require(builder, planned, "to exceed the budget", request)
 
 
 def hold_together(builder: PlanBuilder, wants: Iterable[DesiredGuest]) -> Held | None:
@@ -98,7 +117,9 @@ def _disrupts(builder: PlanBuilder, planned: PlannedAction) -> bool:
     """Return whether an action takes its guest down, or begins a replacement that will."""
     if isinstance(planned.action, MarkForReplacement):
         service = builder.source.desired.services[planned.service]
-        return service.update.order is ReplacementOrder.STOP_FIRST
+        want = builder.wanted.get((planned.service, planned.index))
+        is_ordered = want is not None and want.replica in builder.orders.restores
+        return service.update.order is ReplacementOrder.STOP_FIRST and not is_ordered
     return takes_down(planned.action, planned.impact)
 
 
@@ -132,7 +153,9 @@ def _exceeded_budget(
     budget = builder.source.desired.cluster.policy.budget
     # A guest that is still starting counts already. An ordered restore does not wait for the
     # health of the guest that it replaces.
-    is_counted = want.name in down.starting or _is_ordered(builder, want)
+    is_counted = (
+        want.name in down.starting or _is_ordered(builder, want) or _stays_unknown(builder, want)
+    )
     itself = {want.name} if is_counted else set()
     in_service = down.services.get(want.service, set()) - itself
     if in_service == {want.name} and service.update.max_unavailable:
@@ -147,6 +170,23 @@ def _exceeded_budget(
         limit = f"policy.budget.cluster is {budget.cluster}"
         return _policy_hold("in the cluster", in_cluster, limit)
     return None
+
+
+def _stays_unknown(builder: PlanBuilder, want: DesiredGuest) -> bool:
+    """Return whether the checks have had no result for so long that the change may be the repair."""
+    if not is_uncertain(builder, want):
+        return False
+    source = builder.source
+    failures = source.history.failures.items()
+    if any(
+        action_name(id_).subject == want.name and kept_running(one.message)
+        for id_, one in failures
+    ):
+        return True  # It has ignored a shutdown.
+    until = source.observed.health[builder.ownership.owned[want.replica].vmid].since + _UNKNOWN_MAX
+    if source.now < until:
+        builder.replan_at(until)
+    return source.now >= until
 
 
 def _is_ordered(builder: PlanBuilder, want: DesiredGuest) -> bool:
@@ -171,7 +211,8 @@ def _unknown_health(name: GuestName) -> Held:
     return Held(
         reason=Hold.BUDGET,
         message=f"Waiting, because it is not known yet whether {name} is healthy.",
-        remedy="No action needed: the change continues when the health checks have a result.",
+        remedy="No action needed: the change continues when the health checks have a result,"
+        " or after ten minutes without one.",
     )
 
 

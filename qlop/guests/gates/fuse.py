@@ -2,19 +2,25 @@
 
 import hashlib
 from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Set as AbstractSet
 
 from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.config import waiting_changes
 from qlop.guests.ownership.marks import config_of
+from qlop.guests.preconditions.readiness import is_uncertain
 from qlop.guests.removal import waiting_for_deletion
-from qlop.model.action.traits import nodes_of
+from qlop.model.action.traits import TRAITS, Aim, nodes_of
+from qlop.model.desired.change_policy import ChangeMode
 from qlop.model.desired.site_policy import Disruption, Fuse, Prune
+from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Power
+from qlop.model.guest.impact import Impact
 from qlop.model.history.records import Tombstone
 from qlop.model.ids import ActionId, GuestName, ServiceName, VmId
 from qlop.model.orders import ScopeKind
 from qlop.model.plan.plan import PlannedAction, PlannedObject, TrippedFuse
 from qlop.model.retention import RetentionApproved
-from qlop.model.verdict import Held, Hold
+from qlop.model.verdict import Held, Hold, held_in
 
 _WORDS: Mapping[Disruption, str] = {
     Disruption.DESTROY: "destroy",
@@ -38,6 +44,8 @@ _NOT_COUNTED = frozenset(
 )
 """Holds of removed guests that do not count for the fuse. Only a person ends these holds, or the
 guest is already stopped and will be destroyed alone."""
+
+_BUSY = frozenset({Hold.IN_FLIGHT, Hold.AMBIGUOUS, Hold.LOCKED, Hold.TASK_RUNNING})
 
 Losses = Sequence[PlannedObject]
 """Approved changes that lose data without an action: shorter retentions in ``journal_notes``."""
@@ -113,6 +121,7 @@ def _disruption_fuse(
     disrupted = _disrupted_guests(builder, losses, actions)
     in_plan = {planned.action.subject for planned in actions if planned.disruption is not None}
     later = (_removed_later(builder) | builder.possibly_disrupted) - in_plan
+    later |= _changed_later(builder, in_plan | later) if disrupted else set()
     unseen = len(later) + len(builder.ownership.unread)
     owned = len(builder.ownership.owned)
     fuse = builder.source.desired.cluster.policy.fuse
@@ -211,6 +220,40 @@ def _lost_services(builder: PlanBuilder) -> frozenset[ServiceName]:
 
 def _fingerprint(names: Iterable[str]) -> str:
     return hashlib.sha256("\n".join(sorted(names)).encode()).hexdigest()[:8]
+
+
+def _changed_later(builder: PlanBuilder, counted: AbstractSet[GuestName]) -> set[GuestName]:
+    """Return the guests that would be interrupted with the others, if they were not busy now.
+
+    Otherwise a backup of one guest would open the fuse for the rest.
+    """
+    found: set[GuestName] = set()
+    for service in builder.source.desired.services.values():
+        room = service.update.max_unavailable - len(counted & {*service.guests})
+        wants = (builder.source.desired.guests[name] for name in service.guests)
+        busy = [one.name for one in wants if one.name not in counted and _is_next(builder, one)]
+        found.update(busy[: max(room, 0)])
+    return found
+
+
+def _is_next(builder: PlanBuilder, want: DesiredGuest) -> bool:
+    guest, verdict = builder.ownership.owned.get(want.replica), builder.verdicts.get(want.name)
+    held = held_in(verdict.verdict) if verdict is not None else None
+    if guest is None or held is None or guest.power is not Power.RUNNING:
+        return False
+    flying = builder.in_flight.get(want.replica)
+    if flying is not None and TRAITS[flying.intended.verb].aim is Aim.MANIFEST:
+        return False  # The fuse has let its change begin.
+    if held.reason not in _BUSY and not (
+        held.reason is Hold.BUDGET and is_uncertain(builder, want)
+    ):
+        return False
+    is_open = builder.window(want.windows)[0]
+    return any(
+        change.impact >= Impact.REBOOT
+        and (mode is ChangeMode.DO or (mode is ChangeMode.WINDOW and is_open))
+        for change, mode in waiting_changes.modes(want, guest).items()
+    )
 
 
 def _removed_later(builder: PlanBuilder) -> set[GuestName]:

@@ -71,7 +71,8 @@ def begin_hold(
     )
     if held is not None:
         return held
-    if guest.power not in {Power.RUNNING, Power.STOPPED}:
+    is_halted = is_swap and guest.power is Power.PAUSED  # A resume may not help.
+    if guest.power not in {Power.RUNNING, Power.STOPPED} and not is_halted:
         return Held(
             reason=Hold.POWER_UNKNOWN,
             message=f"The guest has to be replaced, but it is {guest.power.value}. Reason:"

@@ -10,16 +10,21 @@ from datetime import timedelta
 from qlop.guests.builder import approvals
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal, in_sequence
+from qlop.guests.ownership.marks import mark_of
 from qlop.guests.preconditions.readiness import condition_of
-from qlop.model.action.action_id import approval_key, does
+from qlop.model.action.action_id import approval_key
+from qlop.model.action.traits import TRAITS
 from qlop.model.action.verb import Verb
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.health import Condition
+from qlop.model.ids import ReplicaId
 from qlop.model.local_time import utc_text
 from qlop.model.orders import Restore, UndoRestore, approval_id
 from qlop.model.verdict import Held, Hold
 
 WAIT_MAX = timedelta(hours=1)
+
+_LOSS = "Users would lose the data that they have written to this guest since then"
 
 
 def checked(builder: PlanBuilder, want: DesiredGuest, stop: Proposal, reason: str) -> Proposal:
@@ -30,18 +35,17 @@ def checked(builder: PlanBuilder, want: DesiredGuest, stop: Proposal, reason: st
         builder.orders.restores.get(want.replica),
         replace(stop.steps[0], reason=reason),
     )
-    if order is None or _waited(builder, want, order) < WAIT_MAX:
+    if order is None or _waited(builder, order) < WAIT_MAX:
         return Proposal(steps=(shutdown,))
     if condition_of(builder, want)[0] is Condition.UNHEALTHY:
         return Proposal(steps=(shutdown,))
     since = f"{order.by} gave the order at {utc_text(order.at)}"
-    loss = "Users would lose the data that they have written to this guest since then"
-    asked = replace(shutdown, reason=f"{shutdown.reason}. {since}. {loss}")
+    asked = replace(shutdown, reason=f"{shutdown.reason}. {since}. {_LOSS}")
     (planned,) = in_sequence([asked], *want.replica)
     key = approval_id(approval_key(shutdown.action))
     request = Held(
         reason=Hold.APPROVAL,
-        message=f"The restore had to wait, and the guest may work again. {since}. {loss}.",
+        message=f"The restore had to wait, and the guest may work again. {since}. {_LOSS}.",
         remedy=f"To go on: `qlop approve {key}`. To keep this guest: `qlop revoke {order.id}`.",
         approval=key,
     )
@@ -49,14 +53,31 @@ def checked(builder: PlanBuilder, want: DesiredGuest, stop: Proposal, reason: st
     return Proposal(held=held) if held is not None else Proposal(steps=(shutdown,))
 
 
-def _waited(builder: PlanBuilder, want: DesiredGuest, order: Restore | UndoRestore) -> timedelta:
-    """Return the age of an order, without the time in which PVE restored its backup."""
-    history, age = builder.source.history, builder.source.now - order.at
-    reserved = history.reservations.get(want.replica)
-    began_at = reserved.at if reserved is not None else None
-    if began_at is None or began_at < order.at:
-        return age
-    ends = (
-        one.at for id_, one in history.repetitions.items() if does(id_, Verb.RESTORE, want.name)
+def warning(builder: PlanBuilder, replica: ReplicaId) -> str:
+    """Return what a forced stop costs if a late swap or undo follows it, otherwise nothing."""
+    order = builder.orders.restores.get(replica)
+    guest = builder.ownership.owned.get(replica)
+    if order is None or guest is None or not mark_of(guest).next_build:
+        return ""
+    if (waited := _waited(builder, order)) < WAIT_MAX:
+        builder.replan_at(builder.source.now + WAIT_MAX - waited)
+        return ""
+    return (
+        f"Then the restore goes on, which {order.by} ordered at {utc_text(order.at)}. {_LOSS}."
+        f" To keep this guest: `qlop revoke {order.id}`."
     )
-    return age - (max(ends, default=began_at) - began_at)
+
+
+def _waited(builder: PlanBuilder, order: Restore | UndoRestore) -> timedelta:
+    """Return the age of an order, without the time in which PVE restored its backup.
+
+    Only the task shows that time. The journal has the time at which qlop saw its end.
+    """
+    successor, source = builder.ownership.successors.get(order.replica), builder.source
+    spans = (
+        task.ended_at - max(task.started_at, order.at + source.cluster_ahead)
+        for task in source.observed.tasks
+        if successor is not None and task.vmid == successor.vmid
+        if task.verb in TRAITS[Verb.RESTORE].tasks and task.ended_at
+    )
+    return source.now - order.at - max((timedelta(0), *spans))

@@ -109,7 +109,9 @@ def _renewal(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> 
     have, newest = config_of(guest), following.with_version(builder, want)
     rest = until_replaced(builder, want, guest, have)
     why = replacement_reason.reason_for(builder, newest, guest, have)
-    if why is None or not other_changes.too_late(builder, rest, guest):
+    if why is None or not other_changes.is_revised(builder, want):
+        return None
+    if not (why.options or other_changes.too_late(builder, rest, guest)):
         return None
     what = replacement_reason.reason_text(why, want, guest, have)
     reason = f"the manifest has changed since the replacement began. {what}"

@@ -1,4 +1,4 @@
-"""Ask before a rollback whose reason may have ended.
+"""Ask before a rollback whose reason may have ended, or is too weak for a loss of data.
 
 A freeze, a failure or a stopped qlop can delay a rollback. Meanwhile people repair the guest, and
 users write data. An approval rolls back, and a refusal keeps the guest as it is.
@@ -14,7 +14,7 @@ from qlop.guests.changes import power
 from qlop.guests.ownership.marks import config_of
 from qlop.guests.preconditions.readiness import condition_of
 from qlop.guests.rollback import questions, rollback_snapshot
-from qlop.model.action.action import ConfigureGuest, RollbackSnapshot, StartGuest
+from qlop.model.action.action import ConfigureGuest, ResumeGuest, RollbackSnapshot, StartGuest
 from qlop.model.action.action_id import action_id
 from qlop.model.desired.change_policy import POWER, ChangeMode
 from qlop.model.desired.state import DesiredGuest
@@ -43,9 +43,26 @@ def why_late(
             return "the guest works now"
         if condition is Condition.UNKNOWN:
             return "the health of the guest is unknown now"
+        if begun_at is None and not _has_failed_since(builder, guest, trial.bad.at):
+            return "the guest may have worked since then"
     if begun_at is None and is_watch_long_over(builder, want, guest, trial):
         return "the watch ended long ago"
+    if loses_data and _is_only_silent(builder, guest):
+        return "only its agent has fallen silent, so the guest may work"
     return ""
+
+
+def _has_failed_since(builder: PlanBuilder, guest: ObservedGuest, at: datetime) -> bool:
+    """Return whether the checks have failed all the time. Nobody knows that of a stopped guest."""
+    health = builder.source.observed.health.get(guest.vmid)
+    return guest.power is Power.RUNNING and health is not None and health.since <= at
+
+
+def _is_only_silent(builder: PlanBuilder, guest: ObservedGuest) -> bool:
+    health = builder.source.observed.health.get(guest.vmid)
+    checks = health.checks if health is not None and guest.power is Power.RUNNING else ()
+    failed = [one for one in checks if one.condition is Condition.UNHEALTHY]
+    return bool(failed) and all(one.is_silent for one in failed)
 
 
 def is_watch_long_over(
@@ -91,7 +108,7 @@ def ask(
     if answer is not None:
         held = approvals.later_hold(answer, f"to roll back. {text}")
     else:
-        reason = f"the rollback is late, and {why}. {text.removesuffix('.')}"
+        reason = f"the rollback needs an approval, because {why}. {text.removesuffix('.')}"
         impact = max(step.impact for step in undoing.steps)
         key = questions.ask(builder, want, replace(first, reason=reason, impact=impact))
         held = Held(
@@ -129,7 +146,7 @@ def _is_harmless(step: ProposedAction) -> bool:
     action = step.action
     if isinstance(action, ConfigureGuest):
         return {*action.set, *action.delete} <= {*action.discards}
-    return isinstance(action, StartGuest)
+    return isinstance(action, StartGuest | ResumeGuest)
 
 
 def _has_passed(builder: PlanBuilder, at: datetime) -> bool:

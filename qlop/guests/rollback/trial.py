@@ -10,7 +10,7 @@ that had to wait.
 
 from collections.abc import Sequence
 from dataclasses import replace
-from datetime import timedelta
+from datetime import datetime, timedelta
 
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal
@@ -28,7 +28,7 @@ from qlop.guests.rollback import (
     undo,
 )
 from qlop.model.action.action_id import action_id
-from qlop.model.action.traits import takes_down
+from qlop.model.action.traits import kept_running, takes_down
 from qlop.model.desired.change_policy import RollbackMode
 from qlop.model.desired.state import DesiredGuest, DesiredService
 from qlop.model.guest.guest import Power
@@ -106,8 +106,9 @@ def watch(
     assert trial.applied_at is not None
     now, until = builder.source.now, trial.applied_at + service.rollback.watch
     condition, why = condition_of(builder, want)
-    if now < trial.applied_at + SETTLE:
-        builder.replan_at(trial.applied_at + SETTLE)
+    settled_at = min(until, _settled_at(builder, want, trial.applied_at, service))
+    if now < max(settled_at, trial.applied_at + SETTLE):
+        builder.replan_at(max(settled_at, trial.applied_at + SETTLE))
     elif condition is Condition.UNHEALTHY:
         guest = builder.ownership.owned.get(want.replica)
         if guest is not None and late_rollback.is_watch_long_over(builder, want, guest, trial):
@@ -130,6 +131,20 @@ def watch(
     return verifying("The guest stayed healthy after its change. The guest is no longer watched.")
 
 
+def _settled_at(
+    builder: PlanBuilder, want: DesiredGuest, applied_at: datetime, service: DesiredService
+) -> datetime:
+    """Return the end of the start period if the guest has failed since before its change."""
+    guest = builder.ownership.owned.get(want.replica)
+    health = builder.source.observed.health.get(guest.vmid) if guest is not None else None
+    if health is None or health.condition is not Condition.UNHEALTHY or health.since >= applied_at:
+        return applied_at
+    return applied_at + max(
+        (one.start_period + one.interval * one.successes for one in service.checks),
+        default=timedelta(0),
+    )
+
+
 def _undo(
     builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, trial: Trial
 ) -> Proposal:
@@ -144,7 +159,10 @@ def _undo(
         if isinstance(asked, str):
             return _keep(builder, want, trial, f"{asked} has refused the rollback")
         return asked
-    if any(action_id(step.action) in builder.source.history.failures for step in undoing.steps):
+    known = builder.source.history.failures
+    if failures := [
+        known[id_] for step in undoing.steps if (id_ := action_id(step.action)) in known
+    ]:
         if service.rollback.mode is RollbackMode.NONE:
             judge(builder, want, trial, TrialResult.LOST, f"not undone: {trial.bad.reason}")
             return verifying("The manifest no longer asks for the rollback, which has failed.")
@@ -152,7 +170,8 @@ def _undo(
             "The rollback has failed, and qlop tries again. To end it, revert the bad change in the"
             " manifest, and set rollback: {mode: none} in the same commit. The snapshot is kept."
         )
-        return replace(undoing, warnings=(way_out,))
+        is_ignored = any(kept_running(one.message) for one in failures)  # A forced stop follows.
+        return undoing if is_ignored else replace(undoing, warnings=(way_out,))
     if undoing.steps or undoing.held is not None:
         return undoing
     if left := ", ".join(as_before.not_undone(want, guest, config_of(guest), trial.before)):

@@ -55,6 +55,8 @@ def undo_actions(
         rollback = _rollback(want, guest, have, trial)
         if rollback is not None:
             return rollback
+    if guest.power is Power.PAUSED:  # PVE can't reboot it.
+        return power.plan_power(builder, want, guest, have)
     earlier = as_before.as_before(want, have, trial.before)
     impact = Impact.REBOOT if guest.power is Power.RUNNING else Impact.NONE
     writes = [

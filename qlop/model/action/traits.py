@@ -486,5 +486,6 @@ def kept_running(error: str) -> bool:
     """Return whether an error says that a guest has ignored a shutdown.
 
     These are the errors of ``_do_vm_stop`` (PVE/QemuServer.pm) and ``vm_stop`` (PVE/LXC.pm).
+    In a migration, only the log has the command that has failed.
     """
-    return "powerdown failed" in error or "container did not stop" in error
+    return any(text in error for text in ("powerdown failed", "did not stop", " --nokill "))

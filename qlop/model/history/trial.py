@@ -19,7 +19,7 @@ from qlop.model.lifetime import Lifetime
 BAD_KEPT = 8
 """Number of bad revisions that are remembered for each service."""
 PROMPT = timedelta(minutes=2)
-"""After this time since its verdict or its last step, only an unhealthy guest is rolled back unasked."""
+"""After this time since its verdict or its last step, only a guest that still fails is rolled back unasked."""
 LATE = timedelta(minutes=15)
 """After this time since the end of the watch, no rollback begins unasked: users went on working."""
 SNAPSHOT_AGE_MAX = timedelta(hours=1)

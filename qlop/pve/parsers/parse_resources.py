@@ -45,11 +45,11 @@ _POWERS = {
     "stopped": Power.STOPPED,
     "paused": Power.PAUSED,
     "io-error": Power.PAUSED,
+    "internal-error": Power.PAUSED,
     "suspended": Power.PAUSED,
 }
 """The power for QEMU's run states (``qmpstatus``). All others are unknown. Those of a migration
-end by themselves (``postmigrate``, ``inmigrate``, ``prelaunch``). After ``internal-error`` or
-``guest-panicked``, no action of qlop could help."""
+end by themselves (``postmigrate``, ``inmigrate``, ``prelaunch``)."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -15,6 +15,16 @@ DAYS = 3 * 86400
 WAITS = {
     "freeze": [(320, "order", "freeze all 10m"), (600, "sim", REPAIR)],
     "suspension": [(320, "order", "suspend web 10m"), (600, "sim", REPAIR)],
+    "fails-again-after-the-repair": [
+        (320, "order", "suspend web 6m"),
+        (500, "sim", REPAIR),
+        (800, "sim", "guest 10000 app wrong"),
+    ],
+    "stops-after-the-repair": [
+        (320, "order", "suspend web 6m"),
+        (500, "sim", REPAIR),
+        (800, "sim", "guest 10000 crash"),
+    ],
     "long-freeze-without-repair": [(320, "order", "freeze all 25m")],
     "newer-snapshot": [
         (320, "hand", f"POST {SNAPSHOT} snapname=mine"),

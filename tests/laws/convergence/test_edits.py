@@ -76,6 +76,7 @@ PINNED = {
     " approve; revert",
     "NIC that a revert brought back stays without the list": "imported-container;"
     " remove networks.0; approve; revert; remove networks",
+    "firmware changed during the clone": "vm; set machine q35; kill 6; approve; set bios ovmf",
     "NIC removed without hotplug": "vm; set hotplug []; remove networks.2",
     "device added while hotplug ends": "vm; set hotplug [disk] & insert usbDevices.0 {mapping: usb2}",
     "limit together with a default": "vm; set disks.1.iothread false & set disks.1.limits.iops 5000",

@@ -130,6 +130,10 @@ def _hang(site: Clinic) -> None:
     site.do(f"guest {_vmid(site)} hang")
 
 
+def _halt(state: str) -> Step:
+    return lambda site: site.do(f"guest {_vmid(site)} halt {state}")
+
+
 def _hold_list(site: Clinic) -> None:
     site.edit("networks: [", "networks: [{bridge: vmbr0, vlan: 30}, ")
 
@@ -173,7 +177,19 @@ OBSTACLES = {
     "hung guest that is restarted": Obstacle(
         ("restart",), after=_hang, way="--reset", risk="is then lost"
     ),
+    "full thin pool under the guest": Obstacle(
+        ("swap", "undo"), after=_halt("io-error"), way="approve", risk="is then lost"
+    ),
+    "failed KVM": Obstacle(
+        ("swap", "undo"), after=_halt("internal-error"), way="approve", risk="is then lost"
+    ),
     "hung guest that is reset": Obstacle(("reset",), after=_hang),
+    "budget": Obstacle(
+        ("swap", "restart", "reset"),
+        keys="update: {maxUnavailable: 0},",
+        way="approve",
+        risk="may lose the service",
+    ),
     "held list": Obstacle(EMERGENCIES, _hold_list),
     "lost journal": Obstacle(EMERGENCIES.keys() - {"recreate"}, after=Clinic.lose_journal),
     "lost journal and no data": Obstacle(
@@ -262,6 +278,14 @@ def test_disk_that_may_not_fit_goes_to_the_node_with_the_most_space(tmp_path):
     site.qlop(f"{SWAP} --ignore-disk-size")
 
     assert site.world.guests[_vmid(site)].node == "pve3"
+
+
+def test_repeated_swap_keeps_its_backup(tmp_path):
+    site = _site(tmp_path, EMERGENCIES["swap"], OBSTACLES["thin disk"])
+    site.write("damaged"), site.qlop(SWAP, 3), site.wait(23 * 3600)
+
+    assert "`--at today`" in site.qlop(f"{SWAP} --ignore-disk-size")
+    assert site.in_use() == ["saved"]
 
 
 def test_slow_list_hides_no_backup_of_a_managed_guest(tmp_path):

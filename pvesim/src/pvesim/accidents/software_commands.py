@@ -5,7 +5,7 @@ from ipaddress import ip_address
 
 from pvesim.core.engine import World
 from pvesim.core.software import App, Unit, UnitState
-from pvesim.core.state import Guest, Run
+from pvesim.core.state import HALTS, Guest, Run
 from pvesim.guests import files, power, units
 from pvesim.messages import ScriptError
 from pvesim.qemu import agent
@@ -13,6 +13,7 @@ from pvesim.shell import packages
 
 HELP = """\
 guest VMID hang                                  the kernel hangs until the guest is reset
+guest VMID halt io-error | internal-error        QEMU halts the VM, and a resume does not help
 guest VMID hang-app [UNIT | http PORT]           a service hangs until it is started again
 guest VMID crash-app [UNIT | http PORT]          a service fails and stops listening
 guest VMID recover                               everything in the guest works again
@@ -30,6 +31,7 @@ guest VMID address 127.A.B.C PORT…               a real address at which the g
 VERBS = frozenset(
     (
         "hang",
+        "halt",
         "hang-app",
         "crash-app",
         "recover",
@@ -52,10 +54,8 @@ def command(world: World, guest: Guest, verb: str, words: list[str]) -> str:
         ValueError: the arguments are invalid.
     """
     match verb:
-        case "hang":
-            _running(guest)
-            power.hang(world, guest)
-            return f"guest {guest.vmid} hangs"
+        case "hang" | "halt":
+            return _stand_still(world, guest, words[0] if verb == "halt" else "")
         case "hang-app" | "crash-app":
             unit = _named(world, guest, words)
             state = UnitState.HUNG if verb == "hang-app" else UnitState.FAILED
@@ -134,11 +134,24 @@ def _recover(world: World, guest: Guest) -> str:
         _set_app(world, guest, [App.OK.value])
     if guest.run is not None:
         guest.run.hung = False
+        guest.run.paused = "" if guest.run.paused in HALTS else guest.run.paused
         guest.run.units.clear()
         guest.run.load.clear()
         power.go_on(world, guest.run)
         world.changed(guest)
     return f"guest {guest.vmid} works again"
+
+
+def _stand_still(world: World, guest: Guest, halt: str) -> str:
+    run = _running(guest)
+    if not halt:
+        power.hang(world, guest)
+        return f"guest {guest.vmid} hangs"
+    if halt not in HALTS:
+        raise ValueError(f"write {' or '.join(sorted(HALTS))}")
+    run.paused, run.work = halt, run.work.stopped(world.now)
+    world.changed(guest)
+    return f"guest {guest.vmid} is halted: {halt}"
 
 
 def _set_condition(guest: Guest, verb: str, words: list[str]) -> str:

@@ -131,6 +131,10 @@ class Process:
     until: float
 
 
+HALTS = frozenset({"io-error", "internal-error"})
+"""The states in which QEMU halts a VM: its storage is full, or KVM has failed."""
+
+
 @dataclass(slots=True, kw_only=True)
 class Run:
     """A guest's running process.

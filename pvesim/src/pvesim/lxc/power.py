@@ -85,7 +85,7 @@ def _shutdown(call: Call, task: Task) -> Worker:
 
 
 def reboot(call: Call) -> Json:
-    """Answer ``POST …/status/reboot``. It applies pending changes."""
+    """Answer ``POST …/status/reboot``. It applies pending changes, and kills after the timeout."""
     _need_running(call, "VM")
     return call.fork("vzreboot", call.vmid, lambda task: _reboot(call, task))
 
@@ -93,9 +93,8 @@ def reboot(call: Call) -> Json:
 def _reboot(call: Call, task: Task) -> Worker:
     world = call.world
     guest = yield from call.hold_guest(task)
-    yield from power.ask_ct_down(
-        world, task, guest, call.number("timeout", _SHUTDOWN_TIMEOUT_S), force=False
-    )
+    timeout_s = call.number("timeout", _SHUTDOWN_TIMEOUT_S)
+    yield from power.ask_ct_down(world, task, guest, timeout_s, force=True)
     if guest.pending or guest.deletes:
         power.apply_pending(world, guest)
     yield world.spec.timing.lxc_start_s
@@ -186,7 +185,7 @@ def work(world: World, task: Task, vmid: int, call: Call) -> Worker:
         if was_running:
             log.say(f"shutdown CT {vmid}")
             timeout_s = call.number("timeout", 180)
-            yield from power.ask_ct_down(world, task, guest, timeout_s, force=True)
+            yield from power.ask_ct_down(world, task, guest, timeout_s, force=False)
         ip = world.nodes[target].ip
         log.say(f"starting migration of CT {vmid} to node '{target}' ({ip})")
         power.check_target(world, target)

@@ -219,7 +219,10 @@ def _resume(call: Call, task: Task) -> Worker:
     if guest.run is None or guest.run.paused:  # PVE ignores the lock of a VM that runs already.
         check_lock(guest, "backup")
     yield 0.1
-    if guest.run is not None:
+    if guest.run is not None and guest.run.paused == "internal-error":
+        refusal = "Resetting the Virtual Machine is required"
+        raise TaskError(f"VM {guest.vmid} qmp command 'cont' failed - {refusal}")
+    if guest.run is not None and guest.run.paused != "io-error":  # Its next write fails too.
         backup_process.start(world, guest)
 
 

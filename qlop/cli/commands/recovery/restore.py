@@ -106,7 +106,7 @@ def restore(
         _confirm(name, _undo_text(seen, want), confirmed=confirmed)
         return follow_order.give([replace(order, name=guest)], given, wait=wait, as_json=as_json)
     ignores = Ignored.ALL if site.ignores_unreadable else Ignored.NOTHING
-    seen, backup = chosen_backup.read(settings, guest, at, ignores)
+    seen, backup = chosen_backup.read(settings, guest, at, ignores, is_swap=swap)
     want = restore_orders.wanted_guest(seen, guest)
     assert seen.source is not None, "the cluster was read"
     if restore_orders.is_missing(seen, guest):

@@ -12,8 +12,9 @@ from qlop.guests.ownership.marks import config_of
 from qlop.guests.preconditions import suspend
 from qlop.guests.preconditions.idle import idle_guest
 from qlop.guests.replacement import predecessor
-from qlop.model.action.action_id import action_id
+from qlop.model.action.action_id import action_id, does
 from qlop.model.action.traits import takes_down
+from qlop.model.action.verb import Verb
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Power
 from qlop.model.ids import GuestName
@@ -55,12 +56,18 @@ def _is_on_its_way_back(builder: PlanBuilder, want: DesiredGuest, guest: Observe
     held = held_in(builder.verdicts[want.name].verdict)
     if held is None:
         return False
-    if want.replica in builder.orders.restores and held.reason in TEMPORARY_HOLDS:
+    if want.replica in builder.orders.restores and (
+        held.reason in TEMPORARY_HOLDS or _waits_for_forced_stop(builder, want)
+    ):
         return True
     is_down = want.power is Power.RUNNING and guest.power is Power.STOPPED
     if is_down and held.reason is Hold.DEPENDENCY:
         return True
     return predecessor.missing_disk_hold(builder, want, guest) is not None
+
+
+def _waits_for_forced_stop(builder: PlanBuilder, want: DesiredGuest) -> bool:
+    return any(does(action, Verb.SHUTDOWN, want.name) for action in builder.awaiting_approval)
 
 
 def _due(

@@ -39,7 +39,7 @@ class Move:
     in_flight: Intended | None = None
     check: MigrationCheck = field(default_factory=MigrationCheck)
     not_live: str = ""
-    """Why a running VM must be shut down before it can move."""
+    """Why a running guest must be shut down before it can move."""
     is_recovery: bool = False
     """The node of the guest is assumed to have failed."""
     target: NodeName | None = None

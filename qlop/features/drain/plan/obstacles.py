@@ -12,6 +12,7 @@ from qlop.guests.ownership.marks import config_of
 from qlop.guests.preconditions import availability
 from qlop.model.action.action import StartGuest
 from qlop.model.action.action_id import action_name, does
+from qlop.model.action.traits import kept_running
 from qlop.model.action.verb import Verb
 from qlop.model.guest.guest import MigrationMode, Power
 from qlop.model.guest.owner_mark import is_ours
@@ -176,8 +177,11 @@ def _hardware_hold(builder: PlanBuilder, move: Move) -> Held | None:
 
 
 def _not_live(builder: PlanBuilder, move: Move) -> str:
-    """Return why a VM can't move while it runs. On ZFS it can, if its disks are replicated."""
-    if migration.mode_of(move.guest) is not MigrationMode.ONLINE:
+    """Return why a guest can't move while it runs. On ZFS it can, if its disks are replicated."""
+    mode = migration.mode_of(move.guest)
+    if mode is MigrationMode.RESTART and any(map(kept_running, _errors(builder, move))):
+        return "it has ignored the shutdown for its migration"
+    if mode is not MigrationMode.ONLINE:
         return ""
     if move.check.mapped_devices:
         return f"it uses the mapped device {move.check.mapped_devices[0]}"
@@ -200,8 +204,12 @@ def _not_live(builder: PlanBuilder, move: Move) -> str:
 
 def has_failed(builder: PlanBuilder, move: Move) -> bool:
     """Return whether a migration of a guest has failed since the last one that succeeded."""
-    failures = builder.source.history.failures
-    return any(does(action, Verb.MIGRATE, move.name) for action in failures)
+    return bool(_errors(builder, move))
+
+
+def _errors(builder: PlanBuilder, move: Move) -> list[str]:
+    failures = builder.source.history.failures.items()
+    return [one.message for action, one in failures if does(action, Verb.MIGRATE, move.name)]
 
 
 def _interruption_hold(move: Move) -> Held | None:

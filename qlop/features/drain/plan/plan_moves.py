@@ -197,7 +197,7 @@ def _allowed(builder: PlanBuilder, move: Move, step: ProposedAction) -> Proposal
 
 
 def _shutdown(move: Move, want: DesiredGuest, later: ProposedAction) -> ProposedAction:
-    """Return the shutdown of a VM that can't move live."""
+    """Return the shutdown of a guest that can't move live."""
     have = config_of(move.guest)
     stop = power.shutdown(want.name, move.guest, want.shutdown_timeout, force_stop=want.may_stop)
     return ProposedAction(

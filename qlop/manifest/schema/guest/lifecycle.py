@@ -74,7 +74,7 @@ class Shutdown(ManifestModel):
     then_stop: bool | None = Field(
         None,
         description="After the timeout, stop the guest by force. Otherwise it keeps running,"
-        " and qlop reports it.",
+        " and qlop asks. In a reboot, PVE stops a container by force after the timeout in any case.",
     )
 
 
