@@ -4,12 +4,13 @@
 """
 
 from collections.abc import Iterable, Iterator, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import datetime
 from itertools import chain
 
 from qlop.model import orders as kind
-from qlop.model.action.action import Action
+from qlop.model.action.action import Action, ResetGuest, RestartGuest, ShutdownGuest
+from qlop.model.action.action_id import approval_key
 from qlop.model.guest.purpose import Purpose
 from qlop.model.ids import ActionId, OrderId, ServiceName, VmId
 from qlop.model.orders import Order
@@ -57,6 +58,25 @@ class Orders:
         order, confirmed = self.recreations.get(replica), self.confirmed
         is_confirmed = confirmed and confirmed.ignores_unreadable and replica in confirmed.replicas
         return bool(is_confirmed or (order and order.ignores_unreadable))
+
+    def budget_question(self, replica: tuple[ServiceName, int], action: Action) -> Action | None:
+        """Return the action to approve so that ``action`` may exceed a budget, None if it never may.
+
+        Each order of a restart or a swap has one such question, which no other approval answers.
+        """
+        if isinstance(action, RestartGuest | ResetGuest):
+            return action if action.order is not None else None
+        if isinstance(action, ShutdownGuest) and (order := self.restores.get(replica)):
+            return replace(action, grace_s=0, force_stop=False, pending=f"budget of {order.id}")
+        return None
+
+    def exceeds_budget(
+        self, replica: tuple[ServiceName, int], action: Action, now: datetime
+    ) -> bool:
+        """Return whether that question has an approval. It lasts for all attempts of the order."""
+        question = self.budget_question(replica, action)
+        answer = self.approvals.get(approval_key(question)) if question is not None else None
+        return answer is not None and (answer.since is None or answer.since <= now)
 
     def __iter__(self) -> Iterator[Order]:
         """Yield all orders, grouped by kind. Within a kind, the oldest comes first."""

@@ -38,13 +38,7 @@ def check_budgets(source: PlanInput, plan: Plan) -> Iterator[Finding]:
     if disrupted:
         orders = in_force(source.orders, source.now)
         for one in plan.on_guests:
-            replica = one.service, one.index
-            is_ordered = replica in orders.restores or replica in orders.restarts
-            if (
-                is_ordered
-                and takes_down(one.action, one.impact)
-                and is_approved(source, orders, one)
-            ):
+            if orders.exceeds_budget((one.service, one.index), one.action, source.now):
                 disrupted.pop(one.action.vmid, None)
     replicas = [
         (want.service, want.index)
@@ -178,6 +172,7 @@ def _is_late(source: PlanInput, planned: PlannedAction, trial: Trial) -> bool:
     )
     if not has_begun:  # A later failure may have another cause.
         is_broken &= guest.power is Power.RUNNING and health is not None and health.since <= last
+        is_broken &= not isinstance(planned.action, RollbackSnapshot)
     if not is_broken and source.now - last >= PROMPT:
         return True
     changed_at = trial.run.ends_by if trial.run is not None else trial.applied_at

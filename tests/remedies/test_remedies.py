@@ -363,10 +363,11 @@ CASES = {
         last=("sim", "root pve1 ha-manager remove vm:10000"),
     ),
     "replacement/ha_and_replication: qlop revoke": Case("purged-guest-in-ha-restored"),
-    "replacement/other_changes: qlop revoke": web(
-        add("machine: q35"),
-        (60, "order", ("approve web 2h", {"since": BEGIN + timedelta(hours=1)})),
-        (100, "replace", {"web.yaml": ["vlan: 20", "vlan: 30"]}),
+    "replacement/late_order: qlop approve": Case("late-swap-asks-again"),
+    "replacement/late_order: qlop revoke": Case("late-swap-asks-again"),
+    "gates/forced_stop: qlop approve": Case("hung-vm-is-swapped"),
+    "gates/budgets: qlop approve": web(
+        add("update: {maxUnavailable: 0}"), (60, "order", "restart web 1h")
     ),
     "restore/undo: qlop restore": Case("swapped-guest-does-not-start"),
     "replacement/predecessor: qlop restore": web(
@@ -412,6 +413,7 @@ CASES = {
 }
 
 IN_THE_LAW_OF_DATA = (
+    "creation/creation_actions: qlop restore",
     "data/disk_data: qlop restore",
     "existence/journal_gap: qlop restore",
     "existence/own_backups: qlop restore",
@@ -419,12 +421,12 @@ IN_THE_LAW_OF_DATA = (
     "ownership/ownership: qlop restore",
     "preconditions/suspend: qlop restore",
     "replacement/blockers: qlop restore",
+    "restore/missing: qlop restore",
     "restore/missing: qlop revoke",
 )
 """Pinned cases of ``tests/laws/data_safety/test_data.py`` and ``tests/laws/recovery`` run these commands."""
 
 IN_THE_LAW_OF_EDITS = {
-    "changes/reboot: qm stop": "vm; set bootOrder none; approve; revert",
     "config/mount_paths: commands": "container; by-hand delete=mp1",
     "config/mount_paths: pct set": "container slots; set mountPoints.2.slot mp5",
     "config/mount_paths: pct reboot": "container slots; set mountPoints.2.slot mp5",
@@ -440,7 +442,7 @@ NOT_HOLDS = (
     "changes/snapshot_support: commands",  # test_storage_warnings.py runs it.
     "changes/power: ha-manager crm-command",  # tests/features/survive/test_ready.py runs it.
     "existence/deleted_guests: qlop rename",
-    "dumps/choose: commands",
+    "dumps/choose: qlop restore-dump",
     "dumps/ordered_dump: qlop restore-dump",
     "dumps/ordered_dump: qlop revoke",
     "images/plan_images: pvesm free",

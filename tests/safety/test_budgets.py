@@ -108,7 +108,7 @@ def test_late_rollback_needs_an_approval_from_after_the_verdict():
     )
     assert_refusals(
         prompt=prompt,
-        still_broken=broken,
+        stopped_since=broken.but("consent"),
         works_again=works,
         watch_is_long_over=broken.but("consent", source=after(30)),
         old_snapshot=prompt.but("consent", guests=[replace(vm(), snapshots=Known((old,)))]),

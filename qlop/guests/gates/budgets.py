@@ -10,7 +10,7 @@ from qlop.guests.builder import approvals
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.ownership.marks import mark_of
 from qlop.guests.preconditions.readiness import is_coming_up, is_down, is_uncertain
-from qlop.model.action.action import MarkForReplacement
+from qlop.model.action.action import MarkForReplacement, ResetGuest, RestartGuest, ShutdownGuest
 from qlop.model.action.action_id import action_name, approval_key
 from qlop.model.action.traits import TRAITS, Downtime, kept_running, takes_down
 from qlop.model.action.verb import Verb
@@ -30,6 +30,7 @@ _STOPS_OR_STARTS = frozenset(
 """Actions that take a guest down, or start it again."""
 
 _UNKNOWN_MAX = timedelta(minutes=10)
+_COMING_BACK = timedelta(minutes=5)
 
 
 @dataclass(slots=True)
@@ -79,23 +80,36 @@ def hold_over_budget(builder: PlanBuilder) -> None:
             continue
         held = _exceeded_budget(builder, want, node, down)
         if held is not None and _is_ordered(builder, want):
-            held = _unless_approved(builder, first_disruptions[subject], held)
+            held = _unless_approved(builder, want, held)
         if held is None:
             down.add(want, node)
         else:
             builder.hold_from(subject, first_disruptions[subject].id, held)
 
 
-def _unless_approved(builder: PlanBuilder, planned: PlannedAction, held: Held) -> Held | None:
-    """Return the hold of an ordered restore or restart. A person may let it exceed the budget."""
-    key = approval_id(approval_key(planned.action))
-    request = replace(
-        held,
-        remedy=f"To go on now: `qlop approve {key}`. More guests are then down than the budget"
-        " allows, so users may lose the service.",
-        approval=key,
-    )
-    return approvals.require(builder, planned, "to exceed the budget", request)
+def _unless_approved(builder: PlanBuilder, want: DesiredGuest, held: Held) -> Held | None:
+    """Return the hold of an ordered swap or restart. A person may let it exceed the budget.
+
+    qlop does not ask while it only waits for guests that it is changing or has just started.
+    """
+    orders, now = builder.orders, builder.source.now
+    for planned in builder.actions[want.name]:
+        if (question := orders.budget_question(want.replica, planned.action)) is None:
+            continue
+        if orders.exceeds_budget(want.replica, planned.action, now):
+            return None
+        if _exceeded_budget(builder, want, planned.action.node, _down(builder, lasting=True)):
+            assert isinstance(question, RestartGuest | ResetGuest | ShutdownGuest)
+            risk = (
+                "More guests are then down than the budget allows, so users may lose the service"
+            )
+            asked = replace(planned, action=question, reason=f"{planned.reason}. {risk}")
+            key = approval_id(approval_key(question))
+            request = replace(
+                held, remedy=f"To go on now: `qlop approve {key}`. {risk}.", approval=key
+            )
+            return approvals.require(builder, asked, "to exceed the budget", request) or request
+    return held
 
 
 def hold_together(builder: PlanBuilder, wants: Iterable[DesiredGuest]) -> Held | None:
@@ -123,10 +137,19 @@ def _disrupts(builder: PlanBuilder, planned: PlannedAction) -> bool:
     return takes_down(planned.action, planned.impact)
 
 
-def _down(builder: PlanBuilder) -> _Down:
+def _comes_back(builder: PlanBuilder, want: DesiredGuest) -> bool:
+    """Return whether qlop is stopping or starting a guest, or has just done so."""
+    in_flight, started = builder.in_flight.get(want.replica), builder.last_starts.get(want.name)
+    if started is not None and builder.source.now < started + _COMING_BACK:
+        builder.replan_at(started + _COMING_BACK)
+        return True
+    return in_flight is not None and in_flight.intended.verb in _STOPS_OR_STARTS
+
+
+def _down(builder: PlanBuilder, *, lasting: bool = False) -> _Down:
     down = _Down()
     for want in builder.source.desired.guests.values():
-        if want.power is not Power.RUNNING:
+        if want.power is not Power.RUNNING or (lasting and _comes_back(builder, want)):
             continue
         guest = builder.ownership.owned.get(want.replica)
         node = guest.node if guest is not None else None
@@ -161,7 +184,12 @@ def _exceeded_budget(
     if in_service == {want.name} and service.update.max_unavailable:
         return _unknown_health(want.name)
     if len(in_service) >= service.update.max_unavailable:
-        return _service_hold(want.service, in_service, service.update.max_unavailable)
+        held = _service_hold(want.service, in_service, service.update.max_unavailable)
+        others = (builder.source.desired.guests[name] for name in in_service)
+        if any(_stays_unknown(builder, one) for one in others):
+            remedy = "Their health stays unknown. Repair the checks, or raise maxUnavailable."
+            return replace(held, remedy=remedy)
+        return held
     on_node = down.nodes.get(node, set()) - itself
     if budget.node is not None and len(on_node) >= budget.node:
         return _policy_hold(f"on {node}", on_node, f"policy.budget.node is {budget.node}")

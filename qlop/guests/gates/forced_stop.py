@@ -123,8 +123,9 @@ def _was_ignored(
     verb, health = action_name(failed).verb, builder.source.observed.health.get(guest.vmid)
     if guest.power is not Power.RUNNING or not kept_running(failure.message):
         return False
-    if health is not None and health.condition is Condition.HEALTHY and health.since > failure.at:
-        return False  # It has recovered.
+    works = health is not None and health.condition is Condition.HEALTHY
+    if works and health is not None and (health.recovered_at or failure.at) > failure.at:
+        return False
     is_down = health is not None and health.condition is Condition.UNHEALTHY
     return verb is Verb.SHUTDOWN or (verb is Verb.REBOOT and (is_down or failure.count > 1))
 

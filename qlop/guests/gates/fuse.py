@@ -9,8 +9,9 @@ from qlop.guests.config import waiting_changes
 from qlop.guests.ownership.marks import config_of
 from qlop.guests.preconditions.readiness import is_uncertain
 from qlop.guests.removal import waiting_for_deletion
+from qlop.model.action.action_id import action_name
 from qlop.model.action.traits import TRAITS, Aim, nodes_of
-from qlop.model.desired.change_policy import ChangeMode
+from qlop.model.desired.change_policy import POWER, ChangeMode
 from qlop.model.desired.site_policy import Disruption, Fuse, Prune
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Power
@@ -229,10 +230,11 @@ def _changed_later(builder: PlanBuilder, counted: AbstractSet[GuestName]) -> set
     """
     found: set[GuestName] = set()
     for service in builder.source.desired.services.values():
-        room = service.update.max_unavailable - len(counted & {*service.guests})
         wants = (builder.source.desired.guests[name] for name in service.guests)
-        busy = [one.name for one in wants if one.name not in counted and _is_next(builder, one)]
-        found.update(busy[: max(room, 0)])
+        busy = [one for one in wants if one.name not in counted and _is_next(builder, one)]
+        room = service.update.max_unavailable - len(counted & {*service.guests})
+        found.update(one.name for one in busy[: max(room, 0)])
+        found.update(one.name for one in busy if one.power is Power.STOPPED)
     return found
 
 
@@ -248,12 +250,20 @@ def _is_next(builder: PlanBuilder, want: DesiredGuest) -> bool:
         held.reason is Hold.BUDGET and is_uncertain(builder, want)
     ):
         return False
-    is_open = builder.window(want.windows)[0]
-    return any(
-        change.impact >= Impact.REBOOT
-        and (mode is ChangeMode.DO or (mode is ChangeMode.WINDOW and is_open))
-        for change, mode in waiting_changes.modes(want, guest).items()
-    )
+    changes = waiting_changes.modes(want, guest).items()
+    modes = {mode for change, mode in changes if change.impact >= Impact.REBOOT}
+    if want.power is Power.STOPPED:
+        modes.add(want.change_policy.of(POWER, Impact.DOWNTIME))
+    approvals = builder.orders.approvals.values()
+    is_allowed = {
+        ChangeMode.DO: True,
+        ChangeMode.WINDOW: ChangeMode.WINDOW in modes and builder.window(want.windows)[0],
+        ChangeMode.ASK: any(
+            action_name(one.action).subject == want.name and not one.is_refusal
+            for one in approvals
+        ),
+    }
+    return any(map(is_allowed.get, modes))
 
 
 def _removed_later(builder: PlanBuilder) -> set[GuestName]:

@@ -36,6 +36,14 @@ def condition_of(builder: PlanBuilder, want: DesiredGuest) -> tuple[Condition, s
     return health.condition, health.message
 
 
+def has_failed_since(builder: PlanBuilder, guest: ObservedGuest, at: datetime) -> bool:
+    """Return whether the checks have failed all the time. Nobody knows that of a stopped guest."""
+    health = builder.source.observed.health.get(guest.vmid)
+    if guest.power is not Power.RUNNING or health is None:
+        return False
+    return health.condition is Condition.UNHEALTHY and health.since <= at
+
+
 def readiness_of(builder: PlanBuilder, want: DesiredGuest) -> tuple[Condition, str]:
     """Return the health of a guest for guests and changes that wait for it.
 

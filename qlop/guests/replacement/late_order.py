@@ -9,17 +9,20 @@ from datetime import timedelta
 
 from qlop.guests.builder import approvals
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import Proposal, in_sequence
-from qlop.guests.ownership.marks import mark_of
-from qlop.guests.preconditions.readiness import condition_of
+from qlop.guests.builder.proposal import Proposal, in_sequence, precondition_of
+from qlop.guests.changes import power
+from qlop.guests.ownership.marks import config_of, mark_of
+from qlop.guests.preconditions.readiness import has_failed_since
 from qlop.model.action.action_id import approval_key
 from qlop.model.action.traits import TRAITS
 from qlop.model.action.verb import Verb
 from qlop.model.desired.state import DesiredGuest
-from qlop.model.guest.health import Condition
+from qlop.model.guest.impact import Impact
 from qlop.model.ids import ReplicaId
 from qlop.model.local_time import utc_text
+from qlop.model.observed.state import ObservedGuest
 from qlop.model.orders import Restore, UndoRestore, approval_id
+from qlop.model.plan.plan import ProposedAction
 from qlop.model.verdict import Held, Hold
 
 WAIT_MAX = timedelta(hours=1)
@@ -27,30 +30,44 @@ WAIT_MAX = timedelta(hours=1)
 _LOSS = "Users would lose the data that they have written to this guest since then"
 
 
-def checked(builder: PlanBuilder, want: DesiredGuest, stop: Proposal, reason: str) -> Proposal:
-    """Return the shutdown of an ordered swap or undo, or the question whether it is still wanted."""
-    if not stop.steps:
+def checked(
+    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, stop: Proposal, reason: str
+) -> Proposal:
+    """Return the shutdown of an ordered swap or undo, or the question whether it is still wanted.
+
+    ``stop`` is empty for a stopped guest. If somebody else has stopped it, qlop asks the same.
+    """
+    stop = replace(stop, steps=tuple(replace(step, reason=reason) for step in stop.steps))
+    order = builder.orders.restores.get(want.replica)
+    if order is None or stop.held is not None or _waited(builder, order) < WAIT_MAX:
         return stop
-    order, shutdown = (
-        builder.orders.restores.get(want.replica),
-        replace(stop.steps[0], reason=reason),
-    )
-    if order is None or _waited(builder, order) < WAIT_MAX:
-        return Proposal(steps=(shutdown,))
-    if condition_of(builder, want)[0] is Condition.UNHEALTHY:
-        return Proposal(steps=(shutdown,))
+    if not stop.steps and builder.was_stopped(want.name):
+        return stop
+    shutdown = power.shutdown(want.name, guest, want.shutdown_timeout, force_stop=want.may_stop)
+    if has_failed_since(builder, guest, order.at):
+        return stop
     since = f"{order.by} gave the order at {utc_text(order.at)}"
-    asked = replace(shutdown, reason=f"{shutdown.reason}. {since}. {_LOSS}")
+    asked = ProposedAction(
+        action=shutdown,
+        reason=f"{reason}. {since}. {_LOSS}",
+        impact=Impact.DOWNTIME,
+        precondition=precondition_of(config_of(guest)),
+    )
     (planned,) = in_sequence([asked], *want.replica)
-    key = approval_id(approval_key(shutdown.action))
+    key, keep = (
+        approval_id(approval_key(shutdown)),
+        f"To keep this guest: `qlop revoke {order.id}`.",
+    )
     request = Held(
         reason=Hold.APPROVAL,
         message=f"The restore had to wait, and the guest may work again. {since}. {_LOSS}.",
-        remedy=f"To go on: `qlop approve {key}`. To keep this guest: `qlop revoke {order.id}`.",
+        remedy=f"To go on: `qlop approve {key}`. {keep}",
         approval=key,
     )
     held = approvals.require(builder, planned, "to shut the guest down for the restore", request)
-    return Proposal(held=held) if held is not None else Proposal(steps=(shutdown,))
+    if held is not None and held.is_refused:
+        held = replace(held, remedy=keep)
+    return Proposal(held=held) if held is not None else stop
 
 
 def warning(builder: PlanBuilder, replica: ReplicaId) -> str:

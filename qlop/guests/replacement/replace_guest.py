@@ -427,22 +427,19 @@ def _shutdown(
     The window or the approval of the replacement must still last. ``is_beginning``: this plan
     writes the owner mark, which has just been allowed.
     """
-    if guest.power is Power.STOPPED:
-        return Proposal()
     stopped = replace(want, power=Power.STOPPED, kind=guest.kind)
     shutdown = power.plan_power(builder, stopped, guest, have)
-    if not shutdown.steps:
-        return shutdown
     successor = builder.ownership.successors.get(want.replica)
     new = "a new guest" if successor is None else f"{successor.vmid},"
     source = source_text(source_name(want.source))
-    step = replace(
-        shutdown.steps[0],
-        reason=f"the guest is being replaced by {new} built from {source}",
-        prepares=want.power is Power.RUNNING,
-    )
+    reason = f"the guest is being replaced by {new} built from {source}"
+    prepares = want.power is Power.RUNNING
+    steps = tuple(replace(one, reason=reason, prepares=prepares) for one in shutdown.steps)
     if successor is not None and swapped_guest.is_ordered(want):
-        return late_order.checked(builder, want, Proposal(steps=(step,)), step.reason)
+        return late_order.checked(builder, want, guest, replace(shutdown, steps=steps), reason)
+    if not steps:
+        return shutdown
+    (step,) = steps
     mode = want.change_policy.of(REPLACE, step.impact)
     if mode is ChangeMode.WINDOW:
         return allowed_changes.apply_policy(builder, want, step, mode)

@@ -85,7 +85,7 @@ def plan_undo(
         return Proposal(
             steps=(handover.marking(want.name, guest, mark, reason, Impact.DATA_LOSS),)
         )
-    shutdown = late_order.checked(builder, want, shutdown, reason)
+    shutdown = late_order.checked(builder, want, guest, shutdown, reason)
     if shutdown.held is not None:
         return shutdown
     turn = Turn(generation=found.next_generation, vmid=previous.vmid)

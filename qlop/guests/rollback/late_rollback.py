@@ -12,7 +12,7 @@ from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal
 from qlop.guests.changes import power
 from qlop.guests.ownership.marks import config_of
-from qlop.guests.preconditions.readiness import condition_of
+from qlop.guests.preconditions.readiness import condition_of, has_failed_since
 from qlop.guests.rollback import questions, rollback_snapshot
 from qlop.model.action.action import ConfigureGuest, ResumeGuest, RollbackSnapshot, StartGuest
 from qlop.model.action.action_id import action_id
@@ -43,19 +43,13 @@ def why_late(
             return "the guest works now"
         if condition is Condition.UNKNOWN:
             return "the health of the guest is unknown now"
-        if begun_at is None and not _has_failed_since(builder, guest, trial.bad.at):
+        if begun_at is None and (loses_data or not has_failed_since(builder, guest, trial.bad.at)):
             return "the guest may have worked since then"
     if begun_at is None and is_watch_long_over(builder, want, guest, trial):
         return "the watch ended long ago"
     if loses_data and _is_only_silent(builder, guest):
         return "only its agent has fallen silent, so the guest may work"
     return ""
-
-
-def _has_failed_since(builder: PlanBuilder, guest: ObservedGuest, at: datetime) -> bool:
-    """Return whether the checks have failed all the time. Nobody knows that of a stopped guest."""
-    health = builder.source.observed.health.get(guest.vmid)
-    return guest.power is Power.RUNNING and health is not None and health.since <= at
 
 
 def _is_only_silent(builder: PlanBuilder, guest: ObservedGuest) -> bool:

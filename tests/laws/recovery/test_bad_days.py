@@ -61,7 +61,7 @@ def play(web, steps, until, **others):
         )
     )
     assert not played.broken
-    return played, next(one.verdict for one in played.last.status.subjects if one.name == "web")
+    return played, next(one.verdict for one in played.last.status.subjects if "web" in one.name)
 
 
 def running(played):
@@ -90,13 +90,28 @@ def test_busy_guest_opens_no_fuse_for_the_others(care, check):
     assert [(one.config["memory"], one.pending) for one in guests] == [("2048", {})] * 3
 
 
-def test_silent_agent_alone_rolls_no_disks_back():
+def test_long_backup_opens_no_fuse_for_shutdowns():
+    others = {f"a{n}": service(UNASKED, name=f"a{n}", number=20 + n) for n in range(3)}
+    edit = {f"{name}.yaml": ["agent: true", "power: stopped"] for name in ("web", *others)}
+    edit = {name: [old, f"{old}\n  {new}"] for name, (old, new) in edit.items()}
+    disk = "disks: [{slot: scsi1, storage: local-lvm, size: 30GiB}]"
+    fill = (50, "sim", "volume local-lvm:vm-10003-disk-1@pve2 write 20G")
+
+    played, _ = play(
+        service(UNASKED, BACKUP, disk), [fill, (100, "replace", edit)], 2100, **others
+    )
+
+    assert len(running(played)) == 4
+
+
+@pytest.mark.parametrize("later", [[], ["app wrong", "agent answer"]])
+def test_silent_agent_alone_rolls_no_disks_back(later):
     steps = [MORE_MEMORY, (100, "sim", "guest 10000 agent hang")]
+    steps += [(500, "sim", f"guest 10000 {one}") for one in later]
 
-    played, held = play(service(COMMAND, UNASKED, DISKS), steps, 300)
+    played, held = play(service(COMMAND, UNASKED, DISKS), steps, 900)
 
-    assert played.world.guests[10000].config["memory"] == "3072"
-    assert "only its agent has fallen silent" in held.message
+    assert (played.world.guests[10000].config["memory"], held.reason) == ("3072", Hold.APPROVAL)
 
 
 def test_paused_guest_is_rolled_back():
@@ -156,15 +171,51 @@ def test_no_backup_delays_the_forced_stop_of_a_swap():
     played, held = play(service(HTTP, BACKUP), steps, 2000)
 
     assert "stop it by force" in held.message
-    assert not any("08_30" in volume for volume in played.world.volumes)
+    assert not any("08_30" in one.volid for one in played.world.volumes.values())
 
 
-def test_swap_asks_again_if_qlop_was_off_during_the_restore():
-    steps = [BY_HAND, (100, "order", SWAP), (103, "qlop", "kill"), (36000, "qlop", "start")]
+LATE_SWAP = [BY_HAND, (100, "order", SWAP), (103, "qlop", "kill"), (4000, "qlop", "start")]
 
-    played, held = play(service(HTTP), steps, 36200)
 
-    assert (running(played), held.reason) == ([10000], Hold.APPROVAL)
+@pytest.mark.parametrize("accident", ["recover", "app wrong", "crash"])
+@pytest.mark.parametrize("answers", [[], [approve(4500)]])
+def test_late_swap_waits_for_its_answer(accident, answers):
+    steps = [*LATE_SWAP, (4200, "sim", f"guest 10000 {accident}"), *answers]
+
+    played, _ = play(service(HTTP), steps, 4700)
+
+    assert running(played) == [10001 if answers else 10000]
+
+
+def test_backups_go_on_while_a_late_swap_waits():
+    swap = (100, "order", SWAP.replace("05.vma", "00.vma.zst"))
+
+    played, _ = play(service(BACKUP.replace("08:30", "09:30")), [swap, *LATE_SWAP[2:]], 5600)
+
+    assert running(played) == [10000]
+    assert any("10000-2026_03_02-09_30" in one.volid for one in played.world.volumes.values())
+
+
+def test_restart_order_frees_no_other_change_from_the_budget():
+    steps = [(10, "sim", "guest 10000 app wrong"), (120, *MORE_MEMORY[1:]), approve(200)]
+    cluster = CLUSTER.replace("vmidRange", "policy: {budget: {cluster: 1}}, vmidRange")
+    lab = service(HTTP, name="lab", number=20)
+
+    played, held = play(
+        service(HTTP), [*steps, (300, "order", "restart web 10m")], 800, cluster=cluster, lab=lab
+    )
+
+    assert (played.world.guests[10001].config["memory"], held.reason) == ("2048", Hold.BUDGET)
+
+
+def test_rolling_restart_asks_nothing():
+    web = service(HTTP, "replicas: 3", number="1{index}").replace("address: ", 'address: "')
+    orders = [(200 + index, "order", f"restart web-{index} 1h") for index in (1, 2, 3)]
+
+    played, _ = play(web.replace("/24", '/24"'), orders, 500)
+
+    assert played.transcript.count("action-started: restart") == 3
+    assert "approval-wanted" not in played.transcript
 
 
 def test_late_forced_stop_names_the_swap_that_follows():

@@ -11,10 +11,10 @@ from qlop.guests.builder.proposal import Proposal
 from qlop.guests.ownership.marks import config_of
 from qlop.guests.preconditions import suspend
 from qlop.guests.preconditions.idle import idle_guest
-from qlop.guests.replacement import predecessor
-from qlop.model.action.action_id import action_id, does
+from qlop.guests.replacement import late_order, predecessor
+from qlop.model.action.action import ShutdownGuest
+from qlop.model.action.action_id import action_id
 from qlop.model.action.traits import takes_down
-from qlop.model.action.verb import Verb
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Power
 from qlop.model.ids import GuestName
@@ -67,7 +67,16 @@ def _is_on_its_way_back(builder: PlanBuilder, want: DesiredGuest, guest: Observe
 
 
 def _waits_for_forced_stop(builder: PlanBuilder, want: DesiredGuest) -> bool:
-    return any(does(action, Verb.SHUTDOWN, want.name) for action in builder.awaiting_approval)
+    """Return whether an ordered swap waits for a forced stop. After an hour, backups go on."""
+    until = builder.orders.restores[want.replica].at + late_order.WAIT_MAX
+    actions = (one.action for one in builder.awaiting_approval.values())
+    if builder.source.now >= until or not any(
+        isinstance(one, ShutdownGuest) and one.subject == want.name and one.force_stop
+        for one in actions
+    ):
+        return False
+    builder.replan_at(until)
+    return True
 
 
 def _due(
