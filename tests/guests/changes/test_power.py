@@ -117,7 +117,7 @@ def test_guest_gets_the_power_state_of_its_manifest(
         pytest.param(
             OFF,
             guest_with(Power.PAUSED),
-            Hold.INTERRUPTION_NEEDED,
+            Hold.APPROVAL,
             id="paused-guest-can-not-shut-down",
         ),
     ],
