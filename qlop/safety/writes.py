@@ -44,7 +44,7 @@ def left_pending(write: ConfigureGuest, have: GuestConfig, key: str) -> bool:
         _parts(one, key)
         for one in (as_written(write.kind, have, write.set, write.delete), as_running(have), have)
     )
-    return not all(
+    return new != known[0] and not all(
         any(
             is_met(write.kind, key, {name: new.get(name, "")}, old)
             if name

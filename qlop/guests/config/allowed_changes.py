@@ -154,8 +154,8 @@ def _difference(
     disk_growth.hold_back(builder, diff, want, guest)
     device_check.hold_back(diff, want, guest, builder.source.observed, builder.capacity)
     existing_volumes.hold_back(builder, diff, want, guest, have)
-    if diff.set.keys() & root_only.ALWAYS:  # Root must get no command that breaks the next start.
-        combinations.hold_back(diff, want.kind, have)
+    if any(key in root_only.ALWAYS or key.startswith("hostpci") for key in diff.set):
+        combinations.hold_back(diff, want.kind, have)  # Root gets no command that breaks a start.
     root_only.hold_back(diff, want, guest, have, builder.capacity)
     combinations.hold_back(diff, want.kind, have)
     mount_paths.hold_back(diff, want, have)

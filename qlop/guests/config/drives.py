@@ -184,7 +184,7 @@ def _volume_mismatch(
                 f"{slot} is {current.volume}, should be {wanted}. qlop does not replace a disk by"
                 " another volume."
             ),
-            "To replace it, detach the volume in PVE.",
+            "To replace it, detach the volume in PVE. Revert a pending change of it first.",
         )
     return None
 

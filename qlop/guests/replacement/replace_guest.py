@@ -336,7 +336,7 @@ def _successor_writes(
                 present, new, lambda key: not waiting & {key, key.split(".")[0]}
             )
     if want.change_policy.restores_removed and not isinstance(want.source, BackupSource):
-        present = removed_keys.as_in(guest, want, present, successor)
+        present = _until_active(removed_keys.as_in(guest, want, present, successor), later)
     late = other_changes.too_late(builder, until_replaced(builder, want, guest, have), guest)
     writes = allowed_changes.plan_writes(builder, present, successor, new, leaving_out=late)
     # What no write can change must not stop a restore. It is reported when the guest is in use.

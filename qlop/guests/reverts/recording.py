@@ -182,6 +182,8 @@ def _updated(
         )
         if entry and (is_written or is_met) and (entry != _NAMED or is_pending):
             record[name] = replace(entry, written=checksum(value))
+        elif entry and name in named and name != POOL and fields.key_of(name) in ahead:
+            record[name] = replace(entry, written="")  # Root writes the next value.
     if want.change_policy.restores_removed:
         record |= _others(guest, after, {*named, *(one for one in old if not old[one].is_left)})
     return record

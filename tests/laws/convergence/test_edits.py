@@ -77,6 +77,18 @@ PINNED = {
     "NIC that a revert brought back stays without the list": "imported-container;"
     " remove networks.0; approve; revert; remove networks",
     "firmware changed during the clone": "vm; set machine q35; kill 6; approve; set bios ovmf",
+    "PCI Express device without q35": "vm; insert pciDevices.0 {mapping: pci2} & remove pciDevices.0.mapping & set "
+    "pciDevices.0.host '0000:40:00.0'; set pciDevices.0.pcie true",
+    "kept value that root has written": "vm keep; insert usbDevices.0 {mapping: usb2} & remove usbDevices.0.mapping & set "
+    "usbDevices.0.host 1-2.0; set usbDevices.0.host spice; revert; remedy; revert",
+    "volume with a pending change replaced": "imported-container; remove mountPoints.1.storage & remove mountPoints.1.size & set "
+    "mountPoints.1.hostPath /mnt/b; by-hand mp1.backup=0",
+    "lower limit while a successor waits for root": "container; set container.unprivileged false; insert container.devices.0 {path: "
+    "/dev/ttyS1}; approve; set cpu.limit 0.1",
+    "new devices discarded after a kill": "imported-vm; kill 4; set audio.device AC97 & set audio.driver spice & insert "
+    "pciDevices.0 {mapping: pci2}; approve; revert",
+    "start with the node set before a replacement": "vm; set bios ovmf & set efiDisk.type 4m; insert networks.3 {bridge: vmbr0} & set "
+    "disks.0.limits.iops 8000; by-hand onboot=1",
     "NIC removed without hotplug": "vm; set hotplug []; remove networks.2",
     "device added while hotplug ends": "vm; set hotplug [disk] & insert usbDevices.0 {mapping: usb2}",
     "limit together with a default": "vm; set disks.1.iothread false & set disks.1.limits.iops 5000",

@@ -94,6 +94,8 @@ def _detach(site: Site, vmid: int, found: re.Match[str]) -> bool:
     """Detach a volume. Nobody does that to the system disk, whose entry is restored instead."""
     if found["slot"] == "scsi0":
         return _amend(site, f"set {_key_of(site, 'scsi0')} {{slot: scsi0}}")
+    if site.spec["type"] != "vm" and found["slot"] in site.scene.world.guests[vmid].pending:
+        _as_root(site, f"pct set {vmid} --revert {found['slot']}")
     return _delete_in_pve(site, vmid, found["slot"])
 
 
@@ -176,6 +178,7 @@ _REMEDIES: dict[str, Remedy] = {
     rf"still has .*another value for {_SLOT}": _edit(r"set ~.name \g<slot>"),
     r"Guest (\d+) was created to replace .* Restore the manifest": _manifest_of_successor,
     r"VM (\d+) .* left over from this replacement, destroy it in PVE": _destroy,
+    r"Write the old limit until": lambda site, *_: site.set_commits(*site.commits[:-1]),
     r"attach the volume again or remove it": _remove_unused,
 }
 """How a person carries out the text of a hold. The first row that changes something is taken."""
