@@ -363,8 +363,8 @@ CASES = {
         last=("sim", "root pve1 ha-manager remove vm:10000"),
     ),
     "replacement/ha_and_replication: qlop revoke": Case("purged-guest-in-ha-restored"),
-    "replacement/late_order: qlop approve": Case("late-swap-asks-again"),
-    "replacement/late_order: qlop revoke": Case("late-swap-asks-again"),
+    "gates/late_order: qlop approve": Case("late-swap-asks-again"),
+    "gates/late_order: qlop revoke": Case("late-swap-asks-again"),
     "gates/forced_stop: qlop approve": Case("hung-vm-is-swapped"),
     "gates/budgets: qlop approve": web(
         add("update: {maxUnavailable: 0}"), (60, "order", "restart web 1h")

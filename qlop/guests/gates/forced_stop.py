@@ -11,9 +11,9 @@ from qlop.guests.builder import approvals
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal, in_sequence, precondition_of
 from qlop.guests.changes import pending_changes, power
+from qlop.guests.gates import late_order
 from qlop.guests.ownership.marks import config_of
 from qlop.guests.preconditions import availability
-from qlop.guests.replacement import late_order
 from qlop.model.action.action_id import action_name, approval_key
 from qlop.model.action.traits import kept_running
 from qlop.model.action.verb import Verb

@@ -34,7 +34,7 @@ from qlop.guests.config import (
 )
 from qlop.guests.creation import create_guest, swapped_guest
 from qlop.guests.data.disk_data import DiskData
-from qlop.guests.gates import address_conflicts
+from qlop.guests.gates import address_conflicts, late_order
 from qlop.guests.ownership.marks import config_of, disks_to_move, mark_of
 from qlop.guests.ownership.ownership import generations, needs_hardware_id
 from qlop.guests.replacement import (
@@ -43,7 +43,6 @@ from qlop.guests.replacement import (
     cancellation,
     following,
     handover,
-    late_order,
     other_changes,
     replacement_reason,
     unwanted,

@@ -13,11 +13,11 @@ from qlop.guests.changes import power
 from qlop.guests.creation import create_guest
 from qlop.guests.data.disk_data import DiskData
 from qlop.guests.existence import missing_guest
-from qlop.guests.gates import interruption
+from qlop.guests.gates import interruption, late_order
 from qlop.guests.ownership.marks import config_of, mark_of
 from qlop.guests.ownership.ownership import previous
 from qlop.guests.preconditions import availability
-from qlop.guests.replacement import blockers, cancellation, handover, late_order
+from qlop.guests.replacement import blockers, cancellation, handover
 from qlop.model.desired.source_name import guest_name, is_restored
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Power

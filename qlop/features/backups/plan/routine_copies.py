@@ -8,10 +8,11 @@ from collections.abc import Iterable, Iterator
 from qlop.features.backups.plan import backups, ordered_backups, proven_backup, scheduled_snapshots
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal
+from qlop.guests.gates import late_order
 from qlop.guests.ownership.marks import config_of
 from qlop.guests.preconditions import suspend
 from qlop.guests.preconditions.idle import idle_guest
-from qlop.guests.replacement import late_order, predecessor
+from qlop.guests.replacement import predecessor
 from qlop.model.action.action import ShutdownGuest
 from qlop.model.action.action_id import action_id
 from qlop.model.action.traits import takes_down
