@@ -33,6 +33,8 @@ def _is_added_disk(one: Difference) -> bool:
         files.append(f"{option_of(one.fact)}.file")
     added = {option_of(fact) for fact in files if fact not in one.past[0].later}
     if one.fact == "boot.order":  # PVE appends a new CD drive.
+        drives = (fact for guest in guests for fact, value in guest.items() if value == "cdrom")
+        added |= {option_of(fact) for fact in drives if fact not in one.past[0].later}
         has, should = (
             [slot for slot in guest.get(one.fact, "").split(";") if slot not in added]
             for guest in guests
