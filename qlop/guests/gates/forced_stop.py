@@ -15,7 +15,7 @@ from qlop.guests.gates import late_order
 from qlop.guests.ownership.marks import config_of
 from qlop.guests.preconditions import availability
 from qlop.model.action.action_id import action_name, approval_key
-from qlop.model.action.traits import kept_running
+from qlop.model.action.traits import TRAITS, kept_running
 from qlop.model.action.verb import Verb
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition
@@ -36,6 +36,9 @@ GRACE = timedelta(seconds=30)
 _FIRST_WAIT, _LONGEST_WAIT = timedelta(minutes=15), timedelta(hours=4)
 """How long qlop waits for the answer. Nobody can approve the stop while another shutdown runs."""
 
+
+_BOOTING = timedelta(minutes=5)
+"""A VM ignores a shutdown while it boots. This includes the usual timeout of that shutdown."""
 
 _NEEDS_RESET = "Resetting the Virtual Machine is required"
 """The answer of QEMU to a resume after an error of KVM (``qmp_cont``)."""
@@ -119,7 +122,10 @@ def _ask(
 def _was_ignored(
     builder: PlanBuilder, failed: ActionId, failure: Failure, guest: ObservedGuest
 ) -> bool:
-    """Return whether the guest kept running. One that seems to work gets a second reboot first."""
+    """Return whether the guest kept running.
+
+    One that seems to work gets a second reboot first. One that was booting gets a second shutdown.
+    """
     verb, health = action_name(failed).verb, builder.source.observed.health.get(guest.vmid)
     if guest.power is not Power.RUNNING or not kept_running(failure.message):
         return False
@@ -127,7 +133,15 @@ def _was_ignored(
     if works and health is not None and (health.recovered_at or failure.at) > failure.at:
         return False
     is_down = health is not None and health.condition is Condition.UNHEALTHY
-    return verb is Verb.SHUTDOWN or (verb is Verb.REBOOT and (is_down or failure.count > 1))
+    if is_down or failure.count > 1:
+        return verb in {Verb.SHUTDOWN, Verb.REBOOT}
+    since = failure.at + builder.source.cluster_ahead - _BOOTING
+    return verb is Verb.SHUTDOWN and not any(
+        task.vmid == guest.vmid
+        and task.verb in TRAITS[Verb.START].tasks
+        and task.started_at > since
+        for task in builder.source.observed.tasks
+    )
 
 
 def _step(builder: PlanBuilder, name: GuestName, guest: ObservedGuest) -> ProposedAction:
