@@ -421,7 +421,6 @@ IN_THE_LAW_OF_DATA = (
     "ownership/ownership: qlop restore",
     "preconditions/suspend: qlop restore",
     "replacement/blockers: qlop restore",
-    "restore/missing: qlop restore",
     "restore/missing: qlop revoke",
 )
 """Pinned cases of ``tests/laws/data_safety/test_data.py`` and ``tests/laws/recovery`` run these commands."""

@@ -23,7 +23,7 @@ from qlop.model.orders import Restore
 from qlop.model.reading import Unknown
 from qlop.model.verdict import Held, Hold, held_in
 
-_ELSEWHERE = "If the storage is full, repeat `qlop restore` with `--storage STORAGE`."
+_ELSEWHERE = "If the storage is full, repeat the restore with `--storage STORAGE`."
 
 
 def plan_guests(builder: PlanBuilder, missing: Iterable[DesiredGuest]) -> list[DesiredGuest]:
