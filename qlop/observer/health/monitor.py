@@ -171,10 +171,12 @@ class HealthMonitor:
         """Check a guest again after an action that may have changed its health.
 
         A change that needs a reboot has no effect yet. A VM in a new VLAN can't answer before that
-        reboot, which would wait for the answer. An action that could not be sent has no effect at
-        all, and is repeated so often that the checks would never have a result.
+        reboot, which would wait for the answer. An action that could not be sent, and a write that
+        PVE refuses, are repeated so often that the checks would never have a result.
         """
         if not isinstance(intended, Intended) or outcome is Outcome.SUPERSEDED:
+            return
+        if intended.verb is Verb.CONFIGURE and outcome is Outcome.FAILED:
             return
         is_pending = intended.verb is Verb.CONFIGURE and intended.impact is Impact.REBOOT
         is_pending = is_pending or expect.UNBOOTED.is_in(intended)

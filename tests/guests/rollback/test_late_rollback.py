@@ -101,12 +101,12 @@ def test_guest_that_crashes_during_the_question_is_started_as_it_is():
 
 
 def test_guest_that_is_still_broken_is_rolled_back_after_a_short_freeze():
-    _, guest, _ = played_with([(320, "order", "freeze all 10m")], until=1100)
+    _, guest, _ = played_with([(320, "order", "freeze all 10m")], disks=False, until=1100)
 
     assert guest.config["memory"] == "2048"
 
 
-@pytest.mark.parametrize(("until", "reason"), [(550, Hold.FROZEN), (800, Hold.APPROVAL)])
+@pytest.mark.parametrize(("until", "reason"), [(450, Hold.FROZEN), (800, Hold.APPROVAL)])
 def test_freeze_does_not_hide_the_rollback(until, reason):
     steps = [step for step in WAITS["freeze"] if step[0] < until]
 
