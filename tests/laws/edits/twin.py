@@ -58,7 +58,8 @@ def _is_replaced(one: Difference) -> bool:
         if len(names) == 1:
             return True
     is_too_late = one.was_handed_over or one.twin.vmid not in {first, one.guest.vmid}
-    return is_too_late and one.guest.vmid != first
+    was_delayed = one.guest.vmid == first != one.twin.vmid  # Only the twin got to its handover.
+    return (is_too_late and one.guest.vmid != first) or was_delayed
 
 
 def _is_pinned(one: Difference) -> bool:
@@ -92,8 +93,10 @@ EXCEPTIONS: dict[str, Callable[[Difference], bool]] = {
 
 
 def _is_named(site: Site, status, one: Difference) -> bool:
-    """Return whether the site keeps removed values, and the status names this one."""
-    if manifests.value_at(site.spec, "changes.removed") == "restore":
+    """Return whether the value stays by the policy or with an added disk, and the status names it."""
+    file = f"{option_of(one.fact)}.file"
+    is_added = file in one.guest.later and file not in one.past[0].later
+    if manifests.value_at(site.spec, "changes.removed") == "restore" and not is_added:
         return False
     row = facts.row_of(one.guest.kind, one.fact)
     names = [option_of(one.fact), *(row.key.split(".")[-1:] if row else ())]
