@@ -850,6 +850,9 @@ def test_commands_in_the_folder_restore_a_dump_without_qlop(
         assert (first.returncode, first.stderr) == (0, "")
         assert "ERROR" not in first.stdout
         assert second.returncode != 0
+        if new.engine == "mariadb":  # The accounts have the passwords of the dumped server now.
+            with (new.folder / "my.cnf").open("a") as settings:
+                settings.write("password=secret\n")
         new.sql("INSERT INTO reg VALUES (3)", "ward")
         assert numbers(new, table="audit") == {1, 3}
         assert new.sql("SELECT * FROM highest", "ward") == "3"
