@@ -10,10 +10,13 @@ from pvesim.accidents import commands
 from pvesim.core.faults import Effect, Fault
 from pvesim.core.state import Guest
 from qlop.journal.memory import MemoryJournal
+from qlop.model.action.action_id import approval_key
 from qlop.model.action.verb import Verb
 from qlop.model.guest import lineage
 from qlop.model.guest.guest import GuestKind
 from qlop.model.history.folds.fold import fold
+from qlop.model.ids import OrderId
+from qlop.model.orders import Approve
 from qlop.model.verdict import Held, Hold
 from qlop.ports import Method, PveCall
 from tests import virtual_time
@@ -154,6 +157,9 @@ async def _resolve_hold(prepared: PreparedCase, daemon: DaemonRun) -> bool:
         if template := re.search(r"`pct (unlock \d+)`", held.message):
             commands.do(prepared.cluster, template[1], now)
             return True
+        if "To roll back: `qlop approve" in held.remedy:
+            daemon.orders += (_approval(daemon),)
+            return True
         if held.reason is Hold.LOCKED:
             commands.do(prepared.cluster, f"unlock {vmid}", now)
             return True
@@ -175,6 +181,13 @@ async def _resolve_hold(prepared: PreparedCase, daemon: DaemonRun) -> bool:
             commands.do(prepared.cluster, f"guest {vmid} rescan", now)
             return True
     return False
+
+
+def _approval(daemon: DaemonRun) -> Approve:
+    (asked,) = daemon.last.plan.awaiting_approval
+    now, name = VirtualClock().now(), OrderId(f"approval-{len(daemon.orders)}")
+    until, action = now + timedelta(hours=1), approval_key(asked.action)
+    return Approve(id=name, at=now, by="siti", reason="", until=until, action=action)
 
 
 async def _attach(prepared: PreparedCase) -> None:

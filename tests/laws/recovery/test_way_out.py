@@ -127,7 +127,8 @@ def _damage_a_newer_backup(site: Clinic) -> None:
 
 
 def _hang(site: Clinic) -> None:
-    site.do(f"guest {_vmid(site)} hang")
+    """Let the guest hang well after its boot, in which it would get a second shutdown first."""
+    site.wait(300), site.do(f"guest {_vmid(site)} hang")
 
 
 def _halt(state: str) -> Step:
