@@ -194,5 +194,4 @@ class Clinic:
         self.wait(1000)
 
     def lose_node(self, node: str) -> None:
-        lost = [one.vmid for one in self.world.guests.values() if one.node == node]
-        self.do(f"node {node} down", *(f"guest {vmid} forget" for vmid in lost))
+        self.do(f"node {node} down", f"node {node} remove", f"node {node} forget")

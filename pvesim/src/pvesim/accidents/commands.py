@@ -41,6 +41,8 @@ volume VOLID[@NODE] remove                       delete a volume from its storag
 volume VOLID[@NODE] write SIZE                   write data to a volume (900M): backups take longer
 task TYPE ID kill                                kill the task's worker, without cleanup
 node NODE down | up                              cut the power of a node, or start it again
+node NODE remove                                 `pvecm delnode`, for a node without power
+node NODE forget                                 `rm -r /etc/pve/nodes/NODE`: its guests are gone
 node NODE isolate | rejoin                       cut its links to other nodes, or restore them
 node NODE daemon down | up                       stop or start the node's pvedaemon (status 595)
 node NODE proxy down | up                        stop or start the node's pveproxy (refused)
@@ -106,6 +108,8 @@ def _node_of(world: World, word: str) -> str:
 
 def _node(cluster: Cluster, words: list[str]) -> str:
     world = cluster.world
+    if words[1] in {"remove", "forget"}:
+        return _dead_node(world, words[0], words[1])
     name = _node_of(world, words[0])
     what, state = (words[1], words[2]) if len(words) > 2 else ("power", words[1])
     if what == "maintenance" and state in {"on", "off"}:
@@ -128,6 +132,14 @@ def _node(cluster: Cluster, words: list[str]) -> str:
     else:
         failures.power_off(world, name)
     return f"node {name}: {what} {state}"
+
+
+def _dead_node(world: World, word: str, what: str) -> str:
+    name = word if what == "forget" and word in world.nodes.removed else _node_of(world, word)
+    if world.nodes[name].up:
+        raise ScriptError(f"node {name} is running. First write: node {name} down")
+    (failures.remove if what == "remove" else failures.forget)(world, name)
+    return f"node {name} {'has left the cluster' if what == 'remove' else 'has no guests'}"
 
 
 def _crm(cluster: Cluster, words: list[str]) -> str:

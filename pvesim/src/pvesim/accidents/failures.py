@@ -37,6 +37,17 @@ def power_on(world: World, name: str) -> None:
     startall.start_on_boot(world, name)
 
 
+def remove(world: World, name: str) -> None:
+    """Remove a dead node as ``pvecm delnode`` does. The files of its guests stay in the cluster."""
+    world.nodes.removed[name] = world.nodes.pop(name)
+
+
+def forget(world: World, name: str) -> None:
+    """Delete the folder of a node in ``/etc/pve/nodes``, with the files of its guests."""
+    for guest in [guest for guest in world.guests.values() if guest.node == name]:
+        world.forget(guest)
+
+
 def restore_quorum(world: World) -> None:
     """Let the quorum depend on the online nodes again."""
     world.forced_quorum = None

@@ -76,6 +76,17 @@ _TASKS_MAX = 20_000
 """Finished tasks that are kept. The oldest are deleted first."""
 
 
+class Members(dict[str, Node]):
+    """The nodes of the cluster. A removed node is not listed, but its guests can still name it."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.removed: dict[str, Node] = {}
+
+    def __missing__(self, name: str) -> Node:
+        return self.removed[name]
+
+
 @dataclass(slots=True, kw_only=True)
 class World:
     """Everything that exists in the simulated cluster at ``now`` (epoch seconds)."""
@@ -84,7 +95,7 @@ class World:
     random: random.Random
     now: float
     started_at: float
-    nodes: dict[str, Node] = field(default_factory=dict)
+    nodes: Members = field(default_factory=Members)
     guests: dict[int, Guest] = field(default_factory=dict)
     storages: dict[str, Storage] = field(default_factory=dict)
     volumes: dict[tuple[str, str], Volume] = field(default_factory=dict)

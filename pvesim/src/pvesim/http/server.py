@@ -100,7 +100,7 @@ class SimServer:
     @property
     def urls(self) -> list[str]:
         """Return every node's address, in the nodes' order."""
-        return [f"https://{_HOST}:{self.ports[name]}" for name in self.cluster.world.nodes]
+        return [f"https://{_HOST}:{self.ports[name]}" for name in self.ports]
 
     @property
     def ca_file(self) -> Path:
@@ -169,7 +169,7 @@ class SimServer:
             if self.cluster.world.real is not None:
                 self.cluster.world.real.update()
             await self._guest_ports.update()
-            for name in self.cluster.world.nodes:
+            for name in self.ports:
                 if self.cluster.world.is_reachable(name) and name not in self._listeners:
                     self._open(name)
                 elif not self.cluster.world.is_reachable(name) and name in self._listeners:
