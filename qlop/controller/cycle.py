@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Protocol
 
 from qlop.controller.cluster_clock import ClusterClock
 from qlop.controller.cycle_reads import unhealthy_guests, wanted_reads
-from qlop.controller.cycle_records import Uptime, record_notes, settle_lost
+from qlop.controller.cycle_records import Uptime, record_notes, settle_dead_nodes, settle_lost
 from qlop.controller.features import CycleFeatures
 from qlop.controller.git import commit_progress
 from qlop.controller.manifests.active import ActiveManifests, ManifestSource
@@ -15,12 +15,14 @@ from qlop.controller.order_watch import OrderWatch, with_true_ends
 from qlop.controller.status import cycle_warnings, status, status_events, working
 from qlop.controller.status.cycle_status import StatusBuilder
 from qlop.controller.waiting_marks import WaitingMarks
+from qlop.guests import dead_nodes
 from qlop.guests.removal import backup_check
 from qlop.model.desired.state import Desired
 from qlop.model.event import Event
 from qlop.model.finding import Finding
 from qlop.model.fleet_report import COMMIT_WAITING, NO_COMMIT_YET, NOT_FETCHED
 from qlop.model.green_words import proven
+from qlop.model.history.action_nodes import waiting_for_node
 from qlop.model.history.observation_lag import as_of_observation
 from qlop.model.history.records import History
 from qlop.model.ids import ActionId, CycleId, GuestName, NodeName, VmId
@@ -185,7 +187,10 @@ class CycleRunner:
                 allowed = self.allow(plan)
                 noted = record_notes(executor, self.history, allowed)
                 limits = active.desired.cluster.policy.limits
-                started = executor.start(allowed, cycle=cycle, seen=finished_before, limits=limits)
+                waiting = waiting_for_node(source.history, source.observed)
+                started = executor.start(
+                    allowed, cycle=cycle, seen=finished_before, limits=limits, waiting=waiting
+                )
                 result = replace(result, started=started, noted=noted)
                 self.waiting_marks = WaitingMarks.of(allowed, started, finished_before)
             self.features.follow(plan, found)
@@ -250,12 +255,15 @@ class CycleRunner:
         if own := self.guest_tasks():
             observed = replace(observed, tasks=(*observed.tasks, *own))
         if executor is not None:
+            await settle_dead_nodes(executor, observed, self.history())
             settle_lost(executor, observed, self.history(), self.clock.now(), self.observer.touch)
         orders = self.order_watch.read()  # First, because a rename changes the history.
         if self.health_monitor is not None:
             health = self.health_monitor.health(desired, observed, orders.renames)
             observed = replace(observed, health=health)
         history = self.history()
+        if executor is None:
+            history = dead_nodes.without_settled(history, observed)
         ahead = self.cluster_clock.ahead if self.cluster_clock is not None else timedelta()
         return PlanInput(
             desired=desired,

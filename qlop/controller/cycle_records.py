@@ -5,6 +5,7 @@ from datetime import datetime, timedelta
 from typing import TYPE_CHECKING
 
 from qlop.controller.features import settle_object
+from qlop.guests import dead_nodes
 from qlop.guests.lost_answers import FollowTask, Settled, settle
 from qlop.model.history.records import History, Outcome
 from qlop.model.history.uptime import HEARTBEAT_INTERVAL, first_beat, next_beat
@@ -46,6 +47,18 @@ def record_notes(executor: "Executor", history: Callable[[], History], plan: Pla
     before = history()
     executor.note((*plan.journal_notes, *plan.trial_results))
     return history() is not before
+
+
+async def settle_dead_nodes(executor: "Executor", observed: Observed, history: History) -> None:
+    """Record the end of the actions whose node has died, as far as it is certain."""
+    for left in history.all_in_flight:
+        match dead_nodes.settle(left, observed):
+            case Settled(outcome=outcome, message=message):
+                executor.settle(left.intended.action, left.intended.attempt, outcome, message)
+            case dead_nodes.StopTask(node=node, upid=upid):
+                await executor.stop_task(node, upid)
+            case None:
+                pass
 
 
 def settle_lost(

@@ -6,7 +6,7 @@ An action goes through these steps: *intended* (recorded), checked again, *dispa
 """
 
 import asyncio
-from collections.abc import Awaitable, Callable, Iterable
+from collections.abc import Awaitable, Callable, Collection, Iterable
 from datetime import timedelta
 from functools import partial
 
@@ -33,11 +33,12 @@ from qlop.model.history.records import (
     Remembered,
 )
 from qlop.model.history.uptime import Heartbeat
-from qlop.model.ids import ActionId, CycleId, SubjectId, Upid
+from qlop.model.ids import ActionId, CycleId, NodeName, SubjectId, Upid
 from qlop.model.pauses import grown
 from qlop.model.plan import write_group
 from qlop.model.plan.plan import Plan, Planned
 from qlop.ports import Clock, ErrorKind, PortError, PveApi
+from qlop.pve.calls import action_calls
 from qlop.render.action import outcome_text, started_text
 from qlop.secrets.store import SecretStore
 
@@ -143,13 +144,19 @@ class Executor:
                 self._launch(running, partial(self._sender.resume, left))
 
     def start(
-        self, plan: Plan, *, cycle: CycleId, seen: int, limits: Limits
+        self,
+        plan: Plan,
+        *,
+        cycle: CycleId,
+        seen: int,
+        limits: Limits,
+        waiting: Collection[SubjectId] = (),
     ) -> tuple[ActionId, ...]:
         """Start the actions of ``plan`` that can start now, and return their ids at once.
 
         ``seen`` is the ``finished_count`` from before the observation for this plan. If an action
         on a guest has ended since then, the plan does not know its effect. So the guest waits for
-        a later plan.
+        a later plan. The actions on ``waiting`` wait for a dead node, so they use up no limit.
         """
         if self._is_stopped or not self._may_dispatch():
             return ()
@@ -157,13 +164,12 @@ class Executor:
         subjects = (planned.action.subject for planned in plan.actions)
         changed = {subject for subject in subjects if self._last_end.get(subject, 0) > seen}
         in_flight = {action.intended.subject for action in history.all_in_flight}
+        working = (one for name, one in history.inflight.items() if name not in waiting)
         ready = ready_actions.choose(
             plan,
             busy=changed | in_flight | self._running.keys(),
-            used_queues=[
-                q for running in history.inflight.values() for q in running.intended.queues
-            ],
-            running=len(history.all_in_flight),
+            used_queues=[queue for one in working for queue in one.intended.queues],
+            running=len(in_flight.difference(waiting)),
             limits=limits,
         )
         started: list[ActionId] = []
@@ -221,6 +227,15 @@ class Executor:
             running = RunningAction(intended=intended, was_sent=True)
             self._launch(running, partial(self._sender.follow, intended, upid))
         return True
+
+    async def stop_task(self, node: NodeName, upid: Upid) -> None:
+        """Ask PVE to stop the task of an action in flight. The end of the task is its result."""
+        if self._is_stopped or not self._may_dispatch():
+            return
+        try:
+            await self._sender.api.call(action_calls.stop_task(node, upid))
+        except PortError as error:  # The next cycle tries again.
+            log.warning("task not stopped", upid=upid, error=str(error))
 
     def note(self, notices: Iterable[Remembered]) -> None:
         """Record ``notices``. If the journal can't be written, the rest is left out."""

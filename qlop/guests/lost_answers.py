@@ -91,12 +91,7 @@ def _settle_call(
     if intended.verb in {Verb.CREATE, Verb.RESTORE} and len(running) == 1:
         # A container has its owner mark before it is complete (`create_vm` in PVE/API2/LXC.pm).
         return FollowTask(upid=running[0].upid)
-    if (
-        _is_effect_seen(intended, guest)
-        or _has_servers(intended, observed)
-        or _is_disk_moved(intended, observed)
-        or _is_file_written(intended, observed)
-    ):
+    if has_taken_effect(intended, observed):
         return Settled(outcome=Outcome.SUCCEEDED, message=SEEN)
     if len(tasks) == 1:
         return FollowTask(upid=tasks[0].upid)
@@ -105,7 +100,7 @@ def _settle_call(
         return None
     if TRAITS[intended.verb].is_creation and guest is not None:
         return _failed_creation(guest, observed) if not running else None
-    if tasks:
+    if tasks or _may_have_unlisted_task(intended, observed):
         return None
     if intended.verb is Verb.RESTART_UNIT:
         return Settled(outcome=Outcome.FAILED, message=_UNKNOWN_RESTART)
@@ -113,6 +108,23 @@ def _settle_call(
         return Settled(outcome=Outcome.FAILED, message=_FILE_NOT_SEEN)
     is_visible = TRAITS[intended.verb].effect is not Effect.NOTHING
     return Settled(outcome=Outcome.FAILED, message=_NOT_ARRIVED if is_visible else _REPEATED)
+
+
+def _may_have_unlisted_task(intended: Intended, observed: Observed) -> bool:
+    """Return whether the guest is on an offline node. PVE does not list the tasks of that node."""
+    guest = observed.guests.get(intended.vmid)
+    has_task = bool(TRAITS[intended.verb].tasks)
+    return has_task and guest is not None and not observed.is_online(guest.node)
+
+
+def has_taken_effect(intended: Intended, observed: Observed) -> bool:
+    """Return whether the cluster proves that an action was carried out."""
+    return (
+        _is_effect_seen(intended, observed.guests.get(intended.vmid))
+        or _has_servers(intended, observed)
+        or _is_disk_moved(intended, observed)
+        or _is_file_written(intended, observed)
+    )
 
 
 def settle_object(

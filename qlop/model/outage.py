@@ -63,7 +63,8 @@ def outages(status: Status) -> tuple[Outage, ...]:
     found = [_no_answers()] if status.is_unreachable else []
     drained = {drain.node for drain in status.drains if drain.state is DrainState.DRAINED}
     found += [_of_node(name) for name in offline if name not in drained]
-    guests = (_of_guest(guest, status, offline) for guest in status.subjects)
+    online = {node.name for node in status.nodes if node.online}
+    guests = (_of_guest(guest, status, online) for guest in status.subjects)
     return (*found, *filter(None, guests), *filter(None, map(_of_route, status.objects)))
 
 
@@ -144,12 +145,12 @@ def _of_route(route: ObjectStatus) -> Outage | None:
     )
 
 
-def _of_guest(guest: SubjectStatus, status: Status, offline: list[NodeName]) -> Outage | None:
+def _of_guest(guest: SubjectStatus, status: Status, online: set[NodeName]) -> Outage | None:
     if not guest.is_in_service:
         return None
     held, since = held_in(guest.verdict), None
     detail = held.message if held is not None else ""
-    if guest.node in offline:
+    if online and guest.node is not None and guest.node not in online:  # It may have been removed.
         cause, state = Cause.ON_OFFLINE_NODE, f"is on node {guest.node}, which is offline"
     elif guest.was_deleted or (held is not None and held.reason is Hold.MISSING):
         cause, state = Cause.MISSING, "is missing"

@@ -68,6 +68,8 @@ class SubjectStatus:
     """A backup or a change by qlop is under way, so the guest may be stopped for a short time."""
     is_kept: bool = field(default=False, repr=False)
     """Another guest has taken its place. It is stopped, and kept only for a return to it."""
+    waits_for_node: Inflight | None = field(default=None, repr=False)
+    """An action whose node is dead. It makes no progress, so it is not in ``inflight``."""
 
     @property
     def is_ready(self) -> bool:
@@ -102,6 +104,8 @@ class ObjectStatus:
     inflight: Inflight[ObjectIntended] | None = None
     built_at: datetime | None = field(default=None, repr=False)
     """When the current version of a template was built."""
+    waits_for_node: Inflight[ObjectIntended] | None = field(default=None, repr=False)
+    """As for a guest."""
 
     @property
     def is_ready(self) -> bool:

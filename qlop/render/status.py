@@ -240,14 +240,15 @@ def _object_document(item: ObjectStatus) -> Document:
 
 
 def _inflight_document(subject: SubjectStatus | ObjectStatus) -> Document | None:
-    if subject.inflight is None:
+    action = subject.inflight or subject.waits_for_node
+    if action is None:
         return None
-    intended = subject.inflight.intended
+    intended = action.intended
     return {
         "action": intended.action,
         "verb": intended.verb.value,
         "summary": intended.summary,
         "since": json_value(intended.at),
-        "upid": subject.inflight.upid,
-        "ambiguous": subject.inflight.ambiguous,
+        "upid": action.upid,
+        "ambiguous": action.ambiguous,
     }

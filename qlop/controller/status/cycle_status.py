@@ -55,7 +55,7 @@ class StatusBuilder:
             zone=source.desired.cluster.policy.timezone,
             nodes=nodes,
             subjects=with_progress(subjects, progress),
-            objects=with_progress(status.objects(source.history, plan), progress),
+            objects=with_progress(status.objects(source.history, source.observed, plan), progress),
             unmanaged=plan.unmanaged,
             unknown=plan.unknown,
             findings=plan.findings,

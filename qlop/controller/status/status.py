@@ -21,6 +21,7 @@ from qlop.model.guest.health import Health
 from qlop.model.guest.owner_mark import OwnerMark
 from qlop.model.guest.purpose import Purpose, purpose_of, service_of_copy
 from qlop.model.guest_addresses import present_address
+from qlop.model.history.action_nodes import silent_node
 from qlop.model.history.records import OBSERVATION_TIME_MAX, History
 from qlop.model.ids import CycleId, GuestName, NodeName, ServiceName, SubjectId
 from qlop.model.observed.node import ObservedNode
@@ -58,9 +59,9 @@ def _rests(guest: SubjectStatus) -> bool:
     return guest.orphan and guest.power is Power.STOPPED and is_held
 
 
-def objects(history: History, plan: Plan) -> tuple[ObjectStatus, ...]:
+def objects(history: History, observed: Observed, plan: Plan) -> tuple[ObjectStatus, ...]:
     """Return the status of every cluster object in the plan, sorted by name."""
-    return tuple(
+    found = (
         ObjectStatus(
             name=name,
             verdict=verdict.verdict,
@@ -69,6 +70,7 @@ def objects(history: History, plan: Plan) -> tuple[ObjectStatus, ...]:
         )
         for name, verdict in sorted(plan.object_verdicts.items())
     )
+    return tuple(_without_dead_node(one, observed) for one in found)
 
 
 def orders(source: PlanInput) -> tuple[Order, ...]:
@@ -251,7 +253,7 @@ def _subject(
     in_flight = history.inflight.get(name)
     service, index = want.replica if want is not None else _replica_of(name, guest)
     tests = history.restore_tests.get(want.replica, ()) if want is not None else ()
-    return SubjectStatus(
+    found = SubjectStatus(
         name=name,
         service=service,
         index=index,
@@ -278,6 +280,7 @@ def _subject(
             or _is_being_changed(name, verdict, observed, history)
         ),
     )
+    return _without_dead_node(found, observed)
 
 
 def _has_backup_task(guest: ObservedGuest, observed: Observed) -> bool:
@@ -322,7 +325,7 @@ def _is_being_changed(
 ) -> bool:
     """Return whether qlop is in the middle of a change. A start alone only repairs an outage."""
     running, last = history.inflight.get(name), history.ended.get(name)
-    if running is None and not isinstance(verdict.verdict, Act):
+    if silent_node(running, observed) if running else not isinstance(verdict.verdict, Act):
         return False
     return any(
         step is not None
@@ -353,6 +356,13 @@ def _replica_of(name: GuestName, guest: ObservedGuest | None) -> tuple[ServiceNa
 
 
 S = TypeVar("S", ObjectStatus, SubjectStatus)
+
+
+def _without_dead_node(subject: S, observed: Observed) -> S:
+    """Return a status that shows no action as running if a node of that action is dead."""
+    if subject.inflight is None or not silent_node(subject.inflight, observed):
+        return subject
+    return replace(subject, inflight=None, waits_for_node=subject.inflight)
 
 
 def with_progress(subjects: tuple[S, ...], progress: Mapping[SubjectId, str]) -> tuple[S, ...]:

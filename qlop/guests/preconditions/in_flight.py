@@ -1,5 +1,6 @@
 """Do not change a guest while an action on it is running, or before its result was read."""
 
+from qlop.guests import dead_nodes
 from qlop.guests.builder.capacity import promised_bytes
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.model.action.verb import Verb
@@ -20,7 +21,7 @@ def hold_if_busy(builder: PlanBuilder, subject: GuestName, replica: ReplicaId) -
     in_flight = builder.source.history.inflight.get(subject) or builder.in_flight.get(replica)
     if in_flight is None:
         return False
-    builder.set_verdict(subject, in_flight.intended.vmid, _waiting_for_result(in_flight))
+    builder.set_verdict(subject, in_flight.intended.vmid, _waiting_for_result(builder, in_flight))
     _reserve_memory(builder, subject, in_flight)
     return True
 
@@ -29,7 +30,7 @@ def hold_predecessor(builder: PlanBuilder, subject: GuestName, vmid: VmId) -> bo
     """Return whether a replaced guest has an action in flight, and hold it in that case."""
     for name, in_flight in builder.source.history.inflight.items():
         if name == subject or vmid in in_flight.intended.touches:
-            builder.set_verdict(subject, vmid, _waiting_for_result(in_flight))
+            builder.set_verdict(subject, vmid, _waiting_for_result(builder, in_flight))
             return True
     return False
 
@@ -42,10 +43,14 @@ def hold_rest(builder: PlanBuilder) -> None:
     shown = {verdict.vmid for verdict in builder.verdicts.values()}
     for subject, in_flight in builder.source.history.inflight.items():
         if subject not in builder.verdicts and in_flight.intended.vmid not in shown:
-            builder.set_verdict(subject, in_flight.intended.vmid, _waiting_for_result(in_flight))
+            builder.set_verdict(
+                subject, in_flight.intended.vmid, _waiting_for_result(builder, in_flight)
+            )
 
 
-def _waiting_for_result(in_flight: Inflight) -> Held:
+def _waiting_for_result(builder: PlanBuilder, in_flight: Inflight) -> Held:
+    if held := dead_nodes.hold(in_flight, builder.source.observed):
+        return held
     intended = in_flight.intended
     action = intended.summary or intended.verb.value
     if in_flight.ambiguous:

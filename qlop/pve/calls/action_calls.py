@@ -12,7 +12,7 @@ from qlop.model.action.verb import verb_of
 from qlop.model.guest import guest
 from qlop.model.guest.device import pve_size
 from qlop.model.guest.guest import GuestKind
-from qlop.model.ids import NodeName, VmId
+from qlop.model.ids import NodeName, Upid, VmId
 from qlop.ports import Method, PveCall, Scalar
 from qlop.pve.calls import balancer, files, objects, software, templates
 
@@ -300,3 +300,9 @@ def agent_exec(node: NodeName, vmid: VmId, command: tuple[str, ...], stdin: str 
         params={"input-data": stdin} if stdin else {},
         arrays={"command": command},
     )
+
+
+def stop_task(node: NodeName, upid: Upid) -> PveCall:
+    """Return the call that stops a task. A token may stop its own tasks."""
+    at = {"node": node, "upid": upid}
+    return PveCall(method=Method.DELETE, route="/nodes/{node}/tasks/{upid}", at=at)

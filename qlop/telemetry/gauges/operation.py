@@ -71,7 +71,7 @@ GAUGES = (
     single(
         "actions_inflight",
         "Running actions, and actions with unknown result.",
-        lambda status: sum(guest.inflight is not None for guest in status.subjects),
+        lambda status: sum(bool(one.inflight or one.waits_for_node) for one in status.subjects),
     ),
     counting(
         "orders",

@@ -12,7 +12,7 @@ import itertools
 import sys
 import time
 import types
-from collections.abc import AsyncIterator, Iterator, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from pathlib import Path
@@ -21,7 +21,8 @@ import pytest
 import structlog
 
 from pvesim.cluster import Cluster
-from qlop.cli import main, terminal
+from qlop.cli import main, options, terminal
+from qlop.controller.cycle import CycleResult
 from qlop.controller.lease.cluster_lease import ClusterLease
 from qlop.controller.manifests.cached import CachedManifests
 from qlop.observer.health.network import NetworkProber
@@ -30,7 +31,7 @@ from qlop.pve.http.endpoints import Endpoints
 from qlop.sources import files
 from qlop.telemetry import log
 from qlop.telemetry.clock import SystemClock, SystemIds
-from qlop.wiring import assembly, manifest_sources
+from qlop.wiring import assembly, for_commands, manifest_sources
 from tests.laws.blindness.blind_api import BlindApi, Fault
 from tests.local_manifests import Manifests
 from tests.scenarios import setup_token
@@ -40,6 +41,7 @@ from tests.virtual_time import BEGAN, VirtualTimeLoop
 
 PATIENCE_S = 600.0
 """After this time the person presses Ctrl-C."""
+SERVED_MAX_S = 86400.0
 TURNS_MAX = 200_000
 """The same for a command that spins, so that no time passes."""
 
@@ -99,6 +101,33 @@ class Machine:
         ):
             code = main.outcome(words)
         return Ended(code=code, output=output.getvalue().replace(str(self.root), ""), api=api)
+
+    def serve(self, course: Callable[[list[CycleResult]], Awaitable[None]]) -> None:
+        """Run cycles as the daemon does, until ``course`` ends. It gets the list of their results."""
+        real = InProcessApi(self.cluster, self, token=setup_token.TOKEN)
+        cycles, errors = [], []
+
+        async def both() -> None:
+            settings = options.settings_of(self.root / "qlop.yaml", None)
+            async with for_commands.read_write(settings, lambda _: None) as parts:
+                work = parts.run(
+                    on_cycle=lambda one, _: cycles.append(one), on_error=errors.append
+                )
+                running = asyncio.create_task(work)
+                try:
+                    await course(cycles)
+                finally:
+                    parts.stop()
+                    await running
+
+        self._limit_s, self._turns = self.seconds + SERVED_MAX_S, 0
+        _import("apply")
+        with (
+            self._edges(BlindApi(real, self.cluster.world, None)),
+            structlog.testing.capture_logs(),
+        ):
+            asyncio.run(both())
+        assert errors == []
 
     @contextlib.contextmanager
     def _edges(self, api: BlindApi) -> Iterator[None]:

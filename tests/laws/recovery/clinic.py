@@ -75,13 +75,16 @@ class Clinic:
     def __init__(
         self, root: Path, manifests: str = vm(), *, in_pool: bool = False, offsite: bool = False
     ) -> None:
-        text, self._state = _CLUSTER + manifests, root / "state"
+        text = _CLUSTER + manifests
         pve = cluster_spec.load(_PVE + _OFFSITE * offsite)
         spec = setup_token.set_up(pve, {"all.yaml": text}, ["BACKUP_JOBS"])
         if in_pool:
             spec, text = pool_token.limited(spec), pool_token.with_pool(text)
-        self._cluster = _WatchedCluster(spec, seed=1, now=BEGAN.timestamp() - 60)
-        self.world, self.machine = self._cluster.world, Machine(self._cluster, root)
+        self._open(root, _WatchedCluster(spec, seed=1, now=BEGAN.timestamp() - 60), text)
+
+    def _open(self, root: Path, cluster: Cluster, text: str) -> None:
+        self._cluster, self._state = cluster, root / "state"
+        self.world, self.machine = cluster.world, Machine(cluster, root)
         self._file = root / "desired" / "all.yaml"
         self._file.parent.mkdir()
         self._file.write_text(text)

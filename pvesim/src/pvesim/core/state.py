@@ -400,8 +400,6 @@ class Task:
     fails_with: str = ""
     spoiled_with: str = ""
     stopped: bool = False
-    died_at: float | None = None
-    """When the worker died without cleaning up."""
 
     def say(self, text: str) -> None:
         """Append lines to the log."""

@@ -143,7 +143,6 @@ def lose_one(world: World, task: Task) -> None:
     """Stop a worker as SIGKILL does. It cleans up nothing."""
     if task.worker is not None:
         world.lost.append(task.worker)
-    task.died_at = world.now
     _end(world, task, "unexpected status")
 
 

@@ -2,12 +2,11 @@
 
 import re
 from collections.abc import Iterable
-from dataclasses import replace
 from datetime import UTC, datetime
 
 from pvesim.core import task_workers
 from pvesim.core.call import Call, Handlers, constant
-from pvesim.core.state import Node, Task
+from pvesim.core.state import Task
 from pvesim.messages import ApiError, Row, SimResponse, bad_parameters
 from pvesim.outside import Json
 from pvesim.qemu.config import split_list
@@ -176,25 +175,18 @@ def _list_row(task: Task, *, with_pid: bool) -> Row:
     return row
 
 
-def _as_last_sent(node: Node, task: Task) -> Task:
-    is_cut = not node.up and task.exit == "unexpected status" and task.died_at == node.down_at
-    return replace(task, end_at=None, exit=None) if is_cut else task
-
-
 def cluster_list(call: Call) -> Json:
     """Answer ``GET /cluster/tasks``: running tasks, and the latest ones of each node.
 
-    The list of a dead node stays as the node last sent it (``get_tasklist`` in ``PVE/Cluster.pm``).
-    So its tasks seem to run until it returns or is removed.
+    The tasks of a node that is offline or removed are not listed, as on PVE 9.2.
     """
     world = call.world
-    count = dict.fromkeys(world.nodes, 0)
+    count = dict.fromkeys(filter(world.is_online, world.nodes), 0)
     rows: list[Row] = []
     sees_all = call.may("/", "Sys.Audit")
-    for known in reversed(world.tasks.values()):
-        if known.node not in world.nodes:
+    for task in reversed(world.tasks.values()):
+        if task.node not in count:
             continue
-        task = _as_last_sent(world.nodes[known.node], known)
         # A token does not see even its own tasks here: `tasks` in PVE/API2/Cluster.pm.
         if not sees_all and task.user.partition("!")[0] != call.who.full:
             continue

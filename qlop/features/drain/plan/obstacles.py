@@ -4,6 +4,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from qlop.features.drain.plan.move import Move, blocked, waiting
+from qlop.guests import dead_nodes
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.changes import migration, power, replication_targets
 from qlop.guests.config import device_check
@@ -87,8 +88,11 @@ def cluster_hold(builder: PlanBuilder) -> Held | None:
 
 def _state_hold(builder: PlanBuilder, move: Move) -> Held | None:
     guest = move.guest
-    if move.in_flight is not None and builder.source.observed.is_online(guest.node):
-        return waiting(sentence(f"Running: {move.in_flight.summary}"))
+    if move.in_flight is not None:
+        action = builder.source.history.inflight[move.in_flight.subject]
+        held = dead_nodes.hold(action, builder.source.observed)
+        if held or builder.source.observed.is_online(guest.node):
+            return held or waiting(sentence(f"Running: {move.in_flight.summary}"))
     if held := availability.why_unavailable(builder, move.name, guest):
         return held
     if not isinstance(guest.config, Known):

@@ -3,6 +3,7 @@
 import re
 from collections.abc import Iterator
 
+from qlop.guests import dead_nodes
 from qlop.guests.builder.plan_builder import NeededFiles, PlanBuilder
 from qlop.guests.creation import source_images
 from qlop.model.action import expect
@@ -49,7 +50,10 @@ def plan_images(builder: PlanBuilder, needed: NeededFiles) -> None:
         message = sentence(
             f"Running since {utc_clock_text(one.intended.at)}: {one.intended.summary}"
         )
-        builder.set_object_verdict(subject, Held(reason=Hold.IN_FLIGHT, message=message))
+        held = dead_nodes.hold(one, source.observed) or Held(
+            reason=Hold.IN_FLIGHT, message=message
+        )
+        builder.set_object_verdict(subject, held)
         builder.replan_at(source.now)
     listed = {
         subject.object_id: (subject, volume, node) for subject, volume, node in _own_files(builder)

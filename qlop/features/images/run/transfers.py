@@ -25,8 +25,8 @@ from qlop.model.guest.source_file import OCI, DesiredImage, planned_id, public
 from qlop.model.history.records import AnyIntended, ObjectIntended
 from qlop.model.ids import NodeName, StorageId, SubjectId, Upid
 from qlop.model.plan.plan import PlannedObject
-from qlop.ports import Clock, ErrorKind, Method, PortError, PveApi, PveCall, Upload
-from qlop.pve.calls import images, read_calls
+from qlop.ports import Clock, ErrorKind, PortError, PveApi, PveCall, Upload
+from qlop.pve.calls import action_calls, images, read_calls
 from qlop.pve.parsers.parse_images import (
     parse_appliances,
     parse_architecture,
@@ -116,7 +116,7 @@ class Transfers:
                 before, lines = lines, await meter.read_task(self._api, task.node, upid)
                 quiet = quiet + PERIOD if lines == before else timedelta()
                 if not stopped and (subject in self._unwanted or quiet > _LINE_TIME_MAX):
-                    await self._api.call(_stop(task.node, upid))
+                    await self._api.call(action_calls.stop_task(task.node, upid))
                     stopped = TOO_SLOW if quiet > _LINE_TIME_MAX else _UNWANTED
 
         async with self._shown(subject, meter, report, watch):
@@ -232,11 +232,6 @@ class Transfers:
         status = await self._api.call(images.storage_status(node, volume))
         has_size = value_of(parse_bytes(status, "total"))
         return value_of(parse_bytes(status, "avail")) if has_size else BYTES_MAX
-
-
-def _stop(node: NodeName, upid: Upid) -> PveCall:
-    at = {"node": node, "upid": upid}
-    return PveCall(method=Method.DELETE, route="/nodes/{node}/tasks/{upid}", at=at)
 
 
 # Write the CD from which cloud-init reads the settings of a VM.

@@ -1,0 +1,128 @@
+"""A node dies during a task of qlop. It returns later, or a person removes it.
+
+Users' outage is reported as quickly as without the task. While the node is only offline, qlop
+assumes nothing about its task. Afterwards the printed steps bring the guest back, with its data,
+and never twice.
+"""
+
+import asyncio
+from datetime import timedelta
+
+import pytest
+
+from qlop.model.action.traits import TRAITS
+from qlop.model.action.verb import Verb
+from qlop.model.outage import outages
+from qlop.model.verdict import held_in
+from qlop.notify import problems
+from tests.faults.dead_nodes.cases import CASES, Case
+from tests.faults.dead_nodes.site import Site
+
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(300)]  # each case runs a site for an hour
+
+NOTICED_S = 45
+"""PVE needs some seconds to see a dead node, and a cycle runs every 15 seconds."""
+OFFLINE_S = 300
+DELAY = timedelta(minutes=1)
+ROUNDS = 6
+
+IN_OTHER_SITES = {Verb.MAKE_TEMPLATE}
+"""See ``test_builds.py``, which also has the tasks for files."""
+
+FATES = ("returns", "is-removed", "is-removed-without-qlop")
+
+
+def test_every_action_with_a_task_has_a_case():
+    covered = {(case.verb, case.task) for case in CASES}
+    tasks = {(verb, task) for verb in {*Verb} - IN_OTHER_SITES for task in TRAITS[verb].tasks}
+
+    # PVE HA only takes a request in its task, and it can't pause a container.
+    assert {task for _, task in tasks - covered} == {"hastart", "hastop", "hamigrate", "vzresume"}
+
+
+def _cases():
+    for case in CASES:
+        for fate in FATES:
+            group = f"{case.id} {fate == 'returns'}"
+            yield pytest.param(
+                case, fate, id=f"{case.id}-{fate}", marks=pytest.mark.alternative(group)
+            )
+
+
+@pytest.mark.parametrize(("case", "fate"), [*_cases()])
+def test_guest_comes_back_after_its_node_died_in_a_task(tmp_path, case, fate):
+    site = Site(tmp_path, case)
+    had_users = bool(site.data(running=True)) and case.after.power == "running"
+
+    async def course(cycles):
+        for _ in range(900):
+            if site.cut is None:
+                await asyncio.sleep(1)
+        assert site.cut is not None, _text(cycles[-1].status)
+        assert site.cut.end_at is None, "the task has ended before the power cut"
+        await asyncio.sleep(NOTICED_S)
+        first = len(cycles) - 1
+        await asyncio.sleep(OFFLINE_S)
+        if had_users and not site.data(running=True):
+            for cycle in cycles[first:]:
+                _check_reported(cycle.status)
+        if site.cut.node == case.dies:
+            assert site.cut.upid in {one.upid for one in cycles[-1].source.history.all_in_flight}
+        if fate != "is-removed-without-qlop":
+            site.now_do(f"node {case.dies} up") if fate == "returns" else site.remove_node()
+            await asyncio.sleep(NOTICED_S + 30)
+            last = cycles[-1]
+            assert site.cut.upid not in {one.upid for one in last.source.history.all_in_flight}
+            if had_users and not site.data(running=True):
+                assert "web" in {one.subject for one in outages(last.status)}, _text(last.status)
+
+    site.begin()
+    site.machine.serve(course)
+    if fate == "is-removed-without-qlop":
+        site.remove_node()
+        site.wait(60)
+    if fate != "returns":
+        site.said.append(
+            site.qlop(f"restore --node {case.dies} --yes --old-servers-off", (0, 1, 3))
+        )
+    for _ in range(ROUNDS):
+        status = site.run_for(240)
+        if _is_back(site, case, status) or not (site.follow_remedies(status) or _waits(status)):
+            break
+
+    assert _is_back(site, case, status), f"{site.data(running=True)} {site.said} {_text(status)}"
+    assert site.most_running <= 1
+
+
+def _check_reported(status):
+    (down,) = [one for one in outages(status) if one.subject == "web"] or [None]
+    assert down is not None, _text(status)
+    assert "`" in down.remedy, down
+    told = {problem.key: delay for problem, delay in problems.find(status, DELAY, ())}
+    assert told["down/web"] == DELAY
+
+
+def _is_back(site: Site, case: Case, status) -> bool:
+    """Return whether nothing runs in qlop any more, and the guest is as its manifest says."""
+    if any(one.inflight for one in status.everything):
+        return False
+    if not case.after.exists:
+        return site.guests() == []
+    is_lost = case.dies not in site.world.nodes or "restore web" in case.command
+    data = {"newer", *(["saved"] if is_lost else [])} if case.before.exists else {""}
+    should_run = case.after.power == "running"
+    found = site.data(running=should_run)
+    is_working = "web" not in {one.subject for one in outages(status)}
+    return len(found) == 1 and found[0] in data and is_working
+
+
+def _waits(status) -> bool:
+    return any(held is None or held.reason.value == "backoff" for held in _holds(status))
+
+
+def _holds(status):
+    return [held_in(one.verdict) for one in status.subjects]
+
+
+def _text(status) -> str:
+    return "\n".join(f"{one.name}: {one.verdict}" for one in status.everything if not one.is_ready)
