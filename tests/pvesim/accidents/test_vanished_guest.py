@@ -177,7 +177,11 @@ def remains(world: World) -> list[str]:
 
 
 def strays(world: World) -> list[str]:
-    """Return the disks and processes of guests that do not exist."""
+    """Return the disks and processes of guests that do not exist.
+
+    PVE does not free the copies of a container after a failed migration. It names them in the log.
+    """
+    logs = "\n".join(line for task in world.tasks.values() for line in task.log)
     return [
         *(f"process {key}" for key in world.left_running),
         *(
@@ -185,6 +189,7 @@ def strays(world: World) -> list[str]:
             for one in world.volumes.values()
             if one.content in {"images", "rootdir"} and one.vmid not in world.guests
             if not (world.replications and one.node == "pve2")
+            if f"stale volume copy '{one.volid}' on node '{one.node}'" not in logs
         ),
     ]
 

@@ -3,7 +3,7 @@
 from pvesim.core.call import Call, Handlers, check_lock, constant, write
 from pvesim.core.engine import World, guest_lock, migration_lock
 from pvesim.core.state import Guest, Kind, Task, Volume, Worker
-from pvesim.guests import drives, migration_checks, power
+from pvesim.guests import drives, migration_checks, power, transfer
 from pvesim.ha import requests
 from pvesim.ha import rules as ha_rules
 from pvesim.messages import ApiError, Row, TaskError
@@ -189,13 +189,16 @@ def work(world: World, task: Task, vmid: int, call: Call) -> Worker:
         ip = world.nodes[target].ip
         log.say(f"starting migration of CT {vmid} to node '{target}' ({ip})")
         power.check_target(world, target)
+        link = transfer.Link(world, target)
         _scan(world, guest, log)
-        yield from _copy_volumes(world, guest, call, log, moves)
+        yield from _copy_volumes(guest, call, log, link, moves)
         log.say("start final cleanup")
         yield world.spec.timing.migrate_s
+        for _, volume, copy in moves:
+            yield from link.check_stream(volume, copy.storage)
     except (ApiError, TaskError) as error:
-        for _, _, copy in moves:
-            volumes.drop(world, copy)
+        for _, _, copy in moves:  # ``phase1_cleanup`` in PVE/LXC/Migrate.pm frees nothing.
+            log.say(f"ERROR: found stale volume copy '{copy.volid}' on node '{target}'")
         guest.config.pop("lock", None)
         world.wrote(guest)
         is_here = world.guests.get(vmid) is guest and guest.node == task.node
@@ -204,11 +207,12 @@ def work(world: World, task: Task, vmid: int, call: Call) -> Worker:
             _start_again(world, guest)
         log.say(f"{_ABORTED}: {error}")
         raise TaskError("migration aborted") from error
-    _arrive(world, guest, target, moves)
+    _arrive(world, guest, link, moves)
+    qemu_migrate.check_arrived(world, vmid, link, log)
     if was_running:
         log.say("start container on target node")
         yield world.spec.timing.lxc_start_s
-        qemu_migrate.check_arrived(world, vmid, target, log)
+        qemu_migrate.check_arrived(world, vmid, link, log)
         _start_again(world, guest)
     log.say(f"migration finished successfully (duration {log.duration()})")
 
@@ -248,13 +252,13 @@ def _scan(world: World, guest: Guest, log: qemu_migrate.Log) -> None:
 
 
 def _copy_volumes(
-    world: World,
     guest: Guest,
     call: Call,
     log: qemu_migrate.Log,
+    link: transfer.Link,
     moves: list[tuple[str, Volume, Volume]],
 ) -> Worker:
-    target = call.params["target"]
+    world, target = call.world, link.target
     for volid in qemu_migrate.missing_volumes(world, guest):
         raise TaskError(f"volume '{volid}' does not exist")
     yield from replication_run.before_migration(world, guest, target)
@@ -274,25 +278,27 @@ def _copy_volumes(
             vmid=guest.vmid,
             size=volume.size_bytes,
             format_=volume.format,
+            name=transfer.kept_name(world, volume, storage, target),
             content="rootdir",
         )
         copy.snapshots, copy.syncs = dict(volume.snapshots), volume.syncs
         copy.ctime, copy.written_until = volume.ctime, volume.written_until
+        yield from link.stream(volume, copy)
         moves.append((key, volume, copy))
-        yield world.spec.timing.migrate_s_per_gib_disk * volume.used_bytes / 1024**3
-        volumes.fill_copy(world, volume, copy)
         log.say(f"volume '{volume.volid}' is '{copy.volid}' on the target")
 
 
 def _arrive(
-    world: World, guest: Guest, target: str, moves: list[tuple[str, Volume, Volume]]
+    world: World, guest: Guest, link: transfer.Link, moves: list[tuple[str, Volume, Volume]]
 ) -> None:
+    target = link.target
     for key, volume, copy in moves:
         mount = drives.parse(guest.config[key])
         mount["file"] = copy.volid
         guest.config[key] = drives.show(mount)
         volumes.drop(world, volume)
-    guest.config.pop("lock", None)
+    if link.answers:  # The target runs ``pct unlock``.
+        guest.config.pop("lock", None)
     world.changed(guest)
     copies.migrated(world, guest, target)
     guest.node = target

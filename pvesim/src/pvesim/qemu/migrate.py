@@ -6,7 +6,7 @@ import re
 from pvesim.core.call import Call, Handlers, check_lock, write
 from pvesim.core.engine import World, guest_lock, migration_lock
 from pvesim.core.state import Guest, Run, Task, Volume, Worker
-from pvesim.guests import drives, mapped_devices, migration_checks, power
+from pvesim.guests import drives, mapped_devices, migration_checks, power, transfer
 from pvesim.ha import requests
 from pvesim.ha import rules as ha_rules
 from pvesim.messages import ApiError, Row, TaskError
@@ -212,7 +212,7 @@ def work(world: World, task: Task, vmid: int, call: Call) -> Worker:
     copies.check_removal(world, guest, target)
     check_lock(guest)
     copies.check_migration(world, guest, target, force=call.flag("force"))
-    log = Log(world, task)
+    log, link = Log(world, task), transfer.Link(world, target)
     run = guest.run
     if run is not None and not call.flag("with-conntrack-state"):
         log.say(
@@ -229,32 +229,32 @@ def work(world: World, task: Task, vmid: int, call: Call) -> Worker:
         yield from _scan(world, guest, call, log)
         yield 1.0
         yield from replication_run.before_migration(world, guest, target)
-        yield from _copy_disks(world, task, guest, call, log=log, moves=moves)
+        yield from _copy_disks(guest, call, log, link, moves)
         if run is not None:
             yield from _copy_memory(world, guest, run, target, log)
         else:
             yield world.spec.timing.migrate_s
-        power.check_target(world, target)
+        link.check()
     except (ApiError, TaskError) as error:
-        _abort(world, guest, moves, log, str(error))
+        _abort(world, guest, moves if link.answers else [], log, str(error))
         raise TaskError("migration aborted") from error
     _arrive(world, guest, target, moves)
     if run is not None and moves:
         yield _POSTMIGRATE_S
-        check_arrived(world, vmid, target, log)
+        check_arrived(world, vmid, link, log)
     guest.config.pop("lock", None)
     world.wrote(guest)
     log.say(f"migration finished successfully (duration {log.duration()})")
 
 
-def check_arrived(world: World, vmid: int, target: str, log: Log) -> None:
-    """Fail if the guest has vanished on the target, where PVE runs the last commands.
+def check_arrived(world: World, vmid: int, link: transfer.Link, log: Log) -> None:
+    """Fail if the target is down, or the guest has vanished there. PVE runs the last commands there.
 
     Raises:
         TaskError: ``migration problems``.
     """
     found = world.guests.get(vmid)
-    if found is None or found.node != target:
+    if found is None or found.node != link.target or not link.answers:
         log.say(f"ERROR: migration finished with problems (duration {log.duration()})")
         raise TaskError("migration problems")
 
@@ -288,8 +288,7 @@ def _volume_problem(world: World, guest: Guest, key: str, volume: Volume, call: 
     if "cloudinit" in volume.name:
         is_stuck = world.storages[volume.storage].type == "btrfs" and volume.format == "qcow2"
         return "cannot migrate from storage type 'btrfs' to 'btrfs'" if is_stuck else ""
-    is_mirrored = guest.is_running and not key.startswith(("unused", "tpmstate"))
-    if is_mirrored and not call.flag("with-local-disks"):
+    if _is_mirrored(guest, key, volume) and not call.flag("with-local-disks"):
         return "can't live migrate attached local disks without with-local-disks option"
     if volume.vmid != guest.vmid:
         return f"owned by other VM (owner = VM {volume.vmid})"
@@ -321,52 +320,79 @@ def _scan(world: World, guest: Guest, call: Call, log: Log) -> Worker:
         raise TaskError(text)
 
 
+def _is_mirrored(guest: Guest, key: str, volume: Volume) -> bool:
+    """Return whether QEMU copies a disk while the VM writes to it."""
+    is_idle = key.startswith(("unused", "tpmstate")) or "cloudinit" in volume.name
+    return guest.is_running and not is_idle
+
+
 def _copy_disks(
-    world: World,
-    task: Task,
     guest: Guest,
     call: Call,
-    *,
     log: Log,
+    link: transfer.Link,
     moves: list[tuple[str, Volume, Volume]],
 ) -> Worker:
-    target = call.params["target"]
-    disks = local_disks(world, guest)
+    """Stream the idle volumes. Then create all others at once, empty, and mirror them."""
+    world, disks = call.world, local_disks(call.world, guest)
     if disks:
         log.say(
             "copying local disk images" if not guest.is_running else "starting storage migration"
         )
-    for key, volume in disks:
-        if copies.has_copy(world, volume, target):
+    mirrors = []
+    for key, volume in sorted(disks, key=lambda disk: _is_mirrored(guest, *disk)):
+        if copies.has_copy(world, volume, link.target):
             log.say(f"volume '{volume.volid}' is replicated")
             continue
-        storage = volumes.on_node(world, migration_checks.storage_for(volume, call), target)
-        if (
-            "cloudinit" in volume.name
-            and (f"{storage.name}:{volume.name}", target) in world.volumes
-        ):
-            raise TaskError(  # A failover has left it there, and it may not get another name.
-                f"storage migration for '{volume.volid}' to storage '{storage.name}' failed - "
-                f"volume '{volume.name}' already exists"
-            )
-        copy = volumes.allocate(
-            world,
-            storage=storage,
-            node=target,
-            vmid=guest.vmid,
-            size=volume.size_bytes,
-            format_=volume.format,
-            name="cloudinit" if "cloudinit" in volume.name else "",
-        )
-        copy.snapshots = dict(volume.snapshots)
-        if not guest.is_running:  # A live migration mirrors the data without ZFS.
-            copy.syncs, copy.ctime = volume.syncs, volume.ctime
-            copy.written_until = volume.written_until
+        if link.is_cut:
+            raise link.failure(volume, volume.storage)
+        copy = _new_copy(guest, call, log, link, (key, volume))
+        if _is_mirrored(guest, key, volume):
+            mirrors.append((volume, copy))
+        else:
+            yield from link.stream(volume, copy)
+            log.say(f"volume '{volume.volid}' is '{copy.volid}' on the target")
         moves.append((key, volume, copy))
-        task.say(volumes.format_line(storage, copy))
+    for volume, copy in mirrors:
         yield world.spec.timing.migrate_s_per_gib_disk * volume.used_bytes / 1024**3
+        if link.is_cut:
+            raise TaskError("online migrate failure - block job (mirror) error: I/O error")
         volumes.fill_copy(world, volume, copy)
         log.say(f"volume '{volume.volid}' is '{copy.volid}' on the target")
+
+
+def _new_copy(
+    guest: Guest, call: Call, log: Log, link: transfer.Link, disk: tuple[str, Volume]
+) -> Volume:
+    """Create the empty copy of a disk. Only a cloud-init drive can't get another name."""
+    world, target, (key, volume) = call.world, link.target, disk
+    storage = volumes.on_node(world, migration_checks.storage_for(volume, call), target)
+    name = ""
+    if "cloudinit" in volume.name:
+        name = "cloudinit"
+        if old := transfer.existing_drive(world, storage, target, guest.vmid, volume.format):
+            log.say(f"{'file' if storage.has_files else 'volume'} '{old}' already exists")
+            log.say(f"command 'dd 'if={volume.name}' 'bs=64k'' failed: got signal 13")
+            error = link.failure(volume, storage.name)
+            log.say(f"ERROR: {error}")
+            raise error
+    elif not _is_mirrored(guest, key, volume):
+        name = transfer.kept_name(world, volume, storage, target)
+    copy = volumes.allocate(
+        world,
+        storage=storage,
+        node=target,
+        vmid=guest.vmid,
+        size=volume.size_bytes,
+        format_=volume.format,
+        name=name,
+    )
+    copy.snapshots = dict(volume.snapshots)
+    if not guest.is_running:  # A live migration mirrors the data without ZFS.
+        copy.syncs, copy.ctime = volume.syncs, volume.ctime
+        copy.written_until = volume.written_until
+    log.task.say(volumes.format_line(storage, copy))
+    return copy
 
 
 def _copy_memory(world: World, guest: Guest, run: Run, target: str, log: Log) -> Worker:

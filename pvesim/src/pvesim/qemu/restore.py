@@ -14,7 +14,7 @@ from pvesim.core.call import Call, check_lock, write
 from pvesim.core.conffile import parse
 from pvesim.core.engine import World, guest_lock
 from pvesim.core.state import Guest, Kind, Saved, Task, Volume, Worker
-from pvesim.guests import completion, drives, firewall_file, grants, rescan
+from pvesim.guests import completion, drives, firewall_file, grants, rescan, transfer
 from pvesim.messages import ApiError, TaskError, bad_parameters
 from pvesim.outside import Json
 from pvesim.qemu import disks as qemu_disks
@@ -229,7 +229,8 @@ def _with_new_mac(world: World, value: str) -> str:
 def _clear(world: World, guest: Guest, config: dict[str, str]) -> None:
     """Delete the disks that will be restored. The VM's other disks become unused later."""
     for key, value in guest.config.items():
-        if drives.is_drive(key) and key in config and not drives.is_cdrom(value):
+        is_made = "cloudinit" in value or not drives.is_cdrom(value)
+        if drives.is_drive(key) and key in config and is_made:
             volume = volumes.find(world, drives.parse(value)["file"], guest.node)
             if volume is not None and volume.vmid == guest.vmid:
                 volumes.drop(world, volume)
@@ -246,13 +247,18 @@ def _restore_disk(call: Call, task: Task, disk: Saved, value: str, made: list[Vo
     name = _storage_of(call, drive["file"])
     storage = volumes.on_node(world, name, call.node)
     is_qcow2 = drive["file"].endswith(".qcow2") and storage.type != "btrfs"
+    format_ = "qcow2" if is_qcow2 else "raw"
+    if is_cloudinit and (
+        old := transfer.existing_drive(world, storage, call.node, call.vmid, format_)
+    ):
+        raise TaskError(f"disk image '{old}' already exists")
     volume = volumes.allocate(
         world,
         storage=storage,
         node=call.node,
         vmid=call.vmid,
         size=drives.size_bytes(drive.get("size", "4M")),
-        format_="qcow2" if is_qcow2 else "raw",
+        format_=format_,
         name="cloudinit" if is_cloudinit else "",
     )
     made.append(volume)

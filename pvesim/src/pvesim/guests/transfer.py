@@ -1,0 +1,85 @@
+"""Copy volumes to the target of a migration, which may fail at any time.
+
+A volume that no VM writes to goes through SSH (``storage_migrate`` in ``PVE/Storage.pm``). The
+connection has no timeout, so the task hangs until a failed target is back.
+"""
+
+import re
+
+from pvesim.core.engine import World
+from pvesim.core.state import Storage, Volume, Worker
+from pvesim.guests import power
+from pvesim.messages import TaskError
+from pvesim.storage import volumes
+
+_POLL_S = 2.0
+
+
+class Link:
+    """The connection of a migration to its target."""
+
+    def __init__(self, world: World, target: str) -> None:
+        self._world, self.target, self._began = world, target, world.now
+
+    @property
+    def answers(self) -> bool:
+        """Return whether a new connection to the target would succeed."""
+        node = self._world.nodes.get(self.target)
+        return node is not None and node.up and self._world.is_linked(self.target)
+
+    @property
+    def is_cut(self) -> bool:
+        """Return whether the target has failed since the migration began."""
+        return not self.answers or self._world.nodes[self.target].boot_at > self._began
+
+    def check(self) -> None:
+        """Fail if the target can't be reached, or has booted meanwhile."""
+        if self.target in self._world.nodes:
+            power.check_target(self._world, self.target)
+        if self.is_cut:
+            raise TaskError(f"can't connect to node '{self.target}' - Connection reset by peer")
+
+    def stream(self, volume: Volume, copy: Volume) -> Worker:
+        """Send the data of a volume. A working target frees an incomplete copy.
+
+        Raises:
+            TaskError: the target has failed and is back, or its storage is full.
+        """
+        world = self._world
+        try:
+            yield world.spec.timing.migrate_s_per_gib_disk * volume.used_bytes / 1024**3
+            yield from self.check_stream(volume, copy.storage)
+            volumes.fill_copy(world, volume, copy)
+        except TaskError:
+            if not self.is_cut:
+                volumes.drop(world, copy)
+            raise
+
+    def check_stream(self, volume: Volume, storage: str) -> Worker:
+        """Hang while the target is down, and fail if it has been."""
+        if self.is_cut:
+            while not self.answers:
+                yield _POLL_S
+            raise self.failure(volume, storage)
+
+    def failure(self, volume: Volume, storage: str) -> TaskError:
+        """Return the error of a failed copy. It does not have the reason."""
+        return TaskError(
+            f"storage migration for '{volume.volid}' to storage '{storage}' failed - command 'set -o"
+            f" pipefail && pvesm export {volume.volid} | /usr/bin/ssh -o 'HostKeyAlias="
+            f"{self.target}' -- pvesm import' failed: exit code 255"
+        )
+
+
+def kept_name(world: World, volume: Volume, storage: Storage, target: str) -> str:
+    """Return the name of a streamed copy, empty if that name is in use (``allow_rename``)."""
+    found = re.search(r"-(\d+-(disk-\d+))", volume.name)
+    is_free = found and (storage.name, volumes.place(storage, target), found[1]) not in world.stems
+    return found[2] if found and is_free else ""
+
+
+def existing_drive(world: World, storage: Storage, node: str, vmid: int, format_: str) -> str:
+    """Return the volume that has the name of a new cloud-init drive, empty if none has."""
+    format_ = volumes.image_format(storage, format_, "images")
+    volid = volumes.volid_for(storage, vmid, "cloudinit", format_)
+    return volid if (volid, volumes.place(storage, node)) in world.volumes else ""
