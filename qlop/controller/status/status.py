@@ -271,7 +271,7 @@ def _subject(
         stray_changes=plan.stray_changes.get(name, ""),
         inflight=in_flight if in_flight is not None and in_flight.ended_at is None else None,
         health=_health(want, guest, observed) if guest is not None else None,
-        is_in_service=want is not None and _is_in_service(want, history) and not _is_new(guest),
+        is_in_service=want is not None and _is_in_service(want, guest, history),
         was_deleted=want is not None and guest is None and _was_deleted(want, observed, history),
         is_interrupted=guest is not None
         and guest.power is not Power.RUNNING
@@ -305,7 +305,26 @@ def _is_new(guest: ObservedGuest | None) -> bool:
     return isinstance(config, Known) and is_pending(config.value)
 
 
-def _is_in_service(want: DesiredGuest, history: History) -> bool:
+def _is_in_service(want: DesiredGuest, guest: ObservedGuest | None, history: History) -> bool:
+    """Return whether users expect a guest to run."""
+    if want.power is not Power.RUNNING:
+        return False
+    if not _is_new(guest) and _has_started(want, history):
+        return True
+    # During a replacement, the users of the old guest wait for the new one.
+    reserved = history.reservations.get(want.replica)
+    return (
+        reserved is not None
+        and guest is not None
+        and (guest.vmid != reserved.vmid or guest.power is not Power.RUNNING)
+        and any(
+            known.replica == want.replica and known.has_run and vmid != reserved.vmid
+            for vmid, known in history.last_known.items()
+        )
+    )
+
+
+def _has_started(want: DesiredGuest, history: History) -> bool:
     reserved = history.reservations.get(want.replica)
     running = history.inflight.get(want.name)
     if (
@@ -315,9 +334,9 @@ def _is_in_service(want: DesiredGuest, history: History) -> bool:
     ):
         return False  # A new guest is unhealthy until its software is installed.
     if reserved is None or reserved.ran or want.replica in history.vanished:
-        return want.power is Power.RUNNING
+        return True
     known = history.last_known.get(reserved.vmid)  # A person or PVE HA may have started it.
-    return want.power is Power.RUNNING and known is not None and known.has_run
+    return known is not None and known.has_run
 
 
 def _is_being_changed(

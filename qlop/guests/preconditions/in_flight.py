@@ -21,7 +21,12 @@ def hold_if_busy(builder: PlanBuilder, subject: GuestName, replica: ReplicaId) -
     in_flight = builder.source.history.inflight.get(subject) or builder.in_flight.get(replica)
     if in_flight is None:
         return False
-    builder.set_verdict(subject, in_flight.intended.vmid, _waiting_for_result(builder, in_flight))
+    held, vmid = _waiting_for_result(builder, in_flight), in_flight.intended.vmid
+    if held.reason is Hold.NODE_OFFLINE and replica in builder.ownership.owned:
+        vmid = builder.ownership.owned[
+            replica
+        ].vmid  # It may work, although its successor is lost.
+    builder.set_verdict(subject, vmid, held)
     _reserve_memory(builder, subject, in_flight)
     return True
 

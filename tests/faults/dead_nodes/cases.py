@@ -39,7 +39,6 @@ class Case:
 _ACCIDENTS = {
     (Verb.ROLLBACK, VM): "guest 10000 app needs memory=1024",
     (Verb.ROLLBACK, CT): "guest 10000 app needs features=nesting=1",
-    (Verb.RESUME, VM): "guest 10000 pause",
 }
 _COMMANDS = {Verb.RESTART: "restart web", Verb.RESET: "restart web --reset"}
 

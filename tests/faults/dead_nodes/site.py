@@ -9,6 +9,7 @@ from pvesim import cluster_spec
 from pvesim.accidents import commands, failures
 from pvesim.cluster import Cluster
 from pvesim.messages import SimRequest, SimResponse
+from qlop.model.action.verb import Verb
 from qlop.model.verdict import held_in
 from tests.faults.action_cases import VM, ServiceSpec
 from tests.faults.dead_nodes.cases import Case
@@ -34,6 +35,7 @@ guests:
 """
 _TEST_NETWORK = "  testNetwork: {bridge: vmbr9, storage: ceph, vmids: 9900-9949, runner: 800}\n"
 _BACKUP = "  backup: {schedule: '02:30', storage: nas, keep: {last: 2}}\n"
+_OFTEN = "  backup: {schedule: '*/5 * * * *', storage: nas, keep: {last: 1}}\n"
 _CHECK = "  health: [{http: {port: 80}}]\n"
 _VOLUME_KEY = re.compile(r"(scsi|mp)\d+|rootfs")
 
@@ -70,18 +72,16 @@ class Site(Clinic):
         everything = {"all.yaml": self._text(case.after if case.after.exists else case.before)}
         more = [] if case.makes_backups else ["BACKUP_JOBS"]
         spec = setup_token.set_up(cluster_spec.load(_PVE), everything, more)
-        if case.makes_backups:
-            spec = replace(spec, roles=_without(spec.roles, "Sys.Modify"))
         cluster = _DyingCluster(spec, seed=1, now=BEGAN.timestamp() - 60)
         self._open(root, cluster, self._text(case.before))
         if case.before.exists:
             self.write("saved")
-            for _ in range(1 + case.makes_backups):
-                self.qlop("backup web --wait")
+            self.qlop("backup web --wait")
             self.write("newer")
 
     def _text(self, spec: ServiceSpec) -> str:
         text = spec.text(self.case.kind).replace("local-lvm, nas]", "local-lvm, nas, ceph]")
+        text = text.replace("{path: /srv,", "{path: /srv, backup: true,")
         if self.case.has_local_disk:
             text = text.replace("storage: nas, format: qcow2", "storage: local-lvm")
             text = text.replace("cloudInit: {storage: nas", "cloudInit: {storage: local-lvm")
@@ -89,7 +89,7 @@ class Site(Clinic):
             text = text.replace("storage: local-lvm", "storage: ceph")
         if self.case.command.startswith("restore-test"):
             text = text.replace("  interval:", _TEST_NETWORK + "  interval:") + _CHECK
-        return text + _BACKUP * spec.exists
+        return text + (_OFTEN if self.case.makes_backups else _BACKUP) * spec.exists
 
     @property
     def cut(self):
@@ -104,8 +104,8 @@ class Site(Clinic):
             self.do(case.accident)
         if case.command:
             self.qlop(case.command)
-        if case.makes_backups:
-            self.wait(86400)
+        if case.verb is Verb.RESUME:
+            self.call("POST", "/nodes/pve1/qemu/10000/status/suspend")
 
     def now_do(self, *lines: str) -> None:
         for line in lines:
@@ -155,7 +155,7 @@ class Site(Clinic):
         """Do what the holds of the guests say. Return whether there was a command."""
         before = len(self.said)
         for held in filter(None, (held_in(one.verdict) for one in status.subjects)):
-            for command in re.findall(r"`([^`]+)`", held.remedy):
+            for command in re.findall(r"`([^`]+)`", f"{held.message} {held.remedy}"):
                 if command not in self.said and self._type(command):
                     self.said.append(command)
                     if command.startswith("qlop"):
@@ -177,13 +177,9 @@ class Site(Clinic):
             case ["pvesh", "delete", path]:
                 self.call("DELETE", path.strip("'"))
             case ["qlop", "approve", key]:
-                self.qlop(f"approve {key} --yes")
+                self.qlop(f"approve {key}")
             case ["qlop", "restore", "web", *more]:
                 self.qlop(" ".join(["restore web --yes", *more]))
             case _:
                 return False
         return True
-
-
-def _without(roles, privilege):
-    return {name: [one for one in held if one != privilege] for name, held in roles.items()}

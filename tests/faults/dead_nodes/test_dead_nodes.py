@@ -22,9 +22,9 @@ pytestmark = [pytest.mark.slow, pytest.mark.timeout(300)]  # each case runs a si
 
 NOTICED_S = 45
 """PVE needs some seconds to see a dead node, and a cycle runs every 15 seconds."""
-OFFLINE_S = 300
+OFFLINE_S = 150
 DELAY = timedelta(minutes=1)
-ROUNDS = 6
+ROUNDS = 8
 
 IN_OTHER_SITES = {Verb.MAKE_TEMPLATE}
 """See ``test_builds.py``, which also has the tasks for files."""
@@ -55,26 +55,13 @@ def test_guest_comes_back_after_its_node_died_in_a_task(tmp_path, case, fate):
     had_users = bool(site.data(running=True)) and case.after.power == "running"
 
     async def course(cycles):
-        for _ in range(900):
-            if site.cut is None:
-                await asyncio.sleep(1)
-        assert site.cut is not None, _text(cycles[-1].status)
-        assert site.cut.end_at is None, "the task has ended before the power cut"
-        await asyncio.sleep(NOTICED_S)
-        first = len(cycles) - 1
-        await asyncio.sleep(OFFLINE_S)
-        if had_users and not site.data(running=True):
-            for cycle in cycles[first:]:
-                _check_reported(cycle.status)
-        if site.cut.node == case.dies:
-            assert site.cut.upid in {one.upid for one in cycles[-1].source.history.all_in_flight}
+        await _while_offline(site, cycles, had_users=had_users)
         if fate != "is-removed-without-qlop":
             site.now_do(f"node {case.dies} up") if fate == "returns" else site.remove_node()
             await asyncio.sleep(NOTICED_S + 30)
-            last = cycles[-1]
-            assert site.cut.upid not in {one.upid for one in last.source.history.all_in_flight}
+            assert not _is_in_flight(site, cycles[-1])
             if had_users and not site.data(running=True):
-                assert "web" in {one.subject for one in outages(last.status)}, _text(last.status)
+                assert "web" in _down(cycles[-1].status), _text(cycles[-1].status)
 
     site.begin()
     site.machine.serve(course)
@@ -86,12 +73,38 @@ def test_guest_comes_back_after_its_node_died_in_a_task(tmp_path, case, fate):
             site.qlop(f"restore --node {case.dies} --yes --old-servers-off", (0, 1, 3))
         )
     for _ in range(ROUNDS):
-        status = site.run_for(240)
+        status = site.run_for(120)
         if _is_back(site, case, status) or not (site.follow_remedies(status) or _waits(status)):
             break
 
     assert _is_back(site, case, status), f"{site.data(running=True)} {site.said} {_text(status)}"
     assert site.most_running <= 1
+
+
+async def _while_offline(site: Site, cycles, *, had_users: bool) -> None:
+    for _ in range(900):
+        if site.cut is None:
+            await asyncio.sleep(1)
+    assert site.cut is not None, _text(cycles[-1].status)
+    assert site.cut.end_at is None, "the task has ended before the power cut"
+    await asyncio.sleep(NOTICED_S)
+    first, is_running = len(cycles) - 1, bool(site.data(running=True))
+    await asyncio.sleep(OFFLINE_S)
+    for cycle in cycles[first:] if had_users else ():
+        if is_running:
+            assert "web" not in _down(cycle.status), _text(cycle.status)
+        elif not site.data(running=True):
+            _check_reported(cycle.status)
+    if site.cut.node == site.case.dies:
+        assert _is_in_flight(site, cycles[-1])
+
+
+def _is_in_flight(site: Site, cycle) -> bool:
+    return site.cut.upid in {one.upid for one in cycle.source.history.all_in_flight}
+
+
+def _down(status) -> set[str]:
+    return {one.subject for one in outages(status)}
 
 
 def _check_reported(status):
@@ -104,7 +117,7 @@ def _check_reported(status):
 
 def _is_back(site: Site, case: Case, status) -> bool:
     """Return whether nothing runs in qlop any more, and the guest is as its manifest says."""
-    if any(one.inflight for one in status.everything):
+    if any(one.inflight or one.waits_for_node for one in status.everything):
         return False
     if not case.after.exists:
         return site.guests() == []
@@ -112,7 +125,7 @@ def _is_back(site: Site, case: Case, status) -> bool:
     data = {"newer", *(["saved"] if is_lost else [])} if case.before.exists else {""}
     should_run = case.after.power == "running"
     found = site.data(running=should_run)
-    is_working = "web" not in {one.subject for one in outages(status)}
+    is_working = "web" not in _down(status)
     return len(found) == 1 and found[0] in data and is_working
 
 
