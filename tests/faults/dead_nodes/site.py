@@ -35,7 +35,7 @@ guests:
 """
 _TEST_NETWORK = "  testNetwork: {bridge: vmbr9, storage: ceph, vmids: 9900-9949, runner: 800}\n"
 _BACKUP = "  backup: {schedule: '02:30', storage: nas, keep: {last: 2}}\n"
-_OFTEN = "  backup: {schedule: '*/5 * * * *', storage: nas, keep: {last: 1}}\n"
+_OFTEN = "  backup: {schedule: hourly, storage: nas, keep: {last: 1}}\n"
 _CHECK = "  health: [{http: {port: 80}}]\n"
 _VOLUME_KEY = re.compile(r"(scsi|mp)\d+|rootfs")
 
@@ -98,12 +98,15 @@ class Site(Clinic):
     def begin(self) -> None:
         """Cause the action. It starts when qlop runs next."""
         case = self.case
-        self._cluster.case = case
+        self._cluster.case = None if case.makes_backups else case
         self._file.write_text(self._text(case.after))
         if case.accident:
             self.do(case.accident)
         if case.command:
             self.qlop(case.command)
+        if case.makes_backups:
+            self.wait(3600), self.qlop("apply"), self.wait(3600)
+            self._cluster.case = case
         if case.verb is Verb.RESUME:
             self.call("POST", "/nodes/pve1/qemu/10000/status/suspend")
 
