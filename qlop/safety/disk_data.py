@@ -11,6 +11,7 @@ from qlop.model.finding import Finding
 from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.owner_mark import parse_mark
+from qlop.model.guest.value_record import parse_record
 from qlop.model.plan.plan import Plan, PlanInput, PlannedAction
 from qlop.model.reading import Known
 from qlop.safety.finding import refused
@@ -46,7 +47,11 @@ def is_approved_loss(source: PlanInput, planned: PlannedAction) -> bool:
     if planned.impact is not Impact.DATA_LOSS or not isinstance(planned.action, ConfigureGuest):
         return False
     lost = {change.field for change in planned.changes if change.impact is Impact.DATA_LOSS}
-    is_declared = bool(want and lost and lost <= {"boot", *(disk.slot for disk in want.disks)})
+    config = known_config(source.observed.guests.get(planned.action.vmid))
+    record = parse_record(config.mark.record) if config and config.mark else {}
+    # A disk whose entry was removed gets the values that it had before.
+    slots = {"boot", *(name.partition(".")[0] for name in record)}
+    is_declared = bool(want and lost and lost <= slots.union(disk.slot for disk in want.disks))
     return is_declared and is_approved(source, in_force(source.orders, source.now), planned)
 
 

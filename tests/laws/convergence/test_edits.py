@@ -26,6 +26,10 @@ PINNED = {
     "boot order reverted with a new CD drive": "vm; set bootOrder [scsi0, net0]; approve; revert;"
     " insert cdDrives.0 {slot: sata1, iso: 'nas:iso/a.iso'}",
     "backups of a mount point reverted": "container; set mountPoints.2.backup true; approve; revert",
+    "backups of a mount point that is no longer listed": "container; set mountPoints.2.backup true;"
+    " approve; remove mountPoints",
+    "restart before a lost journal and another reboot": "imported-vm; kill 2;"
+    " insert pciDevices.0 {mapping: pci2}; approve; restart; lose-journal",
     "NIC at the top with a taken name": "container;"
     " insert networks.0 {bridge: vmbr1, vlan: 70, slot: net0, name: eth0}",
     "directory beside memory hotplug": "vm; set cpu.numa true & set hotplug [memory]; approve;"

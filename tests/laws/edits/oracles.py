@@ -112,6 +112,8 @@ def _cost(fact: str, guest: Seen, after: Facts) -> Cost:
     if base == "ipconfig":
         nic = option.replace(base, "net")
         return CUT if _has(guest.now, nic) and _has(after, nic) else FREE
+    if base == "net" and not _has(after, option) and guest.kind != VM:
+        return CUT  # The properties of a removed NIC go with it.
     is_new_device = "#" in general(option) and not _has(guest.now, option)
     if is_new_device or base in {"memory", "vcpus", "tablet", "serial"}:
         return FREE if is_hot else BOOT
@@ -220,6 +222,8 @@ class Consent(Oracle):
                 continue  # A pending change was discarded.
             if fact == "boot.order" and _follows_devices(before, after):
                 continue  # The device itself is judged.
+            if fact.endswith(".file") and before.later.get(f"{option_of(fact)}.media") == "cdrom":
+                continue  # Another CD needs no approval, and its pending drive was judged before.
             is_pending = value != after.now.get(fact, "")
             cost = _cost(fact, before, after.later)
             if is_pending and cost is FREE and option_of(fact) not in waiting:

@@ -116,10 +116,9 @@ class Site:
     def _note_overtaken(self, spec: Spec) -> None:
         first, old, new = (manifests.wanted(one, 1) for one in (self.commits[0], self.spec, spec))
         keys = set()
-        if self.log[-2:-1] == [_DOWN]:
+        is_waiting = not all(isinstance(one.verdict, Converged) for one in self.subjects)
+        if is_waiting or self.log[-2:-1] == [_DOWN]:
             keys = old.keys() ^ new.keys()
-        elif not all(isinstance(one.verdict, Converged) for one in self.subjects):
-            keys = old.keys() - new.keys()
         self.overtaken |= {*map(facts.option_of, keys & first.keys())}
 
     @contextmanager

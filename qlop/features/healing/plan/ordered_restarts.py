@@ -75,13 +75,19 @@ def _is_forgotten(builder: PlanBuilder, want: DesiredGuest, order: Restart) -> b
     since = (order.at + source.cluster_ahead).replace(microsecond=0)
     tried = map(action_name, source.history.tried)
     is_known = any(one.subject == want.name and one.verb in _RESTARTS for one in tried)
-    return not is_known and any(
-        task.vmid == order.vmid
+    starts = [
+        task.started_at
+        for task in source.observed.tasks
+        if task.vmid == order.vmid
         and any(task.verb in TRAITS[verb].tasks for verb in _RESTARTS)
         and task.user == source.caller
         and since <= task.started_at
-        for task in source.observed.tasks
-    )
+    ]
+    if not starts or not is_known:
+        return bool(starts)
+    # A new journal may know a later reboot, but none from before its beginning.
+    begun = (run.first.at + source.cluster_ahead for run in source.history.runs[:1])
+    return any(min(starts) < at.replace(microsecond=0) for at in begun)
 
 
 def _no_reset(order: Restart) -> Held:
