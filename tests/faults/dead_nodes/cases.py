@@ -30,6 +30,8 @@ class Case:
     has_local_disk: bool = False
     makes_backups: bool = False
     """The token may not change PVE's jobs, so qlop makes and deletes the backups."""
+    survives: bool = False
+    """PVE HA starts the guest on another node."""
 
     @property
     def id(self) -> str:
@@ -84,4 +86,17 @@ def _of_commands(kind: GuestKind) -> Iterator[Case]:
         )
 
 
-CASES = (*_of_fault_cases(), *_of_commands(VM), *_of_commands(CT))
+def _in_ha() -> Iterator[Case]:
+    """A task of PVE HA only takes the request. The node dies while the manager carries it out."""
+    case = Case(name="", kind=VM, verb=Verb.SNAPSHOT, task="qmsnapshot", survives=True)
+    stopped = ServiceSpec(power="stopped")
+    yield replace(case, name="ha-snapshot", after=ServiceSpec(snapshots="good"))
+    case = replace(case, after_s=3)
+    yield replace(case, name="ha-start", verb=Verb.START, task="hastart", before=stopped)
+    yield replace(case, name="ha-stop", verb=Verb.SHUTDOWN, task="hastop", after=stopped)
+    move = replace(case, verb=Verb.MIGRATE, task="hamigrate", command="drain pve1")
+    yield replace(move, name="ha-migrate")
+    yield replace(move, name="ha-migrate-target", dies=TARGET)
+
+
+CASES = (*_of_fault_cases(), *_of_commands(VM), *_of_commands(CT), *_in_ha())

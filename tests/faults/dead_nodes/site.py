@@ -73,7 +73,12 @@ class Site(Clinic):
         more = [] if case.makes_backups else ["BACKUP_JOBS"]
         spec = setup_token.set_up(cluster_spec.load(_PVE), everything, more)
         cluster = _DyingCluster(spec, seed=1, now=BEGAN.timestamp() - 60)
-        self._open(root, cluster, self._text(case.before))
+        text = self._text(case.before)
+        self._open(root, cluster, text.replace("  survive: {maxDataLoss: 5m}\n", ""))
+        if case.survives:
+            self._file.write_text(text)
+            self.follow(self.qlop("apply", 3), "approve", "")
+            self.run_for(120)
         if case.before.exists:
             self.write("saved")
             self.qlop("backup web --wait")
@@ -89,6 +94,7 @@ class Site(Clinic):
             text = text.replace("storage: local-lvm", "storage: ceph")
         if self.case.command.startswith("restore-test"):
             text = text.replace("  interval:", _TEST_NETWORK + "  interval:") + _CHECK
+        text += "  survive: {maxDataLoss: 5m}\n" * self.case.survives
         return text + (_OFTEN if self.case.makes_backups else _BACKUP) * spec.exists
 
     @property
@@ -103,12 +109,15 @@ class Site(Clinic):
         if case.accident:
             self.do(case.accident)
         if case.command:
-            self.qlop(case.command)
+            self.qlop(case.command, 1 if case.command.startswith("drain") else 0)  # No daemon runs.
         if case.makes_backups:
             self.wait(3600), self.qlop("apply"), self.wait(3600)
             self._cluster.case = case
         if case.verb is Verb.RESUME:
             self.call("POST", "/nodes/pve1/qemu/10000/status/suspend")
+
+    def append(self, manifest: str) -> None:
+        self._file.write_text(self._file.read_text() + manifest)
 
     def now_do(self, *lines: str) -> None:
         for line in lines:

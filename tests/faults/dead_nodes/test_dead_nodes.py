@@ -17,6 +17,7 @@ from qlop.model.verdict import held_in
 from qlop.notify import problems
 from tests.faults.dead_nodes.cases import CASES, Case
 from tests.faults.dead_nodes.site import Site
+from tests.laws.recovery.clinic import vm
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(300)]  # each case runs a site for an hour
 
@@ -36,8 +37,7 @@ def test_every_action_with_a_task_has_a_case():
     covered = {(case.verb, case.task) for case in CASES}
     tasks = {(verb, task) for verb in {*Verb} - IN_OTHER_SITES for task in TRAITS[verb].tasks}
 
-    # PVE HA only takes a request in its task, and it can't pause a container.
-    assert {task for _, task in tasks - covered} == {"hastart", "hastop", "hamigrate", "vzresume"}
+    assert tasks - covered == {(Verb.RESUME, "vzresume")}  # PVE can't pause a container.
 
 
 def _cases():
@@ -81,21 +81,40 @@ def test_guest_comes_back_after_its_node_died_in_a_task(tmp_path, case, fate):
     assert site.most_running <= 1
 
 
+def test_action_on_a_dead_node_uses_up_no_limit(tmp_path):
+    site = Site(tmp_path, next(case for case in CASES if case.id == "qemu-snapshot"))
+    other = vm("app", "placement: {nodes: [pve2]},").replace("debian-12-cloud", "9002")
+    site.append(other), site.qlop("apply")
+    site.begin(), site.append(other)
+    site.edit("policy: {", "policy: {limits: {cluster: 1}, ")
+    site.run_for(60)
+
+    site.do("guest 10001 crash")
+
+    assert "Node pve1 is offline" in site.qlop("apply", 3)
+    assert site.world.guests[10001].is_running
+
+
 async def _while_offline(site: Site, cycles, *, had_users: bool) -> None:
     for _ in range(900):
         if site.cut is None:
             await asyncio.sleep(1)
     assert site.cut is not None, _text(cycles[-1].status)
-    assert site.cut.end_at is None, "the task has ended before the power cut"
+    is_request = site.case.task.startswith("ha")
+    assert site.cut.end_at is None or is_request, "the task has ended before the power cut"
     await asyncio.sleep(NOTICED_S)
     first, is_running = len(cycles) - 1, bool(site.data(running=True))
     await asyncio.sleep(OFFLINE_S)
-    for cycle in cycles[first:] if had_users else ():
+    is_recovered = not is_running and bool(site.data(running=True))
+    for cycle in cycles[first : first + 1 if is_recovered else None] if had_users else ():
         if is_running:
             assert "web" not in _down(cycle.status), _text(cycle.status)
-        elif not site.data(running=True):
-            _check_reported(cycle.status)
-    if site.cut.node == site.case.dies:
+        else:
+            _check_reported(cycle.status, by_ha=site.case.survives)
+    if site.case.survives:  # The guest is free for backups and healing, wherever it is now.
+        await asyncio.sleep(OFFLINE_S)
+        assert not _is_in_flight(site, cycles[-1]), _text(cycles[-1].status)
+    elif site.cut.node == site.case.dies:
         assert _is_in_flight(site, cycles[-1])
 
 
@@ -107,10 +126,10 @@ def _down(status) -> set[str]:
     return {one.subject for one in outages(status)}
 
 
-def _check_reported(status):
+def _check_reported(status, *, by_ha: bool):
     (down,) = [one for one in outages(status) if one.subject == "web"] or [None]
     assert down is not None, _text(status)
-    assert "`" in down.remedy, down
+    assert "`" in down.remedy or (by_ha and "PVE HA" in down.remedy), down
     told = {problem.key: delay for problem, delay in problems.find(status, DELAY, ())}
     assert told["down/web"] == DELAY
 

@@ -131,11 +131,6 @@ class TemplatePlan:
         for intended in (one.intended for one in running):
             in_flight.hold_if_busy(builder, intended.subject, intended.replica)
             self._work.append(intended.subject)
-            if not builder.source.observed.is_online(intended.node):
-                message = f"Node {intended.node} went offline during '{intended.summary}'."
-                remedy = f"Bring {intended.node} back."
-                held = Held(reason=Hold.NODE_OFFLINE, message=message, remedy=remedy)
-                builder.hold(intended.subject, held)
         return bool(running)
 
     def _plan_vm(self, vm: TemplateVm) -> None:
