@@ -153,15 +153,16 @@ class TaskWatch:
 
 _ERROR = re.compile(
     r"can't|cannot|could not|unable|failed|error|refused|denied|no space|no such|timeout"
-    r"|not found|does not exist",
+    r"|not found|does not exist|already exists$",
     re.IGNORECASE,
 )
 """Finds the error in the middle of a long log. The log of a migration ends with the cleanup."""
 
 _NOISE = re.compile(
     r"TASK ERROR|\d+K[ .,]+[ \d]|Length: |Saving to: |calculating checksum|.* saved \["
+    r"|.*(?:command '.*' failed: got signal 13|send/receive failed, cleaning up.*)$"
 )
-"""The exit status once more, and the progress of a download."""
+"""The exit status once more, the progress of a download, and a sender whose receiver has failed."""
 
 _LONG_COMMAND = re.compile(r"^(?>(.*?command '\S+) ).{100,}'(?= failed)")
 
