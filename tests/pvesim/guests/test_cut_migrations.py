@@ -59,13 +59,17 @@ def test_only_the_cloud_init_drive_blocks_the_next_migration() -> None:
     assert lab.get("/nodes/pve2/qemu/101/config")["scsi0"].startswith("local-lvm:vm-101-disk-2")
 
 
-def test_vm_keeps_running_and_its_copies_stay_on_a_dead_target() -> None:
+def test_mirror_hangs_until_its_target_is_back_and_the_vm_keeps_running() -> None:
     lab, upid = cut("pve2")
+    task, guest = lab.cluster.world.tasks[upid], lab.cluster.world.guests[101]
+    assert (task.end_at, guest.is_running, guest.lock) == (None, True, "migrate")
 
-    guest = lab.cluster.world.guests[101]
-    assert lab.cluster.world.tasks[upid].exit == "migration aborted"
+    lab.by_hand("node pve2 up")
+    lab.later(60)
+
+    assert task.exit == "migration problems"
     assert (guest.node, guest.is_running, guest.lock) == ("pve1", True, None)
-    assert on(lab, "pve2") == [DRIVE, FIRST, SECOND]
+    assert on(lab, "pve2") == []
 
 
 @pytest.mark.parametrize(("path", "runs"), [(CT, True), (VM, False)])

@@ -1,6 +1,6 @@
 """Copy volumes to the target of a migration, which may fail at any time.
 
-A volume that no VM writes to goes through SSH (``storage_migrate`` in ``PVE/Storage.pm``). The
+Volumes go through SSH (``storage_migrate`` in ``PVE/Storage.pm``, or the tunnel of a mirror). The
 connection has no timeout, so the task hangs until a failed target is back.
 """
 
@@ -48,19 +48,19 @@ class Link:
         world = self._world
         try:
             yield world.spec.timing.migrate_s_per_gib_disk * volume.used_bytes / 1024**3
-            yield from self.check_stream(volume, copy.storage)
+            yield from self.check_open(self.failure(volume, copy.storage))
             volumes.fill_copy(world, volume, copy)
         except TaskError:
             if not self.is_cut:
                 volumes.drop(world, copy)
             raise
 
-    def check_stream(self, volume: Volume, storage: str) -> Worker:
-        """Hang while the target is down, and fail if it has been."""
+    def check_open(self, error: TaskError) -> Worker:
+        """Hang while the target is down, and fail with ``error`` if it has been."""
         if self.is_cut:
             while not self.answers:
                 yield _POLL_S
-            raise self.failure(volume, storage)
+            raise error
 
     def failure(self, volume: Volume, storage: str) -> TaskError:
         """Return the error of a failed copy. It does not have the reason."""

@@ -195,7 +195,7 @@ def work(world: World, task: Task, vmid: int, call: Call) -> Worker:
         log.say("start final cleanup")
         yield world.spec.timing.migrate_s
         for _, volume, copy in moves:
-            yield from link.check_stream(volume, copy.storage)
+            yield from link.check_open(link.failure(volume, copy.storage))
     except (ApiError, TaskError) as error:
         for _, _, copy in moves:  # ``phase1_cleanup`` in PVE/LXC/Migrate.pm frees nothing.
             log.say(f"ERROR: found stale volume copy '{copy.volid}' on node '{target}'")

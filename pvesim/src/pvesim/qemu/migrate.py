@@ -21,6 +21,9 @@ _POSTMIGRATE_S = 6.0
 local disks. Meanwhile, PVE closes the connection to the storage."""
 
 
+_MIRROR_ERROR = "online migrate failure - block job (mirror) error: Input/output error"
+
+
 def preconditions(call: Call) -> Json:
     """Answer ``GET …/migrate``."""
     world = call.world
@@ -237,7 +240,8 @@ def work(world: World, task: Task, vmid: int, call: Call) -> Worker:
         link.check()
     except (ApiError, TaskError) as error:
         _abort(world, guest, moves if link.answers else [], log, str(error))
-        raise TaskError("migration aborted") from error
+        is_late = str(error) == _MIRROR_ERROR
+        raise TaskError("migration problems" if is_late else "migration aborted") from error
     _arrive(world, guest, target, moves)
     if run is not None and moves:
         yield _POSTMIGRATE_S
@@ -355,8 +359,7 @@ def _copy_disks(
         moves.append((key, volume, copy))
     for volume, copy in mirrors:
         yield world.spec.timing.migrate_s_per_gib_disk * volume.used_bytes / 1024**3
-        if link.is_cut:
-            raise TaskError("online migrate failure - block job (mirror) error: I/O error")
+        yield from link.check_open(TaskError(_MIRROR_ERROR))
         volumes.fill_copy(world, volume, copy)
         log.say(f"volume '{volume.volid}' is '{copy.volid}' on the target")
 
