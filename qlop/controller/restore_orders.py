@@ -110,9 +110,12 @@ def backup_question(seen: CycleResult, name: GuestName, at: datetime | None = No
     """Return what has to be read to choose a backup of a guest, which may be missing."""
     assert seen.source is not None, "the cluster was read"
     builder = PlanBuilder(seen.source)
-    own_backups.OwnBackups(builder, wanted_guest(seen, name)).choice(at)
+    want = wanted_guest(seen, name)
+    own_backups.OwnBackups(builder, want).choice(at)
     if is_missing(seen, name):  # The journal may be from before its last guest.
         builder.ask(Questions(vmid_uses=True, archived=True))
+    if gone := seen.source.history.vanished.get(want.replica):
+        replicas.ask(builder, gone.guest)
     return builder.questions
 
 
@@ -206,10 +209,10 @@ def _warnings(seen: CycleResult, want: DesiredGuest, found: Candidate) -> Iterat
     assert seen.source is not None, "the cluster was read"
     observed = seen.source.observed
     content = observed.backup_contents.get(found.backup.volume)
-    if isinstance(content, Known) and (
-        text := replicas.copies_text(observed, found.vmid, content.value)
-    ):
-        yield text
+    gone = seen.source.history.vanished.get(want.replica)
+    if gone is not None and isinstance(content, Known):
+        remains = replicas.find(PlanBuilder(seen.source), want, gone.guest, content.value)
+        yield from filter(None, [remains.text])
     results = [
         test
         for tests in seen.source.history.restore_tests.values()

@@ -33,6 +33,7 @@ MEMBERS = {
     "missing": VMID,
     "deleted": VMID,
     "vmids": 20000,
+    "volumes_of": VMID,
     "files": "local:iso/debian.iso",
     "backup_contents": "nas:backup/vzdump-qemu-9000-2026_11_23-01_00_00.vma.zst",
     "configurations": VMID,
@@ -135,7 +136,7 @@ async def test_every_field_of_an_observation_is_filled():
 NOT_AWAITED_BY_PREVIEWS = """
     missing deleted vmid_uses vmids past_of archived site files backup_contents configurations
     migrations node_limits ha_rules balancer replication token_rights mappings awaits_images
-    fresh_offers cpus
+    fresh_offers cpus volumes_of
 """
 
 

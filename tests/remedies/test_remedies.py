@@ -267,7 +267,7 @@ CASES = {
     "preconditions/availability: ha-manager set": Case(
         "own-ha-power", first=("sim", "faults clear")
     ),
-    "changes/ha_move: pvesm free": Case(
+    "changes/leftovers: pvesm free": Case(
         "survive-a-dead-node",
         (
             (0, "replace", {"db.yaml": ["cpu:", "cloudInit: {user: admin}\n  cpu:"]}),

@@ -7,7 +7,6 @@ from typing import Final
 
 from qlop.controller import features
 from qlop.controller.cycle import CycleResult
-from qlop.guests.builder.capacity import storage_on
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.config import node_check
 from qlop.guests.creation import creation_actions, restored_disks
@@ -174,8 +173,11 @@ class SitePlan:
         parts = [f"No backup was found{' from this time or before' if self.wishes.at else ''}."]
         parts += (*choice.notes, deleted_guests.other_cluster_hint(self.builder, want))
         gone = self.vanished.get(want.replica)
-        remains = replicas.remains_text(self.builder, gone.guest) if gone else ""
-        if hint := remains or deleted_guests.rename_hint(self.builder, want):
+        remains = replicas.find(self.builder, want, gone.guest) if gone else replicas.Remains()
+        parts.append(remains.text)
+        if remains.may_be_usable:
+            return " ".join(filter(None, parts))
+        if hint := deleted_guests.rename_hint(self.builder, want):
             parts.append(hint)
         elif self.wishes.at and want.replica in self.builder.catalogue.lost:
             parts.append(f"It has later backups: `qlop backups {want.name}`.")
@@ -232,20 +234,21 @@ class SitePlan:
     def _with_content(
         self, want: DesiredGuest, row: Comeback, content: BackupContent, known: KnownGuest
     ) -> Comeback:
+        is_shared = self.source.observed.is_shared
         disks = [one for one in content.config.disks.values() if one.storage and not one.is_cdrom]
-        shared = [one.slot for one in disks if one.storage and self._is_shared(one.storage)]
+        shared = [one.slot for one in disks if one.storage and is_shared(one.storage)]
         folder = "qemu-server" if known.kind is GuestKind.VM else "lxc"
-        copies = replicas.copies_text(self.source.observed, known.vmid, content)
+        remains = replicas.find(self.builder, want, known, content)
         # The guest may have got a disk after its last backup.
         later = {
             *known.disks.used,
             *(one.slot for one in want.disks if one.storage and not one.is_cd_drive),
         }
         later -= content.config.disks.keys()
-        later -= {one.slot for one in want.disks if one.storage and self._is_shared(one.storage)}
+        later -= {one.slot for one in want.disks if one.storage and is_shared(one.storage)}
         may_move = self.wishes.node and not self.ordered(want)
-        if copies and may_move:
-            note = f"{copies} To restore the backup instead: `qlop restore {want.name}`."
+        if remains.may_be_usable and may_move:
+            note = f"{remains.text} To restore the backup instead: `qlop restore {want.name}`."
             return Comeback(name=want.name, way=Way.LEFT, note=note)
         if may_move and disks and len(shared) == len(disks) and not later:
             return Comeback(
@@ -258,7 +261,7 @@ class SitePlan:
         targets = restored_disks.layout(content, storage, want.disks).targets
         lacking = DiskData(self.builder, want).missing_in(row.backup)
         notes = {
-            copies: copies,
+            remains.text: remains.text,
             f"The data of {', '.join(lacking)} is not in the backup.": lacking,
             f"If the shared storage still has its {', '.join(shared)}, that has newer data."
             " qlop does not delete it.": shared,
@@ -271,11 +274,6 @@ class SitePlan:
                 [row.note, *(text for text, applies in notes.items() if applies)]
             ).strip(),
         )
-
-    def _is_shared(self, storage: StorageId) -> bool:
-        observed = self.source.observed
-        found = (storage_on(observed, storage, node) for node in observed.nodes)
-        return any(one is not None and one.shared for one in found)
 
     def _with_place(self, want: DesiredGuest, row: Comeback, gone: VanishedGuest) -> Comeback:
         """Return a restore with its node, as the planner would choose it after the order."""

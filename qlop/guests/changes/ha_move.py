@@ -4,14 +4,12 @@ PVE HA accepts every target, also one without the disks of the guest. It moves t
 strict rule excludes the target (``next_state_started`` in PVE/HA/Manager.pm).
 """
 
-from dataclasses import replace
 from datetime import timedelta
 
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.changes import power, replication_targets
 from qlop.guests.ownership import ha
 from qlop.guests.ownership.marks import config_of
-from qlop.model.guest.device import is_cloud_init_drive
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.ids import NodeName
 from qlop.model.observed.migration import MigrationQuestion
@@ -103,27 +101,6 @@ def remedy(guest: ObservedGuest) -> str:
         f"The guest moves when the copy is complete. `pvesr status` on {guest.node} shows the"
         " progress and errors."
     )
-
-
-def with_leftover(
-    builder: PlanBuilder, guest: ObservedGuest, target: NodeName, held: Held
-) -> Held:
-    """Return the hold of a failed migration with a likely cause, if there is one.
-
-    A cloud-init drive is not replicated. So it stays on a node that fails, and PVE refuses to
-    overwrite it (``volume_import`` in PVE/Storage/ZFSPoolPlugin.pm).
-    """
-    observed = builder.source.observed
-    for disk in config_of(guest).disks.values() if ha.is_own(builder, guest) else ():
-        if is_cloud_init_drive(disk) and replication_targets.is_replicable(
-            disk.storage, guest, observed
-        ):
-            advice = (
-                f"After a failover, {target} may still have an old cloud-init drive of the guest."
-                f" Run on {target}: `pvesm free {disk.volume}`."
-            )
-            return replace(held, remedy=f"{advice} {held.remedy}")
-    return held
 
 
 def note(builder: PlanBuilder, guest: ObservedGuest, grace: timedelta) -> str:

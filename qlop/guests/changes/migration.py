@@ -10,7 +10,7 @@ from qlop.guests.builder import backoff
 from qlop.guests.builder.capacity import Capacity, promised_bytes, storage_on
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal, on_guest
-from qlop.guests.changes import ha_move, pending_changes, power, replication_targets
+from qlop.guests.changes import ha_move, leftovers, pending_changes, power, replication_targets
 from qlop.guests.config import allowed_changes, can_start, device_check
 from qlop.guests.ownership import ha, ownership
 from qlop.guests.ownership.marks import config_of
@@ -57,8 +57,10 @@ def plan_migration(
     proposal = allowed_changes.apply_policy(builder, want, step, policy_of(want, guest, step))
     if not proposal.steps:
         return proposal
-    if ha.is_own(builder, guest) and (failed := builder.backoff_hold(action_id(step.action))):
-        return Proposal(held=ha_move.with_leftover(builder, guest, target, failed))
+    if failed := builder.backoff_hold(action_id(step.action)):
+        held = leftovers.with_move_advice(builder, guest, target, failed)
+        if held is not failed or ha.is_own(builder, guest):
+            return Proposal(held=held)
     capacity.move_guest_away(guest.node, want.service)
     capacity.add_guest(target, want.service, promised_bytes(guest, want))
     for storage, size in bytes_copied(guest, have, observed, target).items():

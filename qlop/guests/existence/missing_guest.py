@@ -117,7 +117,7 @@ def _reported_missing(builder: PlanBuilder, want: DesiredGuest, gone: VanishedGu
         )
     found = None if isinstance(listed, Unknown) else own_backups.best(listed)
     message = f"{who} no longer exists. {_deletion_text(builder, gone)} {consequence}"
-    remains = replicas.remains_text(builder, guest)
+    remains = replicas.find(builder, want, guest).text
     doubt = found.doubt if found is not None else ""
     if isinstance(listed, Unknown) or doubt not in {"", catalogue.NOT_READ}:
         return Held(

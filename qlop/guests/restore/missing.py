@@ -4,21 +4,24 @@ If a restore is interrupted, PVE keeps an empty VM with the VMID (``create_vm`` 
 PVE/API2/Qemu.pm: "state is NOT cleaned up"). The next attempt overwrites it.
 """
 
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from dataclasses import replace
 
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal
-from qlop.guests.creation import choose_vmid, creation_actions, restored_options
+from qlop.guests.changes import leftovers
+from qlop.guests.creation import choose_vmid, creation_actions, restored_disks, restored_options
 from qlop.guests.existence import interrupted_creation, last_seen, own_backups, possible_duplicate
 from qlop.guests.ownership import ownership
 from qlop.guests.placement import choose_node
 from qlop.model.action.action_id import does
 from qlop.model.action.verb import Verb
 from qlop.model.desired.state import BackupSource, DesiredGuest, ExistingSource, Identity
+from qlop.model.guest.device import is_cloud_init_drive
 from qlop.model.ids import NodeName, StorageId
 from qlop.model.local_time import utc_text
 from qlop.model.observed.last_known import KnownGuest
+from qlop.model.observed.state import BackupContent
 from qlop.model.orders import Restore
 from qlop.model.reading import Unknown
 from qlop.model.verdict import Held, Hold, held_in
@@ -85,7 +88,6 @@ def _restore(
     held = _vmid_hold(builder, want, known) or _existence_hold(builder, want)
     if held is not None:
         return Proposal(held=held)
-    remains = builder.source.observed.guests.get(known.vmid)
     source = BackupSource(
         volume=order.volume,
         storage=StorageId(order.storage) if order.storage else None,
@@ -108,20 +110,59 @@ def _restore(
         generation=line[-1].generation if line else known.generation,
         line=line,
         reason=f"{order.by} ordered to restore it",
-        over_remains=remains is not None,
+        over_remains=known.vmid in builder.source.observed.guests,
         last_node=known.node,
     )
 
-    def refuses(node: NodeName) -> choose_node.Refusal:
-        if remains is not None and node != remains.node:
-            return Hold.NO_NODE, f"is not {remains.node}, which has the incomplete guest"
-        return None
-
-    node = creation_actions.place(request, builder.source.desired.cluster, refuses)
+    node = _place(builder, request, source, content)
     if isinstance(node, Held):
         return Proposal(held=node)
     builder.vmids.add(known.vmid)
     return creation_actions.propose_creation(request, node)
+
+
+def _place(
+    builder: PlanBuilder,
+    request: creation_actions.CreationRequest,
+    source: BackupSource,
+    content: BackupContent,
+) -> NodeName | Held:
+    """Return the node for a restore, if possible one without leftovers or a replica of the guest.
+
+    PVE adds such volumes to a restored VM as unused disks, and fails at an old cloud-init drive.
+    """
+    observed, vmid = request.observed, request.vmid
+    remains, volumes = observed.guests.get(vmid), leftovers.before_restore(builder, vmid)
+    targets = restored_disks.layout(content, source.storage, request.guest.disks).targets
+    slot = next(
+        (one.slot for one in content.config.disks.values() if is_cloud_init_drive(one)), ""
+    )
+    drives = {
+        node: drive
+        for node in observed.nodes
+        if (drive := leftovers.drive_on(volumes, targets.get(slot), node, observed))
+    }
+    with_disks = {one.node for one in volumes if not observed.is_shared(one.storage)}
+
+    def place(avoided: Collection[NodeName]) -> NodeName | Held:
+        def refuses(node: NodeName) -> choose_node.Refusal:
+            if remains is not None and node != remains.node:
+                return Hold.NO_NODE, f"is not {remains.node}, which has the incomplete guest"
+            return (Hold.NO_NODE, "has old volumes of the guest") if node in avoided else None
+
+        return creation_actions.place(request, builder.source.desired.cluster, refuses)
+
+    # The wish to ignore the size is for the node with the most free space.
+    others = set() if source.ignores_disk_size else with_disks - {request.last_node}
+    for avoided in filter(None, ({*others, *drives}, {*drives})):
+        if not isinstance(node := place(avoided), Held):
+            return node
+    node = place(())
+    return (
+        leftovers.restore_hold(drives[node])
+        if not isinstance(node, Held) and node in drives
+        else node
+    )
 
 
 def _vmid_hold(builder: PlanBuilder, want: DesiredGuest, known: KnownGuest) -> Held | None:

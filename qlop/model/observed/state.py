@@ -292,6 +292,8 @@ class Observed:
     """When the facts were read. Only the status uses these times."""
     ceph: Known[CephRisks] | Unknown | None = field(default=None, repr=False)
     """None if not read."""
+    guest_volumes: Mapping[VmId, frozenset[StoredVolume]] = field(default_factory=dict, repr=False)
+    """The disk images with the VMIDs that were asked for, on the storages that have answered."""
 
     def with_offers(self) -> "Observed":
         """Return the observation with ``offers`` in place of the answers for a plan."""
@@ -312,6 +314,16 @@ class Observed:
         """Return whether a node exists and is online."""
         node = self.nodes.get(name)
         return node is not None and node.online
+
+    def is_shared(self, storage: StorageId) -> bool:
+        """Return whether all nodes see the same volumes on a storage."""
+        found = (self.storages.get((storage, node)) for node in self.nodes)
+        return any(one is not None and one.shared for one in found)
+
+    def plugin_of(self, storage: StorageId, node: NodeName) -> str:
+        """Return the type of a storage, empty if the node does not have it."""
+        found = self.storages.get((storage, node))
+        return found.plugin if found is not None else ""
 
     def unlisted_content(self, storage: StorageId, node: NodeName, owner: int) -> str:
         """Return the content type that a storage lacks to list the disks of a VMID, else empty.

@@ -22,6 +22,16 @@ class StoredVolume:
     notes: str = ""
     """The first line of the notes of a backup."""
 
+    @property
+    def storage(self) -> StorageId:
+        """Return the storage of the volume."""
+        return StorageId(self.volume.partition(":")[0])
+
+    @property
+    def is_cloud_init(self) -> bool:
+        """Return whether the volume is a cloud-init drive."""
+        return f"vm-{self.vmid}-cloudinit" in self.volume
+
     def rank(self) -> tuple[bool, float, str]:
         """Return the sort key. The newest backup has the highest one."""
         at = self.taken_at.timestamp() if self.taken_at is not None else 0.0
@@ -54,6 +64,10 @@ class VmidUses:
     """Some storages were asked only for these VMIDs. None: all storages were listed."""
     unlisted: tuple[StorageId, ...] = ()
     """The storages that were asked for all their backups, and did not answer."""
+
+    def disks_of(self, vmid: VmId) -> frozenset[StoredVolume]:
+        """Return the listed disk images of a VMID."""
+        return frozenset(one for one in self.disks if one.vmid == vmid)
 
     def gaps(self, vmid: VmId, storages: Container[StorageId] | None = None) -> tuple[str, ...]:
         """Return why leftovers of a VMID may be unknown: backups, or disks on ``storages``.

@@ -81,6 +81,8 @@ class Questions:
     """Read the privileges of the API token."""
     mappings: frozenset[str] = frozenset()
     """Read the resource mappings of these kinds."""
+    volumes_of: frozenset[VmId] = frozenset()
+    """Read the volumes of these VMIDs on all nodes often, because leftovers may be in the way."""
 
     def joined(self, other: "Questions") -> "Questions":
         """Return the questions of both."""

@@ -23,6 +23,7 @@ from qlop.model.subject import SURVIVE_KINDS
 from qlop.observer.plan_questions.backup_contents import BackupContentReader
 from qlop.observer.plan_questions.backup_search import BackupSearcher
 from qlop.observer.plan_questions.guest_tasks import GuestTaskReader, PastReader
+from qlop.observer.plan_questions.guest_volumes import GuestVolumeReader
 from qlop.observer.plan_questions.in_guests import InGuestReader
 from qlop.observer.plan_questions.mappings import MappingReader
 from qlop.observer.plan_questions.migrations import MigrationReader
@@ -50,6 +51,7 @@ class AnswerReader:
         self._images = ImageReader(api)
         self._guest_tasks = GuestTaskReader(api)
         self._vmid_uses = VmidUseReader(api)
+        self._guest_volumes = GuestVolumeReader(api)
         self._past = PastReader(api)
         self._searcher = BackupSearcher(api)
         self._migrations = MigrationReader(api)
@@ -115,6 +117,7 @@ class AnswerReader:
             all_backups=asked.archived,
             own_vmids=wanted_reads.own_vmids,
         )
+        await self._guest_volumes.read_due(now, asked.volumes_of, overview)
         await self._site.read_due(
             now,
             wanted=asked.site or bool(asked.files),
@@ -196,6 +199,7 @@ class AnswerReader:
             observed,
             guest_tasks=self._guest_tasks.readings,
             vmid_uses=self._vmid_uses.found,
+            guest_volumes=self._guest_volumes.found,
             past_tasks=self._past.tasks,
             past_tasks_error=self._past.error,
             migrations=self._migrations.found,

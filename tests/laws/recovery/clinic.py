@@ -87,6 +87,10 @@ class Clinic:
         self._file.write_text(text)
         self.qlop("apply")
 
+    @property
+    def cluster(self) -> Cluster:
+        return self._cluster
+
     def qlop(self, command: str, code: int | tuple[int, ...] | None = 0) -> str:
         """Run a command, check its exit code, and return its output as one line."""
         ended = self.machine.run(shlex.split(command))
@@ -117,11 +121,15 @@ class Clinic:
 
     def call(self, method: str, path: str, /, **params: str) -> None:
         """Use the API as root does."""
+        self.begin(method, path, **params)
+        self.wait(30)
+
+    def begin(self, method: str, path: str, /, **params: str) -> None:
+        """Make a call as root, and let no time pass."""
         token = f"PVEAPIToken={cluster_spec.DEFAULT_TOKEN}"
         request = SimRequest(method=method, path=path, params=params, authorization=token)
         answer = self._cluster.handle(request, self.machine.now().timestamp())
         assert answer.status == 200, answer.reason
-        self.wait(30)
 
     def configure(self, vmid: int, **params: str) -> None:
         self.call("PUT", f"/nodes/{self.world.guests[vmid].node}/qemu/{vmid}/config", **params)

@@ -10,7 +10,7 @@ from qlop.guests.builder import approvals
 from qlop.guests.builder.approvals import approval_hold
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal, in_sequence, precondition_of
-from qlop.guests.changes import ha_move, migration, pending_changes, power
+from qlop.guests.changes import ha_move, leftovers, migration, pending_changes, power
 from qlop.guests.config import allowed_changes, can_start
 from qlop.guests.gates import forced_stop, interruption
 from qlop.guests.ownership.marks import config_of
@@ -132,7 +132,9 @@ def _plan(builder: PlanBuilder, move: Move, target: NodeName) -> None:
         proposal = replace(proposal, warnings=verdict.warnings)
     builder.add_actions(move.name, move.guest.vmid, move.replica, proposal)
     if paused and (failed := builder.backoff_hold(action_id(step.action))):
-        builder.reword_hold(move.name, ha_move.with_leftover(builder, move.guest, target, failed))
+        builder.reword_hold(
+            move.name, leftovers.with_move_advice(builder, move.guest, target, failed)
+        )
 
 
 def migration_to(
