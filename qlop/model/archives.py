@@ -75,6 +75,8 @@ class Archives:
     """The time zone of each node that answered."""
     single: Mapping[StorageId, Mapping[VmId, tuple[Archive, ...]]] = field(default_factory=dict)
     """The VMIDs for which a storage has answered, although its whole list is unknown."""
+    idle_nodes: frozenset[NodeName] = frozenset()
+    """The nodes that have no backup job left to run, and whose last backups are in the lists."""
 
     def of(
         self, vmid: VmId, kind: GuestKind | None, storage: StorageId

@@ -1,6 +1,7 @@
 """Describe PVE's backup jobs: their names, their options, and what they delete."""
 
 from collections.abc import Iterable
+from datetime import timedelta
 
 from qlop.model.cluster_object import ObservedObject
 from qlop.model.ids import ServiceName, VmId
@@ -21,6 +22,9 @@ PRUNE, ENABLED, REPEAT_MISSED = "prune-backups", "enabled", "repeat-missed"
 NOTES, COMPRESS, LOCK_WAIT = "notes-template", "compress", "lockwait"
 
 KEEP_ALL = "keep-all=1"
+
+START_MAX = timedelta(minutes=3)
+"""A job that is due has its task within this time. PVE's scheduler runs once a minute."""
 
 
 def job_of(service: ServiceName) -> Subject:

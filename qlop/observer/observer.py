@@ -154,6 +154,8 @@ class Observer:
             guests, tasks = self._reader.memory.vmids, self._events.tasks.tasks
             await self._answers.read_due(now, wanted, guests, tasks, overview)
             await self._answers.read_protection(now, wanted.questions, overview, rows)
+        else:
+            self._answers.forget_idle_nodes()
         if self._missing_privilege:
             gaps.append(self._missing_privilege)
         if self._events.skipped:

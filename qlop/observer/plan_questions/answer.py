@@ -91,6 +91,10 @@ class AnswerReader:
         """Read the backups again in the next observation, because they may have changed."""
         self._archives.forget()
 
+    def forget_idle_nodes(self) -> None:
+        """Note that the cluster could not be read, so a node may have been away."""
+        self._archives.idle.forget()
+
     async def read_due(
         self,
         now: datetime,

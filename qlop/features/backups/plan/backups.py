@@ -1,14 +1,16 @@
 """Make the backups of a guest, and delete old ones, where PVE's jobs are not possible.
 
+If a job has missed a guest, only that backup is made.
+
 Only backups that qlop made are deleted, and never the newest usable one. Schedule and retention
 are those that were approved last (``own_retention``).
 """
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from datetime import datetime
 
-from qlop.features.backups.plan import backup_jobs, backup_mode, job_retention
+from qlop.features.backups.plan import backup_jobs, backup_mode, job_retention, missed_job
 from qlop.guests.builder import schedule_times
 from qlop.guests.builder.capacity import storage_on
 from qlop.guests.builder.plan_builder import PlanBuilder
@@ -47,10 +49,14 @@ def plan_backups(
     """
     service = builder.source.desired.services[want.service]
     policy = service.backup
-    if policy is None or not backup_jobs.is_made_by_qlop_itself(builder, service, guest.vmid):
-        if policy is None or policy.mode is not BackupMode.STOP:
-            return Proposal()
-        return Proposal(warnings=backup_mode.stop_warnings(guest, builder.capacity.for_failures))
+    if policy is None:
+        return Proposal()
+    if not backup_jobs.is_made_by_qlop_itself(builder, service, guest.vmid):
+        missed = _missed_backup(builder, want, guest, have, policy)
+        if policy.mode is not BackupMode.STOP:
+            return missed
+        warnings = backup_mode.stop_warnings(guest, builder.capacity.for_failures)
+        return replace(missed, warnings=warnings)
     held = backup_jobs.why_not_as_declared(builder, service)
     listed = job_retention.archives_of(builder.source.observed, guest.vmid, policy.storage)
     if held is not None or not (isinstance(listed, Known) or _is_mounted(builder, guest, policy)):
@@ -63,10 +69,8 @@ def plan_backups(
     if following is not None:
         builder.replan_at(following - builder.source.cluster_ahead)
     due = schedule_times.last_due(policy.schedule, now)
-    if due is not None and not any(
-        backup.is_usable and backup.taken_at >= due - SKEW
-        for backup in (listed.value if isinstance(listed, Known) else ())
-        if not builder.source.is_future(backup.taken_at)
+    if due is not None and not (
+        isinstance(listed, Known) and _has_one(builder, listed.value, due)
     ):
         if is_node_busy(builder, guest):
             return Proposal()
@@ -79,8 +83,46 @@ def plan_backups(
     return Proposal(steps=_deletions(builder, want, guest, have, policy, approved.keep))
 
 
+def _has_one(builder: PlanBuilder, backups: Iterable[Archive], due: datetime) -> bool:
+    """Return whether a usable backup was made at or after a scheduled time."""
+    return any(
+        backup.is_usable and backup.taken_at >= due - SKEW
+        for backup in backups
+        if not builder.source.is_future(backup.taken_at)
+    )
+
+
+def _missed_backup(
+    builder: PlanBuilder,
+    want: DesiredGuest,
+    guest: ObservedGuest,
+    have: GuestConfig,
+    policy: BackupPolicy,
+) -> Proposal:
+    """Return the backup that the job of PVE has missed. The job's next run applies the retention.
+
+    The guest keeps running, because nobody expects an interruption at this time.
+    """
+    service = builder.source.desired.services[want.service]
+    run = missed_job.finished_run(builder, service, guest)
+    if run is None:
+        return Proposal()
+    schedule, due = run
+    listed = job_retention.archives_of(builder.source.observed, guest.vmid, policy.storage)
+    if (
+        not isinstance(listed, Known)
+        or _has_one(builder, listed.value, due)
+        or is_node_busy(builder, guest)
+        or not _is_mounted(builder, guest, policy)
+        or backup_jobs.why_not_as_declared(builder, service) is not None
+    ):
+        return Proposal()
+    policy = replace(policy, mode=BackupMode.SNAPSHOT, schedule=schedule)
+    return _backup(builder, want, guest, have, policy, due, is_missed=True)
+
+
 def _is_mounted(builder: PlanBuilder, guest: ObservedGuest, policy: BackupPolicy) -> bool:
-    """Return whether a storage whose list has failed can take a backup. The journal knows the last one."""
+    """Return whether the storage can take a backup. If its list has failed, the journal knows the last one."""
     observed = builder.source.observed
     was_asked = observed.archives is not None and policy.storage in observed.archives.on_storage
     return was_asked and storage_on(observed, policy.storage, guest.node) is not None
@@ -114,6 +156,8 @@ def _backup(  # noqa: PLR0917 - the parameters of every rule, and two more
     have: GuestConfig,
     policy: BackupPolicy,
     due: datetime,
+    *,
+    is_missed: bool = False,
 ) -> Proposal:
     action = BackUpGuest(
         **on_guest(want.name, guest),
@@ -121,11 +165,14 @@ def _backup(  # noqa: PLR0917 - the parameters of every rule, and two more
         mode=policy.mode,
         notes=archives.notes_template(builder.source.desired.cluster.name),
         due=f"{due:%Y-%m-%dT%H:%MZ}",
+        older=keeping_older(builder) if is_missed else OlderBackups.BY_STORAGE,
     )
     at = local_text(due, policy.schedule.zone)
     step = ProposedAction(
         action=action,
-        reason=f"there is no backup since {at} ({policy.schedule.text})",
+        reason=f"the backup job of PVE has missed the guest at {at}"
+        if is_missed
+        else f"there is no backup since {at} ({policy.schedule.text})",
         impact=Impact.DOWNTIME if policy.mode is BackupMode.STOP else Impact.HOT,
         precondition=precondition_of(have),
     )

@@ -6,10 +6,12 @@ list everything is asked for single VMIDs.
 
 import asyncio
 from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import replace
 from datetime import datetime, timedelta
 from functools import partial
 from itertools import chain
 
+from qlop.features.backups.run.idle_nodes import IdleNodes
 from qlop.model.archives import Archive, Archives, PruneRequest, by_guest
 from qlop.model.evidence import Fact, ReadTimes
 from qlop.model.ids import StorageId, VmId
@@ -50,9 +52,10 @@ class ArchiveReader:
     def __init__(self, api: PveApi) -> None:
         self._api = api
         self.found: Archives | None = None
-        """The lists, None if no plan needs them. This is the same object until the next read."""
+        """The lists, None if no plan needs them. This is the same object until they change."""
         self.pruned: Mapping[PruneRequest, Pruned] = {}
         self.read_at: ReadTimes = {}
+        self.idle = IdleNodes()
         self._began_at: ReadTimes = {}
         self._read_at: datetime | None = None
         self._reading: asyncio.Task[Archives] | None = None
@@ -78,7 +81,7 @@ class ArchiveReader:
         *,
         wanted: bool,
         previews: frozenset[PruneRequest],
-        tasks: Iterable[ObservedTask],
+        tasks: Sequence[ObservedTask],
         overview: Overview,
         own_vmids: Sequence[Sequence[int]] = (),
         guests: frozenset[VmId] = frozenset(),
@@ -88,6 +91,7 @@ class ArchiveReader:
         A storage that does not answer delays an observation by ``WAIT_S`` only. Until then the
         earlier lists are used.
         """
+        idle = self.idle.take(now, overview, tasks)
         if not wanted:
             self.found, self.pruned, self.read_at = None, {}, {}
             return
@@ -102,6 +106,10 @@ class ArchiveReader:
                 self._read(overview, own_vmids, guests), name="read backups"
             )
         await self._collect(now)
+        if self._reading is not None or self._is_outdated:
+            idle = frozenset()
+        if self.found is not None and self.found.idle_nodes != idle:
+            self.found = replace(self.found, idle_nodes=idle)
         if self.found is not None and previews != self.pruned.keys():
             await self._read_previews(previews, overview)
 
@@ -113,7 +121,7 @@ class ArchiveReader:
         if not done:
             return
         found, self._reading = self._reading.result(), None
-        if found != self.found:
+        if self.found is None or replace(found, idle_nodes=self.found.idle_nodes) != self.found:
             self.found, self.pruned = found, {}
         self.pruned = {one: got for one, got in self.pruned.items() if isinstance(got, Known)}
         self._read_at, self.read_at = now, self._began_at
