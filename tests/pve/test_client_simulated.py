@@ -115,7 +115,7 @@ def test_answer_contains_the_time_of_its_node(server: SimServer, api: ProxmoxerA
     dates: list[tuple[str, float]] = []
     api.on_date = lambda endpoint, at: dates.append((endpoint, at.timestamp()))
 
-    ask(api, read_calls.version())
+    ask(api, read_calls.cluster_status())
 
     ((endpoint, at),) = dates
     assert endpoint in server.urls[0]

@@ -5,6 +5,10 @@
 Reads are repeated, changes never. A change is sent once, on a new connection, to the first
 endpoint that accepts a connection. If the answer to a change is lost, the error is ``AMBIGUOUS``:
 only the state of the cluster shows whether PVE made the change.
+
+A node without quorum still answers, but with old data. So with several endpoints, the client asks
+for the status before its first read. If a node reports no quorum, the other endpoints are asked, and
+the reads that this node has answered meanwhile are repeated on a node with a quorum.
 """
 
 import asyncio
@@ -41,6 +45,8 @@ MUTATION_MARGIN_S = 5.0
 """pveproxy waits 30 s for another node, and then reports that. qlop waits for this report."""
 NODE_NAME_S = 10.0
 """How long an upload waits for an endpoint to name its node."""
+OTHER_STATUS_S = 5.0
+"""How long each other endpoint gets for its status, after one has reported no quorum."""
 _STATUS_ROUTE = read_calls.cluster_status().route
 
 CallHook = Callable[[str, Method, int, float], None]
@@ -87,6 +93,12 @@ class ProxmoxerApi(PveApi):
         self._monotonic = monotonic
         self._trial: asyncio.Event | None = None
         """Exists while one call tests an endpoint after an outage. It is set after this call."""
+        self._has_choice = len(settings.endpoints) > 1
+        self._was_status_asked = False
+        self._has_quorum = False
+        """Whether the last search found an endpoint with a quorum."""
+        self._searches: set[asyncio.Event] = set()
+        """One event for each search that is running. It is set at the end."""
 
     def close(self) -> None:
         """End all calls and threads."""
@@ -131,16 +143,66 @@ class ProxmoxerApi(PveApi):
         return grown(READ_RETRY_FIRST_S, REST_MAX_S, earlier_pauses) * (0.5 + self._jitter())
 
     async def _attempt(self, call: PveCall, timeout_s: float) -> Json:
-        """Try one endpoint after the other until one answers."""
+        """Send the call, to an endpoint with a quorum if there is one."""
+        if not self._has_choice:
+            _, result = await self._first_answer(call, timeout_s)
+        elif call.route == _STATUS_ROUTE:
+            result = await self._search_quorum()
+        elif call.is_mutation or call.asks_outside:
+            await self._end_of_searches()
+            _, result = await self._first_answer(call, timeout_s)
+        else:
+            if not self._was_status_asked:
+                await self._search_quorum()
+            authority, result = await self._first_answer(call, timeout_s)
+            await self._end_of_searches()
+            if self._has_quorum and self.endpoints.lacks_quorum(authority):
+                _, result = await self._first_answer(call, timeout_s)
+        if isinstance(result, PortError):
+            raise result
+        return result
+
+    async def _search_quorum(self) -> Json | PortError:
+        """Return the status of an endpoint with a quorum, or else the first answer."""
+        call, ended = read_calls.cluster_status(), asyncio.Event()
+        self._searches.add(ended)
+        was_answered, self._was_status_asked = self._was_status_asked, True
+        try:
+            first, status = await self._first_answer(call, self._timeout_s)
+            was_answered = True
+            if not isinstance(status, PortError):
+                self._has_quorum = not self.endpoints.lacks_quorum(first)
+                others = () if self._has_quorum else self.endpoints.candidates(self._monotonic())
+                for other in (one for one in others if one != first):
+                    found = await self._try(other, call, min(self._timeout_s, OTHER_STATUS_S))
+                    if _is_quorate(found):
+                        self._has_quorum = True
+                        return found
+            return status
+        finally:
+            self._was_status_asked = was_answered
+            self._searches.remove(ended)
+            ended.set()
+
+    async def _end_of_searches(self) -> None:
+        for ended in [*self._searches]:
+            await ended.wait()
+
+    async def _first_answer(self, call: PveCall, timeout_s: float) -> tuple[str, Json | PortError]:
+        """Try one endpoint after the other. Return the first one that answers, and its answer.
+
+        Raises:
+            PortError: if none answers.
+        """
         errors: list[PortError] = []
         candidates = await self._candidates()
         if call.upload is not None and len(candidates) > 1:
             candidates = await self._node_first(str(call.at["node"]), candidates)
         for authority in candidates:
             result = await self._try(authority, call, timeout_s)
-            if not isinstance(result, PortError):
-                return result
-            if not isinstance(result, NoAnswerError) or result.kind is ErrorKind.AMBIGUOUS:
+            if not isinstance(result, NoAnswerError):
+                return authority, result
+            if result.kind is ErrorKind.AMBIGUOUS:
                 raise result
             if call.asks_outside and not isinstance(result, UnsentError):
                 raise result
@@ -272,6 +334,13 @@ class ProxmoxerApi(PveApi):
 
 class _CircuitOpenError(PortError):
     """No request was sent, because all endpoints failed recently."""
+
+
+def _is_quorate(answer: Json | PortError) -> bool:
+    if isinstance(answer, PortError):
+        return False
+    status = parse_resources.parse_cluster_status(answer)
+    return isinstance(status, Known) and status.value.quorate
 
 
 def _blames_endpoint(call: PveCall, error: NoAnswerError) -> bool:

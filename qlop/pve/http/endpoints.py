@@ -92,6 +92,10 @@ class Endpoints:
         """Note whether a node has reported that the cluster has a quorum."""
         self._all[authority].lacked_quorum_at = -math.inf if quorate else now
 
+    def lacks_quorum(self, authority: str) -> bool:
+        """Return whether a node last reported that it has no quorum."""
+        return self._all[authority].lacked_quorum_at > -math.inf
+
     def reopens_in_s(self, now: float) -> float:
         """Return the time until a call is sent again while the circuit is open."""
         return max(0.0, min(endpoint.paused_until for endpoint in self._all.values()) - now)

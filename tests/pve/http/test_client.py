@@ -10,8 +10,9 @@ import threading
 import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from datetime import timedelta
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -281,6 +282,7 @@ def test_next_endpoint_is_used_if_the_first_does_not_answer(
     assert calls == [
         (MUTATION.route, Method.PUT, 0),
         (MUTATION.route, Method.PUT, 200),
+        (read_calls.cluster_status().route, Method.GET, 200),
         (READ.route, Method.GET, 200),
     ]
 
@@ -351,7 +353,55 @@ def test_node_without_quorum_is_asked_last(certificate: Certificate) -> None:
             for _ in range(3):
                 asyncio.run(api.call(read_calls.cluster_status()))
 
-    assert (len(cut_off.requests), len(majority.requests)) == (1, 2)
+    assert (len(cut_off.requests), len(majority.requests)) == (1, 3)
+
+
+@contextmanager
+def nodes(
+    certificate: Certificate, *quorate: int
+) -> Iterator[tuple[ProxmoxerApi, list[Server], list[int]]]:
+    """Serve nodes that answer with their number. A test may change the list of their quorums."""
+
+    def answer(number: int, request: Request) -> Answer:
+        status = [{"type": "cluster", "name": "lab", "quorate": server_quorum[number]}]
+        is_status = request.path.endswith("/cluster/status")
+        return Answer(body=json.dumps({"data": status if is_status else number}).encode())
+
+    server_quorum = list(quorate)
+    with ExitStack() as stack:
+        servers = [
+            stack.enter_context(serving(certificate, partial(answer, number)))
+            for number in range(len(quorate))
+        ]
+        every = settings(*(one.authority for one in servers), ca_file=certificate.ca_file)
+        yield stack.enter_context(client(every)), servers, server_quorum
+
+
+def test_first_read_finds_the_node_with_a_quorum(certificate: Certificate) -> None:
+    with nodes(certificate, 0, 0, 1) as (api, servers, _):
+        assert [asyncio.run(api.call(call)) for call in (READ, MUTATION)] == [2, 2]
+
+    methods = [[one.method for one in server.requests] for server in servers]
+    assert methods == [["GET"], ["GET"], ["GET", "GET", "PUT"]]
+
+
+@pytest.mark.parametrize(
+    ("quorate", "expected"),
+    [((1, 1), (0, 1)), ((0, 1), (1, 1)), ((0, 0), (0, 0))],
+    ids=["nothing-lost", "first-cut-off", "no-quorum-at-all"],
+)
+def test_lists_come_from_the_node_that_gave_the_status(
+    certificate: Certificate, quorate: tuple[int, int], expected: tuple[int, int]
+) -> None:
+    async def observe() -> tuple[Json, Json]:
+        node, status = await asyncio.gather(api.call(READ), api.call(read_calls.cluster_status()))
+        return node, status[0]["quorate"]
+
+    with nodes(certificate, 1, 1) as (api, _, quorum):
+        asyncio.run(observe())
+        quorum[:] = quorate
+
+        assert asyncio.run(observe()) == expected
 
 
 def test_change_without_an_answer_in_time_is_ambiguous(
