@@ -99,8 +99,12 @@ def outage_items(situation: Situation) -> list[Item]:
             )
         since = f"(since {utc_text(outage.since)})" if outage.since else ""
         message = " ".join(filter(None, (outage.message, detail, since)))
-        remedies = dict.fromkeys(down[name].remedy for name in (outage.subject, *guests[:1]))
-        remedy = "\n".join(filter(None, remedies))
+        groups = situation.by_remedy(guests)
+        remedies = (
+            f"{names_text(names)}: {text}" if text and len(groups) > 1 else text
+            for text, names in groups.items()
+        )
+        remedy = "\n".join(filter(None, (outage.remedy, *remedies)))
         found.append(Item(topic=outage.cause.value, message=message, remedy=remedy))
     return found
 

@@ -49,6 +49,31 @@ def too_long(text):
     return [row for row in text.splitlines() if row[80:] and not re.fullmatch(r" *`.*`\S*", row)]
 
 
+def test_guests_of_a_dead_node_share_a_remedy_only_if_it_is_theirs() -> None:
+    by_ha, by_hand = "No action needed: PVE HA starts this guest.", "Bring the node back."
+    remedies = {"app": by_ha, "db": by_hand, "lab": by_hand, "web": by_ha}
+    guests = [
+        worlds.subject(
+            GuestName(name), 100 + n, Held(reason=Hold.NODE_OFFLINE, message="Off.", remedy=remedy)
+        )
+        for n, (name, remedy) in enumerate(remedies.items())
+    ]
+    dead = replace(GOOD.nodes[0], online=False)
+    status = replace(
+        GOOD, nodes=(dead,), subjects=tuple(replace(one, is_in_service=True) for one in guests)
+    )
+
+    (on_page,) = overview(situation_of(status, now=status.at, is_old=False), Filter())["outages"][
+        "rows"
+    ]
+
+    assert f"    app, web: {by_ha}\n    db, lab: {by_hand}\n" in text_of(status)
+    assert [(one["guests"]["rows"], one["remedy"]) for one in on_page["groups"]["rows"]] == [
+        (["app", "web"], by_ha),
+        (["db", "lab"], by_hand),
+    ]
+
+
 def test_unknown_health_is_not_called_bad() -> None:
     text = text_of(
         with_last(health=Health(condition=Condition.UNKNOWN, since=worlds.NOW, message="?"))

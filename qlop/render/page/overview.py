@@ -91,6 +91,10 @@ def _outage(situation: Situation, group: tuple[Outage, Sequence[str]]) -> Fields
         "since": outage.since,
         "may_restore": situation.may_restore(outage.subject),
         "guests": first_rows(guests),
+        "groups": first_rows(
+            [*situation.by_remedy(guests).items()],
+            lambda one: {"remedy": one[0], "guests": first_rows(one[1])},
+        ),
     }
 
 

@@ -59,6 +59,13 @@ class Situation:
     backups: Mapping[GuestName, BackupStatus]
     source: PlanInput | None
 
+    def by_remedy(self, guests: Sequence[str]) -> dict[str, list[str]]:
+        """Return guests that are down, grouped by what a person can do for them."""
+        groups: dict[str, list[str]] = {}
+        for name in guests:
+            groups.setdefault(self.outages[name].remedy, []).append(name)
+        return groups
+
     def state_of(self, guest: SubjectStatus) -> GuestState:
         """Return the state of a guest."""
         backup = self.backups.get(guest.name)

@@ -81,18 +81,25 @@ function unknownRow(guests) {
   </span></li>`;
 }
 
+// The guests of an offline node that have the same remedy.
+function guestGroup({ guests, remedy }, node) {
+  return html`<div class="chips">
+      ${t("Guests on this node:")} ${guests.rows.map((name) => html`<${Chip} name=${name} of="down" />`)}
+      ${guests.total > guests.rows.length && html`<button class="chip" onClick=${() => showGuests({ node })}>${moreText(guests)}</button>`}
+    </div>
+    <${Remedy} text=${remedy} lang="en" />`;
+}
+
 function outageRow(outage) {
-  const { guests, is_guest: isGuest } = outage;
+  const { groups, is_guest: isGuest } = outage;
   const title = outageTitle(outage);
   return html`<li key=${outage.subject}>
     <div>
       ${title !== headline().title && html`<h2>${isGuest ? html`<a href=${guestLink(outage.subject)}>${title}</a>` : title}</h2>`}
       ${outage.detail && html`<p><${Message} text=${outage.detail} /></p>`}
-      ${guests.total > 0 && html`<div class="chips">
-        ${t("Guests on this node:")} ${guests.rows.map((name) => html`<${Chip} name=${name} of="down" />`)}
-        ${guests.total > guests.rows.length && html`<button class="chip" onClick=${() => showGuests({ node: outage.node })}>${moreText(guests)}</button>`}
-      </div>`}
       <${Remedy} text=${isGuest ? outage.remedy : t(outage.remedy)} lang=${isGuest ? "en" : state.language} />
+      ${groups.rows.map((group) => guestGroup(group, outage.node))}
+      ${groups.total > groups.rows.length && html`<button class="chip" onClick=${() => showGuests({ node: outage.node })}>${moreText(groups)}</button>`}
     </div>
     ${outage.may_restore && html`<${OrderButton} kind="restore" target=${outage.subject} />`}
     ${outage.since && html`<span class="minor">${t("since {time}", { time: time(outage.since) })}</span>`}
