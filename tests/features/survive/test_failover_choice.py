@@ -142,3 +142,30 @@ def test_retry_of_a_failed_job_does_not_change_the_promise():
         assert "db starts on pve3" in site.said()
 
     play(Case(storage="tank", waits_s=0), course)
+
+
+@pytest.mark.parametrize("storage", ["nas", "tank"])
+def test_failover_avoids_a_drained_node(storage):
+    async def course(site):
+        await site.do(order="drain pve2 1m")
+        await site.after(60)
+        assert site.allowed() == "pve1:1,pve2,pve3:1"
+        await site.do(sim="node pve1 down")
+        await site.after(300)
+        assert site.guest(10000).node == "pve3"
+
+    play(Case(storage=storage, waits_s=0), course)
+
+
+@pytest.mark.parametrize("storage", ["nas", "tank"])
+def test_guest_returns_to_a_node_that_had_the_lower_rank_for_its_drain(storage):
+    async def course(site):
+        await site.do(order="drain pve1 1m")
+        await site.after(300)
+        assert site.allowed() == "pve1,pve2:1,pve3:1"
+        await site.do(order="undrain pve1 1m")
+        await site.after(300)
+        assert (site.guest(10000).node, site.allowed()) == ("pve1", "pve1,pve2,pve3")
+        assert not any(one.source.history.failures for one in site.cycles)
+
+    play(Case(storage=storage, waits_s=0), course)

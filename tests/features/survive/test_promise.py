@@ -10,6 +10,7 @@ from qlop.features.survive.plan.outlook import alert_age
 from qlop.features.survive.run.failover_watch import FailoverWatch
 from qlop.features.survive.show import in_daemon, outlook
 from qlop.model.features.survive import Failover, SurviveState
+from qlop.model.guest.guest import Power
 from qlop.model.reading import Unknown
 from qlop.render import history
 from qlop.render.explain import explanation_document, explanation_lines
@@ -222,3 +223,21 @@ def test_alert_leaves_time_for_a_cycle_and_its_delivery(limit_s, interval_s, age
     found = alert_age(timedelta(seconds=limit_s), timedelta(seconds=interval_s))
 
     assert found.total_seconds() == age_s
+
+
+def test_failover_is_recorded_if_the_fenced_node_is_back_before_it():
+    cycles = Run((900, "sim", "node pve1 down"), until=1300).after(850)
+    watch, found = FailoverWatch(), []
+
+    for one in cycles:
+        observed = one.source.observed
+        guest, node = observed.guests[10000], observed.nodes["pve1"]
+        if guest.node == "pve1" and one.status.at > BEGIN + timedelta(seconds=960):
+            observed = replace(
+                observed,
+                nodes={**observed.nodes, "pve1": replace(node, online=True, uptime_s=5)},
+                guests={10000: replace(guest, power=Power.STOPPED, ha_state="fence")},
+            )
+        found += watch.ended(replace(one.source, observed=observed), one.plan, one.status.survive)
+
+    assert [(one.node, 120 < one.away_s < 300) for one in found] == [("pve1", True)]

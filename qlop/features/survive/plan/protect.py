@@ -1,7 +1,7 @@
 """Protect a guest in use. Each cycle takes the first step that is missing.
 
-1. Nodes that can't start the guest leave the rule. Those with a late copy get a lower priority.
-   Both happen only while PVE HA has a better node that it can use.
+1. Nodes that can't start the guest leave the rule. Those with a late copy or a drain get a lower
+   priority. Both happen only while PVE HA has a better node that it can use.
 2. Jobs are added and corrected.
 3. After the first complete copy, the HA resource is added as ``ignored``. PVE accepts a rule only
    for an existing resource, and does nothing with an ignored one.
@@ -108,7 +108,7 @@ class GuestProtection:
         return {one for one in nodes if one in copies or not needs.volumes}
 
     def _last_resorts(self, usable: set[NodeName]) -> frozenset[NodeName]:
-        """Return the nodes with a device in use or with a late copy, if a better node is left."""
+        """Return the nodes with a device in use, a late copy or a drain, if a better node is left."""
         others = self._nodes - {self._guest.node}
         lower = {one for one, why in self._needs.obstacles.items() if why.weight is Weight.IN_USE}
         if self._needs.volumes:
@@ -118,10 +118,28 @@ class GuestProtection:
                 lower |= set() if self._needs_memory_of(late, usable - lower) else late
             else:  # The ages are unknown.
                 lower |= rules.last_resorts(self._rule)
+        lower |= self._drained(usable - lower)
         return others & lower if usable - lower else frozenset()
 
-    def _needs_memory_of(self, late: set[NodeName], usable: set[NodeName]) -> bool:
-        """Return whether the fresh nodes are too small for the replicated guests of this node."""
+    def _drained(self, best: set[NodeName]) -> set[NodeName]:
+        """Return the drained nodes, if the rest of the ``best`` nodes can take the guests.
+
+        PVE HA itself avoids a node in its maintenance mode. With a rule between guests, a node has
+        no priority and would leave the rule.
+        """
+        builder, capacity = self._builder, self._builder.capacity
+        drained = {
+            one for one in capacity.drained & self._nodes if not capacity.node(one).maintenance
+        }
+        drained.discard(self._guest.node)
+        if not drained or not best - drained or rules.has_affinity(builder, self._guest):
+            return set()
+        return set() if self._needs_memory_of(drained, best, all_guests=True) else drained
+
+    def _needs_memory_of(
+        self, late: set[NodeName], usable: set[NodeName], *, all_guests: bool = False
+    ) -> bool:
+        """Return whether the other nodes are too small for the replicated or all HA guests of this node."""
         if not late & usable:
             return False
         observed, free = self._builder.source.observed, free_memory(self._builder)
@@ -129,7 +147,7 @@ class GuestProtection:
             promised_bytes(one, None)
             for one in observed.guests.values()
             if one.node == self._guest.node and power.is_ha_managed(one)
-            if replication_targets.jobs_of(one, observed)
+            if all_guests or replication_targets.jobs_of(one, observed)
         )
         helps = any(free[one] >= self._guest.memory_bytes for one in late & usable)
         return helps and sum(free[one] for one in usable - late) < needed

@@ -53,7 +53,7 @@ def write(
     """
     listed = ",".join(sorted(nodes))
     entries = [node if node in lower or not lower else f"{node}:1" for node in nodes]
-    if lower and _has_affinity(builder, guest):
+    if lower and has_affinity(builder, guest):
         entries = [node for node in nodes if node not in lower]
     options = {"nodes": ",".join(sorted(entries)), COMMENT: f"Guest {guest.vmid}{_NODES}{listed}"}
     if has_groups(builder):
@@ -70,7 +70,8 @@ def write(
     return writes.write(builder, subject, have, options, f"the disks are on {listed}{note}")
 
 
-def _has_affinity(builder: PlanBuilder, guest: ObservedGuest) -> bool:
+def has_affinity(builder: PlanBuilder, guest: ObservedGuest) -> bool:
+    """Return whether a rule keeps a guest together with other guests, or apart from them."""
     return any(
         rule.options.get("type") == ha_objects.RESOURCE_RULE
         and ha_objects.sid_of(guest) in ha_objects.resources_in(rule.options)

@@ -113,7 +113,9 @@ def _seen_now(guest: ObservedGuest, last: LastSeen | None, source: PlanInput) ->
     if guest.power is Power.UNKNOWN or not isinstance(guest.config, Known):
         return last
     if guest.power is not Power.RUNNING:
-        return None
+        # A fenced node may be back before PVE HA starts its guests elsewhere.
+        is_awaited = last and power.ha_recovery(guest) and _was_down(last, source)
+        return last if is_awaited else None
     copies = dict(last.copies or {}) if last is not None else {}
     for node, job in replication_targets.jobs_of(guest, observed).items():
         if job.synced_at is not None:
@@ -124,16 +126,19 @@ def _seen_now(guest: ObservedGuest, last: LastSeen | None, source: PlanInput) ->
 
 def _has_failed_over(guest: ObservedGuest, last: LastSeen, source: PlanInput) -> bool:
     """Return whether a guest has left a node that was down, without a migration."""
-    if guest.node == last.node:
-        return False
+    has_left = guest.node != last.node and _was_down(last, source)
+    return has_left and not _task_ends(guest, last, source, _MIGRATIONS)
+
+
+def _was_down(last: LastSeen, source: PlanInput) -> bool:
+    """Return whether the node was off since the guest last ran there."""
     node = source.observed.nodes.get(last.node)
-    was_down = (
+    return (
         last.offline_at is not None
         or node is None
         or not node.online
         or 0 < node.uptime_s < (source.cluster_now - last.at).total_seconds()
     )
-    return was_down and not _task_ends(guest, last, source, _MIGRATIONS)
 
 
 def _back_at(guest: ObservedGuest, last: LastSeen, source: PlanInput) -> datetime | None:
