@@ -123,6 +123,8 @@ class Attempt:
     intended: AnyIntended
     upid: Upid | None
     finished: Finished | None
+    number: int = 1
+    """Counts from the last success. The journal also numbers an action that is needed again."""
 
 
 Entry = Attempt | Notice | CommitRecord | Order | LostGuest | Failover
@@ -158,7 +160,8 @@ def entries(records: Iterable[JournalRecord], name: str | None = None) -> tuple[
                 service = record.service if isinstance(record, Intended) else None
                 if name is None or name in {record.subject, service}:
                     key = (record.action, record.attempt)
-                    found[key] = Attempt(intended=record, upid=None, finished=None)
+                    number = _next_number(found.get((record.action, record.attempt - 1)))
+                    found[key] = Attempt(intended=record, upid=None, finished=None, number=number)
             case Dispatched() | Finished():
                 key = (record.action, record.attempt)
                 attempt = found.get(key)
@@ -182,6 +185,13 @@ def entries(records: Iterable[JournalRecord], name: str | None = None) -> tuple[
                     found[ActionId(""), position] = record
     seen = (lost_guests(records, name), _failovers(records, name))
     return tuple(heapq.merge(found.values(), *seen, key=time_of))
+
+
+def _next_number(before: Entry | None) -> int:
+    if not isinstance(before, Attempt):
+        return 1
+    has_succeeded = before.finished is not None and before.finished.outcome is Outcome.SUCCEEDED
+    return 1 if has_succeeded else before.number + 1
 
 
 def _failovers(records: Iterable[JournalRecord], name: str | None) -> list[Failover]:
@@ -213,7 +223,7 @@ def entry_lines(entry: Entry, *, now: datetime | None) -> list[Line]:
     if not isinstance(entry, Attempt):
         return [line(when, notice_text(entry))]
     intended, finished = entry.intended, entry.finished
-    attempt = f", attempt {intended.attempt}" if intended.attempt > 1 else ""
+    attempt = f", attempt {entry.number}" if entry.number > 1 else ""
     if finished is None:
         age = f" for {age_text(now - intended.at)}" if now is not None else ""
         result = Span(f"running{age}", Tone.CHANGE)

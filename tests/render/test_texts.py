@@ -19,7 +19,7 @@ from qlop.model.finding import Finding, Origin, Severity
 from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.health import Condition, Health
 from qlop.model.history.folds.fold import fold
-from qlop.model.history.records import OURS, UNMANAGED
+from qlop.model.history.records import OURS, UNMANAGED, Outcome
 from qlop.model.ids import GuestName, PoolId, VmId
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.orders import Revoke
@@ -147,6 +147,23 @@ def test_history_as_text() -> None:
     entries = history.entries(worlds.RECORDS)
 
     golden.check("history.txt", line.plain(history.history_lines(entries, now=worlds.NOW)))
+
+
+def test_action_after_a_success_is_no_second_attempt() -> None:
+    first, _, failed, second, _ = worlds.RECORDS
+    records = [
+        *(first, replace(failed, outcome=Outcome.SUCCEEDED)),
+        *(second, replace(failed, attempt=2)),
+        replace(second, attempt=3),
+    ]
+
+    text = line.plain(history.history_lines(history.entries(records), now=worlds.NOW))
+
+    assert [row.partition("on pve2")[2][:11] for row in text.splitlines() if "on pve2" in row] == [
+        ": succeeded",
+        ": failed af",
+        ", attempt 2",
+    ]
 
 
 def test_history_of_a_guest_or_service() -> None:
