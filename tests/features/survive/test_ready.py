@@ -41,6 +41,18 @@ def test_guest_is_not_ready_until_pve_ha_could_recover_it(accident, more, state,
     play(case, course)
 
 
+def test_ha_service_of_a_node_that_has_just_started_is_not_called_broken():
+    async def course(site):
+        await site.do(sim="node pve2 down")
+        await site.after(120)
+        await site.do(sim="node pve2 up")
+        await site.do(sim="node pve2 lrm down")
+        await site.after(90)
+        assert "of pve2 does not report. After a boot of pve2, wait two minutes." in site.said()
+
+    play(Case(), course)
+
+
 def test_dead_node_needs_a_person_while_pve_ha_is_disarmed():
     async def course(site):
         await site.do(sim="node pve1 down")

@@ -111,8 +111,11 @@ def _of_services(
         yield problem
     for node in sorted({guest.node, *nodes} - observed.ha_services.value.working):
         yield (
-            f"The HA service of {node} does not work.",
-            f"Run `systemctl start pve-ha-lrm` on {node}, and check its clock.",
+            f"The HA service of {node} does not report.",
+            (
+                f"After a boot of {node}, wait two minutes. Otherwise run `systemctl start pve-ha-lrm` on"
+                f" {node}, and check its clock."
+            ),
         )
 
 
