@@ -1,5 +1,6 @@
 """The page shows when qlop does not work, and shows hostile text as text."""
 
+import re
 from dataclasses import replace
 from datetime import timedelta
 
@@ -69,6 +70,19 @@ def test_no_guest_is_green_without_current_data(browser: Browser) -> None:
         page.evaluate(f"void ({parts} = window.parts)")
         expect_headline(page, "Nothing is down")
         visit.errors.clear()
+
+
+def test_guests_of_a_dead_node_stand_above_their_own_remedy(browser: Browser) -> None:
+    guests = tuple(
+        replace(GUEST, name=name, verdict=Held(reason=Hold.NODE_OFFLINE, message="", remedy=text))
+        for name, text in (("app", "No action needed."), ("db", "Bring the node back."))
+    )
+    nodes = tuple(replace(node, online=False) for node in QUIET.nodes)
+    view = replace(GOOD, status=replace(QUIET, nodes=nodes, subjects=guests))
+    with serving(Obedient(seen=view)) as url, visiting(browser, url) as visit:
+        expect(visit.page.locator(".summary")).to_contain_text(
+            re.compile(r"app\s*What to do: No action needed.*db\s*What to do: Bring the node back")
+        )
 
 
 def test_all_problems_and_hostile_text_fit_a_phone(browser: Browser) -> None:
