@@ -97,6 +97,7 @@ def with_earlier(
     for key in (fields.key_of(name) for name in _IN_EACH_DEVICE if values.get(name) == ""):
         values |= fields.below(key, dict.fromkeys(fields.properties_of(have, key), ""))
     values = _without_appended_drives(want, have) | values
+    values |= _running_paths(declared or want, guest, have)
     want = _without_added_nics(fields.with_values(want, have, values), have)
     return fields.with_values(want, have, dict(_returning(want, have))) if restores else want
 
@@ -109,6 +110,18 @@ def as_in(
     names = removed(want, new, have).keys() - {variables.OPTION} if old.kind is new.kind else ()
     values = {name: fields.value_of(old, before, name) for name in sorted(names)}
     return fields.with_values(part, have, values)
+
+
+def _running_paths(want: DesiredGuest, guest: ObservedGuest, have: GuestConfig) -> fields.Values:
+    """Return the running path of each unlisted mount point for which qlop left another one pending."""
+    record = record_of(have)
+    names = (f"{key}.mp" for key in sorted(have.pending - {disk.slot for disk in want.disks}))
+    return {
+        name: path
+        for name in names
+        if name in record and record[name].written == checksum(fields.value_of(guest, have, name))
+        if (path := running_value(guest, have, name))
+    }
 
 
 def _without_appended_drives(want: DesiredGuest, have: GuestConfig) -> fields.Values:

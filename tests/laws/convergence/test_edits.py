@@ -30,6 +30,9 @@ PINNED = {
     " approve; remove mountPoints",
     "restart before a lost journal and another reboot": "imported-vm; kill 2;"
     " insert pciDevices.0 {mapping: pci2}; approve; restart; lose-journal",
+    "pending path of a mount point that is no longer listed": "imported-container;"
+    " set changes.writeAhead true; remove mountPoints.0;"
+    " set mountPoints.0.path /srv/other & remove mountPoints.0.slot; approve; revert",
     "NIC at the top with a taken name": "container;"
     " insert networks.0 {bridge: vmbr1, vlan: 70, slot: net0, name: eth0}",
     "directory beside memory hotplug": "vm; set cpu.numa true & set hotplug [memory]; approve;"
