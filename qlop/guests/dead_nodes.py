@@ -9,12 +9,13 @@ from dataclasses import dataclass, replace
 
 from qlop.guests.changes import power
 from qlop.guests.lost_answers import Settled, has_taken_effect
+from qlop.model.action.traits import TRAITS
 from qlop.model.action.verb import Verb
 from qlop.model.history.action_nodes import silent_node, task_node
 from qlop.model.history.records import AnyIntended, History, Inflight, Intended, Outcome
 from qlop.model.ids import NodeName, Upid
 from qlop.model.local_time import utc_clock_text
-from qlop.model.observed.state import Observed, ObservedGuest
+from qlop.model.observed.state import Observed, ObservedGuest, ObservedTask
 from qlop.model.outage import offline_remedy
 from qlop.model.reading import Known
 from qlop.model.verdict import Held, Hold
@@ -36,18 +37,20 @@ def settle(action: Inflight[AnyIntended], observed: Observed) -> Settled | StopT
     guests = _guests(action.intended, observed)
     if any(observed.is_online(one.node) and not isinstance(one.config, Known) for one in guests):
         return None
-    if node not in observed.nodes:
-        event = f"node {node} has left the cluster during the task"
-        worker, may_run = (
-            task_node(action),
-            _is_running(action, observed) or not observed.has_tasks,
-        )
-        if worker and worker != node and action.upid is not None and may_run:
-            return StopTask(node=worker, upid=action.upid)
-    elif node == task_node(action) and guests and _have_left(action, guests, observed):
-        event = f"node {node} went offline during the task, and the guest is on {guests[0].node}"
-    else:
+    is_removed = node not in observed.nodes
+    if node == task_node(action):
+        has_ended = is_removed or _are_out_of_reach(action, guests, observed)
+    elif task := _running_task(action, observed):
+        is_own = task.upid == action.upid  # Only root may stop a migration of PVE HA.
+        return StopTask(node=task.node, upid=task.upid) if is_removed and is_own else None
+    else:  # The task is over, but its result can't be read on the target.
+        has_stayed = action.ambiguous and _are_out_of_reach(action, guests, observed)
+        has_ended = observed.has_tasks and (is_removed or has_stayed)
+    if not has_ended:
         return None
+    event = (
+        f"node {node} {'has left the cluster' if is_removed else 'went offline'} during the task"
+    )
     if isinstance(action.intended, Intended) and has_taken_effect(action.intended, observed):
         return Settled(outcome=Outcome.SUCCEEDED, message=f"{event}; the change has taken effect")
     return Settled(outcome=Outcome.FAILED, message=f"{event}, so its result is unknown")
@@ -58,16 +61,16 @@ def _guests(intended: AnyIntended, observed: Observed) -> list[ObservedGuest]:
     return [observed.guests[vmid] for vmid in vmids if vmid in observed.guests]
 
 
-def _have_left(
+def _are_out_of_reach(
     action: Inflight[AnyIntended], guests: list[ObservedGuest], observed: Observed
 ) -> bool:
-    """Return whether the guests are out of the reach of a task on an offline node.
+    """Return whether the guests are on other nodes than the offline one.
 
     A migration still works on its target, until it has removed the lock there.
     """
     intended = action.intended
     target = intended.target if isinstance(intended, Intended) else None
-    return all(
+    return bool(guests) and all(
         observed.is_online(one.node) and not (one.lock and one.node == target) for one in guests
     )
 
@@ -102,14 +105,21 @@ def hold(action: Inflight[AnyIntended], observed: Observed) -> Held | None:
     )
     guest = next(iter(_guests(intended, observed)), None)
     remedy = (guest and guest.node == node and power.ha_remedy(guest, observed)) or ""
-    worker = task_node(action)
-    if worker != node and intended.verb is Verb.MIGRATE and _is_running(action, observed):
+    if intended.verb is Verb.MIGRATE and (task := _running_task(action, observed)):
         remedy = (
-            f"The task waits for {node}. To keep the guest on {worker}, stop the task in PVE, or run"
-            f" on a node: `pvesh delete '/nodes/{worker}/tasks/{action.upid}'`."
+            f"The task waits for {node}. To keep the guest on {task.node}, stop the task in PVE, or"
+            f" run on a node: `pvesh delete '/nodes/{task.node}/tasks/{task.upid}'`."
         )
     return Held(reason=Hold.NODE_OFFLINE, message=message, remedy=remedy or offline_remedy(node))
 
 
-def _is_running(action: Inflight[AnyIntended], observed: Observed) -> bool:
-    return any(task.upid == action.upid and not task.exit_status for task in observed.tasks)
+def _running_task(action: Inflight[AnyIntended], observed: Observed) -> ObservedTask | None:
+    """Return the task of an action on an online node. PVE HA migrates with a task of its own."""
+    intended = action.intended
+    vmid = intended.vmid if isinstance(intended, Intended) else None
+    tasks = (one for one in observed.tasks if not one.exit_status and observed.is_online(one.node))
+    verbs = TRAITS[Verb.MIGRATE].tasks if intended.verb is Verb.MIGRATE else ()
+    own = (
+        one for one in tasks if one.upid == action.upid or (one.vmid == vmid and one.verb in verbs)
+    )
+    return next(own, None)

@@ -101,7 +101,7 @@ class Site(Clinic):
     def cut(self):
         return self._cluster.cut
 
-    def begin(self) -> None:
+    def cause(self) -> None:
         """Cause the action. It starts when qlop runs next."""
         case = self.case
         self._cluster.case = None if case.makes_backups else case
@@ -109,7 +109,9 @@ class Site(Clinic):
         if case.accident:
             self.do(case.accident)
         if case.command:
-            self.qlop(case.command, 1 if case.command.startswith("drain") else 0)  # No daemon runs.
+            self.qlop(
+                case.command, 1 if case.command.startswith("drain") else 0
+            )  # No daemon runs.
         if case.makes_backups:
             self.wait(3600), self.qlop("apply"), self.wait(3600)
             self._cluster.case = case
@@ -186,6 +188,8 @@ class Site(Clinic):
                 self.call("DELETE", path, force="1")
             case ["qm" | "pct", "rescan", *_, vmid]:
                 self.do(f"guest {vmid} rescan")
+            case ["pvesm", "free", volume]:
+                self.do(f"volume {volume} remove")
             case ["pvesh", "delete", path]:
                 self.call("DELETE", path.strip("'"))
             case ["qlop", "approve", key]:

@@ -63,7 +63,7 @@ def test_guest_comes_back_after_its_node_died_in_a_task(tmp_path, case, fate):
             if had_users and not site.data(running=True):
                 assert "web" in _down(cycles[-1].status), _text(cycles[-1].status)
 
-    site.begin()
+    site.cause()
     site.machine.serve(course)
     if fate == "is-removed-without-qlop":
         site.remove_node()
@@ -81,11 +81,24 @@ def test_guest_comes_back_after_its_node_died_in_a_task(tmp_path, case, fate):
     assert site.most_running <= 1
 
 
+def test_printed_command_brings_a_container_back_while_its_target_is_offline(tmp_path):
+    site = Site(tmp_path, next(case for case in CASES if case.id == "lxc-migrate-disks-target"))
+    site.cause()
+    status = site.run_for(120)
+    assert site.data(running=True) == []
+
+    assert site.follow_remedies(status)
+
+    assert "web" not in _down(site.run_for(60))
+    assert site.data(running=True) == ["newer"]
+    assert site.said[0].startswith("pvesh delete")
+
+
 def test_action_on_a_dead_node_uses_up_no_limit(tmp_path):
     site = Site(tmp_path, next(case for case in CASES if case.id == "qemu-snapshot"))
     other = vm("app", "placement: {nodes: [pve2]},").replace("debian-12-cloud", "9002")
     site.append(other), site.qlop("apply")
-    site.begin(), site.append(other)
+    site.cause(), site.append(other)
     site.edit("policy: {", "policy: {limits: {cluster: 1}, ")
     site.run_for(60)
 
