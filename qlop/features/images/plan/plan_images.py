@@ -50,10 +50,8 @@ def plan_images(builder: PlanBuilder, needed: NeededFiles) -> None:
         message = sentence(
             f"Running since {utc_clock_text(one.intended.at)}: {one.intended.summary}"
         )
-        held = dead_nodes.hold(one, source.observed) or Held(
-            reason=Hold.IN_FLIGHT, message=message
-        )
-        builder.set_object_verdict(subject, held)
+        running = Held(reason=Hold.IN_FLIGHT, message=message)
+        builder.set_object_verdict(subject, dead_nodes.hold(one, source.observed) or running)
         builder.replan_at(source.now)
     listed = {
         subject.object_id: (subject, volume, node) for subject, volume, node in _own_files(builder)
