@@ -2,11 +2,14 @@
 
 import re
 import shlex
+from pathlib import PurePath
 from urllib.parse import quote, unquote
 
 from pvesim.accidents import colleague, root_commands
 from pvesim.accidents.colleague import Step
 from pvesim.cluster import Cluster
+from pvesim.core.state import Kind
+from pvesim.guests import power
 from pvesim.messages import ApiError
 from pvesim.serve import pveum
 
@@ -61,6 +64,11 @@ def _storage_command(cluster: Cluster, node: str, words: list[str]) -> None:
         case ["pveam", "download", storage, name]:  # The index of pvesim has few archives.
             file = {"content": "vztmpl", "filename": name, "url": f"https://example.org/{name}"}
             _call(cluster, "POST", f"/nodes/{node}/storage/{storage}/download-url", file)
+        case ["pkill", "-F", pid_file]:
+            vmid, world = int(PurePath(pid_file).stem), cluster.world
+            if world.left_running.pop((node, Kind.QEMU, vmid), None) is None:
+                assert world.guests[vmid].node == node, f"{pid_file} is not on {node}"
+                power.kill(world, world.guests[vmid])
         case ["pveam", "update"]:
             cluster.mirror.faults.pop("aplinfo", None)
         case ["pvesm", "free", volume]:

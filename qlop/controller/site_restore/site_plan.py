@@ -237,6 +237,8 @@ class SitePlan:
         is_shared = self.source.observed.is_shared
         disks = [one for one in content.config.disks.values() if one.storage and not one.is_cdrom]
         shared = [one.slot for one in disks if one.storage and is_shared(one.storage)]
+        if replicas.has_cut_restore(self.builder, want, known):
+            shared = []  # The volumes there may be those of the restore.
         folder = "qemu-server" if known.kind is GuestKind.VM else "lxc"
         remains = replicas.find(self.builder, want, known, content)
         # The guest may have got a disk after its last backup.

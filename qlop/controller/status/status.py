@@ -265,7 +265,7 @@ def _subject(
         has_failed_restore_test=bool(tests) and tests[-1].backup_works is False,
         exporters=_exporters(want, guest) if want is not None else (),
         node=guest.node if guest is not None else None,
-        power=guest.power if guest is not None else None,
+        power=_power(guest, observed) if guest is not None else None,
         verdict=verdict.verdict,
         warnings=verdict.warnings,
         stray_changes=plan.stray_changes.get(name, ""),
@@ -281,6 +281,10 @@ def _subject(
         ),
     )
     return _without_dead_node(found, observed)
+
+
+def _power(guest: ObservedGuest, observed: Observed) -> Power:
+    return Power.PAUSED if observed.waits_for_cut_migration(guest) else guest.power
 
 
 def _has_backup_task(guest: ObservedGuest, observed: Observed) -> bool:

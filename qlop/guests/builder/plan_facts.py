@@ -15,6 +15,7 @@ from qlop.model.action.verb import Verb
 from qlop.model.active_orders import in_force
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Power
+from qlop.model.history.action_nodes import silent_node
 from qlop.model.history.records import Intended
 from qlop.model.history.trial import Trial
 from qlop.model.ids import (
@@ -56,6 +57,12 @@ class PlanFacts:
             if not self._is_on_predecessor(action.intended)
         }
         """The actions in flight by replica, except those on predecessors."""
+        self.working = {
+            replica: action
+            for replica, action in self.in_flight.items()
+            if not silent_node(action, source.observed)
+        }
+        """The same without those that wait for a dead node. Other guests wait only for these."""
         self.tasks = {
             task.vmid: task
             # Other tasks replace a backup, which may only be waiting.

@@ -75,6 +75,19 @@ def _process_text(vmid: VmId) -> str:
     )
 
 
+def process_hold(guest: ObservedGuest, observed: Observed) -> Held | None:
+    """Return the hold of a VM that has come to the node on which its cut migration left a process."""
+    if not observed.waits_for_cut_migration(guest):
+        return None
+    return Held(
+        reason=Hold.LOCKED,
+        message=f"The VM can't start: a process on {guest.node} still waits for a live migration"
+        " that was cut.",
+        remedy=f"The process has no data. Run on {guest.node}:"
+        f" `pkill -F /var/run/qemu-server/{guest.vmid}.pid`.",
+    )
+
+
 def _disks_text(
     disks: Iterable[StoredVolume], node: NodeName, commands: str, observed: Observed
 ) -> str:

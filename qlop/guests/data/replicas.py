@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from enum import Enum, auto
 
 from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.model.action.verb import Verb
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import NodeName
@@ -29,6 +30,10 @@ class _Kind(Enum):
     UNPROVEN = auto()
     """Perhaps a replica, or a disk of a guest whose node is unknown."""
     LEFTOVER = auto()
+    HALF_RESTORED = auto()
+
+
+_USABLE = (_Kind.DISK, _Kind.REPLICA, _Kind.UNPROVEN)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -71,11 +76,11 @@ def find(
             for disk in backup.config.disks.values()
             if disk.storage and not observed.is_shared(disk.storage) and not disk.is_cdrom
         }
-        for kind in (_Kind.DISK, _Kind.REPLICA, _Kind.UNPROVEN):
+        for kind in _USABLE:
             found[kind] = _complete(found[kind], local)
     return Remains(
         text=" ".join(_text(kind, some, gone) for kind, some in found.items() if some),
-        may_be_usable=any(some for kind, some in found.items() if kind is not _Kind.LEFTOVER),
+        may_be_usable=any(some for kind, some in found.items() if kind in _USABLE),
     )
 
 
@@ -88,12 +93,25 @@ def _complete(volumes: list[StoredVolume], needed: set[str]) -> list[StoredVolum
     ]
 
 
+def has_cut_restore(builder: PlanBuilder, want: DesiredGuest, gone: KnownGuest) -> bool:
+    """Return whether a restore with the VMID of a missing guest has begun, and has not succeeded."""
+    history = builder.source.history
+    failed, begun = (
+        history.interrupted_creations.get(gone.vmid),
+        history.reservations.get(want.replica),
+    )
+    return (failed is not None and failed.verb is Verb.RESTORE) or (
+        begun is not None
+        and (begun.vmid, begun.by, begun.made) == (gone.vmid, Verb.RESTORE, False)
+    )
+
+
 def _kind_of(
     builder: PlanBuilder, want: DesiredGuest, gone: KnownGuest, volume: StoredVolume
 ) -> _Kind:
     observed, jobs = builder.source.observed, builder.source.observed.replication
     if observed.is_shared(volume.storage) or (volume.node == gone.node and not gone.is_only_named):
-        return _Kind.DISK
+        return _Kind.HALF_RESTORED if has_cut_restore(builder, want, gone) else _Kind.DISK
     if observed.plugin_of(volume.storage, volume.node) == _REPLICATES:
         if not isinstance(jobs, Known):
             return _Kind.UNPROVEN
@@ -129,4 +147,6 @@ def _text(kind: _Kind, volumes: list[StoredVolume], gone: KnownGuest) -> str:
         _Kind.LEFTOVER: f"These volumes have its VMID, but no replication job: {listed}. They may"
         " be half-copied leftovers of a migration, so do not use them as its disks. qlop does not"
         " delete them.",
+        _Kind.HALF_RESTORED: f"These volumes have its VMID: {listed}. A restore of the guest was"
+        " interrupted, so they may have only a part of the backup. qlop does not delete them.",
     }[kind]

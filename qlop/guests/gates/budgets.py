@@ -139,7 +139,7 @@ def _disrupts(builder: PlanBuilder, planned: PlannedAction) -> bool:
 
 def _comes_back(builder: PlanBuilder, want: DesiredGuest) -> bool:
     """Return whether qlop is stopping or starting a guest, or has just done so."""
-    in_flight, started = builder.in_flight.get(want.replica), builder.last_starts.get(want.name)
+    in_flight, started = builder.working.get(want.replica), builder.last_starts.get(want.name)
     if started is not None and builder.source.now < started + _COMING_BACK:
         builder.replan_at(started + _COMING_BACK)
         return True
@@ -154,7 +154,8 @@ def _down(builder: PlanBuilder, *, lasting: bool = False) -> _Down:
         guest = builder.ownership.owned.get(want.replica)
         node = guest.node if guest is not None else None
         in_flight = builder.in_flight.get(want.replica)
-        if in_flight is not None and in_flight.intended.verb in _STOPS_OR_STARTS:
+        working = builder.working.get(want.replica)
+        if working is not None and working.intended.verb in _STOPS_OR_STARTS:
             down.repairing.add(want.service)
         if is_down(builder, want):
             down.add(want, node)

@@ -1,7 +1,7 @@
 """Check whether a guest can be changed now: its node, its lock, the tasks of PVE, and PVE HA."""
 
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.changes import power
+from qlop.guests.changes import leftovers, power
 from qlop.guests.ownership.marks import config_of
 from qlop.guests.ownership.ownership import needs_hardware_id
 from qlop.guests.preconditions import locked, node_tasks
@@ -18,6 +18,7 @@ def why_unavailable(builder: PlanBuilder, name: GuestName, guest: ObservedGuest)
     if builder.source.observed.is_online(node):
         return (
             locked.why_locked(builder, name, guest)
+            or leftovers.process_hold(guest, builder.source.observed)
             or node_tasks.why_node_is_busy(builder, guest)
             or ha_busy_hold(builder, guest)
         )

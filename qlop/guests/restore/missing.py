@@ -86,6 +86,8 @@ def _restore(
     if isinstance(content, Held):
         return Proposal(held=content)
     held = _vmid_hold(builder, want, known) or _existence_hold(builder, want)
+    if remains := builder.source.observed.guests.get(known.vmid):
+        held = leftovers.process_hold(remains, builder.source.observed) or held
     if held is not None:
         return Proposal(held=held)
     source = BackupSource(

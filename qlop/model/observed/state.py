@@ -124,6 +124,8 @@ class ObservedGuest:
     memory_bytes: int
     config: Reading[GuestConfig]
     snapshots: Reading[tuple[ObservedSnapshot, ...]]
+    is_incoming: bool = field(default=False, repr=False)
+    """The process of the VM waits for the data of a live migration."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -314,6 +316,17 @@ class Observed:
         """Return whether a node exists and is online."""
         node = self.nodes.get(name)
         return node is not None and node.online
+
+    def waits_for_cut_migration(self, guest: ObservedGuest) -> bool:
+        """Return whether the process of a VM waits for a migration that no longer runs."""
+        return (
+            guest.is_incoming
+            and self.has_tasks
+            and not any(
+                (task.vmid, task.verb, task.exit_status) == (guest.vmid, "qmigrate", "")
+                for task in self.tasks
+            )
+        )
 
     def is_shared(self, storage: StorageId) -> bool:
         """Return whether all nodes see the same volumes on a storage."""

@@ -49,7 +49,7 @@ _POWERS = {
     "suspended": Power.PAUSED,
 }
 """The power for QEMU's run states (``qmpstatus``). All others are unknown. Those of a migration
-end by themselves (``postmigrate``, ``inmigrate``, ``prelaunch``)."""
+end with it (``postmigrate``, ``inmigrate``, ``prelaunch``), unless its source dies."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -72,6 +72,7 @@ class GuestRow:
     ha_state: str = ""
     memory_bytes: int = 0
     problem: str = ""
+    is_incoming: bool = False
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -145,6 +146,7 @@ def _guest_row(row: Row, vmid: VmId, node: NodeName) -> GuestRow:
         pool=PoolId(sys.intern(text(row, "pool"))) if row.get("pool") else None,
         ha_state=sys.intern(text(row, "hastate")),
         memory_bytes=integer(row, "maxmem"),
+        is_incoming=text(row, "status") == "inmigrate",
     )
 
 

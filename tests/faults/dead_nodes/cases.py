@@ -27,6 +27,8 @@ class Case:
     """The command of qlop that causes the action, if the manifests don't."""
     dies: str = SOURCE
     after_s: float = 0.015
+    dies_in: str = ""
+    """The later task of PVE HA in which the node dies, instead of ``task``."""
     has_local_disk: bool = False
     makes_backups: bool = False
     """The token may not change PVE's jobs, so qlop makes and deletes the backups."""
@@ -65,6 +67,8 @@ def _of_fault_cases() -> Iterator[Case]:
             yield replace(case, name="clone-target", after=far, dies=TARGET)
         if one.verb is Verb.MIGRATE:
             yield replace(case, name="migrate-target", dies=TARGET)
+            if one.kind is VM:
+                yield replace(case, name="migrate-memory", after_s=2)
             copying = replace(case, has_local_disk=True, after_s=4)
             yield replace(copying, name="migrate-disks")
             yield replace(copying, name="migrate-disks-target", dies=TARGET)
@@ -96,6 +100,7 @@ def _in_ha() -> Iterator[Case]:
     yield replace(case, name="ha-stop", verb=Verb.SHUTDOWN, task="hastop", after=stopped)
     move = replace(case, verb=Verb.MIGRATE, task="hamigrate", command="drain pve1")
     yield replace(move, name="ha-migrate")
+    yield replace(move, name="ha-migrate-memory", dies_in="qmigrate", after_s=2)
     yield replace(move, name="ha-migrate-target", dies=TARGET)
 
 

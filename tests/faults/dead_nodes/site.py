@@ -8,6 +8,7 @@ from pathlib import Path
 from pvesim import cluster_spec
 from pvesim.accidents import commands, failures
 from pvesim.cluster import Cluster
+from pvesim.guests import power
 from pvesim.messages import SimRequest, SimResponse
 from qlop.model.action.verb import Verb
 from qlop.model.verdict import held_in
@@ -16,6 +17,7 @@ from tests.faults.dead_nodes.cases import Case
 from tests.laws.recovery.clinic import Clinic
 from tests.laws.support.data_record import name_in, volume_of, with_name
 from tests.scenarios import setup_token
+from tests.simulated import node_commands
 from tests.virtual_time import BEGAN
 
 _PVE = """
@@ -40,6 +42,10 @@ _CHECK = "  health: [{http: {port: 80}}]\n"
 _VOLUME_KEY = re.compile(r"(scsi|mp)\d+|rootfs")
 
 
+def _works(run) -> bool:
+    return run is not None and run.paused != power.INCOMING
+
+
 class _DyingCluster(Cluster):
     """Cuts the power of a node during a task. It notes qlop's changes, and guests that run twice."""
 
@@ -54,10 +60,17 @@ class _DyingCluster(Cluster):
         task = world.tasks.get(answer.data) if isinstance(answer.data, str) else None
         if case is not None and task is not None and task.type == case.task:
             self.case = None
-            world.schedule(case.after_s, lambda: self._die(case.dies, task))
-        running = [one for one in world.guests.values() if one.vmid >= 10000 and one.is_running]
-        self.most_running = max(self.most_running, len(running) + len(world.left_running))
+            self._await(case, task)
+        runs = [one.run for one in world.guests.values() if one.vmid >= 10000]
+        running = sum(map(_works, (*runs, *world.left_running.values())))
+        self.most_running = max(self.most_running, running)
         return answer
+
+    def _await(self, case: Case, task) -> None:
+        if case.dies_in and all(one.type != case.dies_in for one in self.world.tasks.values()):
+            self.world.schedule(0.2, lambda: self._await(case, task))
+        else:
+            self.world.schedule(case.after_s, lambda: self._die(case.dies, task))
 
     def _die(self, node, task) -> None:
         self.cut = replace(task)
@@ -150,7 +163,7 @@ class Site(Clinic):
 
     def data(self, *, running: bool) -> list[str | None]:
         """Return the data of the guests that run, or of the others. None: it lacks the disk."""
-        guests = (one for one in self.guests() if one.is_running == running)
+        guests = (one for one in self.guests() if _works(one.run) == running)
         found = (volume_of(self.world, one, self._slot()) for one in guests)
         return [one and name_in(one.software) for one in found]
 
@@ -170,13 +183,14 @@ class Site(Clinic):
         before = len(self.said)
         for held in filter(None, (held_in(one.verdict) for one in status.subjects)):
             for command in re.findall(r"`([^`]+)`", f"{held.message} {held.remedy}"):
-                if command not in self.said and self._type(command):
+                node = re.findall(r"on (pve\d)", held.remedy.partition(command)[0])[-1:]
+                if command not in self.said and self._type(command, *node):
                     self.said.append(command)
                     if command.startswith("qlop"):
                         break
         return len(self.said) > before
 
-    def _type(self, command: str) -> bool:
+    def _type(self, command: str, node: str = "") -> bool:
         match command.split():
             case ["qm" | "pct", "unlock", vmid]:
                 self.do(f"unlock {vmid}")
@@ -188,8 +202,8 @@ class Site(Clinic):
                 self.call("DELETE", path, force="1")
             case ["qm" | "pct", "rescan", *_, vmid]:
                 self.do(f"guest {vmid} rescan")
-            case ["pvesm", "free", volume]:
-                self.do(f"volume {volume} remove")
+            case ["pvesm", "free", _] | ["pkill", "-F", _] if node:
+                node_commands.run(self._cluster, command, node)
             case ["pvesh", "delete", path]:
                 self.call("DELETE", path.strip("'"))
             case ["qlop", "approve", key]:

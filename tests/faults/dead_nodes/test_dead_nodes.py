@@ -118,7 +118,7 @@ async def _while_offline(site: Site, cycles, *, had_users: bool) -> None:
     await asyncio.sleep(NOTICED_S)
     first, is_running = len(cycles) - 1, bool(site.data(running=True))
     await asyncio.sleep(OFFLINE_S)
-    is_recovered = not is_running and bool(site.data(running=True))
+    is_recovered = not is_running and (site.case.survives or bool(site.data(running=True)))
     for cycle in cycles[first : first + 1 if is_recovered else None] if had_users else ():
         if is_running:
             assert "web" not in _down(cycle.status), _text(cycle.status)
@@ -127,6 +127,8 @@ async def _while_offline(site: Site, cycles, *, had_users: bool) -> None:
     if site.case.survives:  # The guest is free for backups and healing, wherever it is now.
         await asyncio.sleep(OFFLINE_S)
         assert not _is_in_flight(site, cycles[-1]), _text(cycles[-1].status)
+        if had_users and not site.data(running=True):
+            _check_reported(cycles[-1].status, by_ha=False)
     elif site.cut.node == site.case.dies:
         assert _is_in_flight(site, cycles[-1])
 

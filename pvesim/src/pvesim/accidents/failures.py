@@ -2,7 +2,7 @@
 
 from pvesim.core import task_workers
 from pvesim.core.engine import World
-from pvesim.guests import power
+from pvesim.guests import power, transfer
 from pvesim.nodes import startall
 
 
@@ -13,6 +13,7 @@ def power_off(world: World, name: str) -> None:
         return
     node.up = False
     node.down_at = world.now
+    transfer.leave_incoming(world, name)
     task_workers.lose(world, name)
     for viewer in ("", name):
         with world.seen_from(viewer):

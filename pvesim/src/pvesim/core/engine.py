@@ -139,6 +139,8 @@ class World:
     clock_offset_s: float = 0.0
     left_running: dict[tuple[str, Kind, int], Run] = field(default_factory=dict)
     """Processes of guests without a configuration file on their node, by node, kind and VMID."""
+    incoming: dict[str, tuple[str, Guest]] = field(default_factory=dict)
+    """The target and the VM of each live migration that has started a process there, by UPID."""
     left_seen: dict[int, tuple[float, Seen]] = field(default_factory=dict)
     """When each deleted guest was deleted, and its last published status, by VMID."""
     pushed_at: dict[str, float] = field(default_factory=dict)

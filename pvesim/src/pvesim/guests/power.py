@@ -24,6 +24,9 @@ AGENT_WAIT_S = 3.0
 """How long a ping to a guest agent takes that does not answer."""
 
 
+INCOMING = "inmigrate"
+"""The state of a process that waits for the memory of a migration."""
+
 _TEMPORARY = ("/tmp/", "/run/")  # noqa: S108 - in a simulated guest
 
 
@@ -94,7 +97,8 @@ def launch(world: World, guest: Guest, *, boot_s: float | None = None) -> Run:
 
 def _runs_elsewhere(world: World, guest: Guest) -> bool:
     """Return whether another node has a process of the guest, with or without its file."""
-    nodes = {node for node, _, vmid in world.left_running if vmid == guest.vmid}
+    left = (key for key, run in world.left_running.items() if run.paused != INCOMING)
+    nodes = {node for node, _, vmid in left if vmid == guest.vmid}
     for viewer, part in world.copies.items():
         other = part["guests"].get(guest.vmid)
         if other is not None and other.is_running and other.node == viewer:

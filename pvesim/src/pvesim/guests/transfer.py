@@ -7,7 +7,7 @@ connection has no timeout, so the task hangs until a failed target is back.
 import re
 
 from pvesim.core.engine import World
-from pvesim.core.state import Storage, Volume, Worker
+from pvesim.core.state import Guest, Storage, Task, Volume, Worker
 from pvesim.guests import power
 from pvesim.messages import TaskError
 from pvesim.storage import volumes
@@ -69,6 +69,29 @@ class Link:
             f" pipefail && pvesm export {volume.volid} | /usr/bin/ssh -o 'HostKeyAlias="
             f"{self.target}' -- pvesm import' failed: exit code 255"
         )
+
+
+def start_incoming(world: World, task: Task, guest: Guest, target: str) -> None:
+    """Start the process that receives a running VM.
+
+    Raises:
+        TaskError: the process of a cut migration is still there. The cleanup ends it.
+    """
+    if world.left_running.pop((target, guest.kind, guest.vmid), None) is not None:
+        raise TaskError(f"[{target}] VM {guest.vmid} already running")
+    world.incoming[task.upid] = target, guest
+
+
+def leave_incoming(world: World, source: str) -> None:
+    """Leave the receiving processes of a node's migrations, when it dies. They wait for ever."""
+    for upid, (target, guest) in [*world.incoming.items()]:
+        task = world.tasks.get(upid)
+        if task is not None and task.node == source and task.end_at is None:
+            del world.incoming[upid]
+            if world.nodes[target].up:
+                run = power.process(world, guest, started_at=world.now, booted_at=float("inf"))
+                run.paused, run.work = power.INCOMING, run.work.stopped(world.now)
+                world.left_running[target, guest.kind, guest.vmid] = run
 
 
 def kept_name(world: World, volume: Volume, storage: Storage, target: str) -> str:

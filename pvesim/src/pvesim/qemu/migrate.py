@@ -242,6 +242,8 @@ def work(world: World, task: Task, vmid: int, call: Call) -> Worker:
         _abort(world, guest, moves if link.answers else [], log, str(error))
         is_late = str(error) == _MIRROR_ERROR
         raise TaskError("migration problems" if is_late else "migration aborted") from error
+    finally:
+        world.incoming.pop(task.upid, None)
     _arrive(world, guest, target, moves)
     if run is not None and moves:
         yield _POSTMIGRATE_S
@@ -357,6 +359,8 @@ def _copy_disks(
             yield from link.stream(volume, copy)
             log.say(f"volume '{volume.volid}' is '{copy.volid}' on the target")
         moves.append((key, volume, copy))
+    if guest.is_running:
+        transfer.start_incoming(world, log.task, guest, link.target)
     for volume, copy in mirrors:
         yield world.spec.timing.migrate_s_per_gib_disk * volume.used_bytes / 1024**3
         yield from link.check_open(TaskError(_MIRROR_ERROR))

@@ -56,7 +56,7 @@ def plan_backups(
         if policy.mode is not BackupMode.STOP:
             return missed
         warnings = backup_mode.stop_warnings(guest, builder.capacity.for_failures)
-        return replace(missed, warnings=warnings)
+        return replace(missed, warnings=(*missed.warnings, *warnings))
     held = backup_jobs.why_not_as_declared(builder, service)
     listed = job_retention.archives_of(builder.source.observed, guest.vmid, policy.storage)
     if held is not None or not (isinstance(listed, Known) or _is_mounted(builder, guest, policy)):
@@ -117,6 +117,12 @@ def _missed_backup(
         or backup_jobs.why_not_as_declared(builder, service) is not None
     ):
         return Proposal()
+    storage = storage_on(builder.source.observed, policy.storage, guest.node)
+    size = max((one.size_bytes for one in listed.value), default=0)
+    if storage is not None and storage.total_bytes and storage.free_bytes < 2 * size:
+        # The job deletes only after its own backup, so it would never succeed again.
+        why = f"storage {policy.storage} has no room for it and for the job's next one"
+        return Proposal(warnings=(f"The backup that the job has missed is not made up: {why}.",))
     policy = replace(policy, mode=BackupMode.SNAPSHOT, schedule=schedule)
     return _backup(builder, want, guest, have, policy, due, is_missed=True)
 

@@ -13,6 +13,7 @@ from qlop.guests.builder import schedule_times
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.plan_facts import PlanFacts, once_per_plan
 from qlop.guests.data.backup_jobs import own_jobs
+from qlop.guests.ownership.marks import mark_of
 from qlop.model import backup_job
 from qlop.model.action.action_id import action_name, does
 from qlop.model.action.verb import Verb
@@ -31,7 +32,8 @@ def finished_run(
     """Return the schedule and the last time of a guest's job, if PVE will do no more for that time.
 
     A time from before the guest joined the job, or before the job got its schedule, is not returned.
-    Otherwise a new job or a new journal would start backups of all guests at once.
+    Otherwise a new job or a new journal would start backups of all guests at once. Nor is a time
+    from before its restore: a backup of the old data would push out newer backups.
     """
     source, listed = builder.source, builder.source.observed.archives
     if listed is None or guest.node not in listed.idle_nodes or not source.observed.has_tasks:
@@ -59,6 +61,8 @@ def finished_run(
     if following is not None:
         builder.replan_at(_latest_start(following, zone) - source.cluster_ahead)
     since = max(note.at, _added_at(builder).get(job.subject.object_id, note.at))
+    made = source.history.reservations.get((service.name, mark_of(guest).index))
+    since = max(since, made.at) if made is not None else since
     return None if due is None or due < since + source.cluster_ahead else (schedule, due)
 
 

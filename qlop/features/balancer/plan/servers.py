@@ -125,5 +125,5 @@ def _is_changing_servers(builder: PlanBuilder) -> bool:
     """Return whether a drain may be running. The change that needs it can wait for its end."""
     return any(
         one.intended.verb is Verb.SET_SERVERS and not one.ambiguous
-        for one in builder.in_flight.values()
+        for one in builder.working.values()
     )

@@ -106,7 +106,11 @@ def _state(
         are_stopped = all(move.guest.power is Power.STOPPED for move in moves)
         return DrainState.BLOCKED, "All its guests are stopped." if are_stopped else ""
     if node not in observed.nodes or observed.skipped:
-        return DrainState.UNKNOWN, "PVE's list lacks the node, or has unreadable entries."
+        removed = f" If you have removed it: `qlop revoke {node}`." * (node not in observed.nodes)
+        return (
+            DrainState.UNKNOWN,
+            f"PVE's list lacks the node, or has unreadable entries.{removed}",
+        )
     is_used = any(
         node in {one.intended.node, one.intended.target}
         for one in builder.source.history.inflight.values()
@@ -136,7 +140,8 @@ def _cause(builder: PlanBuilder, node: NodeName) -> str:
 def _guest(builder: PlanBuilder, move: Move) -> GuestMove:
     held, state = move.held, MoveState.BLOCKED
     is_moving = homes.is_migrating(builder, move) and not move.is_refused_again
-    if is_moving and builder.source.observed.is_online(move.guest.node):
+    is_cut = held is not None and held.reason is Hold.NODE_OFFLINE and move.in_flight is not None
+    if is_moving and not is_cut and builder.source.observed.is_online(move.guest.node):
         state, held = (
             MoveState.MOVING,
             None if move.in_flight else waiting("PVE is migrating the guest."),

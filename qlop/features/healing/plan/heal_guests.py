@@ -172,9 +172,9 @@ def _unhealthy_guests(builder: PlanBuilder) -> list[UnhealthyGuest]:
 
 def _being_healed(builder: PlanBuilder, found: Sequence[UnhealthyGuest]) -> GuestName | None:
     """Return a guest with a running step, or one that may still recover from its last step."""
-    for subject, action in sorted(builder.source.history.inflight.items()):
+    for _, action in sorted(builder.working.items()):
         if expect.HEALING.is_in(action.intended):
-            return subject
+            return action.intended.subject
     for unhealthy in found:
         end = next_step.recovery_end(unhealthy.rules[0], unhealthy.steps)
         is_recovering = end is not None and builder.source.now < end
@@ -321,7 +321,7 @@ def _changing_guest(builder: PlanBuilder, want: DesiredGuest) -> GuestName | Non
     A planned change does not count: a gate may hold it, even until this guest is healthy.
     """
     for name in builder.source.desired.services[want.service].guests:
-        if name != want.name and builder.source.desired.guests[name].replica in builder.in_flight:
+        if name != want.name and builder.source.desired.guests[name].replica in builder.working:
             return name
     return None
 
