@@ -62,7 +62,7 @@ def finished_run(
         builder.replan_at(_latest_start(following, zone) - source.cluster_ahead)
     since = max(note.at, _added_at(builder).get(job.subject.object_id, note.at))
     made = source.history.reservations.get((service.name, mark_of(guest).index))
-    since = max(since, made.at) if made is not None else since
+    since = max(since, made.at) if made is not None and made.at is not None else since
     return None if due is None or due < since + source.cluster_ahead else (schedule, due)
 
 
