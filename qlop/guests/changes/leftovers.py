@@ -79,12 +79,20 @@ def process_hold(guest: ObservedGuest, observed: Observed) -> Held | None:
     """Return the hold of a VM that has come to the node on which its cut migration left a process."""
     if not observed.waits_for_cut_migration(guest):
         return None
+    disks = guest.config.value.disks.values() if isinstance(guest.config, Known) else ()
+    stored = (one.storage for one in disks if one.storage and not one.is_cdrom)
+    first = (
+        "The process has no data."
+        if all(map(observed.is_shared, stored))
+        else "The migration has written into the local disks there, so they may be incomplete. The"
+        " VM starts when the process ends, so first read"
+        " docs/emergencies.md#a-node-died-during-a-task."
+    )
     return Held(
         reason=Hold.LOCKED,
         message=f"The VM can't start: a process on {guest.node} still waits for a live migration"
         " that was cut.",
-        remedy=f"The process has no data. Run on {guest.node}:"
-        f" `pkill -F /var/run/qemu-server/{guest.vmid}.pid`.",
+        remedy=f"{first} Run on {guest.node}: `pkill -F /var/run/qemu-server/{guest.vmid}.pid`.",
     )
 
 

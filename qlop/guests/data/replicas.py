@@ -33,9 +33,6 @@ class _Kind(Enum):
     HALF_RESTORED = auto()
 
 
-_USABLE = (_Kind.DISK, _Kind.REPLICA, _Kind.UNPROVEN)
-
-
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Remains:
     """What is left of a missing guest, for people. The text is empty if nothing is."""
@@ -76,11 +73,11 @@ def find(
             for disk in backup.config.disks.values()
             if disk.storage and not observed.is_shared(disk.storage) and not disk.is_cdrom
         }
-        for kind in _USABLE:
+        for kind in (_Kind.DISK, _Kind.REPLICA, _Kind.UNPROVEN):
             found[kind] = _complete(found[kind], local)
     return Remains(
         text=" ".join(_text(kind, some, gone) for kind, some in found.items() if some),
-        may_be_usable=any(some for kind, some in found.items() if kind in _USABLE),
+        may_be_usable=any(some for kind, some in found.items() if kind is not _Kind.LEFTOVER),
     )
 
 
@@ -94,16 +91,18 @@ def _complete(volumes: list[StoredVolume], needed: set[str]) -> list[StoredVolum
 
 
 def has_cut_restore(builder: PlanBuilder, want: DesiredGuest, gone: KnownGuest) -> bool:
-    """Return whether a restore with the VMID of a missing guest has begun, and has not succeeded."""
+    """Return whether a restore has begun since a guest went missing, and has not succeeded."""
     history = builder.source.history
-    failed, begun = (
-        history.interrupted_creations.get(gone.vmid),
-        history.reservations.get(want.replica),
-    )
-    return (failed is not None and failed.verb is Verb.RESTORE) or (
-        begun is not None
+    missing, begun = history.vanished.get(want.replica), history.reservations.get(want.replica)
+    failed = history.interrupted_creations.get(gone.vmid)
+    times = [failed.at] if failed is not None and failed.verb is Verb.RESTORE else []
+    if (
+        begun
+        and begun.at
         and (begun.vmid, begun.by, begun.made) == (gone.vmid, Verb.RESTORE, False)
-    )
+    ):
+        times.append(begun.at)
+    return missing is not None and any(at >= missing.since for at in times)
 
 
 def _kind_of(
@@ -147,6 +146,8 @@ def _text(kind: _Kind, volumes: list[StoredVolume], gone: KnownGuest) -> str:
         _Kind.LEFTOVER: f"These volumes have its VMID, but no replication job: {listed}. They may"
         " be half-copied leftovers of a migration, so do not use them as its disks. qlop does not"
         " delete them.",
-        _Kind.HALF_RESTORED: f"These volumes have its VMID: {listed}. A restore of the guest was"
-        " interrupted, so they may have only a part of the backup. qlop does not delete them.",
+        _Kind.HALF_RESTORED: f"qlop can't tell what these volumes are: {listed}. A restore has"
+        " failed, and its volumes may have only a part of the backup. A volume from before that"
+        " restore is the guest's own disk, with newer data. The log of the restore in PVE names the"
+        " volumes that it has created.",
     }[kind]

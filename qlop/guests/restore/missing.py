@@ -86,8 +86,6 @@ def _restore(
     if isinstance(content, Held):
         return Proposal(held=content)
     held = _vmid_hold(builder, want, known) or _existence_hold(builder, want)
-    if remains := builder.source.observed.guests.get(known.vmid):
-        held = leftovers.process_hold(remains, builder.source.observed) or held
     if held is not None:
         return Proposal(held=held)
     source = BackupSource(
@@ -181,6 +179,12 @@ def _vmid_hold(builder: PlanBuilder, want: DesiredGuest, known: KnownGuest) -> H
         )
     creation = builder.source.history.interrupted_creations.get(known.vmid)
     is_own = creation is not None and creation.verb is Verb.RESTORE
+    if (
+        is_own
+        and not other.lock
+        and (held := leftovers.process_hold(other, builder.source.observed))
+    ):
+        return held
     if is_own and interrupted_creation.is_empty_vm(other):
         return None
     builder.reread.add(known.vmid)  # Root may restore it, and write its owner mark last.

@@ -323,7 +323,9 @@ class Observed:
             guest.is_incoming
             and self.has_tasks
             and not any(
-                (task.vmid, task.verb, task.exit_status) == (guest.vmid, "qmigrate", "")
+                task.vmid == guest.vmid
+                and task.verb in {"qmigrate", "qmtunnel"}  # The second is from another cluster.
+                and not task.exit_status
                 for task in self.tasks
             )
         )

@@ -73,24 +73,41 @@ def test_volumes_of_a_cut_restore_are_not_advised(tmp_path, has_daemon):
 
 
 def _miss_the_job(site):
-    """Let the guest be locked while its job runs."""
+    """Let the guests be locked while their jobs run."""
     site.wait((2.5 * 3600 - site.machine.now().timestamp() - 60) % 86400)
-    site.do("lock 10000 migrate"), site.wait(900), site.do("unlock 10000")
+    site.do(*(f"lock {one.vmid} migrate" for one in site.guests()))
+    site.wait(900)
+    site.do(*(f"unlock {one.vmid}" for one in site.guests()))
 
 
-def test_missed_backup_leaves_room_for_the_next_job(tmp_path):
-    site = Clinic(tmp_path)
+def test_missed_backups_on_two_nodes_leave_room_for_the_next_job(tmp_path):
+    more = BACKUP.replace("pbs", "nas") + "replicas: 2, placement: {spread: true},"
+    site = Clinic(tmp_path, vm(more=more))
     site.days("first", "second"), _miss_the_job(site)
-    storage = site.world.storages["pbs"]
-    used = sum(one.used_bytes for one in site.backups())
-    storage.total_bytes = int(used * 1.75)
+    storage, size = site.world.storages["nas"], site.backups()[-1].used_bytes
+    used = sum(one.used_bytes for one in site.world.volumes.values() if one.storage == "nas")
+    storage.total_bytes = used + int(2.5 * size)
 
     serve(site, 400)
+    assert len(site.backups()) == 4
 
-    assert site.saved() == ["first", "second"]
-    storage.total_bytes *= 10
-    site.write("third"), serve(site, 400)
-    assert site.saved() == ["first", "second", "third"]
+    storage.total_bytes += size
+    serve(site, 400)
+    assert len(site.backups()) == 6
+
+
+def test_own_disk_is_offered_again_long_after_a_failed_restore(tmp_path):
+    site = Clinic(tmp_path, vm(storage="nas"))
+    site.days("saved"), site.damage_newest()
+    guest = site.guests()[0]
+    site.do("guest 10000 stop", "guest 10000 forget")
+    site.qlop("restore db"), serve(site, 30), site.qlop("revoke db")
+    site.world.guests[10000] = guest  # The saved configuration is copied back.
+    site.world.wrote(guest), site.wait(30), site.qlop("apply")
+
+    site.do("guest 10000 stop", "guest 10000 forget")
+
+    assert "Disks of it still exist" in site.qlop("apply", 3)
 
 
 def test_restored_guest_waits_for_the_next_job(tmp_path):

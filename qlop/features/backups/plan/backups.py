@@ -117,10 +117,7 @@ def _missed_backup(
         or backup_jobs.why_not_as_declared(builder, service) is not None
     ):
         return Proposal()
-    storage = storage_on(builder.source.observed, policy.storage, guest.node)
-    size = max((one.size_bytes for one in listed.value), default=0)
-    if storage is not None and storage.total_bytes and storage.free_bytes < 2 * size:
-        # The job deletes only after its own backup, so it would never succeed again.
+    if not missed_job.leaves_room(builder, guest, policy.storage, due):
         why = f"storage {policy.storage} has no room for it and for the job's next one"
         return Proposal(warnings=(f"The backup that the job has missed is not made up: {why}.",))
     policy = replace(policy, mode=BackupMode.SNAPSHOT, schedule=schedule)

@@ -6,10 +6,12 @@ locked it, or if its node was off and the guest has left it since. PVE does not 
 
 from collections.abc import Mapping
 from datetime import datetime, timedelta
-from operator import itemgetter
+from operator import attrgetter, itemgetter
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
+from qlop.features.backups.plan import job_retention
 from qlop.guests.builder import schedule_times
+from qlop.guests.builder.capacity import storage_on
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.plan_facts import PlanFacts, once_per_plan
 from qlop.guests.data.backup_jobs import own_jobs
@@ -18,7 +20,9 @@ from qlop.model import backup_job
 from qlop.model.action.action_id import action_name, does
 from qlop.model.action.verb import Verb
 from qlop.model.desired.state import DesiredService
+from qlop.model.ids import StorageId
 from qlop.model.observed.state import ObservedGuest
+from qlop.model.reading import Known
 from qlop.model.retention import Kept
 from qlop.model.schedule import Schedule, pve_calendar_event
 from qlop.model.subject import SubjectKind
@@ -64,6 +68,32 @@ def finished_run(
     made = source.history.reservations.get((service.name, mark_of(guest).index))
     since = max(since, made.at) if made is not None and made.at is not None else since
     return None if due is None or due < since + source.cluster_ahead else (schedule, due)
+
+
+def leaves_room(
+    builder: PlanBuilder, guest: ObservedGuest, storage: StorageId, due: datetime
+) -> bool:
+    """Return whether a storage still has room for the job after all missed backups are made up.
+
+    The job deletes only after its own backup, so on a full storage it would never succeed again.
+    The sizes on a backup server are from before its deduplication, and say nothing about that.
+    """
+    observed = builder.source.observed
+    found = storage_on(observed, storage, guest.node)
+    if found is None or not found.total_bytes or found.plugin == "pbs":
+        return True
+    lists = (
+        job_retention.archives_of(observed, one.vmid, storage)
+        for one in builder.ownership.owned.values()
+        if found.shared or one.node == guest.node
+    )
+    newest = [
+        max(one.value, key=attrgetter("taken_at"))
+        for one in lists
+        if isinstance(one, Known) and one.value
+    ]
+    missed = sum(one.size_bytes for one in newest if one.taken_at < due)
+    return found.free_bytes >= missed + max((one.size_bytes for one in newest), default=0)
 
 
 @once_per_plan

@@ -97,6 +97,7 @@ def hold_further_updates(builder: PlanBuilder) -> None:
         name
         for name, one in history.inflight.items()
         if one.intended.verb is Verb.UPDATE_PACKAGES or one.intended.role is TrialRole.SNAPSHOT
+        if one.intended.replica in builder.working
     ]
     # A guest that has its snapshot comes first.
     first = min(running or planned, key=lambda name: (len(builder.actions.get(name, ())), name))
