@@ -454,6 +454,7 @@ NOT_HOLDS = (
     "drain/node_failures: ha-manager rules",
     "drain/maintenance_step: qlop drain",
     "drain/move: qlop revoke",
+    "drain/progress: qlop revoke",  # tests/faults/dead_nodes/test_bystanders.py runs it.
     "unmanaged_guests: qlop not-ours",
 )
 """Commands in texts that are not those of a hold."""

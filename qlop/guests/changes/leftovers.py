@@ -153,6 +153,6 @@ def restore_hold(drive: StoredVolume) -> Held:
         message=f"The restore can't create the cloud-init drive, because {drive.volume} still"
         " exists. PVE does not overwrite it, and no other node is suitable.",
         remedy=f"If the guest was moving to {drive.node}, {_process_text(drive.vmid)} The old drive"
-        f" has no data. Run on {drive.node}: `pvesm free {drive.volume}`. qlop then restores the"
-        " guest.",
+        f" has no data. Run on {drive.node}: `pvesm free {drive.volume}`. qlop restores the guest"
+        " about a minute later, so do not repeat these commands.",
     )

@@ -117,3 +117,13 @@ def test_restored_guest_waits_for_the_next_job(tmp_path):
     site.qlop("restore db --wait"), serve(site, 600)
 
     assert site.saved() == ["first", "second"]
+
+
+def test_drain_of_a_removed_node_names_its_end(tmp_path):
+    site = Clinic(tmp_path, vm(more="placement: {nodes: [pve3]},"))
+    site.qlop("drain pve2", 1), site.lose_node("pve2")
+
+    assert "`qlop revoke pve2`" in site.qlop("status", None)
+    site.qlop("revoke pve2 --no-wait")
+
+    assert "Do not reboot it" not in site.qlop("status", None)
