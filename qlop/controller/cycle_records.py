@@ -53,8 +53,9 @@ async def settle_dead_nodes(executor: "Executor", observed: Observed, history: H
     """Record the end of the actions whose node has died, as far as it is certain."""
     for left in history.all_in_flight:
         match dead_nodes.settle(left, observed):
-            case Settled(outcome=outcome, message=message):
-                executor.settle(left.intended.action, left.intended.attempt, outcome, message)
+            case Settled(outcome=outcome, message=message, may_have_effect=may_have_effect):
+                attempt = left.intended.action, left.intended.attempt
+                executor.settle(*attempt, outcome, message, may_have_effect=may_have_effect)
             case dead_nodes.StopTask(node=node, upid=upid):
                 await executor.stop_task(node, upid)
             case None:

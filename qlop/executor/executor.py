@@ -198,6 +198,7 @@ class Executor:
         message: str,
         *,
         upid: Upid | None = None,
+        may_have_effect: bool = False,
     ) -> bool:
         """Record the result of an action in flight, as an observation has shown it.
 
@@ -214,6 +215,7 @@ class Executor:
         if before is not None and not found[0].dispatched:
             return False
         error = ErrorKind.TRANSIENT if outcome is Outcome.FAILED else None
+        error = ErrorKind.AMBIGUOUS if may_have_effect else error
         finished = self._records.finished(intended, outcome, message, error)
         if not self._write(finished if upid is None else self._records.dispatched(intended, upid)):
             return False

@@ -53,7 +53,8 @@ def settle(action: Inflight[AnyIntended], observed: Observed) -> Settled | StopT
     )
     if isinstance(action.intended, Intended) and has_taken_effect(action.intended, observed):
         return Settled(outcome=Outcome.SUCCEEDED, message=f"{event}; the change has taken effect")
-    return Settled(outcome=Outcome.FAILED, message=f"{event}, so its result is unknown")
+    message = f"{event}, so its result is unknown"
+    return Settled(outcome=Outcome.FAILED, message=message, may_have_effect=True)
 
 
 def _guests(intended: AnyIntended, observed: Observed) -> list[ObservedGuest]:
@@ -84,8 +85,14 @@ def without_settled(history: History, observed: Observed) -> History:
     }
     if not ended:
         return history
+    actions = (one.intended for name, one in history.inflight.items() if name in ended)
+    started = {one.vmid for one in actions if one.verb is Verb.START}
     return replace(
         history,
+        last_known={
+            vmid: replace(one, has_run=True) if vmid in started else one
+            for vmid, one in history.last_known.items()
+        },
         inflight={name: one for name, one in history.inflight.items() if name not in ended},
         objects_in_flight={
             name: one for name, one in history.objects_in_flight.items() if name not in ended

@@ -67,6 +67,8 @@ class Settled:
 
     outcome: Outcome
     message: str
+    may_have_effect: bool = False
+    """The action counts as failed, but nothing shows whether it was carried out."""
 
 
 def settle(in_flight: Inflight, observed: Observed, now: datetime) -> FollowTask | Settled | None:

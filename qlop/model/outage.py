@@ -150,7 +150,9 @@ def _of_guest(guest: SubjectStatus, status: Status, online: set[NodeName]) -> Ou
         return None
     held, since = held_in(guest.verdict), None
     detail = held.message if held is not None else ""
-    if online and guest.node is not None and guest.node not in online:  # It may have been removed.
+    if (
+        status.nodes and guest.node is not None and guest.node not in online
+    ):  # It may have been removed.
         cause, state = Cause.ON_OFFLINE_NODE, f"is on node {guest.node}, which is offline"
     elif guest.was_deleted or (held is not None and held.reason is Hold.MISSING):
         cause, state = Cause.MISSING, "is missing"

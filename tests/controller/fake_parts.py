@@ -87,9 +87,10 @@ class FakeExecutor:
     settled: list[tuple[ActionId, Outcome, Upid | None]] = field(default_factory=list)
 
     def start(
-        self, plan: Plan, *, cycle: CycleId, seen: int, limits: Limits
+        self, plan: Plan, *, cycle: CycleId, seen: int, limits: Limits, waiting=()
     ) -> tuple[ActionId, ...]:
         assert (cycle, seen, limits) == ("cycle", self.finished_count, Limits())
+        assert not waiting
         if not plan.actions:
             return ()
         self.started.append(plan.actions[0].id)

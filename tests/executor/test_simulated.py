@@ -172,7 +172,7 @@ async def simulated(kind: GuestKind, verb: Verb) -> Simulated:
 def backup_and_delete(cluster: Cluster) -> str:
     """Back the guest up, delete it, and return the volume id of the backup."""
     commands.do(cluster, "backup 110 nas", cluster.world.now)
-    cluster.world.forget(cluster.world.guests[110])
+    commands.do(cluster, "guest 110 destroy", cluster.world.now)
     (volume,) = [one.volid for one in cluster.world.volumes.values() if "vzdump" in one.volid]
     return volume
 

@@ -432,8 +432,12 @@ IN_THE_LAW_OF_EDITS = {
 }
 """The oracle of progress runs the commands in these sequences."""
 
-IN_FAULT_TRIALS = ("placement/find_template: pct unlock", "dead_nodes: pvesh delete")
-"""``tests/faults`` runs them after a clone was killed, and after the target of a migration died."""
+IN_FAULT_TRIALS = (
+    "placement/find_template: pct unlock",
+    "dead_nodes: pvesh delete",
+    "restore/missing: qm unlock",
+)
+"""``tests/faults`` runs them after a clone was killed, or a node died during a task."""
 
 NOT_HOLDS = (
     "changes/pending_changes: qm set",  # tests/guests/restore/test_old_tag.py runs it.

@@ -300,7 +300,12 @@ def _has_backup_task(guest: ObservedGuest, observed: Observed) -> bool:
 
 def _was_deleted(want: DesiredGuest, observed: Observed, history: History) -> bool:
     gone = history.vanished.get(want.replica)
-    return gone is not None and gone.guest.has_run and gone.guest.vmid not in observed.guests
+    if gone is None or not gone.guest.has_run:
+        return False
+    failed = history.interrupted_creations.get(gone.guest.vmid)  # It has left an incomplete guest.
+    return gone.guest.vmid not in observed.guests or (
+        failed is not None and failed.at >= gone.since
+    )
 
 
 def _is_new(guest: ObservedGuest | None) -> bool:

@@ -18,10 +18,11 @@ from qlop.model.action.action_id import does
 from qlop.model.action.verb import Verb
 from qlop.model.desired.state import BackupSource, DesiredGuest, ExistingSource, Identity
 from qlop.model.guest.device import is_cloud_init_drive
+from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import NodeName, StorageId
 from qlop.model.local_time import utc_text
 from qlop.model.observed.last_known import KnownGuest
-from qlop.model.observed.state import BackupContent
+from qlop.model.observed.state import BackupContent, ObservedGuest
 from qlop.model.orders import Restore
 from qlop.model.reading import Unknown
 from qlop.model.verdict import Held, Hold, held_in
@@ -185,6 +186,8 @@ def _vmid_hold(builder: PlanBuilder, want: DesiredGuest, known: KnownGuest) -> H
         and (held := leftovers.process_hold(other, builder.source.observed))
     ):
         return held
+    if is_own and other.lock == "create" and builder.source.observed.is_online(other.node):
+        return _locked_remains(other)
     if is_own and interrupted_creation.is_empty_vm(other):
         return None
     builder.reread.add(known.vmid)  # Root may restore it, and write its owner mark last.
@@ -193,6 +196,18 @@ def _vmid_hold(builder: PlanBuilder, want: DesiredGuest, known: KnownGuest) -> H
         message=f"{want.name} can't be restored: its VMID {known.vmid} is used by"
         f" {choose_vmid.owner_text(builder, other)}.",
         remedy=f"Delete or renumber guest {known.vmid}. qlop then restores {want.name}.",
+    )
+
+
+def _locked_remains(guest: ObservedGuest) -> Held:
+    """Return the hold of a restore whose last task has died. Only root can remove its lock."""
+    tool = "qm" if guest.kind is GuestKind.VM else "pct"
+    return Held(
+        reason=Hold.HALF_MADE,
+        message=f"Guest {guest.vmid} on {guest.node} is left over from an interrupted restore. It is"
+        " incomplete, and locked (create).",
+        remedy=f"Run on {guest.node}: `{tool} unlock {guest.vmid} && {tool} destroy {guest.vmid}`."
+        " qlop then restores the guest.",
     )
 
 

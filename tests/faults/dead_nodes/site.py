@@ -191,6 +191,8 @@ class Site(Clinic):
         return len(self.said) > before
 
     def _type(self, command: str, node: str = "") -> bool:
+        if " && " in command:
+            return all(self._type(one, node) for one in command.split(" && "))
         match command.split():
             case ["qm" | "pct", "unlock", vmid]:
                 self.do(f"unlock {vmid}")

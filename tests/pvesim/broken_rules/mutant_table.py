@@ -341,7 +341,7 @@ MUTANTS = (
     Mutant(
         name="live migration of local disks needs an option",
         module="qemu.migrate",
-        rule='if is_mirrored and not call.flag("with-local-disks"):',
+        rule='if _is_mirrored(guest, key, volume) and not call.flag("with-local-disks"):',
         instead="if False:",
         catcher="two nodes",
     ),

@@ -59,6 +59,9 @@ from qlop.model.observed.last_known import (
 )
 from qlop.model.retention import RetentionApproved
 
+_MAY_HAVE_EFFECT = "ambiguous"
+"""The error of a failed action that may have been carried out."""
+
 _ENDS_INTERRUPTION = frozenset({Verb.CREATE, Verb.CLONE, Verb.RESTORE, Verb.DELETE_COPY})
 """After these actions, nothing is left of an interrupted creation."""
 
@@ -315,6 +318,8 @@ class HistoryFold:
         self._outcomes.end(intended, record, self._written_at)
         if record.outcome is Outcome.SUCCEEDED:
             self._succeed(intended)
+        elif intended.verb is Verb.START and record.error == _MAY_HAVE_EFFECT:
+            self._update_last_known(intended)  # Its node has died, so the guest may have run.
 
     def _finish_copy(self, in_flight: Inflight, record: Finished) -> None:
         """Note the end of an action on a copy. A copy is no guest of a manifest."""
