@@ -172,7 +172,7 @@ TRAPS = (
     ),
     Trap(
         name="a change that PVE may have received is sent to the next endpoint",
-        guards=(_client(" or result.kind is ErrorKind.AMBIGUOUS", ""),),
+        guards=(_client("if result.kind is ErrorKind.AMBIGUOUS:", "if False:"),),
         test=f"{CLIENT}::test_change_that_pve_may_have_received_is_not_sent_again",
     ),
     Trap(
