@@ -304,7 +304,7 @@ async def test_each_alert_fires_only_for_its_cause(tmp_path: Path) -> None:
     causes += [(alert, exported(status)) for alert, status in bad_statuses(good).items()]
     offline = replace(good.nodes[0], name=NodeName("pve4"), online=False)
     drained = NodeDrain(node=offline.name, state=DrainState.DRAINED)
-    causes.append(("", exported(replace(good, nodes=(offline,), drains=(drained,)))))
+    causes.append(("", exported(replace(good, nodes=(*good.nodes, offline), drains=(drained,)))))
     cases = [
         case(lasting(found, 1, day), expect(day, filter(None, alerts.split(","))), step=day)
         for alerts, found in [*causes, ("NotRunning", {}), ("", healthy)]

@@ -95,7 +95,7 @@ def every_call() -> Iterator[PveCall]:
     yield read_calls.agent_file(NODE, VMID, "/etc/app.conf")
     yield read_calls.agent_file_systems(NODE, VMID)
     yield read_calls.storage_history(NODE, StorageId("local"))
-    yield read_calls.task_status(NODE, UPID)
+    yield from (read_calls.task_status(NODE, UPID), action_calls.stop_task(NODE, UPID))
     yield read_calls.task_log(NODE, UPID, limit=500)
     yield read_calls.node_tasks(NODE, VMID)
     yield read_calls.guest_backups(NODE, StorageId("nas"), VMID)

@@ -93,6 +93,9 @@ def test_restore_fails_at_an_old_cloud_init_drive_and_lists_other_leftovers_as_u
     backup = lab.get("/nodes/pve2/storage/nas/content", content="backup")[0]["volid"]
     form = {"vmid": 101, "archive": backup, "force": 1}
 
+    assert "vm is running" in lab.do("POST", "/nodes/pve2/qemu", **form)  # The waiting process.
+    assert lab.get("/nodes/pve2/qemu/101/status/current")["qmpstatus"] == "inmigrate"
+    assert lab.do("POST", "/nodes/pve2/qemu/101/status/stop") == "OK"
     assert "already exists" in lab.do("POST", "/nodes/pve2/qemu", **form)
     assert lab.do("DELETE", f"/nodes/pve2/storage/local-lvm/content/{DRIVE}") == "OK"
     assert lab.do("POST", "/nodes/pve2/qemu", **form) == "OK"
