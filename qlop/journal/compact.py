@@ -138,6 +138,8 @@ def _outdated_guests_seen(
         newest |= dict.fromkeys((("source of", vmid) for vmid, _ in record.sources), index)
         newest |= dict.fromkeys(((f"cut {limit}", vmid) for vmid, limit in record.cuts), index)
         newest |= {(f"passed {check}", vmid): index for vmid, check in record.passed_checks}
+        watched = (*(one.vmid for one in record.watched), *record.unwatched)
+        newest |= dict.fromkeys((("values of", vmid) for vmid in watched), index)
     gaps = [index for index, record in seen if record.gap or record.gap_confirmed_by]
     needed = {*newest.values(), *gaps[-1:]}
     return frozenset(

@@ -56,6 +56,8 @@ class ChangePolicy:
     """The mode for replacing a guest that follows its template, if no data stays behind."""
     restores_removed: bool = field(default=False, repr=False)
     """A key that is removed from the manifest gets its earlier value."""
+    asks_by_hand: bool = field(default=False, repr=False)
+    """A change that somebody made in PVE is undone only after an approval."""
     writes_ahead: bool = field(default=False, repr=False)
     """A change that needs a reboot is written before the reboot is permitted."""
 

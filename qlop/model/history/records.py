@@ -22,6 +22,7 @@ from qlop.model.features.survive import Failover
 from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.owner_mark import OwnerMark
+from qlop.model.history.by_hand import Watched
 from qlop.model.history.commits import CommitActive, CommitDone
 from qlop.model.history.trial import Changed, Trial, TrialJudged, TrialRole
 from qlop.model.history.uptime import Heartbeat, Run
@@ -273,6 +274,9 @@ class GuestsSeen:
     """Changes of limits that were below the use of their guests."""
     passed_checks: tuple[tuple[VmId, str], ...] = field(default=(), repr=False)
     """Digests of health checks that have passed for the first time."""
+    watched: tuple[Watched, ...] = field(default=(), repr=False)
+    unwatched: tuple[VmId, ...] = field(default=(), repr=False)
+    """Guests of ``History.watched`` that are gone, or no longer managed."""
 
 
 CommitRecord = CommitActive | CommitDone
@@ -440,6 +444,8 @@ class History:
     cuts: frozenset[tuple[VmId, str]] = field(default=frozenset(), repr=False)
     passed_checks: frozenset[tuple[VmId, str]] = field(default=frozenset(), repr=False)
     gap_confirmed_at: datetime | None = field(default=None, repr=False)
+    watched: Mapping[VmId, Watched] = field(default_factory=dict, repr=False)
+    """The last values of each managed guest, and its changes by hand."""
 
     @property
     def all_in_flight(self) -> tuple[Inflight[AnyIntended], ...]:

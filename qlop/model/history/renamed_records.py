@@ -15,6 +15,7 @@ from qlop.model.features.load_tests import LoadTested
 from qlop.model.features.restore_tests import CopyChecked, RestoreTested
 from qlop.model.features.survive import Failover
 from qlop.model.guest.purpose import Purpose, original_service, purpose_of, service_of_copy
+from qlop.model.history.by_hand import Watched
 from qlop.model.history.commits import CommitActive
 from qlop.model.history.records import (
     GuestsSeen,
@@ -66,6 +67,7 @@ def _renamed(record: JournalRecord, rename: Rename) -> JournalRecord:
                 guests=tuple(_guest(one, rename) for one in record.guests),
                 vanished=tuple(_guest(one, rename) for one in record.vanished),
                 returned=tuple(new_replica(rename, one) for one in record.returned),
+                watched=tuple(_watched(one, rename) for one in record.watched),
                 failover=_failover(record.failover, rename),
             )
         case _:
@@ -97,6 +99,12 @@ def _failover(failover: Failover | None, rename: Rename) -> Failover | None:
     if failover is None or failover.service != rename.old:
         return failover
     return replace(failover, service=rename.new, name=new_guest(rename, failover.name))
+
+
+def _watched(guest: Watched, rename: Rename) -> Watched:
+    if guest.service != rename.old:
+        return guest
+    return replace(guest, service=rename.new, name=new_guest(rename, guest.name))
 
 
 def _guest(guest: KnownGuest, rename: Rename) -> KnownGuest:

@@ -138,6 +138,13 @@ class Changes(ManifestModel):
         " `restore`: the guest gets the value that it had before the key was added."
         " `keep` (default): the value stays, and qlop names it.",
     )
+    by_hand: Literal["ask", "undo"] | None = Field(
+        None,
+        description="What happens if somebody changes a value of the manifest in PVE, or shuts the"
+        " guest down there. `ask`: the change stays until a person keeps it (`qlop import NAME`) or"
+        " undoes it (`qlop approve NAME`). `undo` (default): qlop undoes it like any other"
+        " difference, and says so.",
+    )
     write_ahead: bool | None = Field(
         None,
         description="Write a change that needs a reboot at once, so that a reboot in PVE applies"

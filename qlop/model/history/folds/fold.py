@@ -21,6 +21,7 @@ from qlop.model.features.restore_tests import CopyChecked, RestoreTested
 from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.owner_mark import OPEN_HARDWARE_ID
 from qlop.model.guest.purpose import purpose_of
+from qlop.model.history.by_hand import Watched
 from qlop.model.history.commits import CommitActive, CommitDone, CommitFold
 from qlop.model.history.folds.drain import DrainFold
 from qlop.model.history.folds.healing import HealingFold
@@ -102,6 +103,7 @@ class HistoryFold:
         self._revised_at: dict[VmId, datetime] = {}
         self._replacements: dict[ReplicaId, str] = {}
         self._sources: dict[VmId, KnownSource] = {}
+        self._watched: dict[VmId, Watched] = {}
         self._cuts: set[tuple[VmId, str]] = set()
         self._passed_checks: set[tuple[VmId, str]] = set()
         self._vanished: dict[ReplicaId, VanishedGuest] = {}
@@ -193,6 +195,7 @@ class HistoryFold:
                 revised_at=dict(self._revised_at),
                 last_known=dict(self._last_known),
                 sources=dict(self._sources),
+                watched=dict(self._watched),
                 cuts=frozenset(self._cuts),
                 passed_checks=frozenset(self._passed_checks),
                 vanished=dict(self._vanished),
@@ -238,6 +241,9 @@ class HistoryFold:
                 self._revised_at[guest.vmid] = record.at
         self._last_known |= {guest.vmid: guest for guest in record.guests}
         self._sources.update(record.sources)
+        self._watched |= {one.vmid: one for one in record.watched}
+        for vmid in record.unwatched:
+            self._watched.pop(vmid, None)
         self._cuts.update(record.cuts)
         self._passed_checks.update(record.passed_checks)
         for replica in record.returned:

@@ -1,0 +1,77 @@
+"""Remember the values of each managed guest, and the changes that people have made in PVE.
+
+Fields have the names of ``guests.reverts.fields``: an option (``memory``), a property
+(``net0.tag``) or ``pool``. Three more kinds exist here: ``power``, the size of a disk
+(``scsi0.size``), and a slot (``scsi1``, ``net1``) for a device that was added or removed.
+"""
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from datetime import datetime
+from enum import Enum
+
+from qlop.model.guest.guest import GuestKind
+from qlop.model.ids import GuestName, ServiceName, VmId
+
+
+class HandState(Enum):
+    """What has become of a change by hand."""
+
+    OPEN = "open"
+    """The guest has the value, and its manifest has another one."""
+    UNDONE = "undone"
+    """qlop has overwritten the value."""
+    KEPT = "kept"
+    """The manifest has the value now, or leaves the field to people."""
+    WITHDRAWN = "withdrawn"
+    """Somebody has taken the change back in PVE."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class HandChange:
+    """One field that was changed in PVE, against the manifest.
+
+    ``before`` and ``after`` are PVE's values, empty if not set. A size is written as ``50GiB``. A
+    slot has PVE's whole text of the device, and a power state is ``running`` or ``stopped``.
+    """
+
+    field: str
+    before: str
+    after: str
+    at: datetime
+    """When PVE has logged the change. Without ``by``, when qlop noticed it."""
+    noticed_at: datetime
+    by: str = ""
+    """The user in PVE's log or task list, empty if these name none."""
+    state: HandState = HandState.OPEN
+    ended_at: datetime | None = None
+    is_secret: bool = False
+    """The values may be secret, so both are empty."""
+    is_certain: bool = True
+    """False if the journal had no earlier value. Then a commit may have made the difference, and
+    ``before`` is the value of the manifest."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Watched:
+    """What qlop has last seen of the fields that the manifest of a guest names."""
+
+    vmid: VmId
+    kind: GuestKind
+    name: GuestName
+    service: ServiceName
+    at: datetime = field(compare=False)
+    values: Mapping[str, str] | None = None
+    """Long and secret values are checksums. None while qlop creates, adopts or rolls back the
+    guest, or does not use it: the next values are then nobody's change."""
+    expected: Mapping[str, str] = field(default_factory=dict)
+    """The values that the planned actions of qlop give the guest."""
+    changes: tuple[HandChange, ...] = ()
+    """The last change of each field. One that has ended stays for at least 30 days."""
+    power_task: str = ""
+    """The last start or shutdown by a person that explains no later state of the guest."""
+
+    @property
+    def open(self) -> tuple[HandChange, ...]:
+        """Return the changes that the guest still has."""
+        return tuple(one for one in self.changes if one.state is HandState.OPEN)
