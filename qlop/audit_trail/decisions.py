@@ -17,6 +17,7 @@ from qlop.model.history.records import AnyIntended, Finished, History
 from qlop.model.ids import ActionId, Revision
 from qlop.model.plan import write_group
 from qlop.model.plan.plan import Plan, PlanInput, Planned, PlannedAction
+from qlop.render import by_hand
 from qlop.render.order import what_text
 from qlop.render.plan import action_document
 from qlop.text.json_value import Document, Plain, json_value
@@ -35,12 +36,18 @@ class DecisionTrail:
     def note_cycle(
         self, source: PlanInput, commit: Commit | None, plan: Plan, started: Collection[ActionId]
     ) -> None:
-        """Record new manifests, and the actions that a cycle has started."""
+        """Record new manifests, changes by hand, and the actions that a cycle has started."""
         desired = source.desired
         manifests: Document = {"cluster": desired.cluster.name, "revision": desired.revision}
         if self._in_force != (desired.revision, commit):
             self._in_force = desired.revision, commit
             self._trail.write("manifests-in-force", {**manifests, "commit": json_value(commit)})
+        for guest in plan.seen.watched if plan.seen is not None else ():
+            if guest.changes and self._history().watched.get(guest.vmid) is guest:
+                for event in by_hand.new_events(source.history.watched.get(guest.vmid), guest):
+                    facts = by_hand.event_document(event, with_notes=False)
+                    del facts["at"]
+                    self._trail.write(str(facts.pop("notice")), facts)
         begun = (planned for planned in plan.actions if planned.id in started)
         for _, (first, *others) in groupby(begun, lambda planned: planned.action.subject):
             step = write_group.as_one(first, others)

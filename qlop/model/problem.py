@@ -55,6 +55,8 @@ class Problem:
     proof: Proof = Proof.CLUSTER
     is_request: bool = False
     """It asks for an approval, so it is useless after the decision."""
+    is_news: bool = False
+    """It tells of something that has happened, so its end is not reported."""
 
 
 Problems = Iterator[tuple[Problem, timedelta]]

@@ -17,6 +17,7 @@ from qlop.model.finding import Finding
 from qlop.model.guest.build_mark import template_in_name
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.health import Condition, Health
+from qlop.model.history.by_hand import Watched
 from qlop.model.history.records import Inflight, ObjectIntended
 from qlop.model.ids import CycleId, GuestName, NodeName, ObjectId, Revision, ServiceName, VmId
 from qlop.model.observed.unmanaged import Unmanaged
@@ -152,6 +153,8 @@ class Status:
     findings: tuple[Finding, ...]
     gaps: tuple[str, ...]
     orders: tuple[Order, ...] = ()
+    by_hand: tuple[Watched, ...] = field(default=(), repr=False)
+    """The guests that people have changed in PVE."""
     awaiting_approval: tuple[Planned, ...] = ()
     fuses: tuple[TrippedFuse, ...] = ()
     """Changes to many guests at once, held until somebody acknowledges them."""

@@ -14,11 +14,14 @@ from qlop.model.features.drain import DrainState
 from qlop.model.features.survive import SurviveState
 from qlop.model.finding import Severity
 from qlop.model.fleet_report import REPORTS_FAILED
+from qlop.model.guest.value_record import checksum
 from qlop.model.orders import BreakGlass, approval_id
+from qlop.model.plan.plan import PlannedAction
 from qlop.model.problem import SLOW, FindProblems, Problem, Problems, Proof, Topic
 from qlop.model.status import STANDBY_NOT_READY, Status, SubjectStatus
 from qlop.model.text import sentence
 from qlop.model.verdict import Act, Hold, held_in
+from qlop.render import by_hand
 from qlop.render.action import action_text
 from qlop.render.order import order_text
 
@@ -50,7 +53,7 @@ def find(status: Status, delay: timedelta, of_features: Iterable[FindProblems]) 
     """Yield each problem, with the time that it must last before it is reported."""
     for problem in _emergencies(status):
         yield problem, timedelta()
-    for problem in (*_outages(status), *_decisions(status), *_errors(status)):
+    for problem in (*_outages(status), *_decisions(status), *_errors(status), *_by_hand(status)):
         yield problem, delay
     for problem in (*_unseen(status), *_holds(status), *_warnings(status)):
         yield problem, SLOW * delay
@@ -139,6 +142,17 @@ def _unseen(status: Status) -> Iterator[Problem]:
 def _decisions(status: Status) -> Iterator[Problem]:
     for planned in status.awaiting_approval:
         key = approval_key(planned.action)
+        if isinstance(planned, PlannedAction) and planned.is_by_hand:
+            yield Problem(
+                key=f"approval/{key}/{checksum(planned.reason)}",
+                is_request=True,
+                topic=Topic.APPROVALS,
+                title=f"{planned.action.subject} was changed in PVE. Keep it, or undo it?",
+                details=(sentence(planned.reason), *planned.hints),
+                subject=planned.action.subject,
+                proof=Proof.VERDICT,
+            )
+            continue
         yield Problem(
             key=f"approval/{key}",
             is_request=True,
@@ -161,6 +175,27 @@ def _decisions(status: Status) -> Iterator[Problem]:
                 fuse.message,
                 f"See `qlop plan`, then run `qlop approve {fuse.fingerprint}`.",
             ),
+        )
+
+
+def _by_hand(status: Status) -> Iterator[Problem]:
+    for guest, text in by_hand.unasked(status):
+        yield Problem(
+            key=f"by-hand/{guest.name}",
+            topic=Topic.HOLDS,
+            title=f"{guest.name} was changed in PVE.",
+            details=(text,),
+            subject=guest.name,
+            proof=Proof.VERDICT,
+        )
+    for event in by_hand.undone(status, status.at):
+        yield Problem(
+            key=f"undone/{event.guest.name}/{event.at.isoformat()}",
+            is_news=True,
+            topic=Topic.HOLDS,
+            title=f"qlop undid a change of {event.guest.name} that was made in PVE.",
+            details=(sentence(event.summary), event.remedy),
+            subject=event.guest.name,
         )
 
 

@@ -28,7 +28,9 @@ class Tracker:
         self._present: set[str] = set()
 
     def is_obsolete(self, notice: Notice) -> bool:
-        """Return whether a notice asks for a decision for which nothing waits any more."""
+        """Return whether a notice is useless: the end of news, or a request that was decided."""
+        if notice.problem.is_news:
+            return notice.ended_at is not None
         is_request = notice.problem.is_request and notice.ended_at is None
         return is_request and notice.problem.key not in self._present
 

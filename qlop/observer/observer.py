@@ -242,6 +242,7 @@ class Observer:
             storages=overview.storages,
             tasks=self._events.tasks.tasks,
             has_tasks=self._events.has_tasks,
+            edits=self._events.log.edits,
             gaps=tuple(gaps),
             backups=self._backups.readings if listed else {},
             backup_gaps=self._backups.gaps if listed else {},

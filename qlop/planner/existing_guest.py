@@ -6,6 +6,7 @@ from qlop.features.backups.plan import ordered_backups
 from qlop.features.software.plan import run_trial
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal, on_guest, precondition_of
+from qlop.guests.by_hand import question
 from qlop.guests.changes import (
     migration,
     pending_changes,
@@ -57,7 +58,9 @@ from qlop.planner import stopped_guest
 def plan_guest(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> None:
     """Plan the changes of an existing managed guest, or hold it with the reason."""
     first_boot.ask_for_cds(builder, want)
-    proposal = first_boot.with_cd(builder, want, needs(builder, want, guest))
+    kept = question.protected(builder, want, guest)
+    proposal = first_boot.with_cd(builder, kept, needs(builder, kept, guest))
+    proposal = question.without_start(builder, want, proposal)
     proposal = ordered_backups.first(builder, want, guest, proposal)
     builder.add_actions(want.name, guest.vmid, want.replica, proposal)
     missing.offer_earlier(builder, want)
@@ -90,7 +93,9 @@ def needs(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> Pro
     if not interrupted_creation.never_started(builder, want, guest):
         proposal = replace_guest.continue_replacement(
             builder, want, guest, have
-        ) or replace_guest.begin_replacement(builder, want, guest, have)
+        ) or question.before_replacement(
+            builder, want, replace_guest.begin_replacement(builder, want, guest, have)
+        )
         if proposal is not None:
             proposal = first_boot.with_cd(builder, want, proposal)
             return _until_replaced(builder, want, guest, have, proposal)

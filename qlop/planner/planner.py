@@ -32,6 +32,7 @@ from qlop.guests import unmanaged_guests
 from qlop.guests.adoption import claim, release, renaming
 from qlop.guests.builder.decisions import Phase
 from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.by_hand import detection, question
 from qlop.guests.creation import create_guest
 from qlop.guests.existence import (
     journal_gap,
@@ -206,7 +207,8 @@ def _describe(builder: PlanBuilder, proposed: _Proposed, cared: _Cared) -> Plan:
     undo.recommend_undo(builder)
     routine_copies.plan_left_over(builder, cared.busy)
     own_backups.ask_for_proofs(builder)
-    builder.seen = journal_gap.noted(builder, last_seen.changes(builder))
+    question.ask(builder)
+    builder.seen = detection.noted(builder, journal_gap.noted(builder, last_seen.changes(builder)))
     return replace(
         _built(builder),
         load_tests=proposed.load_tests,

@@ -30,7 +30,7 @@ _work = _all_but(
     *("questions", "reread", "awaits_manifests"),  # What they read is part of the next input.
     # These only describe the input:
     *("revision", "verdicts", "object_verdicts", "unmanaged", "unknown"),
-    *("awaiting_approval", "fuses", "access", "built_at", "stray_changes"),
+    *("awaiting_approval", "fuses", "access", "built_at", "stray_changes", "by_hand"),
 )
 _input = _all_but(
     PlanInput,
@@ -41,6 +41,7 @@ _observed = _all_but(
     Observed,
     *("guests", "nodes", "storages", "objects"),  # See `_parts`.
     "tasks",  # The running ones count. An ended one only delays actions.
+    "edits",  # They only name the user of a change that the guests show.
     "taken_at",  # As `now`.
     "silent_s",  # A plan that depends on it is made again after 10 s.
     "replication",  # See `_has_same_jobs`.

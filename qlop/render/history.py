@@ -39,6 +39,8 @@ from qlop.model.orders import Order, Revoke
 from qlop.model.renames import with_new_names
 from qlop.model.retention import RetentionApproved
 from qlop.model.subject import access_of
+from qlop.render import by_hand
+from qlop.render.by_hand import HandEvent
 from qlop.render.commit import commit_text
 from qlop.render.order import names_of, order_document, order_text
 from qlop.text.duration import age_text, duration_text
@@ -127,7 +129,7 @@ class Attempt:
     """Counts from the last success. The journal also numbers an action that is needed again."""
 
 
-Entry = Attempt | Notice | CommitRecord | Order | LostGuest | Failover
+Entry = Attempt | Notice | CommitRecord | Order | LostGuest | Failover | HandEvent
 
 
 def with_orders(
@@ -184,7 +186,8 @@ def entries(records: Iterable[JournalRecord], name: str | None = None) -> tuple[
                 if name in {_subject_of(record), *wider}:
                     found[ActionId(""), position] = record
     seen = (lost_guests(records, name), _failovers(records, name))
-    return tuple(heapq.merge(found.values(), *seen, key=time_of))
+    changed = by_hand.events(records, name)  # Each comes before the action that undoes it.
+    return tuple(heapq.merge(changed, found.values(), *seen, key=time_of))
 
 
 def _next_number(before: Entry | None) -> int:
@@ -199,14 +202,18 @@ def _failovers(records: Iterable[JournalRecord], name: str | None) -> list[Failo
     return [one for one in found if one and name in {None, one.name, one.service}]
 
 
-def history_lines(entries: Sequence[Entry], *, now: datetime) -> list[Line]:
-    """Return the history as text."""
+def history_lines(
+    entries: Sequence[Entry], *, now: datetime, with_notes: bool = False
+) -> list[Line]:
+    """Return the history as text. Only people get ``with_notes``: anybody may have written them."""
     if not entries:
         return [line("No changes yet.")]
-    return [shown for entry in entries for shown in entry_lines(entry, now=now)]
+    return [
+        shown for entry in entries for shown in entry_lines(entry, now=now, with_notes=with_notes)
+    ]
 
 
-def entry_lines(entry: Entry, *, now: datetime | None) -> list[Line]:
+def entry_lines(entry: Entry, *, now: datetime | None, with_notes: bool = False) -> list[Line]:
     """Return an entry: a line with its result, and below it the reason and the error message.
 
     Without ``now``, it has no age, so it stays true until the entry changes.
@@ -220,6 +227,9 @@ def entry_lines(entry: Entry, *, now: datetime | None) -> list[Line]:
         return [line(when, Span(entry.summary, Tone.BAD))]
     if isinstance(entry, Failover):
         return [line(when, Span(failover_text(entry), Tone.WARN))]
+    if isinstance(entry, HandEvent):
+        details = by_hand.detail_lines(entry, with_notes=with_notes)
+        return [line(when, Span(entry.summary, Tone.WARN)), *details]
     if not isinstance(entry, Attempt):
         return [line(when, notice_text(entry))]
     intended, finished = entry.intended, entry.finished
@@ -312,6 +322,8 @@ def history_document(entries: Sequence[Entry]) -> list[Document]:
 def _entry_document(entry: Entry) -> Document:
     if isinstance(entry, Order):
         return order_document(entry)
+    if isinstance(entry, HandEvent):
+        return by_hand.event_document(entry)
     if isinstance(entry, LostGuest):
         return {
             "at": json_value(entry.at),

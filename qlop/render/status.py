@@ -20,6 +20,7 @@ from qlop.model.outage import CLUSTER, Cause, outages
 from qlop.model.status import ObjectStatus, Status, SubjectStatus
 from qlop.model.units import counted
 from qlop.model.verdict import SubjectVerdict
+from qlop.render import by_hand
 from qlop.render import status_problems as problems
 from qlop.render import status_tables as tables
 from qlop.render.commit import commit_text, short_revision
@@ -66,6 +67,7 @@ def status_lines(
         "Not healthy": problems.item_lines(sick, limit),
         "Health unknown": problems.item_lines(unknown, limit),
         "Waiting for approval": problems.request_lines(status.awaiting_approval, limit),
+        "Changed in PVE": by_hand.status_lines(status, now)[:limit],
         "Maintenance": drain_lines(status.drains),
         "Waiting": problems.item_lines(waiting, limit),
         "Waiting for deletion": problems.item_lines(

@@ -10,7 +10,7 @@ from qlop.model.guest.health import Condition
 from qlop.model.local_time import utc_text
 from qlop.model.orders import approval_id
 from qlop.model.outage import CLUSTER, with_guests
-from qlop.model.plan.plan import Planned
+from qlop.model.plan.plan import Planned, PlannedAction
 from qlop.model.status import SubjectStatus
 from qlop.model.text import names_text, sentence
 from qlop.model.verdict import Hold, held_in
@@ -135,6 +135,10 @@ def request_lines(waiting: Sequence[Planned], limit: int) -> list[Line]:
     """Return the actions that wait for approval, each with its command."""
     lines: list[Line] = []
     for planned in waiting[:limit]:
+        if isinstance(planned, PlannedAction) and planned.is_by_hand:
+            lines.append(line("  ", Span(planned.reason, Tone.STRONG), impact_span(planned)))
+            lines += [line("    ", hint) for hint in planned.hints]
+            continue
         command = f"`qlop approve {approval_id(approval_key(planned.action))}`"
         lines += [
             line("  ", Span(action_text(planned.action), Tone.STRONG), impact_span(planned)),

@@ -119,7 +119,9 @@ def _history(view: View, typed: str | None = None) -> Answer:
     except PortError:  # The status has the reason.
         orders = ()
     entries = history.with_orders(actions, orders, name)
-    lines = subject_names.note_lines(named) + history.history_lines(entries, now=view.now)
+    lines = subject_names.note_lines(named) + history.history_lines(
+        entries, now=view.now, with_notes=True
+    )
     return [*history.history_document(entries)], lines
 
 

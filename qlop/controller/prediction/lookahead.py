@@ -18,7 +18,7 @@ from qlop.model.desired.state import Desired
 from qlop.model.guest.build_mark import template_of
 from qlop.model.guest.guest import FileLocation, Power
 from qlop.model.history.folds.fold import HistoryFold
-from qlop.model.history.records import Finished, JournalRecord, Outcome
+from qlop.model.history.records import Finished, GuestsSeen, JournalRecord, Outcome
 from qlop.model.ids import ActionId, CycleId, Upid
 from qlop.model.observed.state import Observed, ObservedGuest, ObservedTask
 from qlop.model.plan.plan import Plan, PlanInput, Planned, PlannedAction
@@ -130,6 +130,9 @@ def _advance(future: _Prediction, plan: Plan, *, until: datetime) -> bool:
         if (planned.id not in future.done or isinstance(planned.action, SetServers | StartGuest))
         and not planned_ids & set(planned.after)
     ]
+    if (seen := plan.seen) is not None and future.folding.history().has_seen_guests:
+        # Otherwise the predicted writes would look like changes by hand.
+        future.folding.add(GuestsSeen(at=seen.at, watched=seen.watched))
     for planned in ready:
         future.carry_out(planned)
     for judged in plan.trial_results:

@@ -12,6 +12,7 @@ from qlop.model import green_words
 from qlop.model import orders as kind
 from qlop.model.action.verb import Verb
 from qlop.model.active_orders import in_force
+from qlop.model.desired.change_policy import POWER
 from qlop.model.desired.contact_address import static_address
 from qlop.model.desired.state import Desired, DesiredGuest, Exporter
 from qlop.model.evidence import Fact, Facts, patience
@@ -271,7 +272,9 @@ def _subject(
         stray_changes=plan.stray_changes.get(name, ""),
         inflight=in_flight if in_flight is not None and in_flight.ended_at is None else None,
         health=_health(want, guest, observed) if guest is not None else None,
-        is_in_service=want is not None and _is_in_service(want, guest, history),
+        is_in_service=want is not None
+        and _is_in_service(want, guest, history)
+        and not _is_left_off(want, plan),
         was_deleted=want is not None and guest is None and _was_deleted(want, observed, history),
         is_interrupted=guest is not None
         and guest.power is not Power.RUNNING
@@ -312,6 +315,16 @@ def _is_new(guest: ObservedGuest | None) -> bool:
     """Return whether a VM has no users yet, because its user data has not succeeded."""
     config = guest.config if guest is not None else None
     return isinstance(config, Known) and is_pending(config.value)
+
+
+def _is_left_off(want: DesiredGuest, plan: Plan) -> bool:
+    """Return whether a person has shut the guest down, and qlop leaves it so."""
+    return want.change_policy.asks_by_hand and any(
+        change.field == POWER and change.approval is None
+        for guest in plan.by_hand
+        if guest.name == want.name
+        for change in guest.open
+    )
 
 
 def _is_in_service(want: DesiredGuest, guest: ObservedGuest | None, history: History) -> bool:

@@ -12,6 +12,7 @@ from qlop.guests.builder.capacity import Capacity
 from qlop.guests.builder.decisions import Decisions
 from qlop.model.action.traits import TRAITS
 from qlop.model.guest.source_file import DesiredImage
+from qlop.model.history.by_hand import Watched
 from qlop.model.history.records import GuestsSeen, Notice
 from qlop.model.history.trial import TrialJudged
 from qlop.model.ids import (
@@ -51,6 +52,12 @@ class PlanBuilder(Decisions):
         self.waiting_writes: dict[GuestName, tuple[ProposedAction, ...]] = {}
         """The writes whose reboot waits for an approval or a window."""
         self.stray_changes: dict[GuestName, str] = {}
+        self.watched: dict[VmId, Watched] = {}
+        """The values and changes by hand of the guests in use."""
+        self.undecided: dict[GuestName, frozenset[str]] = {}
+        """The fields that were changed by hand, and stay until a person has chosen."""
+        self.unread_tasks: dict[GuestName, str] = {}
+        """Why it is unknown whether a person has started or stopped a guest."""
         self.fuses: list[TrippedFuse] = []
         self.trial_results: list[TrialJudged] = []
         self.journal_notes: list[Notice] = []
@@ -163,6 +170,9 @@ class PlanBuilder(Decisions):
 
     def build(self, unmanaged: tuple[Unmanaged, ...], unknown: tuple[Unmanaged, ...]) -> Plan:
         """Return the plan."""
+        known, owned = self.source.history.watched, self.ownership.owned
+        busy = (owned[one].vmid for one in self.in_flight.keys() & owned.keys())
+        watched = {vmid: known[vmid] for vmid in busy if vmid in known} | self.watched
         return Plan(
             revision=self.source.desired.revision,
             actions=(
@@ -182,6 +192,7 @@ class PlanBuilder(Decisions):
             needs_room=self.capacity.was_used,
             awaiting_approval=tuple(planned for _, planned in sorted(self._requests.items())),
             stray_changes=self.stray_changes,
+            by_hand=tuple(one for _, one in sorted(watched.items()) if one.changes),
             fuses=tuple(self.fuses),
             journal_notes=tuple(self.journal_notes),
             seen=self.seen,

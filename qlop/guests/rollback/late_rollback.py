@@ -35,6 +35,8 @@ def why_late(
     assert trial.bad is not None, "only a bad change is undone"
     if all(map(_is_harmless, undoing.steps)):
         return ""
+    if builder.undecided.get(want.name):
+        return "somebody has changed the guest in PVE"
     loses_data = isinstance(undoing.steps[0].action, RollbackSnapshot)
     begun_at = None if loses_data else trial.undone_at
     condition, _ = condition_of(builder, want)

@@ -11,7 +11,11 @@ from datetime import datetime
 from enum import Enum
 
 from qlop.model.guest.guest import GuestKind
-from qlop.model.ids import GuestName, ServiceName, VmId
+from qlop.model.ids import ActionId, GuestName, ServiceName, VmId
+
+SIZE = ".size"
+NOT_KNOWN = "(not recorded)"
+"""The earlier value of a long field, if the manifest no longer has it."""
 
 
 class HandState(Enum):
@@ -32,7 +36,7 @@ class HandChange:
     """One field that was changed in PVE, against the manifest.
 
     ``before`` and ``after`` are PVE's values, empty if not set. A size is written as ``50GiB``. A
-    slot has PVE's whole text of the device, and a power state is ``running`` or ``stopped``.
+    new device has PVE's whole text, and a power state is ``running`` or ``stopped``.
     """
 
     field: str
@@ -50,6 +54,20 @@ class HandChange:
     is_certain: bool = True
     """False if the journal had no earlier value. Then a commit may have made the difference, and
     ``before`` is the value of the manifest."""
+    unseen_since: datetime | None = None
+    """If qlop was not running: when the change was made at the earliest. A command may have shown
+    it since then, so an approval can be older than ``noticed_at``."""
+    approval: ActionId | None = None
+    """The request with which a person has allowed qlop to undo the change."""
+    approved_for: str = ""
+    """The checksum of the values that the manifest had then."""
+    is_written: bool = False
+    """qlop has written the wanted value, and its reboot has not followed yet."""
+
+    @property
+    def asked_at(self) -> datetime:
+        """Return the time before which no approval or refusal was about this change."""
+        return self.unseen_since or self.noticed_at
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -68,8 +86,6 @@ class Watched:
     """The values that the planned actions of qlop give the guest."""
     changes: tuple[HandChange, ...] = ()
     """The last change of each field. One that has ended stays for at least 30 days."""
-    power_task: str = ""
-    """The last start or shutdown by a person that explains no later state of the guest."""
 
     @property
     def open(self) -> tuple[HandChange, ...]:

@@ -145,6 +145,16 @@ class ObservedTask:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class LoggedEdit:
+    """A line of the cluster log about the options of a VM. It has no values: they may be secret."""
+
+    vmid: VmId
+    keys: frozenset[str]
+    user: str
+    at: datetime
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class ObservedBackup:
     """A backup of a guest on ``storage``, as seen from ``node``.
 
@@ -246,6 +256,7 @@ class Observed:
     """All tasks of qlop's user that the nodes still have in their lists. None if not read."""
     has_tasks: bool = field(default=True, repr=False)
     """False if ``tasks`` is empty because the list could not be read."""
+    edits: tuple[LoggedEdit, ...] = field(default=(), repr=False, compare=False)
     past_tasks_error: str = field(default="", repr=False)
     backup_search: BackupSearch | None = None
     """None if not read. ``guests.ownership.catalogue`` decides whose these backups are."""

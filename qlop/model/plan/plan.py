@@ -20,6 +20,7 @@ from qlop.model.guest.impact import Impact
 from qlop.model.guest.owner_mark import OwnerMark
 from qlop.model.guest.purpose import purpose_of
 from qlop.model.guest.source_file import DesiredImage
+from qlop.model.history.by_hand import Watched
 from qlop.model.history.records import GuestsSeen, History, Notice
 from qlop.model.history.trial import TrialJudged, TrialRole
 from qlop.model.ids import (
@@ -173,6 +174,8 @@ class ProposedAction:
     """Advice for people who read the plan."""
     notes: str = field(default="", repr=False)
     """The notes with a new value record, to send in the same call. No id or approval depends on it."""
+    is_by_hand: bool = field(default=False, repr=False)
+    """The request to undo changes by hand. Its reason names them, and its hints have the choice."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -279,6 +282,8 @@ class Plan:
     object_verdicts: Mapping[ObjectId, SubjectVerdict] = field(default_factory=dict)
     stray_changes: Mapping[GuestName, str] = field(default_factory=dict, repr=False)
     """The warning of each guest with pending values that no manifest names."""
+    by_hand: tuple[Watched, ...] = field(default=(), repr=False)
+    """The guests that people have changed in PVE."""
     built_at: Mapping[ObjectId, datetime] = field(default_factory=dict, repr=False)
     """When the current version of each template was built."""
     unmanaged: tuple[Unmanaged, ...] = ()

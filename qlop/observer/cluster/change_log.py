@@ -4,7 +4,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 
 from qlop.model.ids import VmId
-from qlop.model.observed.state import ObservedTask
+from qlop.model.observed.state import LoggedEdit, ObservedTask
 from qlop.model.reading import Known, Unknown
 from qlop.ports import Json
 from qlop.pve.calls import read_calls
@@ -72,6 +72,8 @@ class LogMemory:
     known: frozenset[tuple[Json, ...]] | None = None
     skipped: int = 0
     """The number of unreadable lines in the last log."""
+    edits: tuple[LoggedEdit, ...] = ()
+    """The changes of VMs in the last log."""
 
     def take(self, rows: list[dict[str, Json]], lines_max: int) -> set[VmId] | None:
         """Return the guests in new lines of the log.
@@ -82,6 +84,8 @@ class LogMemory:
         before = self.known
         keyed = [(_key(row, "uid", "node", "time"), row) for row in rows]
         self.known = frozenset(key for key, _ in keyed)
+        if self.known != before:
+            self.edits = tuple(filter(None, map(parse.parse_edit, rows)))
         unreadable = {key for key, row in keyed if not isinstance(row.get("msg"), str)}
         self.skipped = len(unreadable)
         if before is None:

@@ -10,7 +10,7 @@ from contextlib import suppress
 
 from qlop.model.ids import NodeName, StorageId, Upid, VmId
 from qlop.model.observed.account import Account
-from qlop.model.observed.state import ObservedBackup, ObservedTask
+from qlop.model.observed.state import LoggedEdit, ObservedBackup, ObservedTask
 from qlop.ports import Json
 from qlop.pve.parsers.parse_archives import SUBTYPES, is_unfinished, verification_of
 from qlop.pve.parsers.payload import (
@@ -29,6 +29,9 @@ from qlop.pve.parsers.payload import (
 )
 from qlop.pve.parsers.upid import find_upid, parse_upid, vmid_of
 
+_EDIT = re.compile(r"update VM (\d{3,9}):( -.*)", re.DOTALL)
+_EDITED_KEYS = re.compile(r" -(?:(?:delete|revert) ([\w,;-]+)|(\w[\w-]*)(?= ))")
+"""``update VM 101: -delete tags,cores -memory 8192`` (``update_vm_api`` in PVE/API2/Qemu.pm)."""
 _LOGGED_GUEST = re.compile(r"\b(?:VM|CT) (\d{3,9})\b")
 """``update VM 101: …``, ``resize``, ``snapshot VM 450: s1`` (``log_msg`` in PVE/API2/Qemu.pm)."""
 
@@ -120,6 +123,17 @@ def changed_guest(message: str) -> VmId | None:
         return vmid_of(logged[1])
     task = find_upid(message)
     return task.vmid if task is not None else None
+
+
+def parse_edit(row: Row) -> LoggedEdit | None:
+    """Return the options that a line of the cluster's log names, None for other lines."""
+    with suppress(FormatError):
+        found, at = _EDIT.match(text(row, "msg")), instant(row, "time")
+        if found and at and (vmid := vmid_of(found[1])) is not None:
+            named = (one[2] or one[1] for one in _EDITED_KEYS.finditer(found[2]))
+            keys = frozenset(key for names in named for key in re.split("[,;]", names))
+            return LoggedEdit(vmid=vmid, keys=keys, user=text(row, "user"), at=at)
+    return None
 
 
 @reading_of("task's log")

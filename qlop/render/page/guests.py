@@ -172,7 +172,7 @@ def change_rows(entries: Sequence[history.Entry]) -> list[Fields]:
     """Return the last entries of a guest's history, the newest first."""
     rows: list[Fields] = []
     for entry in reversed(entries[-CHANGES_SHOWN:]):
-        (_time, *summary), *details = history.entry_lines(entry, now=None)
+        (_time, *summary), *details = history.entry_lines(entry, now=None, with_notes=True)
         lines = line.document([tuple(summary), *details])
         rows.append({"at": history.time_of(entry), "lines": lines})
     return rows

@@ -36,5 +36,5 @@ def history(
     if as_json:
         terminal.show_json([*rendering.history_document(entries)])
     else:
-        terminal.show(rendering.history_lines(entries, now=datetime.now(UTC)))
+        terminal.show(rendering.history_lines(entries, now=datetime.now(UTC), with_notes=True))
     return 0

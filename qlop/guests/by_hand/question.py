@@ -1,0 +1,235 @@
+"""Leave the changes by hand of a guest alone until a person has chosen (``changes.byHand: ask``).
+
+While the plan is made, these fields are ignored. So other changes, files, playbooks, rollouts and
+care go on as if the guest matched its manifest. The question is added at the end.
+
+A guest has one request for all its changes: the last step of undoing them. The journal notes its
+approval with each change, and the usual rules then make the steps without asking again.
+"""
+
+from collections.abc import Collection, Sequence
+from dataclasses import replace
+
+from qlop.guests.builder import approvals
+from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.builder.proposal import Proposal, in_sequence
+from qlop.guests.by_hand import detection
+from qlop.guests.by_hand.values import Fields
+from qlop.guests.changes import power
+from qlop.guests.config import config_actions, config_diff, reboot_writes, select_fields
+from qlop.guests.creation import swapped_guest
+from qlop.guests.ownership.marks import config_of
+from qlop.guests.reverts.fields import key_of
+from qlop.model.action.action import RebootGuest, ResumeGuest, StartGuest
+from qlop.model.action.action_id import approval_key
+from qlop.model.desired.change_policy import POOL, POWER, ChangeMode
+from qlop.model.desired.state import DesiredGuest
+from qlop.model.guest.guest import Power
+from qlop.model.guest.impact import Impact
+from qlop.model.guest.value_record import checksum
+from qlop.model.history import by_hand_text
+from qlop.model.history.by_hand import SIZE, HandChange, Watched
+from qlop.model.observed.state import ObservedGuest
+from qlop.model.orders import Approve, approval_id
+from qlop.model.plan.plan import NOTES, ProposedAction
+from qlop.model.text import sentence
+from qlop.model.verdict import STOPS_CARE, Held, Hold, held_in
+
+
+def protected(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> DesiredGuest:
+    """Return ``want`` with a policy that ignores undecided changes, and allows approved undoing."""
+    found = builder.watched[guest.vmid] = detection.watch(builder, want, guest)
+    is_unread = want.name in builder.unread_tasks
+    if not want.change_policy.asks_by_hand or not (found.open or is_unread):
+        return want
+    live = Fields(want, guest, config_of(guest))
+    found = builder.watched[guest.vmid] = _with_approval(builder, live, found)
+    waiting = {one.field for one in _undecided(builder, live, found)}
+    allowed = {key_of(one.field) for one in found.open if _is_approved(builder, live, one)}
+    # PVE keeps a whole option pending, and a reboot would be planned for it.
+    waiting |= {key_of(name) for name in waiting} & (live.have.pending | allowed)
+    modes = {
+        name: mode
+        for name, mode in want.change_policy.fields.items()
+        if mode in {ChangeMode.WARN, ChangeMode.IGNORE} or key_of(name) not in waiting | allowed
+    }
+    modes |= dict.fromkeys(sorted(allowed), ChangeMode.DO)
+    modes |= dict.fromkeys(sorted(waiting | ({POWER} if is_unread else set())), ChangeMode.IGNORE)
+    builder.undecided[want.name] = frozenset(waiting)
+    if POOL in waiting:
+        want = replace(want, pool=None, leaves_pool=False)
+    return replace(want, change_policy=replace(want.change_policy, fields=modes))
+
+
+def without_start(builder: PlanBuilder, want: DesiredGuest, proposal: Proposal) -> Proposal:
+    """Return a proposal up to its start, if a person may have stopped the guest."""
+    if POWER not in builder.undecided.get(want.name, ()) and want.name not in builder.unread_tasks:
+        return proposal
+    for position, step in enumerate(proposal.steps):
+        if (
+            isinstance(step.action, StartGuest | ResumeGuest)
+            and step.action.vmid in builder.watched
+        ):
+            return replace(proposal, steps=proposal.steps[:position])
+    return proposal
+
+
+def before_replacement(
+    builder: PlanBuilder, want: DesiredGuest, replacement: Proposal | None
+) -> Proposal | None:
+    """Return the beginning of a replacement, or its hold: the new guest would lack the changes.
+
+    A restore that a person has ordered does not wait.
+    """
+    if replacement is None or not builder.undecided.get(want.name):
+        return replacement
+    if swapped_guest.is_ordered(want):
+        return replacement
+    builder.withdraw_all({want.name})
+    return Proposal.hold(
+        Hold.REPLACEMENT,
+        "The replacement waits, because the new guest would not have the changes made in PVE.",
+        f"First keep them with `qlop import {want.name}`, or approve undoing them.",
+    )
+
+
+def ask(builder: PlanBuilder) -> None:
+    """Add the question of each guest with undecided changes."""
+    for name, reason in builder.unread_tasks.items():
+        builder.replan_at(builder.source.now)
+        message = f"qlop can't tell whether a person has started or stopped the guest: {reason}"
+        held = Held(
+            reason=Hold.OBSERVATION_INCOMPLETE,
+            message=sentence(message),
+            remedy="qlop reads the task lists of the nodes again. You can also start it in PVE.",
+        )
+        builder.reword_hold(name, held_in(builder.verdicts[name].verdict) or held)
+    for vmid, found in builder.watched.items():
+        if builder.undecided.get(found.name):
+            want, guest = builder.source.desired.guests[found.name], builder.source.observed.guests
+            _ask(builder, Fields(want, guest[vmid], config_of(guest[vmid])), found)
+
+
+def _ask(builder: PlanBuilder, live: Fields, found: Watched) -> None:
+    want, waiting = live.want, _undecided(builder, live, found)
+    other, step = held_in(builder.verdicts[want.name].verdict), _undoing(builder, live, waiting)
+    if other is not None and other.reason in STOPS_CARE:
+        return
+    what = by_hand_text.changed(found, found.open, live.declared)
+    keep = f"Keep it: `qlop import {want.name}`."
+    if step is None:  # PVE HA has the power, or the guest is paused.
+        why = power.plan_power(builder, want, live.guest, live.have).held
+        remedy = f"{keep} Undo it: {why.remedy if why else 'change it back in PVE.'}"
+        held = Held(reason=Hold.APPROVAL, message=sentence(what), remedy=remedy)
+    elif (answer := _answer(builder, step, waiting)) is not None:
+        held = approvals.later_hold(answer, f"to undo a change. {what}")
+        again = f"{keep} To be asked again: `qlop revoke {answer.id}`."
+        held = replace(held, remedy=again) if held.is_refused else held
+    else:
+        key = approval_id(approval_key(step.action))
+        is_alone = all(
+            one.action.subject != want.name for one in builder.awaiting_approval.values()
+        )
+        cost = " (needs a reboot)" if isinstance(step.action, RebootGuest) else ""
+        undo = f"Undo it: `qlop approve {want.name if is_alone else key}`{cost}."
+        hints = (f"{keep} {undo}", *by_hand_text.staying(found))
+        step = replace(step, reason=what, hints=hints, is_by_hand=True)
+        builder.request(*in_sequence([step], want.service, want.index))
+        held = Held(
+            reason=Hold.APPROVAL,
+            message=sentence(what),
+            remedy=" ".join(hints),
+            approval=key,
+            repeats_request=True,
+        )
+    builder.reword_hold(want.name, other or held)
+
+
+def _undecided(builder: PlanBuilder, live: Fields, found: Watched) -> list[HandChange]:
+    """Return the changes that qlop would undo, and that nobody has approved undoing."""
+    mode = live.want.change_policy.of_field(POWER)
+    return [
+        one
+        for one in found.open
+        if (mode is not ChangeMode.WARN if one.field == POWER else live.can_undo(one.field))
+        and not _is_approved(builder, live, one)
+    ]
+
+
+def _is_approved(builder: PlanBuilder, live: Fields, change: HandChange) -> bool:
+    """Return whether the approval of a change is still in force, for the same wanted values."""
+    source, answer = builder.source, None
+    if change.approval is not None and change.approved_for == _wanted(live, change):
+        answer = builder.orders.approvals.get(change.approval)
+    return (
+        answer is not None
+        and answer.at >= change.asked_at
+        and (answer.since is None or answer.since <= source.now)
+        and not approvals.is_used(answer, source.history, source.now)
+    )
+
+
+def _wanted(live: Fields, change: HandChange) -> str:
+    key = key_of(change.field)
+    return checksum(repr(sorted(one for one in live.declared.items() if key_of(one[0]) == key)))
+
+
+def _answer(
+    builder: PlanBuilder, step: ProposedAction, waiting: Sequence[HandChange]
+) -> Approve | None:
+    """Return the approval or refusal of a step. One from before a change is not about that change."""
+    source = builder.source
+    answer = approvals.approval_of(builder.orders, source.history, step.action, source.now)
+    return answer if answer and all(answer.at >= one.asked_at for one in waiting) else None
+
+
+def _with_approval(builder: PlanBuilder, live: Fields, found: Watched) -> Watched:
+    """Return a guest whose undecided changes have the approval that a person has just given."""
+    waiting = _undecided(builder, live, found) if builder.orders.approvals else []
+    step = _undoing(builder, live, waiting) if waiting else None
+    answer = _answer(builder, step, waiting) if step is not None else None
+    if answer is None or (answer.since is not None and answer.since > builder.source.now):
+        return found
+    changes = (
+        replace(one, approval=answer.action, approved_for=_wanted(live, one))
+        if one in waiting
+        else one
+        for one in found.changes
+    )
+    return replace(found, changes=tuple(changes))
+
+
+def _undoing(
+    builder: PlanBuilder, live: Fields, waiting: Collection[HandChange]
+) -> ProposedAction | None:
+    """Return the last step of undoing changes, with the values and the impact of all steps."""
+    want, guest, have = live.want, live.guest, live.have
+    keys = {key_of(one.field) for one in waiting}
+    part = select_fields.only_fields(want, have, lambda name: _is_in(name, keys))
+    diff = config_diff.config_diff(part, guest, have)
+    diff.leave_out({NOTES} - keys)
+    steps = [*config_actions.steps_for(part, guest, have, diff, builder.source.history, digest="")]
+    steps += filter(None, [config_actions.pool_step(want, guest, have)] if POOL in keys else [])
+    rebooting = reboot_writes.needing_reboot(diff, want.kind, have)
+    rebooting -= reboot_writes.in_effect_already(want, guest, have) if rebooting else set()
+    if POWER in keys:
+        switch = power.plan_power(builder, want, guest, have).steps
+        steps = [*steps, *switch] if switch else []
+    elif rebooting and want.power is Power.RUNNING:
+        action = reboot_writes.reboot_for(want, guest, sorted(rebooting))
+        steps.append(ProposedAction(action=action, reason="", impact=Impact.REBOOT))
+    if not steps:
+        return None
+    discarded = reboot_writes.in_effect_already(want, guest, have)
+    changes = tuple(
+        replace(one, impact=Impact.NONE) if one.field in discarded else one
+        for step in steps
+        for one in step.changes
+    )
+    own = [] if steps[-1].changes else [steps[-1].impact]
+    impact = max((*own, *(one.impact for one in changes)), default=Impact.NONE)
+    return replace(steps[-1], changes=changes, impact=impact)
+
+
+def _is_in(name: str, keys: Collection[str]) -> bool:
+    return key_of(name) in keys and not name.endswith(SIZE)
