@@ -64,6 +64,7 @@ class StatusBuilder:
             skipped=observed.skipped,
             usage=observed.usage,
             orders=status.orders(source),
+            by_hand=plan.by_hand,
             awaiting_approval=plan.awaiting_approval,
             fuses=plan.fuses,
             windows=status.windows(source.desired, source.now),

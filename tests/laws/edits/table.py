@@ -107,6 +107,7 @@ def _of_both(name: str, dns: Cost) -> list[Row]:
         Row("changes.impact.reboot", "", "do | ask"),
         Row("changes.impact.disconnect", "", "do | ask"),
         _flag("changes.writeAhead", ""),
+        Row("changes.byHand", "", "undo"),  # With ask: convergence/test_by_hand.py
     ]
 
 
