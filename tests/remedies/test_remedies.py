@@ -152,6 +152,10 @@ CASES = {
             (60, "qlop", "start"),
         ),
     ),
+    "by_hand/question: qlop approve": Case("memory-by-hand-waits-for-a-choice"),
+    "by_hand/question: qlop revoke": Case(
+        "memory-by-hand-waits-for-a-choice", ((100, "order", "refuse web 1h"),)
+    ),
     "config/allowed_changes: qlop approve": Case("reboot-approved"),
     "config/allowed_changes: qlop approve --emergency": Case("reboot-waits-for-its-window"),
     "config/can_start: qlop approve --emergency": web(
@@ -441,6 +445,7 @@ IN_FAULT_TRIALS = (
 
 NOT_HOLDS = (
     "changes/pending_changes: qm set",  # tests/guests/restore/test_old_tag.py runs it.
+    "by_hand/question: qlop import",  # It edits a manifest; tests/laws/edits/keep.py runs it.
     "reverts/kept_values: commands",  # Lines for a manifest; tests/guests/reverts writes them.
     "changes/snapshot_support: commands",  # test_storage_warnings.py runs it.
     "changes/power: ha-manager crm-command",  # tests/features/survive/test_ready.py runs it.

@@ -89,7 +89,7 @@ def test_edits_in_pve_stay_until_an_approval_and_each_is_named(random: Random) -
         plan = site.daemon.last.plan
         named = {one.field.partition(".")[0] for guest in plan.by_hand for one in guest.open}
         assert named >= {*map(facts.option_of, changed)}, (start, edits)
-        assert len(plan.awaiting_approval) == bool(named), (start, edits)
+        assert sum(one.is_by_hand for one in plan.awaiting_approval) == bool(named), (start, edits)
 
         await steps.take(site, "approve")
 
@@ -98,7 +98,7 @@ def test_edits_in_pve_stay_until_an_approval_and_each_is_named(random: Random) -
             start,
             edits,
         )
-        assert not plan.awaiting_approval, (start, edits)
+        assert not any(one.is_by_hand for one in plan.awaiting_approval), (start, edits)
         states = {one.state for guest in plan.by_hand for one in guest.changes}
         assert states <= {HandState.UNDONE, HandState.WITHDRAWN}, (start, edits)
         cases = {"asked": named, "stopped": is_stopped, "rebooted": reboots, "drawn": True}
