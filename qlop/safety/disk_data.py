@@ -19,7 +19,7 @@ from qlop.safety.managed_guests import is_data, known_config
 from qlop.safety.orders import is_approved
 from qlop.safety.restores import is_ordered
 
-_NEW_VOLUME = re.compile(r"[^:,]+:[\d.]+(,|$)")
+NEW_VOLUME = re.compile(r"[^:,]+:[\d.]+(,|$)")
 
 
 def check_disk_data(source: PlanInput, plan: Plan) -> Iterator[Finding]:
@@ -87,7 +87,7 @@ def _write(
         return "" if is_claimed else f"returns to a guest that no longer has {min(gone)}"
     for slot, value in sorted(action.set.items()):
         parts, why = value.split(","), ""
-        if slot in gone and _NEW_VOLUME.match(value):
+        if slot in gone and NEW_VOLUME.match(value):
             why = f"creates an empty {slot} in place of one that had data"
         elif known and slot in (known.disks.saved or ()) and slot in config.disks:
             old = config.disks[slot].properties.get("backup")

@@ -24,7 +24,7 @@ from qlop.model.guest.impact import Impact
 from qlop.model.guest.owner_mark import OwnerMark, parse_mark, strip_mark
 from qlop.model.ids import ReplicaId, VmId
 from qlop.model.plan.plan import OtherGuest, Plan, PlanInput, PlannedAction
-from qlop.safety.disk_data import is_approved_loss
+from qlop.safety.disk_data import NEW_VOLUME, is_approved_loss
 from qlop.safety.finding import refused
 from qlop.safety.lineage import last_turn
 from qlop.safety.managed_guests import ManagedGuest, managed_guests
@@ -210,8 +210,10 @@ def _check_new_disks(
     is_in_use = [turn.vmid for turn in own.mark.line[-1:]] == [action.vmid]
     if is_in_use and (is_approved_loss(source, planned) or is_just_restored(source, planned)):
         return
+    # The guest in use may get an existing volume. In a successor, it would block the move.
+    empty = {slot for slot, one in action.set.items() if not is_in_use or NEW_VOLUME.match(one)}
     for other in _other_guests(managed, _replica(own), action.vmid):
-        new = (action.set.keys() & set(other.mark.moved_disks)) - own.config.disks.keys()
+        new = (empty & set(other.mark.moved_disks)) - own.config.disks.keys()
         is_next = all(
             turn.vmid in {action.vmid, other.guest.vmid} for turn in other.mark.line[-1:]
         )

@@ -57,9 +57,13 @@ def _text(guest: ObservedGuest, have: GuestConfig, name: str, earlier: str | Non
         return f"`{key}` {stays}; to remove it, write `{key}: {empty}`"
     value, slot = fields.value_of(guest, as_running(have), name), fields.key_of(name)
     if devices := manifest_keys.DEVICE_LISTS.get(option.base_of(slot)):
-        return f"`{devices}` is no longer in the manifest, but {slot} stays {value or 'empty'}" + (
-            f"; before, it was {earlier}" if earlier else f"; to remove it, write `{devices}: []`"
-        )
+        if devices == "serialPorts":  # This list names only the ports that it has.
+            text = f"`{devices}` no longer has {slot}, but it stays {value or 'empty'}"
+            removal = f"to remove all ports, write `{devices}: none`"
+        else:
+            text = f"`{devices}` is no longer in the manifest, but {slot} stays {value or 'empty'}"
+            removal = f"to remove it, write `{devices}: []`"
+        return f"{text}; {f'before, it was {earlier}' if earlier else removal}"
     is_entry = slot in have.disks or option.base_of(slot) in {"net", "ipconfig"}
     place = f" of {slot.replace('ipconfig', 'net')}" if is_entry else ""
     text = f"`{line(guest.kind, name, value)}`{place} {stays}"

@@ -142,7 +142,8 @@ class GuestSpec(OptionsModel):
     serial_ports: list[field_types.SerialPort] | None = Field(
         None,
         max_length=pve_limits.SERIAL_PORTS,
-        description="VM: serial ports: `socket`, or a device of the node.",
+        description="VM: serial ports: `socket`, or a device of the node. Further ports stay;"
+        " `none` removes all.",
     )
     pci_devices: list[devices.PciDevice] | None = Field(
         None, description="VM: all [PCI devices](changes.md#devices): others are removed."

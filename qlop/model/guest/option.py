@@ -267,7 +267,8 @@ def _differing(rule: OptionRule | None, want: Properties, have: Properties) -> l
     return [
         name
         for name, value in want.items()
-        if (current := have.get(name, defaults.get(name, ""))) != value
+        if (value or name in have)
+        and (current := have.get(name, defaults.get(name, ""))) != value
         and (value or harmless.get(name))
         != (_family(rule, current) if rule and value else current)
     ]

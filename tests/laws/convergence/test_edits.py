@@ -18,6 +18,15 @@ CASES = CaseCounter()
 
 _NEW_MOUNT = "insert mountPoints.0 {path: /srv/new, storage: nas, size: 5GiB}"
 PINNED = {
+    "NIC removed from a boot order that stayed": "vm keep; set bootOrder [scsi0, net0]; approve;"
+    " revert; remove networks.0",
+    "last serial port removed": "vm; set serialPorts [socket]; approve; remove serialPorts.0",
+    "model of a watchdog reverted": "imported-vm; set watchdog.model ib700; approve; revert;"
+    " set watchdog.action reset",
+    "aio that excludes a cache": "imported-vm; set disks.0.aio native; set disks.0.cache writeback",
+    "existing volume in the slot of a moved one": "container; set container.unprivileged false;"
+    " approve; remove mountPoints.0.storage & remove mountPoints.0.size"
+    " & remove mountPoints.0.persistent & set mountPoints.0.volume local-lvm:vm-999-disk-0",
     "pool after a lost request": "container; kill 2; set pool wards; remedy; revert",
     "NIC that no manifest names comes back": "imported-container; remove networks;"
     " insert networks.0 {bridge: vmbr2}; approve; revert",

@@ -195,16 +195,18 @@ def _declared(spec: Spec) -> Iterator[tuple[str, str]]:
                 fact = row.fact.replace("drive#", slot).replace("#", re.sub(r"\D", "", slot))
                 is_removed = value_at(part, inner.rpartition(".")[0]) == "none"
                 is_removed &= not inner.endswith(".value")  # `NAME: text` is short for it.
-                yield from _split(fact, "" if is_removed else stored(row, value))
+                text = "" if is_removed else stored(row, value)
+                yield from _split(fact, text, is_none=value == "none")
 
 
 _OF_CLOUD_INIT = ("ipconfig", "nameserver", "searchdomain")
 
 
-def _split(fact: str, text: str) -> Iterator[tuple[str, str]]:
+def _split(fact: str, text: str, *, is_none: bool) -> Iterator[tuple[str, str]]:
     """Yield the facts of one key. Two lists have an option for each entry."""
     if fact == "serial":
-        yield from ((f"serial{number}", one) for number, one in enumerate(text.split(";")))
+        ports = text.split(";") if text or is_none else ()
+        yield from ((f"serial{number}", one) for number, one in enumerate(ports))
     elif fact == "lxc":
         yield from (line.partition(" = ")[::2] for line in text.split(";") if line)
     else:

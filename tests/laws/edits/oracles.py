@@ -448,10 +448,15 @@ class Truth(Oracle):
                     yield f"{slot} is not in {key}, and the guest matches"
         for path in _covered_paths(guest.now):
             yield f"two volumes are at {path!r}, and the guest matches"
+        yield from self._left_pending(guest)
+
+    def _left_pending(self, guest: Seen) -> Iterator[str]:
         # qlop removes no drive, not even a pending one. The status has the command for that.
         added = {fact for fact in guest.later.keys() - guest.now.keys() if fact.endswith(".file")}
         for option in map(option_of, facts.differing(guest.now, guest.later)):
             is_added = f"{option}.file" in added or (option == "boot" and added)
+            if option == "boot" and _follows_devices(replace(guest, later=guest.now), guest):
+                continue  # PVE has dropped a removed device from the order.
             if (guest.vmid, option) not in self.scene.by_hand and not is_added:
                 yield f"qlop has left {option!r} pending, and the guest matches"
 
