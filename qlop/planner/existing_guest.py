@@ -41,7 +41,7 @@ from qlop.guests.rollback import bad_revision, rollback_snapshot, trial
 from qlop.model.action import expect
 from qlop.model.action.action import AssignPool, RegenerateCloudInit, ShutdownGuest
 from qlop.model.action.action_id import action_id
-from qlop.model.desired.change_policy import POWER, UNUSED_GUEST_POLICY, ChangeMode
+from qlop.model.desired.change_policy import POOL, POWER, UNUSED_GUEST_POLICY, ChangeMode
 from qlop.model.desired.state import BackupSource, CloneSource, DesiredGuest, ExistingSource
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.impact import Impact
@@ -262,7 +262,8 @@ def _record_update(
         return ()  # A rollback may still need the entry of a restored value.
     by_root = root_only.missing(want, config_of(guest)) if is_denied else ()
     shifted = shifted_lists.of_guest(want, config_of(guest)) if parts.holds else ()
-    return recording.plan_update(builder, want, guest, by_root, shifted)
+    ahead = (*by_root, POOL) if is_pool else by_root
+    return recording.plan_update(builder, want, guest, ahead, shifted)
 
 
 def _lost_disk_hold(

@@ -17,6 +17,7 @@ from qlop.model.guest import node_device
 from qlop.model.guest.guest import GuestKind, OptionValue, Power
 from qlop.model.guest.option import base_of, is_met
 from qlop.model.guest.option_table import DISK_BASES
+from qlop.model.observed.config_versions import as_running
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.verdict import Held, Hold
 
@@ -153,7 +154,8 @@ def _is_reserved(
         case GuestKind.CONTAINER if key == "features":
             options = want.options if have is None else have.options
             is_privileged = options.get("unprivileged") != "1"
-            return is_privileged or _changes_more_than_nesting(value, old)
+            running = as_running(have).options.get(key) if have is not None else None
+            return is_privileged or _changes_more_than_nesting(value, old, running)
         case GuestKind.CONTAINER:
             return _DEVICE.fullmatch(key) is not None
 
@@ -165,15 +167,21 @@ def _needs_node(key: str, value: OptionValue) -> bool:
     )
 
 
-def _changes_more_than_nesting(value: OptionValue, old: OptionValue | None) -> bool:
+def _changes_more_than_nesting(
+    value: OptionValue, old: OptionValue | None, running: OptionValue | None
+) -> bool:
     """Return whether a feature other than ``nesting`` changes.
 
-    PVE counts ``keyctl=0`` as a change if ``keyctl`` was not set before.
+    PVE counts ``keyctl=0`` as a change if ``keyctl`` was not set before. A write also sends the
+    pending features again, and PVE compares them with the running ones.
     """
-    wanted = {} if isinstance(value, str) else value
-    current = {} if old is None or isinstance(old, str) else old
+    wanted, current, in_effect = (
+        one if isinstance(one, Mapping) else {} for one in (value, old, running)
+    )
     return any(
-        name != "nesting" and text != current.get(name, "") for name, text in wanted.items()
+        len({wanted.get(name, current.get(name, "")), current.get(name, ""), text}) > 1
+        for name, text in (dict.fromkeys({**wanted, **current}, "") | dict(in_effect)).items()
+        if name != "nesting"
     )
 
 

@@ -189,21 +189,22 @@ def _empty_boot_disk(
 def _taken_addresses(
     _builder: PlanBuilder, want: DesiredGuest, _guest: ObservedGuest, have: GuestConfig
 ) -> _LeftOut:
-    """Yield the new NICs with an address or a MAC that another NIC of the guest still has."""
-    if all(nic.slot in have.nics for nic in want.nics):
-        return
+    """Yield the NICs that would get an address or a MAC that another NIC of the guest still has."""
     entries, nics = list_entries.declared(want, "net"), list_entries.present(have, "net")
     is_unused = want.change_policy is UNUSED_GUEST_POLICY or needs_hardware_id(have)
-    for slot in sorted(entries.keys() - nics.keys()):
+    for slot, entry in sorted(entries.items()):
+        is_new = slot not in nics
+        added = entry.addresses if is_new else entry.addresses - nics[slot].addresses
         for other, nic in nics.items():
-            shared = entries[slot].addresses & nic.addresses
+            shared = added & nic.addresses
             if not shared or not _is_written(want, slot, Impact.HOT):
                 continue
-            message = f"{slot} not added: {other} still has {', '.join(sorted(shared))}."
+            verb = "added" if is_new else "changed"
+            message = f"{slot} not {verb}: {other} still has {', '.join(sorted(shared))}."
             if shared & list_entries.addresses_after(want, have, other):
                 remedy = f"Write another value for {slot} or for {other} in networks."
                 yield {slot}, _held(Hold.UNSUPPORTED_CHANGE, message, remedy)
-            elif not is_unused:  # An unused guest gets both changes in one write.
+            elif is_new and not is_unused:  # Otherwise both changes are in one write.
                 remedy = f"No action needed: {slot} is added after the change of {other}."
                 yield {slot}, _held(Hold.ADDRESS_IN_USE, message, remedy)
 

@@ -112,17 +112,17 @@ def plan_update(
     builder: PlanBuilder,
     want: DesiredGuest,
     guest: ObservedGuest,
-    by_root: Collection[str],
+    ahead: Collection[str],
     shifted: Collection[str],
 ) -> tuple[ProposedAction, ...]:
     """Return the write of the record alone, if the manifest names other keys than the record.
 
-    Only ``changes.removed: restore`` depends on an exact record. ``by_root`` are the options that a
-    person has to write. They and the pool change without a write of qlop, so they are recorded before.
+    Only ``changes.removed: restore`` depends on an exact record. ``ahead`` are the options that change
+    next without a write of the notes, so they are recorded before: the pool, and those for root.
     ``shifted`` are the lists whose entries may mean other devices. Their record stays as it is.
     """
     have = config_of(guest)
-    old, record = removed_keys.record_of(have), _updated(want, guest, have, {POOL, *by_root})
+    old, record = removed_keys.record_of(have), _updated(want, guest, have, ahead)
     if shifted:
         keys = (fields.key_of(name).replace("ipconfig", "net") for name in (*old, *record))
         record = _only_for({key for key in keys if base_of(key) not in shifted}, old, record)
@@ -172,7 +172,10 @@ def _updated(
             del record[name]  # It went with another change, as a gateway goes with its address.
             continue
         is_met = name in named and fields.has_value(guest, after, name, named[name])
-        if entry is None and (is_written or is_met or fields.key_of(name) in ahead):
+        is_ahead = fields.key_of(name) in ahead
+        if entry is None and (
+            is_written or is_met or is_ahead or (name == POOL and after is have)
+        ):
             # A guest without a record has had the fields that match for an unknown time.
             is_new = bool(old) or is_written or not is_met
             entry = record[name] = Entry(earlier=_earlier(want, guest, name) if is_new else None)
@@ -182,8 +185,8 @@ def _updated(
         )
         if entry and (is_written or is_met) and (entry != _NAMED or is_pending):
             record[name] = replace(entry, written=checksum(value))
-        elif entry and name in named and name != POOL and fields.key_of(name) in ahead:
-            record[name] = replace(entry, written="")  # Root writes the next value.
+        elif entry and name in named and is_ahead:
+            record[name] = replace(entry, written="")  # The next value comes without the notes.
     if want.change_policy.restores_removed:
         record |= _others(guest, after, {*named, *(one for one in old if not old[one].is_left)})
     return record

@@ -18,6 +18,18 @@ CASES = CaseCounter()
 
 _NEW_MOUNT = "insert mountPoints.0 {path: /srv/new, storage: nas, size: 5GiB}"
 PINNED = {
+    "second pool reverted": "imported-vm keep; set pool labs & insert pciDevices.0"
+    " {host: '0000:50:00.0'}; revert; set pool wards; revert",
+    "approved value that a crashed guest never ran with": "vm; kill 2; set cpu.flags [+aes]; crash;"
+    " approve; set cpu.flags none; approve; revert",
+    "nesting reverted while a feature of root is pending": "container;"
+    " set container.features.fuse false; set container.features.nesting true; remedy; revert",
+    "NIC moved to the network of a removed one": "container;"
+    " remove networks.2 & set networks.0.bridge vmbr1",
+    "NIC with a VLAN from PVE removed": "imported-container keep; by-hand net0.tag=99;"
+    " remove networks.0; approve; revert",
+    "MAC that another NIC has kept": "container slots keep; set networks.1.mac 02:00:00:00:01:2A;"
+    " approve; revert; set networks.2.mac 02:00:00:00:01:2A",
     "NIC removed from a boot order that stayed": "vm keep; set bootOrder [scsi0, net0]; approve;"
     " revert; remove networks.0",
     "last serial port removed": "vm; set serialPorts [socket]; approve; remove serialPorts.0",

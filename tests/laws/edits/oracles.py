@@ -151,6 +151,8 @@ class Consent(Oracle):
         """The last running guest of each replica."""
         self._was_unasked = False
         """Whether a manifest has let a change take effect without an approval."""
+        self._not_started: dict[tuple[int, str], Approval] = {}
+        """The approved values that were written to a crashed guest, and have not run yet."""
 
     @override
     def person_acted(self) -> None:
@@ -195,6 +197,7 @@ class Consent(Oracle):
     @override
     def qlop_changed(self, before: Seen, after: Seen) -> Iterator[str]:
         if after.process is not None:
+            self._not_started.clear()
             old, self._in_use[after.index] = self._in_use.get(after.index, after), after
             if old.vmid < after.vmid:
                 yield from self._of_successor(old, after)
@@ -215,11 +218,8 @@ class Consent(Oracle):
         waiting = set(map(option_of, facts.differing(before.now, before.later)))
         for fact in facts.differing(before.later, after.later):
             value = after.later.get(fact, "")
-            if value == self._running(before, fact):
-                for one in self.scene.approvals:  # The reboot, and its approval, were not used.
-                    if one.index == before.index and INTERRUPTION not in one.used:
-                        one.used.discard(fact)
-                continue  # A pending change was discarded.
+            if self._is_taken_back(before, fact, value):
+                continue
             if fact == "boot.order" and _follows_devices(before, after):
                 continue  # The device itself is judged.
             if fact.endswith(".file") and before.later.get(f"{option_of(fact)}.media") == "cdrom":
@@ -235,6 +235,17 @@ class Consent(Oracle):
         is_interrupted = before.process not in {None, after.process}
         if is_interrupted and not self._is_allowed(before, INTERRUPTION, "", BOOT):
             yield f"guest {before.vmid} was interrupted without an approval"
+
+    def _is_taken_back(self, guest: Seen, fact: str, value: str) -> bool:
+        """Return whether a pending change was discarded. An approval of a value that never ran stays."""
+        if unused := self._not_started.pop((guest.vmid, fact), None):
+            unused.used.discard(fact)
+        if value != self._running(guest, fact):
+            return False
+        for one in self.scene.approvals:
+            if one.index == guest.index and INTERRUPTION not in one.used:
+                one.used.discard(fact)
+        return True
 
     def _running(self, guest: Seen, fact: str) -> str:
         """Return the value that users have. PVE shows a new address before the VM has booted with it."""
@@ -256,6 +267,8 @@ class Consent(Oracle):
             want = one.wanted.get(fact)
             if not is_named if want is None else manifests.is_met(fact, want, value):
                 one.used.add(fact)
+                if guest.process is None:
+                    self._not_started[guest.vmid, fact] = one
                 return True
         return False
 
@@ -364,6 +377,10 @@ class Identity(Oracle):
         """Return the entry of a bond, wherever it is in its list. Empty if it was edited."""
         found = manifests.entries(self.scene.spec, bond.key)
         same = [one for one in found if _name(bond.key, one) == _name(bond.key, bond.entry)]
+        # An entry with the address of another NIC is that NIC, on a new network.
+        addresses = {one.entry.get("address") for bonds in self._bonds.values() for one in bonds}
+        others = addresses - {None, bond.entry.get("address")}
+        same = [one for one in same if one.get("address") not in others]
         return same[0] if len(same) == 1 and same[0].get("slot", bond.slot) == bond.slot else {}
 
     def _volume(self, found: Facts, slot: str):

@@ -20,6 +20,7 @@ class Difference:
     """The states of the replica since it first ran."""
     by_hand: set[str]
     """The options that people changed in PVE while a reverted commit was in force, or left pending."""
+    ever_by_hand: set[str]
     was_handed_over: bool
     overtaken: set[str]
     spec: manifests.Spec
@@ -76,7 +77,12 @@ def _is_new_mac(one: Difference) -> bool:
 
 
 def _is_corrected(one: Difference) -> bool:
-    return option_of(one.fact) in one.by_hand
+    """Only ``restore`` records the properties of a removed NIC that no manifest has named."""
+    option = option_of(one.fact)
+    was_removed = any(f"{option}.mac" not in old.later for old in one.past)
+    keeps = manifests.value_at(one.spec, "changes.removed") != "restore"
+    is_lost = general(option) == "net#" and was_removed and keeps and option in one.ever_by_hand
+    return is_lost or option in one.by_hand
 
 
 EXCEPTIONS: dict[str, Callable[[Difference], bool]] = {
@@ -121,6 +127,7 @@ def compare(site: Site, twin: Site, by_hand: set[str]) -> None:
                 same,
                 past,
                 by_hand,
+                {option for vmid, option in site.scene.by_hand if vmid == guest.vmid},
                 guest.index in site.handed_over,
                 overtaken,
                 site.spec,
