@@ -111,6 +111,7 @@ async def test_every_question_causes_a_call(name):
 
 
 FILLED_IN_OTHER_TESTS = {
+    "edits",
     "health": "the cycle adds it",
     "tasks": "it needs a task",
     "skipped": "it needs an invalid answer",

@@ -12,8 +12,9 @@ from qlop.model.features.backups import BackupState, BackupStatus
 from qlop.model.features.dumps import DumpStatus
 from qlop.model.features.restore_tests import RESTORE_TEST_FAILED
 from qlop.model.finding import Severity, titled_warning
-from qlop.model.guest.guest import Power
+from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.health import Condition, Health
+from qlop.model.history.by_hand import HandChange, HandState, Watched
 from qlop.model.ids import GuestName, OrderId
 from qlop.model.orders import EVERYTHING, BreakGlass
 from qlop.model.plan.plan import TrippedFuse
@@ -105,6 +106,18 @@ async def test_problem_and_recovery_are_sent_once_across_restarts(people: People
         await people.run((status, 5))
 
     assert people.titles() == [DOWN, BACK, DOWN]
+
+
+async def test_undone_change_by_hand_is_sent_once_with_both_values(people: People) -> None:
+    change = HandChange(field="memory", before="4096", after="8192", at=NOW, noticed_at=NOW)
+    change = replace(change, by="ani@pve", state=HandState.UNDONE, ended_at=NOW)
+    guest = Watched(vmid=100, kind=GuestKind.VM, name=DB, service="db", at=NOW, changes=(change,))
+
+    await people.run((replace(GOOD, by_hand=(guest,)), 5), (GOOD, 5))
+
+    (sent,) = people.messages[MAIL]
+    assert f"qlop undid what ani@pve changed in {DB}: memory 4GiB -> 8GiB" in sent.body
+    assert not outbox.load(people.file).reported
 
 
 async def test_short_problems_and_short_recoveries_are_not_sent(people: People) -> None:

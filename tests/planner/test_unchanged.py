@@ -127,7 +127,7 @@ def test_every_field_of_the_input_counts_unless_it_is_named():
     in_parts = ("nodes", "storages", "objects", "tasks")
     assert _ignored(PlanInput, of_input, but=("observed", "reads")) == {"now"}
     times = {"taken_at", "read_at", "configs_at"}
-    assert _ignored(Observed, of_observed, but=in_parts) == {*times, "silent_s", "usage"}
+    assert _ignored(Observed, of_observed, but=in_parts) == {*times, "silent_s", "usage", "edits"}
     assert _ignored(ObservedNode, of_each("nodes")) == {"memory_used_bytes", "uptime_s"}
     assert _ignored(ObservedStorage, of_each("storages")) == {"used_bytes", "total_bytes"}
 
@@ -139,7 +139,7 @@ def test_every_field_of_a_plan_is_work_unless_it_is_named():
     assert _ignored(Plan, of_plan, but=("load_tests", "reconsider_at")) == {
         "revision", "verdicts", "object_verdicts", "unmanaged", "unknown", "awaiting_approval",
         "fuses", "access", "seen", "questions", "reread", "awaits_manifests", "built_at",
-        "stray_changes",
+        "stray_changes", "by_hand",
     }  # fmt: skip
 
 

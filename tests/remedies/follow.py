@@ -197,7 +197,7 @@ class _Following(stage.StoryRun):
                 asks = {
                     approval_id(approval_key(one.action)): one for one in plan.awaiting_approval
                 }
-                (subject,) = {asks[key].action.subject for key in keys}
+                (subject,) = {asks[key].action.subject if key in asks else key for key in keys}
                 text = f"approve {subject}"
             case ["revoke", "freeze"]:
                 text = "thaw all"

@@ -50,6 +50,8 @@ def watch(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> Wat
     is_new = needs_hardware_id(have) or never_started(builder, want, guest)
     if is_new or guest.kind is not want.kind or guest.template:
         return now
+    if before is None and want.replica in builder.orders.restores:
+        before = now  # Root has restored it for qlop.
     live = Fields(want, guest, have)
     changes = {one.field: one for one in now.changes if _is_recent(one, now.at)}
     for name in sorted({*live.declared, *changes} - {POWER}):
@@ -228,21 +230,18 @@ def _with_expected(builder: PlanBuilder, found: Watched, planned: PlannedAction)
     if found.values is None or isinstance(action, act.RollbackSnapshot | act.ReassignDisk):
         return replace(found, values=None)
     expected: Mapping[str, str] = {}
-    match action:
-        case act.ConfigureGuest():
-            expected = _written(builder, found, action.set, action.delete)
-        case act.MarkForReplacement():
-            expected = _written(builder, found, action.writes, ())
-        case act.ResizeDisk():
-            expected = {action.slot + SIZE: format_size(action.size_bytes)}
-        case act.AssignPool():
-            expected = {POOL: "" if action.leaves else action.pool}
-        case act.StartGuest() | act.ResumeGuest():
-            expected = {POWER: Power.RUNNING.value}
-        case act.ShutdownGuest():
-            expected = {POWER: Power.STOPPED.value}
-        case _:
-            pass
+    if isinstance(action, act.ConfigureGuest):
+        expected = _written(builder, found, action.set, action.delete)
+    elif isinstance(action, act.MarkForReplacement):
+        expected = _written(builder, found, action.writes, ())
+    elif isinstance(action, act.ResizeDisk):
+        expected = {action.slot + SIZE: format_size(action.size_bytes)}
+    elif isinstance(action, act.AssignPool):
+        expected = {POOL: "" if action.leaves else action.pool}
+    elif isinstance(action, act.StartGuest | act.ResumeGuest):
+        expected = {POWER: Power.RUNNING.value}
+    elif isinstance(action, act.ShutdownGuest):
+        expected = {POWER: Power.STOPPED.value}
     return replace(found, expected=expected)
 
 

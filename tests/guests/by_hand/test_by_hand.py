@@ -5,6 +5,7 @@ import re
 
 import pytest
 
+from qlop.audit_trail.writer import Trail
 from qlop.journal import record_json
 from qlop.model.history.records import GuestsSeen
 from tests.laws.recovery.clinic import Clinic, vm
@@ -257,6 +258,40 @@ def test_without_the_key_the_change_is_undone_and_the_history_has_both_values(un
     assert "description changed; memory 1GiB -> 2GiB. To bring it back" in status
     undoing.wait(4 * 86400)
     assert "Changed in PVE" not in undoing.qlop("status")
+
+
+def test_audit_trail_has_the_values_and_the_user_but_not_the_notes(undoing, monkeypatch):
+    written = []
+    monkeypatch.setattr(Trail, "write", lambda _, event, facts: written.append((event, facts)))
+    notes = "call Budi first\n" + guest(undoing).config["description"]
+    undoing.configure(10000, memory="2048", description=notes)
+
+    undoing.qlop("apply")
+
+    made, undone = (one for one in written if "by-hand" in one[0])
+    assert (made[0], undone[0]) == ("changed-by-hand", "changed-by-hand-undone")
+    assert [(one["before"], one["after"], one["by"]) for one in made[1]["changes"]] == [
+        (None, None, PERSON),
+        ("1024", "2048", PERSON),
+    ]
+
+
+def test_question_and_history_follow_a_rename(site):
+    site.configure(10000, tags="qlop;b")
+    site.qlop("apply", 3)
+    site.edit("{name: db}", "{name: lis}")
+    site.qlop("apply", 3)
+    site.qlop("rename db lis", None)
+
+    assert "tags [a] -> [b]. remedy: Keep it: `qlop import lis`" in site.qlop("apply", 3)
+    assert "lis was changed in PVE" in site.qlop("history lis")
+
+
+def test_two_users_of_one_option_are_not_named(site):
+    site.configure(10000, tags="qlop;b")
+    site.do(f"root {guest(site).node} qm set 10000 --tags 'qlop;c'")
+
+    assert "db was changed in PVE before" in site.qlop("apply", 3)
 
 
 def test_new_disk_is_shown_while_a_commit_waits_for_its_approval(undoing):
