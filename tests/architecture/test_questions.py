@@ -111,9 +111,9 @@ async def test_every_question_causes_a_call(name):
 
 
 FILLED_IN_OTHER_TESTS = {
-    "edits",
     "health": "the cycle adds it",
     "tasks": "it needs a task",
+    "edits": "it needs a line in the cluster log",
     "skipped": "it needs an invalid answer",
     "ceph": "it needs a guest of PVE HA on Ceph",
 }
