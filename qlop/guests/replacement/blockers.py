@@ -80,7 +80,7 @@ def begin_hold(
             remedy="Start it or shut it down.",
         )
     slots = replacement_reason.moved_disks(want, guest, have)
-    return _disks_hold(builder, guest, have, slots, reason) or _template_hold(
+    return disks_hold(builder, guest, have, slots, reason) or _template_hold(
         builder, want, slots, reason
     )
 
@@ -207,7 +207,7 @@ def continue_hold(
     return (
         slot_hold(builder, builder.source.desired.guests[name], guest)
         or _successor_hold(guest, successor, slots, who)
-        or _disks_hold(
+        or disks_hold(
             builder, guest, have, slots, f"the replacement by {successor.vmid} has begun"
         )
     )
@@ -286,7 +286,7 @@ def _disks_text(guest: ObservedGuest, successor: ObservedGuest) -> str:
     return "; ".join(parts) or "no disk has to be moved"
 
 
-def _disks_hold(
+def disks_hold(
     builder: PlanBuilder,
     guest: ObservedGuest,
     have: GuestConfig,

@@ -115,6 +115,8 @@ def _renewal(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> 
     what = replacement_reason.reason_text(why, want, guest, have)
     reason = f"the manifest has changed since the replacement began. {what}"
     mark = replace(mark_of(guest), moved_disks=replacement_reason.moved_disks(want, guest, have))
+    if held := blockers.disks_hold(builder, guest, have, mark.moved_disks, what):
+        return Proposal(held=held)
     impact = max(change.impact for change in why.changes)
     step = handover.marking(want.name, guest, mark, reason, impact)
     return other_changes.marking(builder, rest, guest, why, replace(step, changes=why.changes))

@@ -168,7 +168,8 @@ def _updated(
             continue
         value = fields.value_of(guest, after, name)
         is_written = value != fields.value_of(guest, have, name)
-        if entry and is_written and not value and name not in named and not _returns(want, entry):
+        is_lost = is_written and not value and removed_keys.running_value(guest, have, name) != ""
+        if entry and is_lost and name not in named and not _returns(want, entry):
             del record[name]  # It went with another change, as a gateway goes with its address.
             continue
         is_met = name in named and fields.has_value(guest, after, name, named[name])

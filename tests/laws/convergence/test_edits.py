@@ -18,6 +18,13 @@ CASES = CaseCounter()
 
 _NEW_MOUNT = "insert mountPoints.0 {path: /srv/new, storage: nas, size: 5GiB}"
 PINNED = {
+    "pending value discarded after a failed reboot": "vm keep; set bootOrder [scsi0, net0];"
+    " set bootOrder none; approve; revert; approve; revert",
+    "swapped NIC that gets the present address of its slot": "container; set networks.1.address"
+    " 10.0.1.11/16; approve; revert; swap networks.2 1 & set networks.1.address 10.0.1.11/16",
+    "persistent mount point that has become a path of the node": "container; set"
+    " container.unprivileged false & remove mountPoints; approve; revert; set mountPoints.0"
+    " {path: /srv/a, hostPath: /mnt/b}; remedy; approve; revert",
     "second pool reverted": "imported-vm keep; set pool labs & insert pciDevices.0"
     " {host: '0000:50:00.0'}; revert; set pool wards; revert",
     "approved value that a crashed guest never ran with": "vm; kill 2; set cpu.flags [+aes]; crash;"

@@ -377,11 +377,20 @@ class Identity(Oracle):
         """Return the entry of a bond, wherever it is in its list. Empty if it was edited."""
         found = manifests.entries(self.scene.spec, bond.key)
         same = [one for one in found if _name(bond.key, one) == _name(bond.key, bond.entry)]
-        # An entry with the address of another NIC is that NIC, on a new network.
-        addresses = {one.entry.get("address") for bonds in self._bonds.values() for one in bonds}
-        others = addresses - {None, bond.entry.get("address")}
-        same = [one for one in same if one.get("address") not in others]
+        same = [one for one in same if not self._has_other_address(bond, one)]
         return same[0] if len(same) == 1 and same[0].get("slot", bond.slot) == bond.slot else {}
+
+    def _has_other_address(self, bond: _Bond, entry: Spec) -> bool:
+        """Return whether an entry was given the address that another NIC has. It then means that NIC."""
+        address = entry.get("address", "")
+        if "/" not in address or address == bond.entry.get("address"):
+            return False
+        return any(
+            value == address.replace("{index}", str(guest.index))
+            for guest in facts.guests(self.scene.world).values()
+            for fact, value in guest.now.items()
+            if fact.replace("ipconfig", "net") != f"{bond.slot}.ip"
+        )
 
     def _volume(self, found: Facts, slot: str):
         is_disk = found.get(f"{slot}.media") != "cdrom"

@@ -164,6 +164,7 @@ _REMEDIES: dict[str, Remedy] = {
     r"Restart guest \d+, or revert": lambda site, vmid, _: _as_root(site, f"qm reboot {vmid}"),
     rf"{_SLOT} can't have both (iops|mbps) and .* Remove one": _edit(r"remove ~.limits.\2"),
     rf"{_SLOT} can't have both aio=\w+ and .* Remove one": _edit("remove ~.aio"),
+    rf"Move {_SLOT} to a storage of another type, or remove": _edit("remove ~.persistent"),
     r"has no net\d to boot from.* remove it from bootOrder": _edit("set bootOrder [scsi0]"),
     r"Remove memory from hotplug": _edit("set hotplug [cpu, disk, network, usb]"),
     r"(\w+) has \S+ should have .* Write the present values": _present_values,
