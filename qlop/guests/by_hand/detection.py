@@ -26,7 +26,7 @@ from qlop.model.history.records import GuestsSeen
 from qlop.model.ids import GuestName, VmId
 from qlop.model.observed.config_versions import as_running, as_written
 from qlop.model.observed.state import ObservedGuest
-from qlop.model.plan.plan import PlannedAction
+from qlop.model.plan.plan import NOTES, PlannedAction
 from qlop.model.reading import Known, Unknown
 from qlop.model.units import format_size
 
@@ -200,8 +200,9 @@ def _all_watched(builder: PlanBuilder) -> Iterator[tuple[VmId, Watched]]:
     source, owned = builder.source, builder.ownership.owned
     for vmid, replica in builder.replicas.items():
         guest = source.observed.guests[vmid]
-        if replica in builder.wanted and replica in owned and owned[replica].vmid == vmid:
-            continue
+        is_in_use = replica in owned and owned[replica].vmid == vmid
+        if is_in_use and (replica in builder.wanted or vmid in source.history.watched):
+            continue  # Without a manifest it keeps its record: it may only be renamed.
         if purpose_of(replica[0]) is None and isinstance(guest.config, Known):
             yield vmid, _unwatched(builder, guest, GuestName(guest.name))
     yield from builder.watched.items()
@@ -209,9 +210,23 @@ def _all_watched(builder: PlanBuilder) -> Iterator[tuple[VmId, Watched]]:
         vmid = first.action.vmid
         if (found := builder.watched.get(vmid)) is not None:
             yield vmid, _with_expected(builder, found, first)
+        elif vmid in builder.replicas and isinstance(first.action, act.ConfigureGuest):
+            yield from _without_manifest(builder, first.action)
         elif name in source.desired.guests and vmid not in builder.replicas:
             kind, service = first.action.kind, first.service
             yield vmid, Watched(vmid=vmid, kind=kind, name=name, service=service, at=source.now)
+
+
+def _without_manifest(
+    builder: PlanBuilder, write: act.ConfigureGuest
+) -> Iterator[tuple[VmId, Watched]]:
+    """Yield the kept record of a guest, in which qlop may have written these options."""
+    before = builder.source.history.watched.get(write.vmid)
+    keys = {*write.set, *write.delete} - {NOTES}  # There it writes only the owner mark.
+    in_use = builder.ownership.owned.get(builder.replicas[write.vmid])
+    if before is not None and in_use is not None and in_use.vmid == write.vmid:
+        written = dict.fromkeys((one for one in before.values or () if key_of(one) in keys), _ANY)
+        yield write.vmid, replace(before, expected={**before.expected, **written})
 
 
 def _unwatched(builder: PlanBuilder, guest: ObservedGuest, name: GuestName) -> Watched:

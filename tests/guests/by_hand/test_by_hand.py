@@ -287,6 +287,16 @@ def test_question_and_history_follow_a_rename(site):
     assert "lis was changed in PVE" in site.qlop("history lis")
 
 
+def test_question_outlasts_a_manifest_that_was_missing(site):
+    site.configure(10000, tags="qlop;b")
+    site.edit("{name: db}", "{name: lis}")
+    site.qlop("apply", 3)
+
+    site.edit("{name: lis}", "{name: db}")
+
+    assert "tags [a] -> [b]" in site.qlop("apply", 3)
+
+
 def test_two_users_of_one_option_are_not_named(site):
     site.configure(10000, tags="qlop;b")
     site.do(f"root {guest(site).node} qm set 10000 --tags 'qlop;c'")
