@@ -18,6 +18,8 @@ CASES = CaseCounter()
 
 _NEW_MOUNT = "insert mountPoints.0 {path: /srv/new, storage: nas, size: 5GiB}"
 PINNED = {
+    "ordered restart that only a lost journal lets happen": "container; set mountPoints.2.acl false;"
+    " kill 4; restart 1; by-hand scsi1.cache=writethrough; lose-journal",
     "pending value discarded after a failed reboot": "vm keep; set bootOrder [scsi0, net0];"
     " set bootOrder none; approve; revert; approve; revert",
     "swapped NIC that gets the present address of its slot": "container; set networks.1.address"

@@ -54,6 +54,8 @@ class Scene:
     approvals: list[Approval] = field(default_factory=list)
     restarts: set[int] = field(default_factory=set)
     """The guests with a `qlop restart` that has not ended."""
+    before_restart: dict[int, int] = field(default_factory=dict)
+    """The process of each guest at its last `qlop restart`."""
     crashed: set[int] = field(default_factory=set)
     """The guests that are down, although no manifest has asked for it."""
     by_hand: set[tuple[int, str]] = field(default_factory=set)

@@ -66,6 +66,7 @@ async def restart(site: Site, number: str) -> None:
     if (guest := _guest(site, number)) and guest.is_running:
         site.order(f"restart {_replica(site, number).name} 10m")
         site.scene.restarts.add(guest.vmid)
+        site.scene.before_restart[guest.vmid] = guest.run.pid
 
 
 async def crash(site: Site, number: str) -> None:
@@ -92,12 +93,14 @@ async def by_hand(site: Site, change: str) -> None:
 
 
 async def lose_journal(site: Site, _: str) -> None:
-    """The orders stay. Only the journal knew which approvals were used."""
+    """The orders stay. Only the journal knew which were used, also in vain."""
     await site.daemon.stop()
     site.daemon.journal.clear()
     site.scene.has_lost_journal = True
     for approval in site.scene.approvals:
         approval.used.clear()
+    running = {(vmid, guest.process) for vmid, guest in site.guests.items()}
+    site.scene.restarts |= {vmid for vmid, _ in running & site.scene.before_restart.items()}
 
 
 async def kill(site: Site, records: str) -> None:
