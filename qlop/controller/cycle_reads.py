@@ -26,6 +26,9 @@ def wanted_reads(desired: Desired) -> WantedReads:
         cluster=desired.cluster.name,
         snapshots_of=frozenset(with_snapshots | with_rollback),
         own_vmids=(*(range(low, high + 1) for low, high in ranges), tuple(fixed)),
+        backup_storages=frozenset(
+            service.backup.storage for service in desired.services.values() if service.backup
+        ),
     )
 
 

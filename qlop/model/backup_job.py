@@ -1,10 +1,12 @@
 """Describe PVE's backup jobs: their names, their options, and what they delete."""
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass
 from datetime import timedelta
 
 from qlop.model.cluster_object import ObservedObject
-from qlop.model.ids import ServiceName, VmId
+from qlop.model.ids import NodeName, ServiceName, VmId
+from qlop.model.reading import Known, Unknown
 from qlop.model.retention import Retention, RetentionPolicy, parse_retention
 from qlop.model.schedule import cron_line, pve_calendar_event
 from qlop.model.subject import Subject, SubjectKind
@@ -20,6 +22,8 @@ OTHER = "id:"
 SCHEDULE, STORAGE, MODE, VMIDS = "schedule", "storage", "mode", "vmid"
 PRUNE, ENABLED, REPEAT_MISSED = "prune-backups", "enabled", "repeat-missed"
 NOTES, COMPRESS, LOCK_WAIT = "notes-template", "compress", "lockwait"
+ALL, EXCLUDE, POOL, NODE = "all", "exclude", "pool", "node"
+DUMPDIR, REMOVE, MAX_FILES = "dumpdir", "remove", "maxfiles"
 
 KEEP_ALL = "keep-all=1"
 
@@ -54,10 +58,31 @@ def backs_up(job: ObservedObject | None, vmid: VmId) -> bool:
     return job is not None and job.options.get(ENABLED) == "1" and vmid in vmids_in(job)
 
 
-def vmids_in(job: ObservedObject | None) -> frozenset[VmId]:
+def vmids_in(job: ObservedObject | None, option: str = VMIDS) -> frozenset[VmId]:
     """Return the guests that a job lists. Jobs for all guests or for a pool list none."""
-    listed = job.options.get(VMIDS, "") if job is not None else ""
+    listed = job.options.get(option, "") if job is not None else ""
     return frozenset(VmId(int(vmid)) for vmid in listed.split(",") if vmid.isdecimal())
+
+
+# Describe what a job gets for the options that it does not set.
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class JobDefaults:
+    """The values of a storage on a node, else those of ``/etc/vzdump.conf`` on this node."""
+
+    storage: str
+    """Empty if the backups go to ``folder`` without a storage."""
+    folder: str
+    keep: Retention
+    removes: bool
+
+
+DefaultsByPlace = Mapping[tuple[NodeName, str], Known[JobDefaults] | Unknown]
+"""The defaults by node and storage. An empty name is the default storage of the node."""
+
+NO_BACKUPS = "wrong content type"
+"""Part of PVE's error for a storage that takes no backups (``storage_info`` in PVE/VZDump.pm)."""
 
 
 # Convert the backups of a service to a backup job of PVE.

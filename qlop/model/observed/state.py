@@ -5,6 +5,7 @@ from dataclasses import dataclass, field, replace
 from datetime import datetime
 
 from qlop.model.archives import Archives, PruneRequest, Verification
+from qlop.model.backup_job import DefaultsByPlace
 from qlop.model.cluster_object import ObservedObjects
 from qlop.model.evidence import ReadTimes
 from qlop.model.features.balancer import ObservedBalancer
@@ -259,7 +260,7 @@ class Observed:
     """The guests in backups, by volume id, for the backups that were read."""
     firewalls: Mapping[ServiceName, FirewallReading] = field(default_factory=dict)
     objects: Mapping[SubjectKind, ObservedObjects] = field(default_factory=dict)
-    """Objects of the cluster, for the kinds that were read."""
+    """Objects of the cluster, for the kinds that were read. Backup jobs are always read."""
     guest_runs: Mapping[VmId, Reading[GuestRuns]] = field(default_factory=dict)
     """The last runs in the guests that a plan has asked for."""
     boots: Mapping[VmId, Reading[BootReport]] = field(default_factory=dict)
@@ -296,6 +297,8 @@ class Observed:
     """None if not read."""
     guest_volumes: Mapping[VmId, frozenset[StoredVolume]] = field(default_factory=dict, repr=False)
     """The disk images with the VMIDs that were asked for, on the storages that have answered."""
+    job_defaults: DefaultsByPlace = field(default_factory=dict, repr=False)
+    """What backup jobs get from their storages and nodes. ``job_coverage`` applies it."""
 
     def with_offers(self) -> "Observed":
         """Return the observation with ``offers`` in place of the answers for a plan."""

@@ -19,12 +19,13 @@ from qlop.model.guest.guest_run import RunState
 from qlop.model.ids import NodeName, VmId
 from qlop.model.observed.state import Observed, ObservedTask
 from qlop.model.plan.questions import Questions
-from qlop.model.subject import SURVIVE_KINDS
+from qlop.model.subject import SURVIVE_KINDS, SubjectKind
 from qlop.observer.plan_questions.backup_contents import BackupContentReader
 from qlop.observer.plan_questions.backup_search import BackupSearcher
 from qlop.observer.plan_questions.guest_tasks import GuestTaskReader, PastReader
 from qlop.observer.plan_questions.guest_volumes import GuestVolumeReader
 from qlop.observer.plan_questions.in_guests import InGuestReader
+from qlop.observer.plan_questions.job_defaults import JobDefaultsReader
 from qlop.observer.plan_questions.mappings import MappingReader
 from qlop.observer.plan_questions.migrations import MigrationReader
 from qlop.observer.plan_questions.node_offers import OfferReader
@@ -40,7 +41,7 @@ from qlop.pve.reads.replication import ReplicationReader
 
 
 class AnswerReader:
-    """Reads the answers to ``Questions``. Without a question, nothing is read."""
+    """Reads the answers to ``Questions``. Without a question, only backup jobs are read."""
 
     def __init__(self, api: PveApi, clock: Clock, logins: GuestLogins | None = None) -> None:
         self._guest_runs = InGuestReader(
@@ -63,6 +64,7 @@ class AnswerReader:
         self._site = SiteReader(api)
         self.firewalls = FirewallReader(api)
         self._objects = ObjectReader(api)
+        self._job_defaults = JobDefaultsReader(api)
         self._archives = ArchiveReader(api)
         self._backup_contents = BackupContentReader(api)
         self.guest_files = GuestFileReader(api)
@@ -130,7 +132,9 @@ class AnswerReader:
             cpus=asked.cpus,
         )
         await self.firewalls.read_due(now, asked.firewalls)
-        await self._objects.read_due(now, asked.objects - SURVIVE_KINDS)
+        await self._objects.read_due(now, asked.objects - SURVIVE_KINDS | {SubjectKind.BACKUP_JOB})
+        if jobs := self._objects.found.get(SubjectKind.BACKUP_JOB):
+            await self._job_defaults.read_due(now, jobs, wanted_reads.backup_storages, overview)
         await self._archives.read_due(
             now,
             wanted=asked.archives,
@@ -214,6 +218,7 @@ class AnswerReader:
             sought_files=self._site.sought,
             firewalls=self.firewalls.found,
             objects={**self._objects.found, **self._protection.found},
+            job_defaults=self._job_defaults.found,
             votes=self._ha_services.votes,
             ha_services=self._ha_services.found,
             archives=self._archives.found,

@@ -212,6 +212,12 @@ def backup_jobs() -> PveCall:
     return _read("/cluster/backup")
 
 
+def backup_defaults(node: NodeName, storage: str) -> PveCall:
+    """Read the defaults of backups to a storage. An empty name is the node's default storage."""
+    given = {"storage": storage} if storage else {}
+    return _read("/nodes/{node}/vzdump/defaults", {"node": node}, **given)
+
+
 def qdevice() -> PveCall:
     """Read the status of the QDevice."""
     return PveCall(method=Method.GET, route="/cluster/config/qdevice")

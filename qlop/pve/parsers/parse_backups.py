@@ -1,8 +1,11 @@
 """Read a backup job. Its options get one form, because PVE has several for the same meaning."""
 
 from qlop.model import backup_job
+from qlop.model.backup_job import JobDefaults
 from qlop.model.cluster_object import COMMENT, ObservedObject
-from qlop.pve.parsers.payload import FormatError, Row, name_in, text
+from qlop.model.retention import parse_retention
+from qlop.ports import Json
+from qlop.pve.parsers.payload import FormatError, Row, flag, name_in, reading_of, row_of, text
 
 _RULES = ("last", "hourly", "daily", "weekly", "monthly", "yearly")
 _TEXTS = (
@@ -12,6 +15,11 @@ _TEXTS = (
     backup_job.NOTES,
     backup_job.COMPRESS,
     backup_job.LOCK_WAIT,
+    backup_job.POOL,
+    backup_job.NODE,
+    backup_job.DUMPDIR,
+    backup_job.REMOVE,
+    backup_job.MAX_FILES,
     COMMENT,
 )
 
@@ -24,12 +32,26 @@ def parse_job(row: Row) -> ObservedObject:
     """
     options = {key: text(row, key) for key in _TEXTS}
     options[backup_job.VMIDS] = _vmids(text(row, backup_job.VMIDS))
+    options[backup_job.EXCLUDE] = _vmids(text(row, backup_job.EXCLUDE))
+    options[backup_job.ALL] = "1" if flag(row, backup_job.ALL) else ""
     options[backup_job.PRUNE] = _retention(row)
     options[backup_job.ENABLED] = text(row, backup_job.ENABLED, "1")
     options[backup_job.REPEAT_MISSED] = text(row, backup_job.REPEAT_MISSED, "0")
     return ObservedObject(
         subject=backup_job.job_with_id(name_in(row, "id")),
         options={key: value for key, value in options.items() if value},
+    )
+
+
+@reading_of("defaults of backups")
+def parse_defaults(payload: Json) -> JobDefaults:
+    """Return the answer to ``GET /nodes/{node}/vzdump/defaults``."""
+    row = row_of(payload)
+    return JobDefaults(
+        storage=text(row, backup_job.STORAGE),
+        folder=text(row, backup_job.DUMPDIR).rstrip("/"),
+        keep=parse_retention(_retention(row)),
+        removes=text(row, backup_job.REMOVE, "1") != "0",
     )
 
 

@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import timedelta
 
-from qlop.model.ids import ClusterName, ServiceName, VmId
+from qlop.model.ids import ClusterName, ServiceName, StorageId, VmId
 from qlop.model.plan import questions
 from qlop.model.plan.questions import Questions
 
@@ -23,6 +23,8 @@ class WantedReads:
     snapshots_of: frozenset[ServiceName]
     own_vmids: tuple[Sequence[int], ...] = ()
     """The VMIDs that the manifests allow. A slow backup server is asked for each of them."""
+    backup_storages: frozenset[StorageId] = frozenset()
+    """The storages of the backups that manifests declare."""
     backups_of: frozenset[VmId] = frozenset()
     """Guests that may be destroyed only with a backup."""
     reread: frozenset[VmId] = frozenset()
