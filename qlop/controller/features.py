@@ -18,6 +18,7 @@ from qlop.features.restore_tests.plan.restore_proof import failed_restore_tests
 from qlop.features.survive.run.failover_watch import FailoverWatch
 from qlop.features.survive.run.outlook_check import OutlookCheck
 from qlop.guests import lost_answers
+from qlop.model.archives import Archives
 from qlop.model.desired.state import Desired
 from qlop.model.event import Event
 from qlop.model.features.backups import BackupStatus
@@ -51,7 +52,9 @@ class CycleFeatures:
     """None in commands: only the daemon has this part."""
     is_preview: bool = False
     """A preview with actions shows ``predicted_failures``, so it does not need the present ones."""
-    _backups: tuple[Plan, datetime, tuple[BackupStatus, ...]] | None = None
+    lists_backups: bool = False
+    """The daemon reads the backups also if no manifest declares any."""
+    _backups: tuple[Plan, Archives | None, datetime, tuple[BackupStatus, ...]] | None = None
 
     @classmethod
     def continued(cls, source: PlanInput, status: Status) -> Self:
@@ -64,6 +67,7 @@ class CycleFeatures:
             wanted,
             questions=wanted.questions.joined(self.outlook.questions(desired)),
             rereads_objects=wanted.rereads_objects or self.outlook.needs_new_jobs(now),
+            lists_backups=self.lists_backups,
         )
 
     def failed_tests(self, source: PlanInput) -> Iterator[Finding]:
@@ -106,12 +110,15 @@ class CycleFeatures:
 
     def _backup_status(self, source: PlanInput, plan: Plan) -> tuple[BackupStatus, ...]:
         """Return the backups of all guests, judged again every minute or after a change."""
+        listed = source.observed.listed_backups
         if self._backups is not None:
-            judged, at, found = self._backups
-            if judged is plan and timedelta() <= source.now - at < BACKUPS_JUDGED_EVERY:
+            judged, lists, at, found = self._backups
+            # Without a plan that needs backups, no manifest says how old they may be.
+            every = BACKUPS_JUDGED_EVERY * (1 if plan.questions.archives else 15)
+            if judged is plan and lists is listed and timedelta() <= source.now - at < every:
                 return found
-        found = backup_status.backups(source, plan)
-        self._backups = plan, source.now, found
+        found = backup_status.backups(source, plan, is_listing=self.lists_backups)
+        self._backups = plan, listed, source.now, found
         return found
 
 

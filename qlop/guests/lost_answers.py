@@ -151,7 +151,9 @@ def settle_object(
     if TRAITS[intended.verb].effect is Effect.DELETED:
         is_done = have is None
     else:
-        is_done = have is not None and intended.options.items() <= have.options.items()
+        is_done = have is not None and all(
+            have.options.get(key, "") == value for key, value in intended.options.items()
+        )
     if is_done:
         return Settled(outcome=Outcome.SUCCEEDED, message=SEEN)
     if min(now, objects.read_at) - lost_at < SETTLE:

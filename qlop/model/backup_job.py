@@ -24,6 +24,14 @@ PRUNE, ENABLED, REPEAT_MISSED = "prune-backups", "enabled", "repeat-missed"
 NOTES, COMPRESS, LOCK_WAIT = "notes-template", "compress", "lockwait"
 ALL, EXCLUDE, POOL, NODE = "all", "exclude", "pool", "node"
 DUMPDIR, REMOVE, MAX_FILES = "dumpdir", "remove", "maxfiles"
+STOP, PROTECTED = "stop", "protected"
+SCRIPT, TMPDIR, EXCLUDE_PATH = "script", "tmpdir", "exclude-path"
+
+UNWANTED = (NODE, ALL, EXCLUDE, POOL, STOP, PROTECTED, MAX_FILES)
+"""qlop deletes these from its jobs. They leave guests out, cancel other backups, or undo ``keep``."""
+
+LEFT_TO_PEOPLE = (SCRIPT, TMPDIR, EXCLUDE_PATH)
+"""These stay in qlop's jobs, with a note. They can make a backup fail or incomplete."""
 
 KEEP_ALL = "keep-all=1"
 
@@ -99,7 +107,7 @@ def policy_of_job(job: ObservedObject, like: RetentionPolicy = _DAILY) -> Retent
     event = job.options.get(SCHEDULE, "")
     is_same = event == pve_calendar_event(like.schedule("UTC").cron)
     return RetentionPolicy(
-        keep=parse_retention(job.options.get(PRUNE, "")),
+        keep=parse_retention(job.options.get(PRUNE, "") if job.options.get(REMOVE) != "0" else ""),
         cron=like.cron if is_same else cron_line(event) or like.cron,
         place=job.options.get(STORAGE, ""),
     )

@@ -36,6 +36,7 @@ class Hold(Enum):
     REMOVAL_UNCONFIRMED = "removal-unconfirmed"
     TOMBSTONED = "tombstoned"
     BACKUP_NEEDED = "backup-needed"
+    BACKUPS_AT_RISK = "backups-at-risk"
     PROTECTED = "protected"
     FUSE = "fuse"
     ADDRESS_IN_USE = "address-in-use"

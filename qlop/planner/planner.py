@@ -13,7 +13,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
 
-from qlop.features.backups.plan import last_backup, own_retention, routine_copies
+from qlop.features.backups.plan import foreign_jobs, last_backup, own_retention, routine_copies
 from qlop.features.balancer.plan import balancers
 from qlop.features.drain.plan import move_order, plan_moves, progress, rebalance
 from qlop.features.files.plan import guest_files
@@ -205,6 +205,7 @@ def _describe(builder: PlanBuilder, proposed: _Proposed, cared: _Cared) -> Plan:
     ha_and_replication.hold_unprotected(builder)
     undo.recommend_undo(builder)
     routine_copies.plan_left_over(builder, cared.busy)
+    foreign_jobs.hold_deleting_jobs(builder)
     own_backups.ask_for_proofs(builder)
     builder.seen = journal_gap.noted(builder, last_seen.changes(builder))
     return replace(

@@ -81,6 +81,8 @@ def _storage_command(cluster: Cluster, node: str, words: list[str]) -> None:
             )
         case ["pvesm", "set", storage, "--content", types]:
             cluster.world.storages[storage].content = types.split(",")
+        case ["pvesm", "set", storage, "--prune-backups", rules]:
+            _call(cluster, "PUT", f"/storage/{storage}", {"prune-backups": rules})
         case ["pvesm", "set", storage, "--disable", "1"]:
             cluster.world.storages[storage].disabled = True
         case _:

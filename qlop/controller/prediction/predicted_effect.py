@@ -103,7 +103,7 @@ def _with_object(observed: Observed, planned: PlannedObject) -> Observed:
     found = {name: listed for name, listed in known.found.value.items() if name != action.subject}
     if not isinstance(action, act.RemoveObject):
         before = planned.found.options if planned.found is not None else {}
-        options = {**before, **action.options}
+        options = {key: value for key, value in {**before, **action.options}.items() if value}
         found[action.subject] = ObservedObject(subject=action.about, options=options)
     now = replace(known, found=Known(found))
     return replace(observed, objects={**observed.objects, action.about.kind: now})

@@ -58,6 +58,7 @@ class Decisions(PlanFacts):
         self.actions = MappingProxyType(self._actions)
         self.object_actions = MappingProxyType(self._object_actions)
         self.verdicts = MappingProxyType(self._verdicts)
+        self.object_verdicts = MappingProxyType(self._object_verdicts)
         self.awaiting_approval = MappingProxyType(self._requests)
         self.passed: frozenset[GuestName] = frozenset()
         """The guests whose actions have passed all gates. They come first in each budget."""

@@ -1,4 +1,4 @@
-"""Index the backup jobs that qlop manages."""
+"""Index the backup jobs of PVE, and those that qlop manages."""
 
 from collections.abc import Mapping
 
@@ -6,8 +6,15 @@ from qlop.guests.builder.plan_facts import PlanFacts, once_per_plan
 from qlop.model import backup_job
 from qlop.model.cluster_object import ObservedObject, is_ours
 from qlop.model.ids import ObjectId, VmId
-from qlop.model.reading import Known
+from qlop.model.job_coverage import Jobs, jobs_in
+from qlop.model.reading import Known, Unknown
 from qlop.model.subject import SubjectKind
+
+
+@once_per_plan
+def known_jobs(facts: PlanFacts) -> Known[Jobs] | Unknown:
+    """Return all jobs, to ask which of them save a guest."""
+    return jobs_in(facts.source.observed)
 
 
 @once_per_plan

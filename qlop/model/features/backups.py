@@ -76,6 +76,8 @@ class BackupState(Enum):
     """A storage does not answer, so newer backups may exist."""
     HELD = "held"
     """The newest backup is good, but the job for the next ones is held."""
+    AT_RISK = "at-risk"
+    """The newest backup is good, but something else in PVE deletes backups that ``keep`` keeps."""
     UNDECLARED = "undeclared"
     """The manifest declares no backups for the guest."""
 
@@ -101,8 +103,18 @@ class BackupStatus:
     is_guest_missing: bool = False
     needs_qlop: bool = False
     """No job of PVE makes the backups, so none is made while qlop is off."""
+    is_running: bool = field(default=False, repr=False)
+    predecessor: VmId | None = field(default=None, repr=False)
+    """The replaced guest that has a backup, while the guest in use has none."""
     shared_storage: str = field(default="", repr=False)
     """The storage of the declared backups, if it has a disk that they save."""
+
+    @property
+    def is_unread(self) -> bool:
+        """Return whether no backup is known, although one may exist."""
+        return (
+            self.newest_at is None and self.state is not BackupState.MISSING and bool(self.message)
+        )
 
 
 SHARED_STORAGE = "backup-beside-disk"

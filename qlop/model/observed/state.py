@@ -297,6 +297,8 @@ class Observed:
     """None if not read."""
     guest_volumes: Mapping[VmId, frozenset[StoredVolume]] = field(default_factory=dict, repr=False)
     """The disk images with the VMIDs that were asked for, on the storages that have answered."""
+    listed_backups: Archives | None = field(default=None, compare=False, repr=False)
+    """The last lists that were read, also if no plan needs ``archives``. Only the status uses them."""
     job_defaults: DefaultsByPlace = field(default_factory=dict, repr=False)
     """What backup jobs get from their storages and nodes. ``job_coverage`` applies it."""
 

@@ -133,6 +133,8 @@ def refuses(held: Held) -> bool:
             return False
         case Hold.APPROVAL | Hold.ADOPTION | Hold.RESTORE_UNPROVEN | Hold.ORPHANED:
             return False  # The normal results of a good commit. An order may follow the merge.
+        case Hold.BACKUPS_AT_RISK:
+            return False  # The cause is in PVE, and must not stop the commits of all services.
         case Hold.UNHEALTHY | Hold.ACCESS_WRONG:
             return False  # A check has failed before the commit, which may be the repair.
         case (  # The plan can't tell whether the change is possible.

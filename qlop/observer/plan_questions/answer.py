@@ -138,6 +138,7 @@ class AnswerReader:
         await self._archives.read_due(
             now,
             wanted=asked.archives,
+            for_status=wanted_reads.lists_backups,
             previews=asked.previews,
             tasks=tasks,
             overview=overview,
@@ -222,6 +223,7 @@ class AnswerReader:
             votes=self._ha_services.votes,
             ha_services=self._ha_services.found,
             archives=self._archives.found,
+            listed_backups=self._archives.listed,
             guest_runs=self._guest_runs.found,
             boots=self._boots.found,
             images=self._images.found,

@@ -71,6 +71,7 @@ def _on_job(action: ObjectAction, method: Method) -> PveCall:
     job_id, route = backup_job.pve_id(action.about), _LISTS[SubjectKind.BACKUP_JOB]
     if isinstance(action, AddObject):
         return PveCall(method=method, route=route, params={"id": job_id, **action.options})
-    return PveCall(
-        method=method, route=f"{route}/{{id}}", at={"id": job_id}, params=action.options
-    )
+    params = {key: value for key, value in action.options.items() if value}
+    if unset := [key for key in action.options if key not in params]:
+        params["delete"] = ",".join(unset)
+    return PveCall(method=method, route=f"{route}/{{id}}", at={"id": job_id}, params=params)

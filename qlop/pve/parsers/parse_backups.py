@@ -8,6 +8,7 @@ from qlop.ports import Json
 from qlop.pve.parsers.payload import FormatError, Row, flag, name_in, reading_of, row_of, text
 
 _RULES = ("last", "hourly", "daily", "weekly", "monthly", "yearly")
+_FLAGS = (backup_job.ALL, backup_job.STOP, backup_job.PROTECTED)
 _TEXTS = (
     backup_job.SCHEDULE,
     backup_job.STORAGE,
@@ -20,6 +21,8 @@ _TEXTS = (
     backup_job.DUMPDIR,
     backup_job.REMOVE,
     backup_job.MAX_FILES,
+    backup_job.SCRIPT,
+    backup_job.TMPDIR,
     COMMENT,
 )
 
@@ -33,7 +36,8 @@ def parse_job(row: Row) -> ObservedObject:
     options = {key: text(row, key) for key in _TEXTS}
     options[backup_job.VMIDS] = _vmids(text(row, backup_job.VMIDS))
     options[backup_job.EXCLUDE] = _vmids(text(row, backup_job.EXCLUDE))
-    options[backup_job.ALL] = "1" if flag(row, backup_job.ALL) else ""
+    options |= {key: "1" for key in _FLAGS if flag(row, key)}
+    options[backup_job.EXCLUDE_PATH] = str(row.get(backup_job.EXCLUDE_PATH) or "")
     options[backup_job.PRUNE] = _retention(row)
     options[backup_job.ENABLED] = text(row, backup_job.ENABLED, "1")
     options[backup_job.REPEAT_MISSED] = text(row, backup_job.REPEAT_MISSED, "0")

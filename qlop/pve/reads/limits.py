@@ -27,6 +27,8 @@ class WantedReads:
     """The storages of the backups that manifests declare."""
     backups_of: frozenset[VmId] = frozenset()
     """Guests that may be destroyed only with a backup."""
+    lists_backups: bool = False
+    """Whether to read all backups for the status. No observation waits for that."""
     reread: frozenset[VmId] = frozenset()
     """Guests whose configuration is read every time, because it may change without a sign."""
     rereads_objects: bool = False

@@ -10,7 +10,7 @@ from typing import TypeVar
 
 from qlop.features.backups.show.backups import HARMLESS
 from qlop.features.survive.show.outlook import outlook_document
-from qlop.model.features.backups import BackupState
+from qlop.model.features.backups import BackupState, BackupStatus
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest_addresses import desired_addresses, observed_addresses
 from qlop.model.orders import BreakGlass, Freeze, Order, Revoke, Suspend
@@ -192,9 +192,15 @@ def guest_row(situation: Situation, guest: SubjectStatus) -> Fields:
         "why": short(_reason(situation, guest), REASON_LENGTH_MAX),
         "cpu": round(load.cpu, 3) if load else None,
         "memory": round(load.memory_share, 3) if load else None,
-        "backup": backup.state if backup else None,
+        "backup": _backup_state(backup) if backup else None,
         "backup_at": backup.newest_at if backup else None,
     }
+
+
+def _backup_state(backup: BackupStatus) -> BackupState:
+    """Return the state for a list, in which no time must not look like no backup."""
+    is_unread = backup.state is BackupState.UNDECLARED and backup.is_unread
+    return BackupState.UNKNOWN if is_unread else backup.state
 
 
 def _verdict(guest: SubjectStatus) -> str:

@@ -72,7 +72,7 @@ function row(guest) {
 
 export function backupAge({ backup_at: at, backup }) {
   const isHarmless = [null, "good", "undeclared"].includes(backup);
-  const without = { unknown: t("Unknown"), missing: t("No backup"), damaged: t("No backup") }[backup] ?? "–";
+  const without = { unknown: t("Unknown"), missing: t("No backup"), damaged: t("No backup"), undeclared: t("No backup") }[backup] ?? "–";
   return html`<span class=${isHarmless ? "" : "text warn"} title=${at && time(at)}>${at ? ago(at) : without}</span>`;
 }
 

@@ -309,6 +309,7 @@ export default {
   "clock-differs": "Jam tidak sinkron",
   "removal-unconfirmed": "Penghapusan belum dipastikan",
   "tombstoned": "Menunggu penghapusan",
+  "backups-at-risk": "Cadangan terancam dihapus",
   "backup-needed": "Perlu cadangan",
   "protected": "Guest dilindungi",
   "fuse": "Ditahan oleh pengaman",

@@ -1,16 +1,16 @@
-"""Run the commands ``backup``, ``archive`` and ``pbs`` of ``pvesim do``."""
+"""Run the commands ``backup``, ``archive``, ``pbs`` and ``vzdump`` of ``pvesim do``."""
 
 import datetime as dt
 import hashlib
 from dataclasses import replace
 
 from pvesim.accidents.guest_commands import guest_of
-from pvesim.backup import archives
+from pvesim.backup import archives, jobs
 from pvesim.cluster import Cluster
 from pvesim.core.engine import World
 from pvesim.core.software import App, Software
 from pvesim.core.state import Storage, Volume
-from pvesim.messages import ScriptError, TaskError
+from pvesim.messages import ApiError, ScriptError, TaskError
 from pvesim.storage import pbs
 
 HELP = """\
@@ -23,6 +23,8 @@ pbs STORAGE prune allow | deny                   give or take its user's right t
 pbs STORAGE list SECONDS                         its time for each backup in a list
 pbs STORAGE key new | lose | back                encrypt with a new key, lose it, or enter the key
                                                  of the newest encrypted backup again
+vzdump conf NODE [OPTION=VALUE…]                 write /etc/vzdump.conf, the defaults of backups
+vzdump cron HH:MM OPTION=VALUE…                  add a daily job to vzdump.cron, as before PVE 7.1
 """
 _PBS_USAGE = "pbs STORAGE verify | prune allow|deny | list SECONDS | key new|lose|back"
 
@@ -67,6 +69,24 @@ def backup(cluster: Cluster, words: list[str]) -> str:
     except TaskError as error:
         raise ScriptError(str(error)) from error
     return f"created backup {archive.volid}"
+
+
+def vzdump_file(cluster: Cluster, words: list[str]) -> str:
+    """Run ``vzdump conf NODE [OPTION=VALUE…]`` or ``vzdump cron HH:MM OPTION=VALUE…``.
+
+    Raises:
+        ScriptError: the command is invalid.
+    """
+    options = dict(word.split("=", 1) for word in words[2:])
+    if words[0] == "conf":
+        cluster.world.nodes[words[1]].vzdump_conf = options
+        return f"wrote /etc/vzdump.conf on {words[1]}"
+    if words[0] != "cron":
+        raise ScriptError("vzdump conf NODE [OPTION=VALUE…] | cron HH:MM OPTION=VALUE…")
+    try:
+        return f"added backup job {jobs.add_to_cron(cluster.world, words[1], options)}"
+    except ApiError as error:
+        raise ScriptError(f"'{words[1]}' is not a valid time") from error
 
 
 def archive(cluster: Cluster, words: list[str]) -> str:

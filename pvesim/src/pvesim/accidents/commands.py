@@ -322,6 +322,7 @@ _COMMANDS: Mapping[str, Callable[[Cluster, list[str]], str]] = {
     "backup": archive_commands.backup,
     "archive": archive_commands.archive,
     "pbs": archive_commands.backup_server,
+    "vzdump": archive_commands.vzdump_file,
     "root": root_commands.root,
     "images": image_commands.images,
     "mirror": mirror_commands.command,

@@ -6,6 +6,7 @@ in the job, and the job backs up the next guest with this VMID.
 """
 
 import datetime as dt
+import hashlib
 from collections.abc import Iterator, Mapping
 
 from pvesim.backup import archives
@@ -22,6 +23,9 @@ from pvesim.qemu.config import split_list
 
 _FILE = "file-jobs_cfg"
 _NUMBERS = {"enabled", "all", "protected", "repeat-missed", "ionice", "bwlimit", "zstd", "pigz"}
+_NUMBERS |= {"remove", "stop", "maxfiles"}
+_IN_CRON = "starttime"
+"""Only the jobs in ``vzdump.cron`` have this option. An edit moves them to ``jobs.cfg``."""
 _OBJECTS = {"prune-backups": "keep-all", "performance": "", "fleecing": "enabled"}
 """Options that are objects in answers, and the key that their text may omit."""
 _NEVER_DELETED = {"id", "schedule", "starttime", "dow", "enabled", "delete"}
@@ -44,7 +48,19 @@ def _row(call: Call, job_id: str) -> Row:
             if "enabled" in parts:
                 parts["enabled"] = int(str(parts["enabled"]))
             row[key] = parts
+    if row.pop(_IN_CRON, None) is not None:
+        del row["type"]
+        row["enabled"] = row["enabled"] or ""  # Perl's false (``parse_vzdump_cron_config``).
     return row
+
+
+def add_to_cron(world: World, time: str, options: Mapping[str, str]) -> str:
+    """Add a daily job to ``vzdump.cron``, as PVE did before 7.1, and return its id."""
+    calendar_event.check(time)
+    digest = hashlib.sha1(repr(world.jobs).encode(), usedforsecurity=False).hexdigest()
+    job_id = f"{digest}:{sum(_IN_CRON in job for job in world.jobs.values()) + 1}"
+    world.jobs[job_id] = {"enabled": "1", **options, "schedule": time, _IN_CRON: time}
+    return job_id
 
 
 def listing(call: Call) -> Json:
@@ -53,7 +69,7 @@ def listing(call: Call) -> Json:
     for job_id, job in call.world.jobs.items():
         row = _row(call, job_id)
         due = calendar_event.parse(job["schedule"]).after(call.world.stamp())
-        if due is not None:
+        if due is not None and _IN_CRON not in job:
             row["next-run"] = int(due)
         rows.append(row)
     return rows
@@ -159,7 +175,7 @@ def update(call: Call) -> Json:
     _check_selection(given, is_whole=False)
     if job_id not in world.jobs:
         raise ApiError("no such vzdump job")
-    stored = dict(world.jobs[job_id])
+    stored = {key: value for key, value in world.jobs[job_id].items() if key != _IN_CRON}
     if "dumpdir" in stored and not call.who.is_root:
         raise ApiError(
             "only root@pam may edit jobs with a 'dumpdir' option. at "
@@ -169,10 +185,12 @@ def update(call: Call) -> Json:
     if not call.may(used, "Datastore.Allocate"):
         raise ApiError(f"403 Permission check failed ({used}, Datastore.Allocate)")
     for option in dropped:
-        if option in _NEVER_DELETED or option not in _options(call):
+        if option in _NEVER_DELETED or option not in {*_options(call), *stored}:
             raise _in_file_lock({"delete": f"unknown option '{option}'"})
         stored.pop(option, None)
     stored.update(given)
+    if {"maxfiles", "prune-backups"} <= stored.keys():
+        raise _in_file_lock({"prune-backups": "option conflicts with option 'maxfiles'"})
     _keep_one_selection(stored, given)
     _check_selection(stored, is_whole=True)
     world.jobs[job_id] = stored

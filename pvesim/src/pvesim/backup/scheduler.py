@@ -20,7 +20,7 @@ from pvesim.schema.schema import Route
 
 _MINUTE_S = 60
 
-_NOT_VZDUMP = {"schedule", "enabled", "comment", "repeat-missed"}
+_NOT_VZDUMP = {"schedule", "enabled", "comment", "repeat-missed", "starttime"}
 """Options of a job that are not passed to ``vzdump``."""
 
 

@@ -4,7 +4,7 @@ import datetime as dt
 import re
 import shlex
 
-from pvesim.backup import archives, jobs, pruning
+from pvesim.backup import archives, jobs, node_defaults, pruning
 from pvesim.backup import process as backup_process
 from pvesim.core import task_workers
 from pvesim.core.call import Call, Handlers, write
@@ -92,8 +92,9 @@ def _turn(node: str) -> str:
 
 def _dump_all(call: Call, task: Task, vmids: list[int], skipped: list[int]) -> Worker:
     world = call.world
-    name = call.text("storage", "local")
     yield _ACTIVATE_S
+    complete = node_defaults.applied(call)
+    name = complete.text("storage")
     if name not in world.storages:
         missing = f"storage '{name}' does not exist"
         raise TaskError(
@@ -105,7 +106,7 @@ def _dump_all(call: Call, task: Task, vmids: list[int], skipped: list[int]) -> W
             f"could not get storage information for '{name}': can't use storage '{name}' for "
             f"backups - wrong content type"
         )
-    yield from _take_turn(call, task)
+    yield from _take_turn(complete, task)
     named = re.split(r"[,;\s]+", call.text("vmid"))
     hidden = {"node", "vmid", "job-id"}
     options = {key: value for key, value in call.params.items() if key not in hidden}
@@ -121,7 +122,7 @@ def _dump_all(call: Call, task: Task, vmids: list[int], skipped: list[int]) -> W
             failed += 1
             continue
         try:
-            yield from _dump(call, task, guest, name)
+            yield from _dump(complete, task, guest, name)
         except (ApiError, TaskError) as error:
             task.say(f"ERROR: Backup of VM {vmid} failed - {error}")
             task.say(f"INFO: Failed at {_clock(world)}")
@@ -349,19 +350,26 @@ _DEFAULTS: Row = {
 
 
 def defaults(call: Call) -> Json:
-    """Answer ``GET /nodes/{node}/vzdump/defaults`` for a storage, by default ``local``."""
-    name = call.text("storage", "local")
+    """Answer ``GET /nodes/{node}/vzdump/defaults`` for a storage, by default that of the node."""
+    conf = node_defaults.of_node(call.world, call.node)
+    row = _DEFAULTS | {key: int(one) if one.isdecimal() else one for key, one in conf.items()}
+    if "storage" in call.params or "dumpdir" not in conf:
+        row |= _of_storage(call, call.text("storage", conf.get("storage", "local")))
+    if not call.may(f"/nodes/{call.node}", "Sys.Audit"):
+        del row["dumpdir"], row["ionice"]
+    return row
+
+
+def _of_storage(call: Call, name: str) -> Row:
     path = f"/storage/{name}"
     if not call.may(path, "Datastore.Audit"):
         call.demand(path, "Datastore.AllocateSpace")
     storage = volumes.config_of(call.world, name)
     if "backup" not in storage.content:
         raise ApiError(f"can't use storage '{name}' for backups - wrong content type")
-    row = {**_DEFAULTS, "storage": name, "dumpdir": archives.path(storage, "").rstrip("/")}
+    row: Row = {"storage": name, "dumpdir": node_defaults.folder_of(storage)}
     if policy := storage.options.get("prune-backups"):
         row["prune-backups"] = policy
-    if not call.may(f"/nodes/{call.node}", "Sys.Audit"):
-        del row["dumpdir"], row["ionice"]
     return row
 
 

@@ -357,6 +357,8 @@ class Node:
     isolated: frozenset[str] = frozenset()
     """The bridges without a connection to other machines."""
     config: dict[str, str] = field(default_factory=dict)
+    vzdump_conf: dict[str, str] = field(default_factory=dict)
+    """The options in ``/etc/vzdump.conf``."""
     rootfs_bytes: int = 1_000_000_000_000
     has_kvm: bool = True
     """Whether the processor supports virtualization. Without it only VMs with ``kvm: 0`` start."""

@@ -24,6 +24,8 @@ def request_of(words: list[str]) -> tuple[str, str] | None:
             return "POST", "/pools" if words[0] == "pool" else "/storage"
         case ["user" | "role" as kind, "modify" | "delete" as verb, name]:
             return "PUT" if verb == "modify" else "DELETE", f"/access/{kind}s/{quote(name)}"
+        case ["pool", "modify", name]:
+            return "PUT", f"/pools/{quote(name)}"
         case ["acl", "modify", _]:
             return "PUT", "/access/acl"
         case ["create" | "get" | "set" as verb, name]:  # Only pvesm has no path.

@@ -13,14 +13,14 @@ from qlop.features.backups.plan import job_guests, job_retention
 from qlop.features.backups.plan.retention.consent import Affected
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.plan_facts import PlanFacts, once_per_plan
-from qlop.guests.data.backup_jobs import jobs_by_guest, own_jobs
+from qlop.guests.data.backup_jobs import jobs_by_guest, known_jobs, own_jobs
 from qlop.guests.data.disk_data import DiskData
 from qlop.model import backup_job
 from qlop.model.archives import Archives, PruneRequest, is_made_by_qlop
-from qlop.model.cluster_object import DesiredObject, ObservedObject, ObservedObjects
+from qlop.model.cluster_object import DesiredObject, ObservedObject, ObservedObjects, is_ours
 from qlop.model.desired.state import DesiredService, declared_job
 from qlop.model.features.backups import BackupPolicy
-from qlop.model.ids import ObjectId, StorageId, VmId
+from qlop.model.ids import ObjectId, ServiceName, StorageId, VmId
 from qlop.model.plan.questions import Questions
 from qlop.model.reading import Known, Reading, Unknown
 from qlop.model.retention import Kept, Retention, RetentionApproved, RetentionPolicy
@@ -158,12 +158,17 @@ def next_step(
     vmids = backup_job.vmids_in(
         ObservedObject(subject=backup_job.job_of(service.name), options=options)
     )
+    if backup_job.DUMPDIR in old:
+        return _folder_hold(service.name, old[backup_job.DUMPDIR], service.backup.storage)
     if not vmids:  # PVE does not accept a job without guests.
         return NextStep(options=_differing({backup_job.ENABLED: "0"}, old))
     if backup_job.LOCK_WAIT in old or is_without_jobs(
         builder.source.observed.objects[SubjectKind.BACKUP_JOB]
     ):
         options = {key: value for key, value in options.items() if key != backup_job.LOCK_WAIT}
+    options = {**options, **{key: "" for key in backup_job.UNWANTED if key in old}}
+    if old.get(backup_job.REMOVE) == "0":  # PVE refuses a backup above the limit then.
+        options[backup_job.REMOVE] = ""
     keep_all = replace(wanted, keep=Retention())
     refusal = prune_hold(builder, service.backup)
     if refusal is not None and (
@@ -186,6 +191,18 @@ def next_step(
     if isinstance(affected, Held):
         return affected
     return NextStep(options=differing, affected=affected, until_then=approved.effect("backup"))
+
+
+def _folder_hold(service: ServiceName, folder: str, storage: StorageId) -> Held:
+    """Return the hold of a job with ``dumpdir``, which only root may edit."""
+    job = backup_job.pve_id(backup_job.job_of(service))
+    return Held(
+        reason=Hold.DENIED,
+        message=f"Job {job} writes to the folder {folder} instead of storage {storage}. Only root"
+        " may change such a job.",
+        remedy=f"Run on a node: `pvesh set /cluster/backup/{job} --delete dumpdir --storage"
+        f" {storage}`.",
+    )
 
 
 def _has_backups_at_risk(
@@ -237,7 +254,9 @@ def _remember(
 
 def note(builder: PlanBuilder, service: DesiredService) -> str:
     """Return remarks about a job that is as declared: other times than expected, other jobs."""
-    return "; ".join(filter(None, (_zone_note(builder, service), _double_note(builder, service))))
+    job = own_jobs(builder).get(backup_job.job_of(service.name).object_id)
+    notes = _zone_note(builder, service), _double_note(builder, service), _options_note(job)
+    return "; ".join(filter(None, notes))
 
 
 def _zone_note(builder: PlanBuilder, service: DesiredService) -> str:
@@ -273,26 +292,21 @@ def is_same_time(one: str, other: str, now: datetime) -> bool:
 
 def _double_note(builder: PlanBuilder, service: DesiredService) -> str:
     """Return which other jobs back up the same guests, for example a copy made by hand."""
-    own = {guest.vmid for guest in builder.guests_by_service.get(service.name, ())}
-    others = sorted(
-        backup_job.pve_id(other.subject)
-        for other in _other_jobs(builder)
-        if own & backup_job.vmids_in(other)
-    )
-    return f"also backed up by {', '.join(others)} in PVE" if others else ""
+    jobs = known_jobs(builder)
+    others = {
+        one.job.id
+        for guest in builder.guests_by_service.get(service.name, ())
+        if isinstance(jobs, Known)
+        for one in jobs.value.covering(guest.vmid, guest.node, guest.pool)
+        if not is_ours(one.job.found, builder.cluster_names)
+    }
+    return f"also backed up by {', '.join(sorted(others))} in PVE" if others else ""
 
 
-@once_per_plan
-def _other_jobs(facts: PlanFacts) -> tuple[ObservedObject, ...]:
-    """Return the enabled backup jobs that don't belong to a service."""
-    listing = facts.source.observed.objects.get(SubjectKind.BACKUP_JOB)
-    jobs = listing.found if listing is not None else None
-    return tuple(
-        job
-        for job in (jobs.value.values() if isinstance(jobs, Known) else ())
-        if job.subject.name.startswith(backup_job.OTHER)
-        and job.options.get(backup_job.ENABLED) == "1"
-    )
+def _options_note(job: ObservedObject | None) -> str:
+    found = [key for key in backup_job.LEFT_TO_PEOPLE if job is not None and key in job.options]
+    why = "which can make backups fail or leave files out"
+    return f"qlop keeps {', '.join(found)} of this job, {why}" if found else ""
 
 
 # Find out whether a Proxmox Backup Server lets PVE delete backups.

@@ -1,12 +1,13 @@
 """Find out how well each guest is backed up."""
 
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from itertools import takewhile
 from statistics import median_low
 
-from qlop.features.backups.plan import backup_jobs
+from qlop.features.backups.plan import backup_jobs, foreign_jobs
+from qlop.features.backups.plan.foreign_jobs import Judgement
 from qlop.features.backups.run import backup_list
 from qlop.guests.builder import schedule_times
 from qlop.guests.builder.plan_builder import PlanBuilder
@@ -19,6 +20,7 @@ from qlop.model.backup_job import job_of
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.features.backups import BackupPolicy, BackupState, BackupStatus
 from qlop.model.features.restore_tests import TestResult
+from qlop.model.guest.guest import Power
 from qlop.model.local_time import local_text
 from qlop.model.observed.state import BackupContent, ObservedGuest
 from qlop.model.plan.plan import Plan, PlanInput
@@ -43,13 +45,25 @@ _PASSING = frozenset({Hold.IN_FLIGHT, Hold.TASK_RUNNING})
 _STOPPING = (STOPS_ROUTINE_CARE - _PASSING) | {Hold.SUSPENDED, Hold.FROZEN, Hold.NO_QUORUM}
 
 
-def backups(source: PlanInput, plan: Plan) -> tuple[BackupStatus, ...]:
-    """Return the backups of each guest in the manifests. Empty if no manifest declares any."""
+def backups(
+    source: PlanInput, plan: Plan, *, is_listing: bool = False
+) -> tuple[BackupStatus, ...]:
+    """Return the backups of each guest in the manifests. Empty if nobody has asked for them.
+
+    ``is_listing``: they are read for the status, also if the plan does not need them.
+    """
+    observed = source.observed
+    if observed.archives is None and observed.listed_backups is not None:
+        source = replace(source, observed=replace(observed, archives=observed.listed_backups))
     is_declared = any(service.backup for service in source.desired.services.values())
-    if source.observed.archives is None and not is_declared:
+    if source.observed.archives is None and not (is_declared or is_listing):
         return ()
     builder = PlanBuilder(source)
-    found = (_status(builder, plan, want) for _, want in sorted(source.desired.guests.items()))
+    others = foreign_jobs.judged(builder)
+    found = (
+        _status(builder, plan, want, others.get(name))
+        for name, want in sorted(source.desired.guests.items())
+    )
     return tuple(filter(None, found))
 
 
@@ -73,7 +87,9 @@ class _Found:
         return tuple(backup for backup in self.backups if backup.is_usable)
 
 
-def _status(builder: PlanBuilder, plan: Plan, want: DesiredGuest) -> BackupStatus | None:
+def _status(
+    builder: PlanBuilder, plan: Plan, want: DesiredGuest, others: Judgement | None
+) -> BackupStatus | None:
     """Return the state of the backups of a guest, None if the guest was not created yet."""
     source, judged = builder.source, backup_list.judged(builder, plan, want)
     if judged is None:
@@ -84,6 +100,9 @@ def _status(builder: PlanBuilder, plan: Plan, want: DesiredGuest) -> BackupStatu
     guest = source.observed.guests.get(vmid) if vmid is not None else None
     policy, found = service.backup, _find(builder, want, judged)
     is_own = guest is not None and backup_jobs.is_made_by_qlop_itself(builder, service, guest.vmid)
+    former = next((one.vmid for one in found.usable[-1:] if guest and one.vmid != vmid), None)
+    if former is not None:  # Its backups lack all that users have written since.
+        found = replace(found, backups=())
     usual = _usual_size(found.usable)
     state, message = BackupState.UNDECLARED, found.doubt
     if policy is not None:
@@ -92,6 +111,8 @@ def _status(builder: PlanBuilder, plan: Plan, want: DesiredGuest) -> BackupStatu
     newest = found.usable[-1] if found.usable else None
     if state is BackupState.GOOD and newest is not None:
         state, message = _objection(source, plan, want, newest) or (state, message)
+    if others is not None:
+        state, message = _with_other_jobs(state, message, others)
     return BackupStatus(
         guest=want.name,
         state=state,
@@ -105,8 +126,23 @@ def _status(builder: PlanBuilder, plan: Plan, want: DesiredGuest) -> BackupStatu
         is_guest_missing=is_missing,
         needs_root=_needs_root(source, guest) if guest is not None else (),
         needs_qlop=is_own,
+        is_running=guest is not None and guest.power is Power.RUNNING,
+        predecessor=former,
         shared_storage=policy.storage if policy and policy.storage in _saved_on(guest) else "",
     )
+
+
+def _with_other_jobs(
+    state: BackupState, message: str, others: Judgement
+) -> tuple[BackupState, str]:
+    """Return the state and the message with what else in PVE deletes the backups, or may."""
+    if not others.threats:
+        is_unproven = state is BackupState.GOOD and others.doubt
+        return (BackupState.UNKNOWN, others.doubt) if is_unproven else (state, message)
+    threat = others.threats[0]
+    text = f"{threat.cause} deletes backups that the manifest keeps"
+    message = "; ".join(filter(None, (message, text, f"see `qlop explain {threat.subject}`")))
+    return BackupState.AT_RISK if state is BackupState.GOOD else state, message
 
 
 def _cause(plan: Plan, want: DesiredGuest) -> str:

@@ -47,12 +47,15 @@ Pruned = Reading[tuple[str, ...]]
 
 
 class ArchiveReader:
-    """Reads and keeps the lists as long as a plan needs them."""
+    """Reads and keeps the lists as long as a plan or the status needs them."""
 
     def __init__(self, api: PveApi) -> None:
         self._api = api
         self.found: Archives | None = None
         """The lists, None if no plan needs them. This is the same object until they change."""
+        self.listed: Archives | None = None
+        """The last lists, also if only the status needs them."""
+        self._is_wanted = False
         self.pruned: Mapping[PruneRequest, Pruned] = {}
         self.read_at: ReadTimes = {}
         self.idle = IdleNodes()
@@ -85,15 +88,22 @@ class ArchiveReader:
         overview: Overview,
         own_vmids: Sequence[Sequence[int]] = (),
         guests: frozenset[VmId] = frozenset(),
+        for_status: bool = False,
     ) -> None:
         """Read what is needed and missing or old; forget what is not needed.
 
         A storage that does not answer delays an observation by ``WAIT_S`` only. Until then the
-        earlier lists are used.
+        earlier lists are used. Lists that are only ``for_status`` delay nothing.
         """
         idle = self.idle.take(now, overview, tasks)
+        if wanted and not self._is_wanted:  # A plan begins with new lists.
+            await self.close()
+            self._is_outdated = True
+        self._is_wanted = wanted
         if not wanted:
-            self.found, self.pruned, self.read_at = None, {}, {}
+            self.found, self.pruned = None, {}
+        if not (wanted or for_status):
+            self.listed, self.read_at = None, {}
             return
         ended = frozenset(
             task.upid for task in tasks if task.exit_status and task.verb in _CHANGING
@@ -115,16 +125,18 @@ class ArchiveReader:
 
     async def _collect(self, now: datetime) -> None:
         """Take the result of the current read, if it is there in time."""
-        if self._reading is None:
-            return
-        done, _ = await asyncio.wait({self._reading}, timeout=WAIT_S)
-        if not done:
+        if self._reading is not None and self._is_wanted:
+            await asyncio.wait({self._reading}, timeout=WAIT_S)
+        if self._reading is None or not self._reading.done():
             return
         found, self._reading = self._reading.result(), None
+        self._read_at, self.read_at = now, self._began_at
+        self.listed = self.listed if found == self.listed else found
+        if not self._is_wanted:
+            return
         if self.found is None or replace(found, idle_nodes=self.found.idle_nodes) != self.found:
             self.found, self.pruned = found, {}
         self.pruned = {one: got for one, got in self.pruned.items() if isinstance(got, Known)}
-        self._read_at, self.read_at = now, self._began_at
 
     async def _read_previews(self, asked: frozenset[PruneRequest], overview: Overview) -> None:
         missing = sorted(asked - self.pruned.keys(), key=lambda one: one.vmid)
@@ -133,11 +145,11 @@ class ArchiveReader:
         self.pruned = known | dict(zip(missing, answers, strict=True))
 
     def _is_fresh(self, now: datetime) -> bool:
-        if self.found is None or self._read_at is None:
+        if self.listed is None or self._read_at is None:
             return False
         is_complete = all(
-            isinstance(found, Known) or self.found.single.get(name)
-            for name, found in self.found.on_storage.items()
+            isinstance(found, Known) or self.listed.single.get(name)
+            for name, found in self.listed.on_storage.items()
         )
         return now - self._read_at < (PERIOD if is_complete else RETRY)
 

@@ -37,6 +37,7 @@ _TONES: Mapping[BackupState, Tone] = {
     BackupState.SMALL: Tone.WARN,
     BackupState.UNKNOWN: Tone.WARN,
     BackupState.HELD: Tone.WARN,
+    BackupState.AT_RISK: Tone.BAD,
     BackupState.UNDECLARED: Tone.DIM,
 }
 HARMLESS = frozenset({BackupState.GOOD, BackupState.UNDECLARED})
@@ -44,9 +45,15 @@ HARMLESS = frozenset({BackupState.GOOD, BackupState.UNDECLARED})
 
 def backup_lines(status: Status, *, now: datetime) -> list[Line]:
     """Return a row for each guest: its newest backup, and what is wrong."""
-    if not status.backups:
-        return [line(NONE_DECLARED), line("To list the backups that exist: `qlop backups NAME`.")]
     notes = [line(Span(f"{names}: {text}", Tone.WARN)) for names, text in _risks(status, ())]
+    if without := [
+        found.guest
+        for found in status.backups
+        if found.is_running and found.newest_at is None and not found.is_unread
+    ]:
+        notes.insert(0, line(Span(f"Running without a backup: {', '.join(without)}.", Tone.BAD)))
+    if all(found.state is BackupState.UNDECLARED for found in status.backups):
+        notes.append(line(NONE_DECLARED))
     return [
         *table([backup_row(found, now + status.cluster_ahead) for found in status.backups]),
         *notes,
@@ -123,15 +130,17 @@ def problem_rows(status: Status) -> list[tuple[str, str]]:
 
 def backup_row(found: BackupStatus, now: datetime) -> tuple[Span, ...]:
     """Return the name of a guest, the state of its backups, and the newest one."""
-    is_sure = found.state is BackupState.MISSING or not found.message
-    newest, size = "no backup" if is_sure else "not known", ""
+    newest, size = "not known" if found.is_unread else "no backup", ""
     if found.newest_at is not None:
         newest = f"{age_text(now - found.newest_at)} ago on {found.storage}"
         size = rounded_size(found.size_bytes)
     left_out = f"not in backups: {', '.join(found.left_out)}" if found.left_out else ""
     missing = "the guest is missing" if found.is_guest_missing else ""
     root = f"only root can restore it: {', '.join(found.needs_root)}" if found.needs_root else ""
-    remarks = "; ".join(filter(None, (missing, found.message, left_out, root)))
+    former = (
+        f"only the replaced guest {found.predecessor} has backups" if found.predecessor else ""
+    )
+    remarks = "; ".join(filter(None, (missing, former, found.message, left_out, root)))
     return (
         Span(found.guest),
         Span(found.state.value, _TONES[found.state]),

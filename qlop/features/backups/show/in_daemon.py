@@ -19,7 +19,8 @@ FIRST_BACKUP: Final = timedelta(days=1)
 def problems(status: Status, delay: timedelta) -> Problems:
     """Yield the backups that are missing, late or damaged."""
     for found in status.backups:
-        if found.state not in backups.HARMLESS:
+        # The hold of a job that deletes backups is one problem for all its guests.
+        if found.state not in backups.HARMLESS and found.state is not BackupState.AT_RISK:
             problem = Problem(
                 key=f"backup/{found.guest}/{found.state.value}",
                 topic=Topic.BACKUPS,
@@ -53,7 +54,7 @@ def _oldest_backup(status: Status) -> float:
 GAUGES = (
     counting(
         "guests_backup",
-        "Guests, by the state of their newest backup. All are 0 if no manifest declares backups.",
+        "Guests, by the state of their newest backup.",
         lambda status: (found.state for found in status.backups),
         state=BackupState,
     ),

@@ -83,10 +83,15 @@ def _list(name: str, config: Path | None, overrides: list[str] | None, *, as_jso
 def _backups_now(config: Path | None, overrides: list[str] | None) -> tuple[DaemonReply, int]:
     """Read the cluster, and return the backups and the exit code."""
     from qlop.cli import read_cluster
+    from qlop.controller.cycle import CycleResult
     from qlop.controller.prediction.preview import problem_of
     from qlop.features.backups.show.backups import backup_document, backup_lines
+    from qlop.model.plan.questions import Questions
 
-    result, _ = read_cluster.read(options.settings_of(config, overrides))
+    def ask(seen: CycleResult) -> Questions:
+        return Questions(archives=seen.source is not None and bool(seen.source.observed.storages))
+
+    result = read_cluster.read_more(options.settings_of(config, overrides), lambda _: None, ask)
     lines = tuple(backup_lines(result.status, now=result.status.at))
     reply = DaemonReply(document=backup_document(result.status), lines=lines)
     return reply, options.ERROR if problem_of(result) else 0

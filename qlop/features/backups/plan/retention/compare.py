@@ -80,17 +80,17 @@ def _reaches_less(before: RetentionPolicy, after: RetentionPolicy) -> bool:
     ``daily: 30`` reaches further back than ``last: 3``, if there is one backup a day. But ``weekly``
     does not help the backups that ``daily`` keeps: it keeps only one in seven.
     """
-    steps = _steps(before.cron)
+    steps = steps_of(before.cron)
 
     def reach(policy: RetentionPolicy, step_max: float) -> float:
-        rules = zip(astuple(policy.keep), _steps(policy.cron), steps, strict=True)
+        rules = zip(astuple(policy.keep), steps_of(policy.cron), steps, strict=True)
         return float(sum(count * days for count, days, step in rules if step <= step_max))
 
     return any(reach(after, step) < reach(before, step) - _ROUNDING for step in steps)
 
 
 @functools.cache
-def _steps(line: str) -> tuple[float, ...]:
+def steps_of(line: str) -> tuple[float, ...]:
     """Return for each rule how many days lie between the backups that it keeps, on average."""
     cron = parse_cron(line)
     if len(cron.days) == 31 and len(cron.months) == 12 and not cron.either_day:
