@@ -62,6 +62,7 @@ CHECKS = (
     Check(backups.backup, "backups", 2, "backups"),
     Check(backups.scheduled_backup, "backups", 3, "backups no-jobs", on_each_storage=False),
     Check(backups.backup_job, "backups", 3, "backups jobs", on_each_storage=False),
+    Check(backups.foreign_job, "backups", 5, "backups jobs", on_each_storage=False),
     Check(backups.restore, "restores", 3, "backups deleted"),
     Check(backups.swap, "restores", 2, "backups"),
     Check(backups.restore_test, "copies", 4, "backups address test-bridge", on_each_storage=False),

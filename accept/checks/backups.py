@@ -1,12 +1,13 @@
 """Check backups and restores."""
 
+import re
 import time
 from functools import partial
 
 from accept import inventory
 from accept.api import Row
 from accept.checks.health import web_check
-from accept.errors import require, require_equal
+from accept.errors import CheckError, require, require_equal
 from accept.ground import Kind
 from accept.site import Guest, Site, require_data
 
@@ -107,6 +108,44 @@ def backup_job(site: Site) -> None:
     site.step("PVE makes a backup while qlop is off")
     site.qlop.stop()
     _await_scheduled(site, guests, due)
+
+
+def foreign_job(site: Site) -> None:
+    """Another job that would delete kept backups is reported, and the command in the report works."""
+    guests = backed_up(site)
+    site.change(guests, backup=_backup(site) | {"keep": {"daily": 7, "monthly": 12}})
+    name, storage = f"{site.run}-by-hand", site.options.backup_storage
+    path = f"/cluster/backup/qlop-{name}"
+    options = {"storage": storage, "prune-backups": "keep-last=1"}
+    vmids = ",".join(str(site.place(one).vmid) for one in guests)
+    day = ("mon", "tue", "wed", "thu", "fri", "sat", "sun")[(time.gmtime().tm_wday + 3) % 7]
+    # The cleanup finds the job by this id and comment. For qlop, the comment is no owner mark.
+    names = {"id": f"qlop-{name}", "comment": f"[qlop/v1 {site.run} by-hand]"}
+    site.step("qlop reports another job before it deletes backups")
+    site.api.do("POST", "/cluster/backup", schedule=f"{day} 03:00", vmid=vmids, **names, **options)
+    before = site.api.get(path)
+
+    def remedy() -> re.Match[str] | None:
+        _, text = site.qlop.ask("status", "--json")
+        return re.search(rf"`pvesh set {path} --(\S+) (\S+)`", text)
+
+    def command() -> dict[str, str]:
+        found = remedy()
+        if found is None:
+            raise CheckError("qlop does not report the job")
+        return {found[1]: found[2]}
+
+    change = site.until(command, 6)
+    require('"good"' not in site.qlop.ask("backups", "--json")[1], "the backups count as good")
+    require_equal("the other job", site.api.get(path), before)
+    site.step("PVE deletes backups with the retention of this job")
+    first = site.place(guests[0])
+    site.api.do("POST", f"/nodes/{site.cluster.home}/vzdump", vmid=first.vmid, **options)
+    require(not _archives(site, guests[0]), "PVE has kept the backup of qlop")
+    site.step("the command in the report ends it")
+    site.api.do("PUT", path, **change)
+    site.until(lambda: require(remedy() is None, "qlop still reports the job"), 6)
+    site.api.do("DELETE", path)
 
 
 def _starts(site: Site, vmids: range) -> set[str]:

@@ -101,8 +101,7 @@ def every_call() -> Iterator[PveCall]:
     yield read_calls.guest_backups(NODE, StorageId("nas"), VMID)
     yield read_calls.storage_volumes(NODE, StorageId("nas"))
     yield from _image_calls()
-    yield read_calls.backup_jobs()
-    yield read_calls.backup_defaults(NODE, "nas")
+    yield from (read_calls.backup_jobs(), read_calls.backup_defaults(NODE, "nas"))
     yield read_calls.storage_backups(NODE, StorageId("nas"))
     asked = PruneRequest(
         storage=StorageId("nas"), vmid=VMID, kind=GuestKind.VM, keep="keep-last=1"

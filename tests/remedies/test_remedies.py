@@ -117,6 +117,10 @@ CASES = {
     "builder/backoff: pveam update": Case(
         "files-by-url", ((60, "sim", "mirror aplinfo missing"), SHORT_NAME)
     ),
+    "backups/foreign_jobs: commands": Case("old-job-deletes-backups"),
+    "backups/foreign_jobs: pvesm set": Case(
+        "backups-without-jobs", ((20, "hand", "PUT /storage/nas prune-backups=keep-last=1"),)
+    ),
     "firewall/evidence: pvesh set": Case(
         "firewall-rule-would-lock-qlop-out", ((100, "order", "approve access/web 1h"),)
     ),
@@ -443,6 +447,7 @@ NOT_HOLDS = (
     "changes/pending_changes: qm set",  # tests/guests/restore/test_old_tag.py runs it.
     "reverts/kept_values: commands",  # Lines for a manifest; tests/guests/reverts writes them.
     "changes/snapshot_support: commands",  # test_storage_warnings.py runs it.
+    "backups/backup_jobs: pvesh set",  # tests/features/backups/test_foreign_jobs.py runs it.
     "changes/power: ha-manager crm-command",  # tests/features/survive/test_ready.py runs it.
     "existence/deleted_guests: qlop rename",
     "dumps/choose: qlop restore-dump",

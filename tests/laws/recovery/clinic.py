@@ -73,11 +73,17 @@ class Clinic:
     """The guests of ``manifests`` run, and PVE has their backup jobs."""
 
     def __init__(
-        self, root: Path, manifests: str = vm(), *, in_pool: bool = False, offsite: bool = False
+        self,
+        root: Path,
+        manifests: str = vm(),
+        *,
+        in_pool: bool = False,
+        offsite: bool = False,
+        with_jobs: bool = True,
     ) -> None:
         text = _CLUSTER + manifests
         pve = cluster_spec.load(_PVE + _OFFSITE * offsite)
-        spec = setup_token.set_up(pve, {"all.yaml": text}, ["BACKUP_JOBS"])
+        spec = setup_token.set_up(pve, {"all.yaml": text}, ["BACKUP_JOBS"] * with_jobs)
         if in_pool:
             spec, text = pool_token.limited(spec), pool_token.with_pool(text)
         self._open(root, _WatchedCluster(spec, seed=1, now=BEGAN.timestamp() - 60), text)

@@ -162,13 +162,7 @@ def next_step(
         return _folder_hold(service.name, old[backup_job.DUMPDIR], service.backup.storage)
     if not vmids:  # PVE does not accept a job without guests.
         return NextStep(options=_differing({backup_job.ENABLED: "0"}, old))
-    if backup_job.LOCK_WAIT in old or is_without_jobs(
-        builder.source.observed.objects[SubjectKind.BACKUP_JOB]
-    ):
-        options = {key: value for key, value in options.items() if key != backup_job.LOCK_WAIT}
-    options = {**options, **{key: "" for key in backup_job.UNWANTED if key in old}}
-    if old.get(backup_job.REMOVE) == "0":  # PVE refuses a backup above the limit then.
-        options[backup_job.REMOVE] = ""
+    options = _compared(builder, options, old)
     keep_all = replace(wanted, keep=Retention())
     refusal = prune_hold(builder, service.backup)
     if refusal is not None and (
@@ -191,6 +185,19 @@ def next_step(
     if isinstance(affected, Held):
         return affected
     return NextStep(options=differing, affected=affected, until_then=approved.effect("backup"))
+
+
+def _compared(
+    builder: PlanBuilder, declared: Mapping[str, str], old: Mapping[str, str]
+) -> Mapping[str, str]:
+    """Return the options that a job must have. An empty one is deleted."""
+    options = {**declared, **{key: "" for key in backup_job.UNWANTED if key in old}}
+    if old.get(backup_job.REMOVE) == "0":  # PVE refuses a backup above the limit then.
+        options[backup_job.REMOVE] = ""
+    listing = builder.source.observed.objects[SubjectKind.BACKUP_JOB]
+    if backup_job.LOCK_WAIT in old or is_without_jobs(listing):
+        options.pop(backup_job.LOCK_WAIT, None)
+    return options
 
 
 def _folder_hold(service: ServiceName, folder: str, storage: StorageId) -> Held:

@@ -190,3 +190,27 @@ async def test_nothing_is_kept_without_a_question() -> None:
     await reader.read_due(NOW, wanted=False, previews=frozenset(), tasks=(), overview=STORES)
 
     assert reader.found is None
+
+
+async def test_lists_for_the_status_delay_nothing_and_reach_no_plan() -> None:
+    cluster, loop = Cluster(delay_s=20), asyncio.get_running_loop()
+    reader, began = ArchiveReader(cluster), loop.time()
+
+    async def read(*, wanted: bool = False) -> None:
+        await reader.read_due(
+            NOW, wanted=wanted, previews=frozenset(), tasks=(), overview=STORES, for_status=True
+        )
+
+    await read()
+    assert (loop.time() - began < 1, reader.listed) == (True, None)
+    await asyncio.sleep(21)
+    await read()
+    assert reader.listed is not None
+    assert reader.found is None
+    calls = len(cluster.asked)
+    await read()
+    await asyncio.sleep(1)
+    assert len(cluster.asked) == calls
+    cluster.delay_s = 0
+    await read(wanted=True)
+    assert (len(cluster.asked), reader.found) == (2 * calls, reader.listed)
