@@ -113,6 +113,7 @@ async def test_every_question_causes_a_call(name):
 FILLED_IN_OTHER_TESTS = {
     "health": "the cycle adds it",
     "tasks": "it needs a task",
+    "job_defaults": "it needs a backup job",
     "skipped": "it needs an invalid answer",
     "ceph": "it needs a guest of PVE HA on Ceph",
 }

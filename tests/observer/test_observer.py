@@ -31,9 +31,9 @@ async def test_first_observation_reads_everything_once() -> None:
 
     seen = await reader.observe(NO_EXTRAS)
 
-    assert cluster.counted() == dict.fromkeys(
+    again_for_backup_jobs = {"/access/permissions": 2}
+    assert cluster.counted() == again_for_backup_jobs | dict.fromkeys(
         [
-            "/access/permissions",
             "/version",
             *IDLE,
             path(100, "pending"),

@@ -132,7 +132,7 @@ class AnswerReader:
             cpus=asked.cpus,
         )
         await self.firewalls.read_due(now, asked.firewalls)
-        await self._objects.read_due(now, asked.objects - SURVIVE_KINDS | {SubjectKind.BACKUP_JOB})
+        await self._objects.read_due(now, asked.objects - SURVIVE_KINDS)
         if jobs := self._objects.found.get(SubjectKind.BACKUP_JOB):
             await self._job_defaults.read_due(now, jobs, wanted_reads.backup_storages, overview)
         await self._archives.read_due(

@@ -66,7 +66,7 @@ def test_backups_are_not_good_if_the_jobs_are_unknown(tmp_path: Path, route: str
     clinic = Clinic(tmp_path, vm(more=KEEPS), with_jobs=False)
     assert states(clinic) == ["good"]
 
-    clinic.do(f"fault 5xx route={route} times=all")
+    clinic.do(f"fault 5xx route='GET {route}' times=all")
 
     assert states(clinic) in (["unknown"], ["held"])
 

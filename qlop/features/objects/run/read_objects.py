@@ -4,7 +4,7 @@ No list shows changes of these objects. So they are read again regularly, and af
 qlop.
 """
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Mapping
 from datetime import datetime, timedelta
 from functools import partial
 
@@ -22,6 +22,9 @@ TIMEOUT_S = 5.0
 PERIOD = timedelta(minutes=2)
 """After this time a change by hand is noticed."""
 
+UNASKED_PERIOD = timedelta(minutes=5)
+"""The same for the backup jobs, which are also read if no plan asks for them."""
+
 
 class ObjectReader:
     """Reads and keeps cluster objects as long as a plan asks for them."""
@@ -34,14 +37,15 @@ class ObjectReader:
         """Read everything again in the next observation."""
         self.found = {}
 
-    async def read_due(self, now: datetime, wanted: Iterable[SubjectKind]) -> None:
+    async def read_due(self, now: datetime, asked: Collection[SubjectKind]) -> None:
         """Read wanted kinds that are missing or old, and forget the others."""
+        wanted = {SubjectKind.BACKUP_JOB: UNASKED_PERIOD} | dict.fromkeys(asked, PERIOD)
         kept = {
             kind: known
-            for kind in wanted
-            if (known := self.found.get(kind)) is not None and now - known.read_at < PERIOD
+            for kind, period in wanted.items()
+            if (known := self.found.get(kind)) is not None and now - known.read_at < period
         }
-        due = sorted(set(wanted) - kept.keys(), key=lambda kind: kind.value)
+        due = sorted(wanted.keys() - kept.keys(), key=lambda kind: kind.value)
         if due:
             given = await api_reads.ask(
                 self._api, read_calls.permissions(), parse.parse_permissions, TIMEOUT_S
