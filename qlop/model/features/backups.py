@@ -117,6 +117,11 @@ class BackupStatus:
         )
 
 
+def only_of(predecessor: VmId) -> str:
+    """Return the text for a guest that has no backup since it replaced another one."""
+    return f"only the replaced guest {predecessor} has backups"
+
+
 SHARED_STORAGE = "backup-beside-disk"
 
 

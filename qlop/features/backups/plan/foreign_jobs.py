@@ -101,7 +101,7 @@ def _judge(
     for job, keep in _retentions(builder, jobs, guest, policy, is_job=is_job):
         if isinstance(keep, Unknown):
             what = f"the backup job {job.id}" if job is not None else f"storage {policy.storage}"
-            doubt = f"qlop can't check what {what} deletes: {keep.reason}"
+            doubt = f"the retention of {what} could not be read: {keep.reason}"
         elif job is None:
             rival = Rival(keep=keep.value, cron=policy.retention.cron, adds_backups=False)
             found.append((job, rival))

@@ -18,9 +18,10 @@ from qlop.guests.removal.backup_check import is_in_backups
 from qlop.model.archives import Archive
 from qlop.model.backup_job import job_of
 from qlop.model.desired.state import DesiredGuest
-from qlop.model.features.backups import BackupPolicy, BackupState, BackupStatus
+from qlop.model.features.backups import BackupPolicy, BackupState, BackupStatus, only_of
 from qlop.model.features.restore_tests import TestResult
 from qlop.model.guest.guest import Power
+from qlop.model.ids import VmId
 from qlop.model.local_time import local_text
 from qlop.model.observed.state import BackupContent, ObservedGuest
 from qlop.model.plan.plan import Plan, PlanInput
@@ -81,6 +82,7 @@ class _Found:
     backups: tuple[Archive, ...]
     doubt: str
     """Why newer backups may exist, empty if none can."""
+    predecessor: VmId | None = None
 
     @property
     def usable(self) -> tuple[Archive, ...]:
@@ -102,7 +104,7 @@ def _status(
     is_own = guest is not None and backup_jobs.is_made_by_qlop_itself(builder, service, guest.vmid)
     former = next((one.vmid for one in found.usable[-1:] if guest and one.vmid != vmid), None)
     if former is not None:  # Its backups lack all that users have written since.
-        found = replace(found, backups=())
+        found = replace(found, backups=(), predecessor=former)
     usual = _usual_size(found.usable)
     state, message = BackupState.UNDECLARED, found.doubt
     if policy is not None:
@@ -202,10 +204,8 @@ def _judge(
     if newest is None:
         following = schedule_times.next_due(policy.schedule, now)
         at = f" at {local_text(following, policy.schedule.zone)}" if following else ""
-        return (
-            BackupState.MISSING,
-            f"no usable backup exists; {cause or f'the next one is scheduled{at}'}",
-        )
+        what = only_of(found.predecessor) if found.predecessor else "no usable backup exists"
+        return BackupState.MISSING, f"{what}; {cause or f'the next one is scheduled{at}'}"
     if is_late:
         age = age_text(now - newest.taken_at)
         advice = cause or "look at the backup tasks in PVE"

@@ -10,6 +10,7 @@ from qlop.model.features.backups import (
     BackupStatus,
     GuestBackups,
     ListedBackup,
+    only_of,
     shared_storage_warning,
 )
 from qlop.model.features.restore_tests import TestResult
@@ -137,9 +138,7 @@ def backup_row(found: BackupStatus, now: datetime) -> tuple[Span, ...]:
     left_out = f"not in backups: {', '.join(found.left_out)}" if found.left_out else ""
     missing = "the guest is missing" if found.is_guest_missing else ""
     root = f"only root can restore it: {', '.join(found.needs_root)}" if found.needs_root else ""
-    former = (
-        f"only the replaced guest {found.predecessor} has backups" if found.predecessor else ""
-    )
+    former = only_of(found.predecessor) if found.predecessor and not found.message else ""
     remarks = "; ".join(filter(None, (missing, former, found.message, left_out, root)))
     return (
         Span(found.guest),
