@@ -8,6 +8,7 @@ import pytest
 
 from pvesim import cluster_spec
 from pvesim.accidents import commands
+from tests.e2e import served
 from tests.e2e.commands import qlop, served_cluster
 from tests.guides.guide import Guide
 from tests.guides.shell import Shell
@@ -76,3 +77,18 @@ def test_backups_of_a_guest_from_the_manifest_to_the_report(
         assert (row["guest"], row["state"], row["storage"]) == ("web", "good", "nas")
         _, out, _ = qlop(capsys, "explain", "backup-job/web")
         assert "backup-job/web matches its manifest." in out, out
+
+
+def test_daemon_shows_backups_that_no_manifest_declares(tmp_path: Path) -> None:
+    guests = served.managed_vm("saved", 10000), served.managed_vm("unsaved", 10001)
+    with served.serve_site(tmp_path, served.spec(*guests)) as site:
+        site.do("backup 10000 nas age=1")
+        site.declare(served.service("saved"), served.service("unsaved", power="running"))
+        with served.run_daemon(site) as daemon:
+            served.wait_until(daemon.answers, why=daemon.log)
+            served.wait_until(
+                lambda: "Running without a backup: unsaved." in daemon.get("/backups?as=text")[1],
+                why=daemon.log,
+            )
+
+            assert json.loads(daemon.get("/page/overview")[1])["totals"]["backed_up"] == [1, 2]

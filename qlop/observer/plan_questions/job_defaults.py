@@ -11,7 +11,7 @@ from qlop.model import backup_job
 from qlop.model.backup_job import DefaultsByPlace
 from qlop.model.cluster_object import ObservedObjects
 from qlop.model.ids import NodeName, StorageId
-from qlop.model.reading import Known, Unknown
+from qlop.model.reading import Known
 from qlop.ports import PveApi
 from qlop.pve.calls import read_calls
 from qlop.pve.parsers.parse_backups import parse_defaults
@@ -19,8 +19,8 @@ from qlop.pve.reads import api_reads
 from qlop.pve.reads.assemble import Overview
 
 TIMEOUT_S = 5.0
-PERIOD = timedelta(minutes=10)
-RETRY = timedelta(minutes=2)
+PERIOD = timedelta(minutes=4)
+"""After this time a new retention of a storage is noticed."""
 
 
 class JobDefaultsReader:
@@ -56,7 +56,7 @@ class JobDefaultsReader:
             *(api_reads.ask(self._api, call, parse_defaults, TIMEOUT_S) for call in calls)
         )
         self.found = dict(zip(places, answers, strict=True))
-        self._due = now + (RETRY if any(isinstance(one, Unknown) for one in answers) else PERIOD)
+        self._due = now + PERIOD
 
 
 def _places(

@@ -117,7 +117,7 @@ def _runs(own: RetentionPolicy, rivals: list[Rival]) -> Iterator[tuple[datetime,
     """Yield the runs until ``own`` has all its backups, and each rival has met them."""
     crons = [own.cron, *(one.cron for one in rivals if one.cron is not None)]
     reach = sum(n * days for n, days in zip(astuple(own.keep), steps_of(own.cron), strict=True))
-    has_weeks = any(one.keep.weekly for one in (own, *rivals))
+    has_weeks = own.keep.weekly or any(one.keep.weekly for one in rivals)
     crosses_months = has_weeks and (own.keep.monthly or own.keep.yearly)
     margin = 2 * max(steps_of(cron)[0] for cron in crons) + _MONTH_DAYS
     end = _START + timedelta(min(reach + margin + _YEAR_DAYS * bool(crosses_months), _DAYS_MAX))
