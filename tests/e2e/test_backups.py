@@ -91,4 +91,4 @@ def test_daemon_shows_backups_that_no_manifest_declares(tmp_path: Path) -> None:
                 why=daemon.log,
             )
 
-            assert json.loads(daemon.get("/page/overview")[1])["totals"]["backed_up"] == [1, 2]
+            assert '"backed_up":[1,2]' in daemon.get("/page/overview")[1]

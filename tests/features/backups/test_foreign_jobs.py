@@ -26,7 +26,8 @@ def follow(clinic: Clinic, text: str) -> str:
 
 
 def states(clinic: Clinic) -> list[str]:
-    return [one["state"] for one in json.loads(clinic.qlop("backups --json"))]
+    rows, _ = json.JSONDecoder().raw_decode(clinic.qlop("backups --json"))  # Warnings may follow.
+    return [one["state"] for one in rows]
 
 
 @pytest.mark.parametrize("with_jobs", [True, False])
@@ -68,7 +69,7 @@ def test_backups_are_not_good_if_the_jobs_are_unknown(tmp_path: Path, route: str
 
     clinic.do(f"fault 5xx route='GET {route}' times=all")
 
-    assert states(clinic) in (["unknown"], ["held"])
+    assert states(clinic) == ["unknown"]
 
 
 @pytest.mark.parametrize(
