@@ -32,6 +32,7 @@ WITNESSES = (
     "drain-budget-cannot-be-met",
     "start-first",
     "own-ha-healing",
+    "old-job-deletes-backups",
 )
 """Short stories that together read all routes. A kind of read fails in the first that has it."""
 
