@@ -196,6 +196,7 @@ class Daemon:
         ) as parts:
             self._parts = parts
             features.add_tasks(parts)
+            parts.cycle_runner.features.report_risks()
             parts.watch_crashes()
             lease.on_loss = parts.stop
             parts.secrets.local = self._secrets.local

@@ -52,6 +52,22 @@ def read(settings: Settings) -> tuple[CycleResult, ObserverCache]:
     return asyncio.run(_read(settings, lambda parts, _: parts.observer.cache))
 
 
+def read_status(settings: Settings) -> CycleResult:
+    """Return the state of the cluster, with the risks of all guests. It needs no manifests."""
+
+    async def read_all() -> CycleResult:
+        async with for_commands.read_only(settings) as parts:
+            features = parts.cycle_runner.features
+            features.report_risks()
+            with status_line.showing(lambda: status_line.reading_text(parts.observer)):
+                result = await observe(parts)
+                if features.risks and features.risks.awaits_backups:  # Wait once more.
+                    result = await parts.cycle_runner.cycle(read_manifests=False, act=False)
+                return result
+
+    return asyncio.run(read_all())
+
+
 def read_with_journal(settings: Settings) -> tuple[CycleResult, Sequence[JournalRecord]]:
     """Return the state of the cluster with a plan, and the journal."""
     return asyncio.run(_read(settings, lambda parts, _: parts.records()))

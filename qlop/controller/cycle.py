@@ -161,7 +161,7 @@ class CycleRunner:
                 findings=findings,
                 before=self.last.status if self.last is not None else None,
             )
-            blind = self.features.added_to_blind(blind)
+            blind = await self._with_survey(self.features.added_to_blind(blind))
             return self._publish(CycleResult(status=proven(blind, now), plan=None, source=None))
         executor = self.executor if act else None
         if executor is not None and self.is_leading():
@@ -178,6 +178,7 @@ class CycleRunner:
             source = await self._observe(active, active.desired, now, questions, executor)
             plan = self._plan(source)
         found = proven(self._status(source, plan, cycle, active), now)
+        found = self.features.with_risks(found, source)
         found = replace(found, unseen=self._unseen.overdue(source, found.subjects))
         result = CycleResult(status=found, plan=plan, source=source)
         if executor is not None:
@@ -200,6 +201,15 @@ class CycleRunner:
             if not result.status.stalled and not is_unread:
                 self.checks_journal = False
         return self._publish(result)
+
+    async def _with_survey(self, blind: Status) -> Status:
+        """Return the status with the risks of all guests, if the site has no manifests at all."""
+        wanted = self.features.reads_without_manifests()
+        if wanted is None or not blind.has_no_manifests:
+            return blind
+        observed = await self.observer.observe(wanted)
+        ahead = self.cluster_clock.ahead if self.cluster_clock is not None else timedelta()
+        return self.features.with_survey(blind, observed, ahead)
 
     def start_more_marks(self) -> bool:
         """Start the next ``waiting_marks``. Return False if a new plan is needed instead."""

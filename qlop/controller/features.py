@@ -15,6 +15,7 @@ from qlop.features.dumps.plan import choose
 from qlop.features.firewall.plan.lost_change import settle_rules
 from qlop.features.load_tests.run.runner import LoadTestRunner, failed_tests
 from qlop.features.restore_tests.plan.restore_proof import failed_restore_tests
+from qlop.features.risks.run.check import RiskCheck, without_manifests
 from qlop.features.survive.run.failover_watch import FailoverWatch
 from qlop.features.survive.run.outlook_check import OutlookCheck
 from qlop.guests import lost_answers
@@ -23,6 +24,7 @@ from qlop.model.event import Event
 from qlop.model.features.backups import BackupStatus
 from qlop.model.finding import Finding
 from qlop.model.history.records import GuestsSeen, Inflight, ObjectIntended
+from qlop.model.ids import ClusterName
 from qlop.model.observed.state import Observed
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.status import Status
@@ -49,6 +51,8 @@ class CycleFeatures:
     maintenance: MaintenanceFile | None = None
     load_tests: LoadTestRunner | None = None
     """None in commands: only the daemon has this part."""
+    risks: RiskCheck | None = None
+    """None unless ``report_risks`` was called."""
     is_preview: bool = False
     """A preview with actions shows ``predicted_failures``, so it does not need the present ones."""
     _backups: tuple[Plan, datetime, tuple[BackupStatus, ...]] | None = None
@@ -58,8 +62,29 @@ class CycleFeatures:
         """Return the state for a preview, which uses the results of a cycle again."""
         return cls(failure_check=FailureCheck(source, status.node_failures), is_preview=True)
 
+    def report_risks(self) -> None:
+        """Add the risks of all guests to each status, also without manifests."""
+        self.risks = RiskCheck()
+
+    def reads_without_manifests(self) -> WantedReads | None:
+        """Return what the status needs if there are no manifests, None if it needs nothing."""
+        if self.risks is None:
+            return None
+        asked = self.risks.questions
+        return WantedReads(cluster=ClusterName(""), snapshots_of=frozenset(), questions=asked)
+
+    def with_survey(self, status: Status, observed: Observed, ahead: timedelta) -> Status:
+        """Return the status of a cycle without manifests, with the risks of all guests."""
+        return self.with_risks(status, without_manifests(observed, status.at, ahead))
+
+    def with_risks(self, status: Status, source: PlanInput) -> Status:
+        """Return a finished status with the risks of all guests, if they are wanted."""
+        return replace(status, risks=self.risks.current(source, status)) if self.risks else status
+
     def with_reads(self, wanted: WantedReads, desired: Desired, now: datetime) -> WantedReads:
         """Return ``wanted`` with the data that only the status needs."""
+        if self.risks is not None:
+            wanted = replace(wanted, questions=wanted.questions.joined(self.risks.questions))
         return replace(
             wanted,
             questions=wanted.questions.joined(self.outlook.questions(desired)),

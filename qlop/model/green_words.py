@@ -12,6 +12,7 @@ from qlop.model.evidence import Evidence, Fact, Facts, Word, first_doubt
 from qlop.model.features.backups import BackupState, BackupStatus
 from qlop.model.features.drain import DrainState, NodeDrain
 from qlop.model.features.dumps import DumpStatus
+from qlop.model.features.risks import RiskReport
 from qlop.model.features.survive import SurviveState, SurviveStatus
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition, Health
@@ -20,14 +21,17 @@ from qlop.model.status import Status, SubjectStatus
 from qlop.model.verdict import Held, Hold
 
 _REMEDY = "Run `qlop doctor`, and look at the log of qlop."
+_OLD = "the last cycle is too old; look at the log of qlop"
 
 
 def proven(status: Status, now: datetime) -> Status:
     """Return the status with "unknown" for each green word that lacks a fact."""
+    is_old = now - status.at > status.facts.patience
     if status.observed_at is None and not status.subjects:
-        return status
-    if now - status.at > status.facts.patience:
-        status = unread(status, "the last cycle is too old; look at the log of qlop")
+        is_stale = is_old and status.risks is not None
+        return replace(status, risks=RiskReport(unread=_OLD)) if is_stale else status
+    if is_old:
+        status = unread(status, _OLD)
     backups, objects = status.backups, status.objects
     if doubt := first_doubt(status.facts.evidence(Word.GOOD), now):
         backups = tuple(_backup(one, doubt) for one in backups)
@@ -55,6 +59,7 @@ def unread(status: Status, why: str) -> Status:
         nodes=tuple(replace(node, seen=False) for node in status.nodes),
         subjects=tuple(replace(one, power=one.power and Power.UNKNOWN) for one in status.subjects),
         node_failures=(),
+        risks=status.risks and RiskReport(unread=why),
         balance="",
         rebalanced=None,
         drains=tuple(NodeDrain(node=one.node, state=DrainState.UNKNOWN) for one in status.drains),

@@ -12,6 +12,7 @@ from qlop.model.features.drain import NodeDrain, NodeFailure
 from qlop.model.features.dumps import DumpStatus
 from qlop.model.features.firewall import AccessStatus
 from qlop.model.features.gateways import GatewayStatus
+from qlop.model.features.risks import RiskReport
 from qlop.model.features.survive import SurviveStatus
 from qlop.model.finding import Finding
 from qlop.model.guest.build_mark import template_in_name
@@ -172,6 +173,8 @@ class Status:
     """What would happen if each node failed. Empty if this is unknown."""
     survive: tuple[SurviveStatus, ...] = ()
     """The guests with ``survive``, ``ha`` or ``replication``."""
+    risks: RiskReport | None = None
+    """The risks of all guests. Only the daemon and ``qlop status`` look for them."""
     balance: str = ""
     rebalanced: GuestName | None = None
     """The guest that moves to balance the nodes."""
@@ -191,6 +194,12 @@ class Status:
     facts: Facts = field(default_factory=Facts, compare=False, repr=False)
     unseen: frozenset[GuestName] = field(default=frozenset(), repr=False)
     """Guests that should work, and were not seen working in time."""
+
+    @property
+    def has_no_manifests(self) -> bool:
+        """Return whether the directory or repository of the manifests is missing or empty."""
+        codes = {"manifests-none", "manifests-missing"}
+        return self.revision is None and any(one.code in codes for one in self.findings)
 
     def guest_named(self, name: str) -> SubjectStatus | None:
         """Return the status of a guest, None if there is no such guest."""

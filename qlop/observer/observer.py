@@ -19,6 +19,7 @@ from qlop.model.cluster_object import moved_by_ha
 from qlop.model.guest.impact import Impact
 from qlop.model.history.records import AnyIntended, ObjectIntended
 from qlop.model.ids import VmId
+from qlop.model.observed.account import TokenRights
 from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.observed.usage import UsageSeries
 from qlop.model.reading import Known, Unknown
@@ -80,6 +81,7 @@ class Observer:
         self._silence = SilenceWatch()
         self.usage = UsageReader(api, clock)
         self._missing_privilege = ""
+        self._rights: TokenRights | None = None
         self._privileges_due: datetime | None = None
         self.remark = ""
         """A warning about the version of PVE, empty if there is none."""
@@ -241,6 +243,7 @@ class Observer:
             configs_at={**self._reader.memory.read_at},
             storages=overview.storages,
             tasks=self._events.tasks.tasks,
+            own_rights=self._rights,
             has_tasks=self._events.has_tasks,
             gaps=tuple(gaps),
             backups=self._backups.readings if listed else {},
@@ -266,9 +269,10 @@ class Observer:
     async def _read_privileges(self) -> None:
         """Check the version of PVE, and the API token. PVE hides guests that it may not see."""
         self._privileges_due = self._clock.now() + self._options.refresh_period
-        given = await api_reads.ask(self._api, read_calls.permissions(), parse.parse_permissions)
+        given = await api_reads.ask(self._api, read_calls.permissions(), parse.parse_propagation)
         if isinstance(given, Known):
-            self._missing_privilege = assemble.lacks_privilege(given.value)
+            self._rights = TokenRights.of(given.value, version=())
+            self._missing_privilege = assemble.lacks_privilege(self._rights.by_path)
         version = await api_reads.ask(self._api, read_calls.version(), parse.parse_version)
         if isinstance(version, Known):
             self.remark = versions.remark_on(version.value)

@@ -45,7 +45,7 @@ _observed = _all_but(
     "silent_s",  # A plan that depends on it is made again after 10 s.
     "replication",  # See `_has_same_jobs`.
     "usage",  # A request to lower a limit stays while only the use varies.
-    *("read_at", "configs_at"),  # The planner does not use them.
+    *("read_at", "configs_at", "hidden_backups", "own_rights"),  # The planner does not use them.
 )
 # Free memory and space matter for new guests and moves, and such a plan has `needs_room`. So the
 # note that a storage has no space for snapshots may appear some minutes late.

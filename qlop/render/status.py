@@ -8,6 +8,7 @@ from qlop.features.backups.show.backups import backup_document, dependent_rows
 from qlop.features.drain.show.drain import drain_lines, failure_lines
 from qlop.features.dumps.show.dumps import summary_document, summary_rows
 from qlop.features.gateways.show import gateways
+from qlop.features.risks.show import report as risks
 from qlop.features.survive.show.outlook import outlook_document, outlook_lines
 from qlop.model.features.drain import DrainState
 from qlop.model.finding import Severity
@@ -18,6 +19,7 @@ from qlop.model.local_time import local_text
 from qlop.model.observed.unmanaged import Unmanaged
 from qlop.model.outage import CLUSTER, Cause, outages
 from qlop.model.status import ObjectStatus, Status, SubjectStatus
+from qlop.model.text import sentence
 from qlop.model.units import counted
 from qlop.model.verdict import SubjectVerdict
 from qlop.render import status_problems as problems
@@ -45,6 +47,9 @@ def status_lines(
 
     With ``is_whole``, no list is shortened.
     """
+    safe = risks.report_lines(status.risks, is_whole=is_whole) if status.risks else []
+    if safe and status.has_no_manifests:
+        return wrapped(_without_manifests(status, safe))
     situation = situation_of(status, now=now, is_old=False)
     limit = sys.maxsize if is_whole else ROWS_SHOWN
     needed, waiting = problems.problems(situation)
@@ -73,6 +78,7 @@ def status_lines(
         ),
         "Orders (to end one: `qlop revoke ID`)": order_lines(orders[: 2 * limit], now=now)
         + tables.more_lines(len(orders) - 2 * limit),
+        risks.TITLE: safe,
         **_inventory(situation, limit, is_whole=is_whole),
         "Notes": [shown for one in findings if one not in urgent for shown in finding_lines(one)],
     }
@@ -81,6 +87,21 @@ def status_lines(
         if section:
             lines += [line(), line(Span(title, Tone.STRONG)), *section]
     return wrapped(in_zone([*lines, line(), *_footer(status, now)], status.zone, now))
+
+
+def _without_manifests(status: Status, safe: list[Line]) -> list[Line]:
+    """Return the risks, and then why qlop manages no guest."""
+    return [
+        line(Span(risks.TITLE, Tone.STRONG)),
+        *safe,
+        line(),
+        line(Span("qlop manages no guest", Tone.STRONG)),
+        *(
+            line("  ", sentence(f"{text[0].upper()}{text[1:]}"))
+            for one in status.findings
+            for text in filter(None, (one.message, one.hint))
+        ),
+    ]
 
 
 def _inventory(situation: Situation, limit: int, *, is_whole: bool) -> dict[str, list[Line]]:
@@ -144,6 +165,8 @@ def _summary(situation: Situation, count: int) -> Line:
     kept = {one.name for one in status.subjects if one.is_kept}
     if status.drains or not all(one.is_ready or one.name in kept for one in status.everything):
         return line(Span("Changes are under way or waiting. ", Tone.CHANGE), matching)
+    if objection := risks.objection(status.risks):
+        return line(Span(f"{objection} ", Tone.WARN), matching)
     return line(Span("All is well. ", Tone.GOOD), matching)
 
 
@@ -204,6 +227,7 @@ def status_document(status: Status) -> Document:
         "orders": [order_document(order) for order in status.orders],
         "asks": [approval_document(planned) for planned in status.awaiting_approval],
         "node_failures": json_value(status.node_failures),
+        "risks": json_value(status.risks),
         "survive": [outlook_document(one, status.at) for one in status.survive],
         "balance": status.balance,
         "drains": json_value(status.drains),

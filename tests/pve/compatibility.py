@@ -108,6 +108,8 @@ def every_call() -> Iterator[PveCall]:
         storage=StorageId("nas"), vmid=VMID, kind=GuestKind.VM, keep="keep-last=1"
     )
     yield read_calls.prune_preview(NODE, asked)
+    yield read_calls.backup_times(NODE, asked.storage)
+    yield read_calls.backup_tasks(NODE, datetime(2026, 1, 1, tzinfo=UTC), limit=50)
     yield read_calls.storages()
     yield from _node_calls()
     yield read_calls.backup_config(NODE, "nas:backup/vzdump-qemu-110-2026_03_02-01_00_00.vma.zst")

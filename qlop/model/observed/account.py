@@ -54,6 +54,13 @@ class TokenRights:
         """Return whether the token lacks a privilege for a guest in this pool, or in none."""
         return self.lacks(privilege, "/vms") and not self.only_in(pool, privilege)
 
+    def sees_backups(self, vmid: int, storage: str) -> bool:
+        """Return whether PVE lists a guest's backups. The same privileges allow deleting them."""
+        path = f"/storage/{storage}"
+        return not self.lacks("Datastore.Allocate", path) or not (
+            self.lacks("Datastore.AllocateSpace", path) or self.lacks("VM.Backup", f"/vms/{vmid}")
+        )
+
     def sees_disks(self, vmid: int, storage: str) -> bool:
         """Return whether PVE lists a guest's disks (``check_volume_access``, PVE/Storage.pm)."""
         return not (

@@ -12,6 +12,7 @@ from qlop.model.features.balancer import ObservedBalancer
 from qlop.model.features.files import ObservedFile
 from qlop.model.features.firewall import FirewallReading, ServiceFirewall
 from qlop.model.features.images import ObservedImages
+from qlop.model.features.risks import HiddenBackups
 from qlop.model.features.templates import BootReport
 from qlop.model.guest.guest import Disk, FileLocation, GuestKind, Nic, OptionValue, Power
 from qlop.model.guest.guest_run import GuestRuns
@@ -278,6 +279,10 @@ class Observed:
     """Whether the balancer of PVE HA is enabled. None if not read."""
     archives: Archives | None = None
     """The backups of all guests. None if not read."""
+    hidden_backups: HiddenBackups | None = field(default=None, repr=False)
+    """What ``archives`` lacks because of the token's privileges. None if not read."""
+    own_rights: TokenRights | None = field(default=None, repr=False)
+    """The privileges of the token, up to ten minutes old. Unlike ``token_rights``, always read."""
     pruned: Mapping[PruneRequest, Reading[tuple[str, ...]]] = field(default_factory=dict)
     """The backups that PVE would delete, for each question that was asked."""
     replication: Known[ReplicationJobs] | Unknown | None = None

@@ -11,6 +11,7 @@ from qlop.features.drain.run.read_node_limits import NodeLimitReader
 from qlop.features.firewall.run.read_firewall import FirewallReader
 from qlop.features.images.run.read_images import ImageReader
 from qlop.features.objects.run.read_objects import ObjectReader
+from qlop.features.risks.run.read_hidden import HiddenBackupReader
 from qlop.features.software.run.run_records import RunReader
 from qlop.features.survive.run.read_ha_services import CephRiskReader, HaServiceReader
 from qlop.features.survive.run.read_protection import ProtectionReader
@@ -66,6 +67,7 @@ class AnswerReader:
         self._objects = ObjectReader(api)
         self._job_defaults = JobDefaultsReader(api)
         self._archives = ArchiveReader(api)
+        self._hidden = HiddenBackupReader(api)
         self._backup_contents = BackupContentReader(api)
         self.guest_files = GuestFileReader(api)
         self._replication = ReplicationReader(api)
@@ -193,6 +195,8 @@ class AnswerReader:
         """Return the observation with the answers that need its guests: offers, Ceph, backups."""
         await self._offers.read_due(observed, wanted.questions, overview)
         await self._ceph.read_due(observed, wanted=wanted.questions.ha_services)
+        await self._hidden.read_due(observed, overview, wanted=wanted.questions.hidden_backups)
+        observed = replace(observed, hidden_backups=self._hidden.found)
         read_at = {**observed.read_at, **self._offers.read_at, **self._ceph.read_at}
         observed = replace(
             observed, offers=self._offers.found, ceph=self._ceph.found, read_at=read_at

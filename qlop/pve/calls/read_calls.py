@@ -1,6 +1,7 @@
 """Return the calls of the PVE API that only read."""
 
 from collections.abc import Mapping
+from datetime import datetime
 
 from qlop.model.archives import PruneRequest
 from qlop.model.guest.guest import GuestKind
@@ -158,6 +159,12 @@ def node_tasks(node: NodeName, vmid: VmId, *, limit: int = 50) -> PveCall:
     return _read("/nodes/{node}/tasks", {"node": node}, vmid=vmid, limit=limit, source="all")
 
 
+def backup_tasks(node: NodeName, since: datetime, *, limit: int) -> PveCall:
+    """Read the backup tasks that have begun on a node after a time, including running ones."""
+    only: dict[str, Scalar] = {"typefilter": "vzdump", "since": int(since.timestamp())}
+    return _read("/nodes/{node}/tasks", {"node": node}, limit=limit, source="all", **only)
+
+
 def guest_backups(node: NodeName, storage: StorageId, vmid: VmId) -> PveCall:
     """Read the backups of a guest on a storage."""
     return _read(
@@ -183,6 +190,13 @@ def prune_preview(node: NodeName, asked: PruneRequest) -> PveCall:
         type=asked.kind.value,
         **{"prune-backups": asked.keep},
     )
+
+
+def backup_times(node: NodeName, storage: StorageId) -> PveCall:
+    """Read the names and times of all backups, also of those that the token may not list."""
+    at = {"node": node, "storage": storage}
+    keep = {"prune-backups": "keep-all=1"}
+    return _read("/nodes/{node}/storage/{storage}/prunebackups", at, **keep)
 
 
 def storages() -> PveCall:

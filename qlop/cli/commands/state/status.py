@@ -18,7 +18,7 @@ Unmanaged = Annotated[
 ]
 Whole = Annotated[
     bool,
-    typer.Option("--all", help="List every guest and object, and what happens if a node fails."),
+    typer.Option("--all", help="List every guest, object and risk, with all commands."),
 ]
 Watch = Annotated[
     bool, typer.Option("--watch", help="Show the daemon's status every two seconds, until Ctrl-C.")
@@ -35,7 +35,11 @@ def status(
     overrides: options.Overrides = None,
     as_json: options.Json = False,
 ) -> int:
-    """Show whether all is well, and what needs you. Asks the daemon if one is running."""
+    """Show whether all is well, and what needs you. Asks the daemon if one is running.
+
+    It also shows which guests have no backup, and which stay down if a node fails. This part
+    includes unmanaged guests, and needs no manifests and only a token that reads.
+    """
     path = ("status", "all") if is_whole else ("status",)
     if watch:
         if unmanaged or fresh or as_json:
@@ -65,7 +69,7 @@ def _status_now(
     from qlop.model.guest.health import Condition
     from qlop.render.status import status_document, status_lines
 
-    result, _ = read_cluster.read(options.settings_of(config, overrides))
+    result = read_cluster.read_status(options.settings_of(config, overrides))
     found = result.status
     if any(one.health and one.health.condition is Condition.UNKNOWN for one in found.subjects):
         terminal.show_note("this command does not wait for health checks; the daemon runs them")

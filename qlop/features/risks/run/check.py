@@ -1,0 +1,136 @@
+"""Make the report of risks, and keep it until the cluster changes."""
+
+from collections import Counter
+from collections.abc import Sequence
+from datetime import datetime, timedelta
+
+from qlop.features.drain.plan.node_failures import node_failures
+from qlop.features.risks.run import downtime
+from qlop.features.risks.run.data_loss import DataCheck
+from qlop.features.risks.run.findings import Findings
+from qlop.guests.changes.power import is_ha_managed
+from qlop.model.desired.site_policy import Policy
+from qlop.model.desired.state import Desired, DesiredCluster
+from qlop.model.evidence import Fact, Facts
+from qlop.model.features.backups import BackupState
+from qlop.model.features.drain import NodeFailure
+from qlop.model.features.risks import RiskKind, RiskReport
+from qlop.model.finding import Origin
+from qlop.model.guest.guest import Power
+from qlop.model.guest.purpose import purpose_of
+from qlop.model.history.records import History
+from qlop.model.ids import ClusterName, Revision
+from qlop.model.observed.state import Observed, ObservedGuest
+from qlop.model.plan.plan import PlanInput
+from qlop.model.plan.questions import Questions
+from qlop.model.reading import Known
+from qlop.model.status import Status
+
+JUDGED_EVERY = timedelta(minutes=1)
+
+_OF_BACKUPS = Questions(archives=True, hidden_backups=True, node_limits=True)
+_WITH_HA = _OF_BACKUPS.joined(Questions(ha_services=True, replication=True))
+
+
+class RiskCheck:
+    """The last report, and the data for which it is valid."""
+
+    def __init__(self) -> None:
+        self.questions = _WITH_HA
+        """What the next report needs. PVE HA is read again only if it has guests."""
+        self.awaits_backups = False
+        """Whether the storages are still listing their backups."""
+        self._last: tuple[tuple[object, ...], datetime, RiskReport] | None = None
+
+    def current(self, source: PlanInput, status: Status) -> RiskReport:
+        """Return the report. Without manifests, ``status`` has no guests and no facts."""
+        observed = source.observed
+        self.awaits_backups = observed.complete and observed.archives is None
+        if not observed.complete:
+            self._last = None
+            why = "; ".join(observed.gaps) or "the cluster could not be read completely"
+            return RiskReport(unread=why)
+        made_from = (
+            *(
+                source.desired.revision,
+                observed.guests,
+                observed.archives,
+                observed.hidden_backups,
+            ),
+            *(observed.objects, observed.ha_services, observed.replication),
+            *(status.backups, status.node_failures),
+        )
+        if self._last is not None:
+            before, at, report = self._last
+            if before == made_from and timedelta() <= source.now - at < JUDGED_EVERY:
+                return report
+        has_ha = any(map(is_ha_managed, observed.guests.values()))
+        self.questions = _WITH_HA if has_ha else _OF_BACKUPS
+        if source.desired.revision:
+            report = _report(source, status, status.node_failures, status.facts)
+        else:
+            facts = Facts(read_at={**observed.read_at, Fact.CLUSTER: source.now})
+            report = _report(source, None, node_failures(source), facts)
+        self._last = made_from, source.now, report
+        return report
+
+
+def without_manifests(observed: Observed, now: datetime, ahead: timedelta) -> PlanInput:
+    """Return a site that has all nodes, and manages no guest. Nothing is ever planned for it."""
+    cluster = DesiredCluster(
+        name=ClusterName(""),
+        nodes=tuple(sorted(observed.nodes)),
+        storages=tuple(sorted({name for name, _ in observed.storages})),
+        policy=Policy(),
+        interval=JUDGED_EVERY,
+        vmid_range=(0, 0),
+        origin=Origin(file=""),
+    )
+    desired = Desired(revision=Revision(""), cluster=cluster, services={}, guests={})
+    return PlanInput(
+        desired=desired, observed=observed, history=History(), now=now, cluster_ahead=ahead
+    )
+
+
+def _report(
+    source: PlanInput, status: Status | None, failures: Sequence[NodeFailure], facts: Facts
+) -> RiskReport:
+    observed = source.observed
+    guests = [one for _, one in sorted(observed.guests.items()) if _is_lasting(one)]
+    running = [one for one in guests if one.power in {Power.RUNNING, Power.PAUSED}]
+    others = {one.vmid for one in status.unmanaged} if status else set()
+    subjects = [one for one in status.subjects if not one.orphan] if status else []
+    managed = {one.vmid: one.name for one in subjects if one.vmid and one.vmid not in others}
+    states = {one.guest: one.state for one in status.backups} if status else {}
+    declared = {
+        vmid: states[name]
+        for vmid, name in managed.items()
+        if states.get(name, BackupState.UNDECLARED) is not BackupState.UNDECLARED
+    }
+    found = Findings(managed)
+    data = DataCheck(found, source, facts, declared)
+    backed_up = sum(map(data.add, running))
+    for guest in guests:
+        if not observed.is_online(guest.node):
+            message, remedy = f"Not checked, {guest.node} is offline", f"Bring {guest.node} back."
+            found.add(guest, RiskKind.UNREAD, message, remedy)
+        elif guest.power is Power.UNKNOWN or not isinstance(guest.config, Known):
+            message = "State or configuration could not be read"
+            found.add(guest, RiskKind.UNREAD, message, "Run `qlop doctor`.")
+        elif guest.power is Power.STOPPED:
+            data.add_stopped(guest)
+    downtime.add_starts(found, running)
+    downtime.add_failures(found, running, source, failures, facts)
+    return RiskReport(
+        running=dict(Counter(one.node for one in running)),
+        backed_up=backed_up,
+        from_task_logs=observed.hidden_backups.from_task_logs if observed.hidden_backups else (),
+        risks=found.grouped(),
+    )
+
+
+def _is_lasting(guest: ObservedGuest) -> bool:
+    """Return whether a guest is no template, and none of qlop's temporary guests."""
+    mark = guest.config.value.mark if isinstance(guest.config, Known) else None
+    is_temporary = mark is not None and mark.vmid == guest.vmid and purpose_of(mark.service)
+    return not (guest.template or is_temporary)

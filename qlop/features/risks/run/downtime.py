@@ -1,0 +1,114 @@
+"""Find the running guests that stay down after their node has rebooted, or has failed."""
+
+from collections.abc import Sequence
+
+from qlop.features.drain.plan.ha_recovery import local_disks
+from qlop.features.risks.run.findings import Findings
+from qlop.features.survive.plan import outlook
+from qlop.guests.changes import power, replication_targets
+from qlop.model.evidence import Fact, Facts, Word, first_doubt
+from qlop.model.features.drain import NodeFailure, UnplacedGuest
+from qlop.model.features.risks import RiskKind
+from qlop.model.features.survive import SurviveState, SurviveStatus
+from qlop.model.ids import GuestName, ServiceName
+from qlop.model.observed.ha_services import Votes
+from qlop.model.observed.state import Observed, ObservedGuest
+from qlop.model.plan.plan import PlanInput
+from qlop.model.reading import Known
+
+_DOCTOR = "Run `qlop doctor`."
+
+
+def add_starts(found: Findings, guests: Sequence[ObservedGuest]) -> None:
+    """Add the guests that PVE does not start at the boot of their node. PVE HA starts its own."""
+    for guest in guests:
+        if not isinstance(guest.config, Known) or power.is_ha_managed(guest):
+            continue
+        if guest.config.value.options.get("onboot") != "1":
+            message = "Not started when their node boots"
+            if guest.vmid in found.managed:
+                remedy = "Write `onBoot: true` in their manifests."
+                found.add(guest, RiskKind.NO_START, message, remedy)
+            else:
+                remedy = "Turn on Start at boot:"
+                found.add(guest, RiskKind.NO_START, message, remedy, commands=_set_onboot)
+
+
+def _set_onboot(guests: Sequence[ObservedGuest]) -> list[str]:
+    return [
+        f"pvesh set /nodes/{one.node}/{one.kind.value}/{one.vmid}/config --onboot 1"
+        for one in guests
+    ]
+
+
+def add_failures(
+    found: Findings,
+    guests: Sequence[ObservedGuest],
+    source: PlanInput,
+    failures: Sequence[NodeFailure],
+    facts: Facts,
+) -> None:
+    """Add the guests that no other node would run after the failure of their own."""
+    recoveries = {vmid: one for node in failures for vmid, one in node.recoveries.items()}
+    unplaced = {one.vmid: one for node in failures for one in node.unplaced}
+    without_rule = {one.vmid: one for node in failures for one in node.without_ha_rule}
+    for guest in guests:
+        if not power.is_ha_managed(guest) or len(source.observed.nodes) < 2:
+            _add_without_ha(found, guest, source.observed, unplaced.get(guest.vmid))
+            continue
+        ready = SurviveStatus(
+            guest=GuestName(guest.name),
+            service=ServiceName(""),
+            node=guest.node,
+            state=SurviveState.READY,
+        )
+        recovery = recoveries.get(guest.vmid)
+        one = outlook.judged(ready, guest, source, recoveries)
+        one = outlook.with_doubt(one, recovery.doubt if recovery is not None else None)
+        reason, remedy = one.reason, one.remedy
+        if one.state is SurviveState.READY:
+            needless = {*one.needless, Fact.CONFIGURATION}
+            reason = first_doubt(facts.evidence(Word.READY, None, needless), source.now)
+        if one.state is SurviveState.BROKEN:
+            if recovery and not recovery.reason and guest.vmid not in found.managed:
+                remedy = _for_missing_copy(guest, source.observed, without_rule.get(guest.vmid))
+            found.add(guest, RiskKind.STAYS_DOWN, reason.rstrip("."), remedy)
+        elif reason:
+            message = f"Failover unknown. {reason[0].upper()}{reason[1:].rstrip('.')}"
+            found.add(guest, RiskKind.FAILOVER_UNKNOWN, message, remedy or _DOCTOR)
+
+
+def _for_missing_copy(
+    guest: ObservedGuest, observed: Observed, without_rule: UnplacedGuest | None
+) -> str:
+    if without_rule is not None and replication_targets.jobs_of(guest, observed):
+        return without_rule.remedy
+    return "Add a job for each other node under Datacenter > Replication."
+
+
+def _add_without_ha(
+    found: Findings, guest: ObservedGuest, observed: Observed, unplaced: UnplacedGuest | None
+) -> None:
+    """Add the first thing to do. PVE HA is offered last, because it fences nodes without quorum."""
+    votes = observed.votes.value if isinstance(observed.votes, Known) else Votes()
+    others = [name for name in observed.nodes if name != guest.node]
+    commands, detail = None, ""
+    if not others or not votes.are_enough(others, observed.nodes):
+        message = "Too few nodes for PVE HA"
+        remedy = "It needs three nodes, or two and a QDevice. Keep backups on another machine."
+    elif not isinstance(guest.config, Known):
+        message, remedy = "Not in PVE HA", _DOCTOR
+    elif disks := local_disks(guest, observed):
+        message, detail = "Not in PVE HA, and on local storage", ", ".join(d.slot for d in disks)
+        remedy = "Move these disks to a shared storage, or replicate them. Then add PVE HA."
+    elif unplaced is not None:
+        message, remedy = unplaced.message.rstrip("."), unplaced.remedy
+    elif guest.vmid in found.managed:
+        message, remedy = "Not in PVE HA", "Write `survive: {maxDataLoss: 5m}` in their manifests."
+    else:
+        message, remedy, commands = "Not in PVE HA", "Let PVE HA restart them:", _add_to_ha
+    found.add(guest, RiskKind.STAYS_DOWN, message, remedy, commands=commands, detail=detail)
+
+
+def _add_to_ha(guests: Sequence[ObservedGuest]) -> list[str]:
+    return [f"pvesh create /cluster/ha/resources --sid {power.ha_id(one)}" for one in guests]

@@ -1,0 +1,59 @@
+"""Collect the risks of single guests, and group them by their remedy."""
+
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+
+from qlop.model.features.risks import GuestAtRisk, Risk, RiskKind
+from qlop.model.ids import GuestName, VmId
+from qlop.model.observed.state import ObservedGuest
+
+Commands = Callable[[Sequence[ObservedGuest]], list[str]]
+"""Returns the commands that end a risk of these guests."""
+
+
+@dataclass(slots=True)
+class Findings:
+    """The risks that were found so far. ``managed`` has the names of the managed guests."""
+
+    managed: Mapping[VmId, GuestName]
+    _guests: dict[Risk, list[tuple[ObservedGuest, str]]] = field(default_factory=dict)
+    _commands: dict[Risk, Commands] = field(default_factory=dict)
+
+    def add(
+        self,
+        guest: ObservedGuest,
+        kind: RiskKind,
+        message: str,
+        remedy: str,
+        *,
+        commands: Commands | None = None,
+        detail: str = "",
+    ) -> None:
+        """Add a risk of a guest. Risks with the same remedy must have the same ``commands``."""
+        risk = Risk(kind=kind, message=message, remedy=remedy)
+        self._guests.setdefault(risk, []).append((guest, detail))
+        if commands is not None:
+            self._commands[risk] = commands
+
+    def grouped(self) -> tuple[Risk, ...]:
+        """Return the risks by kind. Within a kind, the one with the most guests comes first."""
+        kinds = list(RiskKind)
+        order = sorted(
+            self._guests, key=lambda one: (kinds.index(one.kind), -len(self._guests[one]))
+        )
+        return tuple(map(self._whole, order))
+
+    def _whole(self, risk: Risk) -> Risk:
+        rows, commands = self._guests[risk], self._commands.get(risk)
+        guests = (
+            GuestAtRisk(
+                name=self.managed.get(guest.vmid) or guest.name or str(guest.vmid),
+                vmid=guest.vmid,
+                node=guest.node,
+                is_managed=guest.vmid in self.managed,
+                detail=detail,
+            )
+            for guest, detail in rows
+        )
+        made = commands([guest for guest, _ in rows]) if commands is not None else ()
+        return replace(risk, guests=tuple(guests), commands=tuple(made))

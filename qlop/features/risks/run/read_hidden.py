@@ -1,0 +1,142 @@
+"""Find the times of the backups that PVE hides from the API token.
+
+PVE lists a backup only for a token that may also delete it, and leaves it out without an error
+(``check_volume_access``, PVE/Storage.pm). The preview of a pruning has all backups, and needs only
+``Datastore.Audit``. But for a Proxmox Backup Server, it runs one ``prune --dry-run`` for each
+guest, which is slow and often forbidden. There, the logs of the backup tasks are read instead.
+"""
+
+import asyncio
+from collections.abc import Mapping, Sequence
+from datetime import datetime
+from functools import partial
+
+from qlop.model.evidence import Fact
+from qlop.model.features.risks import RECENT, HiddenBackups
+from qlop.model.guest.guest import Power
+from qlop.model.ids import StorageId, Upid, VmId
+from qlop.model.observed.account import TokenRights
+from qlop.model.observed.node import ObservedStorage
+from qlop.model.observed.state import Observed, ObservedTask
+from qlop.model.reading import Known, Unknown
+from qlop.ports import PveApi
+from qlop.pve.calls import read_calls
+from qlop.pve.parsers import parse, parse_risks
+from qlop.pve.parsers.parse_risks import LoggedBackups
+from qlop.pve.reads.api_reads import ask
+from qlop.pve.reads.assemble import Overview
+
+TIMEOUT_S = 5.0
+"""For all previews, and for all logs. Logs that were read are kept for the next attempt."""
+LOGS_AT_ONCE = 4
+LOG_LINES_MAX = 1_000_000
+TASKS_MAX = 5000
+
+_Times = dict[StorageId, dict[VmId, datetime]]
+
+
+class HiddenBackupReader:
+    """Reads whenever the lists of backups were read. A token that sees them all reads nothing."""
+
+    def __init__(self, api: PveApi) -> None:
+        self._api = api
+        self._read_for: datetime | None = None
+        self._logs: dict[Upid, LoggedBackups] = {}
+        self.found: HiddenBackups | None = None
+
+    async def read_due(self, observed: Observed, overview: Overview, *, wanted: bool) -> None:
+        """Read the times if they are needed and old; forget them if they are not needed."""
+        listed_at, rights = observed.read_at.get(Fact.BACKUPS), observed.own_rights
+        if not wanted or listed_at is None or rights is None:
+            self.found = self._read_for = None
+        elif listed_at != self._read_for:
+            stores = [
+                store
+                for store in overview.stores(frozenset({"backup"}))
+                if not all(rights.sees_backups(vmid, store.storage) for vmid in observed.guests)
+            ]
+            self.found, self._read_for = await self._read(stores, observed, rights), listed_at
+
+    async def _read(
+        self, stores: Sequence[ObservedStorage], observed: Observed, rights: TokenRights
+    ) -> HiddenBackups:
+        newest: _Times = {store.storage: {} for store in stores}
+        servers = tuple(sorted({store.storage for store in stores if store.plugin == "pbs"}))
+        others = [store for store in stores if store.storage not in servers]
+        answers = await asyncio.gather(*(self._preview(store, observed) for store in others))
+        doubts = {}
+        for store, answer in zip(others, answers, strict=True):
+            if isinstance(answer, Known):
+                _add(newest[store.storage], answer.value)
+            else:
+                doubts[store.storage] = f"storage {store.storage} does not answer"
+        if servers:
+            logged = {name: newest[name] for name in servers}
+            try:
+                doubt = await asyncio.wait_for(self._add_logs(logged, observed, rights), TIMEOUT_S)
+            except TimeoutError:
+                doubt = "the logs of the backup tasks could not be read in time"
+            doubts |= dict.fromkeys(servers if doubt else (), doubt)
+        return HiddenBackups(newest=newest, doubts=doubts, from_task_logs=servers)
+
+    async def _preview(
+        self, store: ObservedStorage, observed: Observed
+    ) -> Known[Mapping[VmId, datetime]] | Unknown:
+        parse_answer = partial(parse_risks.parse_newest_backups, guests=observed.guests)
+        call = read_calls.backup_times(store.node, store.storage)
+        return await ask(self._api, call, parse_answer, TIMEOUT_S)
+
+    async def _add_logs(self, newest: _Times, observed: Observed, rights: TokenRights) -> str:
+        """Add the backups in the logs, the newest first. Return why some may be missing."""
+        tasks, doubt = await self._tasks(observed, rights)
+        self._logs = {one.upid: self._logs[one.upid] for one in tasks if one.upid in self._logs}
+        missing = {vmid for vmid, one in observed.guests.items() if one.power is Power.RUNNING}
+        for first in range(0, len(tasks), LOGS_AT_ONCE):
+            logs = await asyncio.gather(*map(self._log, tasks[first : first + LOGS_AT_ONCE]))
+            for log in logs:
+                if isinstance(log, Unknown):
+                    doubt = "the log of a backup task could not be read"
+                    continue
+                for name, times in newest.items():
+                    if log.value.storage in {name, ""}:
+                        _add(times, log.value.times)
+                        missing -= times.keys()
+            if not missing:
+                break
+        return doubt
+
+    async def _tasks(
+        self, observed: Observed, rights: TokenRights
+    ) -> tuple[tuple[ObservedTask, ...], str]:
+        """Return the recent backup tasks. Without ``Sys.Audit``, PVE leaves them out silently."""
+        nodes = [
+            node
+            for node in sorted(observed.nodes)
+            if observed.is_online(node) and not rights.lacks("Sys.Audit", f"/nodes/{node}")
+        ]
+        since = observed.taken_at - RECENT
+        calls = (read_calls.backup_tasks(node, since, limit=TASKS_MAX) for node in nodes)
+        answers = await asyncio.gather(*(ask(self._api, one, parse.parse_tasks) for one in calls))
+        read = {
+            node: one.value
+            for node, one in zip(nodes, answers, strict=True)
+            if isinstance(one, Known) and len(one.value) < TASKS_MAX
+        }
+        unread = ", ".join(sorted(observed.nodes.keys() - read.keys()))
+        return (
+            parse.newest_first(task for tasks in read.values() for task in tasks),
+            unread and f"the backup tasks of {unread} could not be read",
+        )
+
+    async def _log(self, task: ObservedTask) -> Known[LoggedBackups] | Unknown:
+        if task.upid in self._logs:
+            return Known(self._logs[task.upid])
+        call = read_calls.task_log(task.node, task.upid, limit=LOG_LINES_MAX)
+        found = await ask(self._api, call, parse_risks.parse_logged_backups)
+        if isinstance(found, Known) and task.exit_status:
+            self._logs[task.upid] = found.value
+        return found
+
+
+def _add(newest: dict[VmId, datetime], more: Mapping[VmId, datetime]) -> None:
+    newest |= {vmid: max(at, newest.get(vmid, at)) for vmid, at in more.items()}

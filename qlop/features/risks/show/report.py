@@ -1,0 +1,122 @@
+"""Show the answer to "Are we safe?"."""
+
+from collections import Counter
+from collections.abc import Iterator, Sequence
+
+from qlop.model.features.risks import GuestAtRisk, Risk, RiskKind, RiskReport
+from qlop.model.text import first_names, names_text, sentence
+from qlop.model.units import counted
+from qlop.text.line import Line, Span, Tone, line
+
+TITLE = "Are we safe?"
+NAMES_SHOWN = 4
+ROWS_SHOWN = 3
+"""Of nodes, of the risks of one kind, and of the commands of one risk."""
+COMMAND_LENGTH_MAX = 200
+
+_ALL = "`qlop status --all`"
+_OF_FAILURES = frozenset({RiskKind.STAYS_DOWN, RiskKind.FAILOVER_UNKNOWN})
+_TONES = {
+    RiskKind.NO_RECENT_BACKUP: Tone.BAD,
+    RiskKind.STAYS_DOWN: Tone.PLAIN,
+    RiskKind.STOPPED_WITHOUT_BACKUP: Tone.PLAIN,
+}
+
+
+def objection(report: RiskReport | None) -> str:
+    """Return why "all is well" may not be said, empty if it may."""
+    if report is None:
+        return ""
+    if without := report.guests_with(RiskKind.NO_RECENT_BACKUP):
+        return f"No recent backup: {counted(len(without), 'guest')}."
+    if unknown := report.guests_with(RiskKind.BACKUP_UNKNOWN):
+        return f"Backups unknown: {counted(len(unknown), 'guest')}."
+    return "Backups unknown." if report.unread else ""
+
+
+def report_lines(report: RiskReport, *, is_whole: bool) -> list[Line]:
+    """Return the backups, and then what each failure of a node would do."""
+    if report.unread:
+        return [line(Span(f"  Unknown: {sentence(report.unread)}", Tone.WARN))]
+    risks = [
+        one for one in report.risks if is_whole or one.kind is not RiskKind.STOPPED_WITHOUT_BACKUP
+    ]
+    return [
+        *_backup_lines(report),
+        *_risk_lines([one for one in risks if one.kind not in _OF_FAILURES], is_whole=is_whole),
+        *_node_lines(report, is_whole=is_whole),
+        *_risk_lines([one for one in risks if one.kind in _OF_FAILURES], is_whole=is_whole),
+    ]
+
+
+def _backup_lines(report: RiskReport) -> Iterator[Line]:
+    running = sum(report.running.values())
+    text = f"  Recent backups: {report.backed_up} of {counted(running, 'running guest')}."
+    tone = Tone.GOOD if report.backed_up == running else Tone.STRONG
+    yield line(Span(text, tone) if running else "  No guest is running.")
+    if running and report.from_task_logs:
+        text = (
+            f"    The token may not list the backups on {names_text(report.from_task_logs)}."
+            " Task logs show that they were made, but not that they still exist."
+        )
+        yield line(Span(text, Tone.DIM))
+
+
+def _node_lines(report: RiskReport, *, is_whole: bool) -> Iterator[Line]:
+    down = report.guests_with(RiskKind.STAYS_DOWN)
+    unknown = Counter(one.node for one in report.guests_with(RiskKind.FAILOVER_UNKNOWN))
+    counts = Counter(one.node for one in down)
+    nodes = sorted(counts | unknown, key=lambda node: (-counts[node], node))
+    shown = nodes if is_whole else nodes[:ROWS_SHOWN]
+    for node in sorted(shown):
+        names = _names([one for one in down if one.node == node], is_whole=is_whole)
+        verb = "stays" if counts[node] == 1 else "stay"
+        parts = (
+            f"{counts[node]} of {report.running[node]} {verb} down: {names}" if names else "",
+            f"the result is unknown for {counted(unknown[node], 'guest')}" * bool(unknown[node]),
+        )
+        yield line(Span(f"  If {node} fails, ", Tone.STRONG), "; ".join(filter(None, parts)))
+    if len(nodes) > len(shown):
+        yield line(
+            Span(f"  and {counted(len(nodes) - len(shown), 'more node')}: {_ALL}", Tone.DIM)
+        )
+    if safe := sorted(
+        node for node, count in report.running.items() if count and node not in nodes
+    ):
+        which = "one node" if not nodes else safe[0] if len(safe) == 1 else "another node"
+        yield line(Span(f"  If {which} fails, PVE HA restarts all of its guests.", Tone.GOOD))
+
+
+def _risk_lines(risks: Sequence[Risk], *, is_whole: bool) -> Iterator[Line]:
+    total, shown = Counter(one.kind for one in risks), Counter[RiskKind]()
+    for risk in risks:
+        shown[risk.kind] += 1
+        if not is_whole and shown[risk.kind] > ROWS_SHOWN:
+            continue
+        names = _names(risk.guests, is_whole=is_whole, has_details=True)
+        yield line(Span(f"  {risk.message}: ", _TONES.get(risk.kind, Tone.WARN)), names)
+        yield line("    ", risk.remedy)
+        yield from _command_lines(risk.commands, is_whole=is_whole)
+        if not is_whole and shown[risk.kind] == ROWS_SHOWN < total[risk.kind]:
+            more = total[risk.kind] - ROWS_SHOWN
+            yield line(Span(f"  and {more} more of this kind: {_ALL}", Tone.DIM))
+
+
+def _command_lines(commands: Sequence[str], *, is_whole: bool) -> Iterator[Line]:
+    shown = commands
+    if not is_whole:
+        first = commands[: 1 if len(commands) > ROWS_SHOWN else ROWS_SHOWN]
+        shown = [one for one in first if len(one) <= COMMAND_LENGTH_MAX]
+    yield from (line(f"    `{one}`") for one in shown)
+    if more := len(commands) - len(shown):
+        text = f"and {more} more" if shown else counted(more, "long command")
+        yield line(Span(f"    {text}: {_ALL}", Tone.DIM))
+
+
+def _names(guests: Sequence[GuestAtRisk], *, is_whole: bool, has_details: bool = False) -> str:
+    """Return the names. The whole list has the VMIDs too, because names need not be unique."""
+    names = []
+    for one in guests:
+        more = ", ".join(filter(None, (str(one.vmid) * is_whole, one.detail * has_details)))
+        names.append(f"{one.name} ({more})" if more else one.name)
+    return first_names(names, len(names) if is_whole else NAMES_SHOWN - (len(names) > NAMES_SHOWN))

@@ -1,0 +1,80 @@
+"""The answer to "Are we safe?": what could lose data, or leave a running guest down."""
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from datetime import datetime, timedelta
+from enum import Enum
+
+from qlop.model.ids import NodeName, StorageId, VmId
+
+RECENT = timedelta(days=8)
+"""A backup is recent for this time, unless a job of its guest has a schedule that qlop can read."""
+
+
+class RiskKind(Enum):
+    """What is at risk, in the order of the report. The values are in the JSON output."""
+
+    NO_RECENT_BACKUP = "no-recent-backup"
+    BACKUP_UNKNOWN = "backup-unknown"
+    NO_JOB = "no-job"
+    JOB_UNKNOWN = "job-unknown"
+    DISK_LEFT_OUT = "disk-left-out"
+    BESIDE_BACKUP = "disk-beside-backup"
+    NO_START = "no-start-with-node"
+    STAYS_DOWN = "stays-down"
+    FAILOVER_UNKNOWN = "failover-unknown"
+    UNREAD = "unread"
+    STOPPED_WITHOUT_BACKUP = "stopped-without-backup"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class GuestAtRisk:
+    """A guest. ``detail`` is what differs from the other guests with this risk, such as a slot."""
+
+    name: str
+    vmid: VmId
+    node: NodeName
+    is_managed: bool
+    detail: str = ""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Risk:
+    """The guests that have the same risk and the same remedy."""
+
+    kind: RiskKind
+    message: str
+    remedy: str
+    guests: tuple[GuestAtRisk, ...] = ()
+    commands: tuple[str, ...] = ()
+    """The remedy for all of the guests, to run as root on any node."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class RiskReport:
+    """The risks of all guests. Templates and qlop's temporary guests are left out."""
+
+    unread: str = ""
+    """Why nothing is known. Empty if the other fields are valid."""
+    running: Mapping[NodeName, int] = field(default_factory=dict)
+    """The number of running guests on each node that is online."""
+    backed_up: int = 0
+    """The number of running guests with a recent backup."""
+    from_task_logs: tuple[StorageId, ...] = ()
+    """The storages whose backups are known only from the logs of PVE's tasks."""
+    risks: tuple[Risk, ...] = ()
+
+    def guests_with(self, kind: RiskKind) -> list[GuestAtRisk]:
+        """Return the guests that have a kind of risk."""
+        return [guest for risk in self.risks if risk.kind is kind for guest in risk.guests]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class HiddenBackups:
+    """What is known about the backups that PVE does not list for the API token."""
+
+    newest: Mapping[StorageId, Mapping[VmId, datetime]] = field(default_factory=dict)
+    doubts: Mapping[StorageId, str] = field(default_factory=dict)
+    """Why a storage may have newer backups."""
+    from_task_logs: tuple[StorageId, ...] = ()
+    """Of these storages, only the backups within ``RECENT`` are known."""
