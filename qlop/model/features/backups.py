@@ -145,3 +145,5 @@ class GuestBackups:
     unreadable: tuple[str, ...] = ()
     """What else may be a backup of this guest, and could not be read."""
     hint: str = ""
+    hidden: str = field(default="", repr=False)
+    """Why PVE lists none of them. Empty if the API token may see them."""

@@ -62,6 +62,8 @@ class RiskReport:
     """The number of running guests with a recent backup."""
     from_task_logs: tuple[StorageId, ...] = ()
     """The storages whose backups are known only from the logs of PVE's tasks."""
+    has_hidden_disks: bool = False
+    """The token may not list disks, so a failover was judged by the settings of their storages."""
     risks: tuple[Risk, ...] = ()
 
     def guests_with(self, kind: RiskKind) -> list[GuestAtRisk]:

@@ -43,10 +43,12 @@ class SharedDiskReader:
         }
         self._synced_at = places
         lists: dict[tuple[NodeName, StorageId, VmId], list[str]] = {}
+        rights = observed.own_rights
         for volume, node in places:
             if observed.is_online(node) and self._is_due((volume, node), now):
                 storage, owner = volume.partition(":")[0], node_device.owner_of(volume) or 0
-                if observed.unlisted_content(StorageId(storage), node, owner):
+                is_hidden = rights is not None and not rights.sees_disks(owner, storage)
+                if is_hidden or observed.unlisted_content(StorageId(storage), node, owner):
                     self.found[volume, node] = None
                     continue
                 lists.setdefault((node, StorageId(storage), VmId(owner)), []).append(volume)

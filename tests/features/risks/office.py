@@ -39,9 +39,9 @@ class Office:
     """Without ``reads_only``, the token has the usual privileges. ``without`` are taken away."""
 
     def __init__(
-        self, root: Path, spec: ClusterSpec, *, reads_only: bool = True, without: str = ""
+        self, root: Path, spec: ClusterSpec, *, reads_only: bool = True, without: str = "", features: Sequence[str] = ()
     ) -> None:
-        spec = setup_token.set_up(spec, {}, [])
+        spec = setup_token.set_up(spec, {}, features)
         if reads_only:
             grants = privileges.grants_of([Feature.READ])
             allowed = {name for one in grants for name in one.privileges} - {without}

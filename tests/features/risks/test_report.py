@@ -1,6 +1,7 @@
 """``qlop status`` says whether all guests are safe, and its remedies work."""
 
 import json
+import re
 from dataclasses import replace
 from pathlib import Path
 
@@ -198,13 +199,16 @@ def test_guests_that_do_not_start_with_their_node_are_named_until_they_do(tmp_pa
     assert office.names("no-start-with-node") == []
 
 
-def test_guests_stay_down_after_a_failure_until_they_are_in_pve_ha(tmp_path):
-    office = Office(tmp_path, spec_of([vm(100, "erp"), vm(101, "web"), FILES]))
+@BOTH_TOKENS
+def test_guests_stay_down_after_a_failure_until_they_are_in_pve_ha(tmp_path, reads_only):
+    spec = spec_of([vm(100, "erp"), vm(101, "web"), FILES])
+    office = Office(tmp_path, spec, reads_only=reads_only)
     assert "If pve1 fails, 2 of 2 stay down: erp, web" in office.text()
 
     office.follow("/cluster/ha/resources")
 
     assert "If pve1 fails, PVE HA restarts all of its guests." in office.text()
+    assert ("Not checked: whether other nodes see the disks" in office.text()) == reads_only
     assert "If pve2 fails, 1 of 1 stays down: files" in office.text()
     assert "on local storage: files (mp0, rootfs)" in office.text()
 
@@ -290,6 +294,26 @@ def test_all_is_not_well_while_an_adopted_guest_has_no_backup(tmp_path):
     edit(office, "web", 'backup: {schedule: "02:30", storage: pbs}')
 
     assert office.names("no-job") == []
+
+
+def test_keys_that_the_report_names_end_the_risks_of_a_managed_guest(tmp_path):
+    spec = spec_of([vm(100, "erp", onboot="0", scsi1="san:1,backup=0")])
+    office = Office(tmp_path, spec, reads_only=False, features=["HA", "REPLICATION"])
+    office.root_runs(nightly("nas", "100"))
+    office.run("import", "--all", "--out", str(tmp_path / "desired"))
+    office.run("adopt", "--all")
+    office.wait(DAY_S)
+    keys = re.findall(r"Write `(.+?)`", office.text())
+    assert keys == ["backup: true", "onBoot: true", "survive: {maxDataLoss: 5m}"]
+    file = next(tmp_path.rglob("erp.yaml"))
+
+    text = file.read_text().replace("  onBoot: false\n", "")
+    file.write_text(text.replace("backup: false", keys[0]))
+    edit(office, "erp", "\n  ".join(keys[1:]))
+    applied = office.run("apply")
+    office.wait(120)
+
+    assert office.report()["risks"] == [], applied.output
 
 
 def test_declared_backups_are_not_missing_because_the_token_may_not_list_them(tmp_path):

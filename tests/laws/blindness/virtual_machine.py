@@ -136,7 +136,8 @@ class Machine:
             return types.SimpleNamespace(call=api.call, close=tuple, endpoints=Endpoints(["pve"]))
 
         def manifests(*_: object) -> Manifests:
-            return _manifests(files.load(self.root / "desired").files)
+            tree = files.load(self.root / "desired")
+            return _manifests(tree.files, () if tree.files else tree.findings)
 
         @contextlib.asynccontextmanager
         async def opened_manifests(_: object) -> AsyncIterator[Manifests]:
@@ -233,8 +234,8 @@ def _users(_number_of_modules: int) -> list[tuple[types.ModuleType, str]]:
 
 
 @functools.cache
-def _manifests(found: tuple) -> Manifests:
-    manifests = Manifests(lambda: files.SourceTree(root="desired", files=found))
+def _manifests(found: tuple, findings: tuple) -> Manifests:
+    manifests = Manifests(lambda: files.SourceTree(root="desired", files=found, findings=findings))
     manifests.load()
     manifests.load = manifests.in_force
     return manifests

@@ -59,7 +59,7 @@ class ConnectionOptions:
     ] = None
     read_only: Annotated[
         bool,
-        typer.Option("--read-only", help="Only ask for the privileges that `qlop plan` needs."),
+        typer.Option("--read-only", help="Only ask for privileges to read: for `qlop status` and `qlop plan`."),
     ] = False
     images: Annotated[
         bool | None,
@@ -145,7 +145,10 @@ def setup(
         areas += (CheckedArea(name="images", results=results),) if results else ()
     terminal.say("")
     doctor.show(areas)
-    if cluster.is_empty and not connection.read_only:
+    if connection.read_only:
+        terminal.say("")
+        terminal.say(f"Next, see whether your guests are safe: {options.command_text('status', config)}")
+    elif cluster.is_empty:
         terminal.say("")
         terminal.say(f"Next, describe the first VM: {options.command_text('new web', config)}")
     return doctor.exit_code(areas)

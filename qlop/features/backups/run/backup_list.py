@@ -68,6 +68,18 @@ def unread_storages(builder: PlanBuilder, want: DesiredGuest) -> tuple[StorageId
     return tuple(sorted(name for name in names if not isinstance(lists.get(name), Known)))
 
 
+def hidden_by_pve(source: PlanInput, plan: Plan, want: DesiredGuest) -> str:
+    """Return why PVE's lists lack the backups of a guest, empty if the token may see them."""
+    rights, verdict = source.observed.own_rights, plan.verdicts.get(want.name)
+    archives, policy = source.observed.archives, source.desired.services[want.service].backup
+    names = [policy.storage] if policy else sorted(archives.on_storage if archives else ())
+    if rights is None or verdict is None or verdict.vmid is None or not names:
+        return ""
+    if any(rights.sees_backups(verdict.vmid, name) for name in names):
+        return ""
+    return "the API token may not list backups; see `qlop status`"
+
+
 def questions(source: PlanInput, plan: Plan, want: DesiredGuest) -> Questions:
     """Return what has to be read to know of each backup of a guest whether it counts."""
     usable = [one for one in _with_other_guests(source, plan, want) if one.backup.is_usable]
@@ -103,6 +115,7 @@ def backups_of(source: PlanInput, plan: Plan, want: DesiredGuest) -> GuestBackup
         backups=tuple(sorted(listed, key=lambda one: (one.taken_at, one.volume), reverse=True)),
         unread=unread_storages(PlanBuilder(source), want),
         unreadable=tuple(_unreadable(source, want, found)),
+        hidden=hidden_by_pve(source, plan, want),
         hint="" if found else deleted_guests.rename_hint(PlanBuilder(source), want),
     )
 

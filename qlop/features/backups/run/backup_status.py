@@ -84,6 +84,8 @@ def _status(builder: PlanBuilder, plan: Plan, want: DesiredGuest) -> BackupStatu
     guest = source.observed.guests.get(vmid) if vmid is not None else None
     policy, found = service.backup, _find(builder, want, judged)
     is_own = guest is not None and backup_jobs.is_made_by_qlop_itself(builder, service, guest.vmid)
+    if not found.backups and (hidden := backup_list.hidden_by_pve(source, plan, want)):
+        found = _Found(backups=(), doubt=hidden)
     usual = _usual_size(found.usable)
     state, message = BackupState.UNDECLARED, found.doubt
     if policy is not None:

@@ -76,13 +76,14 @@ def _risks(status: Status, warned: Collection[str]) -> list[tuple[str, str]]:
 def list_lines(found: GuestBackups, *, now: datetime) -> list[Line]:
     """Return a row for each backup of a guest. Its time can be given to ``--at``."""
     number = counted(len(found.backups), "backup")
-    is_unknown = found.unread and not found.backups
+    is_unknown = (found.unread or found.hidden) and not found.backups
     title = line(Span(found.guest, Tone.STRONG), f": {'not known' if is_unknown else number}")
     unread = [
         line(Span(f"  Storage {name} does not answer. It may have more.", Tone.BAD))
         for name in found.unread
     ]
-    unread += [line(Span(f"  It may have more: {why}.", Tone.BAD)) for why in found.unreadable]
+    doubts = (found.hidden,) if found.hidden else found.unreadable
+    unread += [line(Span(f"  It may have more: {why}.", Tone.BAD)) for why in doubts]
     unread += [line(Span(f"  {found.hint}", Tone.WARN))] if found.hint else []
     return [title, *table((_listed_row(one, now) for one in found.backups), indent="  "), *unread]
 

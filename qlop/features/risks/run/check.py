@@ -1,7 +1,7 @@
 """Make the report of risks, and keep it until the cluster changes."""
 
 from collections import Counter
-from collections.abc import Sequence
+from dataclasses import replace
 from datetime import datetime, timedelta
 
 from qlop.features.drain.plan.node_failures import node_failures
@@ -13,10 +13,10 @@ from qlop.model.desired.site_policy import Policy
 from qlop.model.desired.state import Desired, DesiredCluster
 from qlop.model.evidence import Fact, Facts
 from qlop.model.features.backups import BackupState
-from qlop.model.features.drain import NodeFailure
 from qlop.model.features.risks import RiskKind, RiskReport
 from qlop.model.finding import Origin
 from qlop.model.guest.guest import Power
+from qlop.model.guest.node_device import owner_of
 from qlop.model.guest.purpose import purpose_of
 from qlop.model.history.records import History
 from qlop.model.ids import ClusterName, Revision
@@ -66,11 +66,7 @@ class RiskCheck:
                 return report
         has_ha = any(map(is_ha_managed, observed.guests.values()))
         self.questions = _WITH_HA if has_ha else _OF_BACKUPS
-        if source.desired.revision:
-            report = _report(source, status, status.node_failures, status.facts)
-        else:
-            facts = Facts(read_at={**observed.read_at, Fact.CLUSTER: source.now})
-            report = _report(source, None, node_failures(source), facts)
+        report = _report(source, status if source.desired.revision else None)
         self._last = made_from, source.now, report
         return report
 
@@ -92,10 +88,10 @@ def without_manifests(observed: Observed, now: datetime, ahead: timedelta) -> Pl
     )
 
 
-def _report(
-    source: PlanInput, status: Status | None, failures: Sequence[NodeFailure], facts: Facts
-) -> RiskReport:
-    observed = source.observed
+def _report(source: PlanInput, status: Status | None) -> RiskReport:
+    observed, visible = source.observed, _without_hidden_disks(source)
+    failures = status.node_failures if status and visible is source else node_failures(visible)
+    facts = status.facts if status else Facts(read_at={**observed.read_at, Fact.CLUSTER: source.now})
     guests = [one for _, one in sorted(observed.guests.items()) if _is_lasting(one)]
     running = [one for one in guests if one.power in {Power.RUNNING, Power.PAUSED}]
     others = {one.vmid for one in status.unmanaged} if status else set()
@@ -125,8 +121,23 @@ def _report(
         running=dict(Counter(one.node for one in running)),
         backed_up=backed_up,
         from_task_logs=observed.hidden_backups.from_task_logs if observed.hidden_backups else (),
+        has_hidden_disks=visible is not source,
         risks=found.grouped(),
     )
+
+
+def _without_hidden_disks(source: PlanInput) -> PlanInput:
+    """Return the cluster without the doubt about each disk that the token may not list."""
+    rights, offers = source.observed.own_rights, source.observed.offers
+    visible = {
+        (volume, node): exists
+        for (volume, node), exists in offers.shared_disks.items()
+        if rights is None or rights.sees_disks(owner_of(volume) or 0, volume.partition(":")[0])
+    }
+    if len(visible) == len(offers.shared_disks):
+        return source
+    offers = replace(offers, shared_disks=visible)
+    return replace(source, observed=replace(source.observed, offers=offers))
 
 
 def _is_lasting(guest: ObservedGuest) -> bool:

@@ -26,7 +26,7 @@ RECENT_MIN = timedelta(days=1)
 
 _BAD = frozenset({BackupState.LATE, BackupState.MISSING, BackupState.DAMAGED})
 _NEW_JOB = "--schedule 02:30 --prune-backups keep-daily=7,keep-monthly=6"
-_KEEPS = "This one deletes all but 7 daily and 6 monthly backups of them on"
+_KEEPS = "It keeps 7 daily and 6 monthly backups of them, and deletes the others:"
 _NO_STORAGE = "Add a storage for backups, without their disks, under Datacenter > Storage."
 _DOCTOR = "Run `qlop doctor`."
 
@@ -167,7 +167,7 @@ class DataCheck:
             key = f'`backup: {{schedule: "02:30", storage: {storage}}}`'
             self._found.add(guest, kind, message, f"Write {key} in their manifests.")
         else:
-            remedy = f"Add them to a job on {storage}, or create a job. {_KEEPS} {storage}:"
+            remedy = f"Add them to a job on {storage}, or create this one. {_KEEPS}"
             self._found.add(guest, kind, message, remedy, commands=partial(_new_job, storage))
 
     def _add_disks(self, guest: ObservedGuest, places: set[StorageId | None]) -> None:
@@ -217,9 +217,9 @@ def _disks(guest: ObservedGuest) -> list[Disk]:
 
 
 def _backup_now(storage: StorageId, guests: Sequence[ObservedGuest]) -> list[str]:
-    """Return a command for each node. Without ``--remove 0``, PVE would delete older backups."""
+    """Return a command for each node. Without ``keep-all``, PVE may delete older backups."""
     return [
-        f"pvesh create /nodes/{node}/vzdump --storage {storage} --remove 0 --vmid "
+        f"pvesh create /nodes/{node}/vzdump --storage {storage} --prune-backups keep-all=1 --vmid "
         + backup_job.vmids_text(one.vmid for one in guests if one.node == node)
         for node in sorted({one.node for one in guests})
     ]

@@ -84,7 +84,11 @@ def _node_lines(report: RiskReport, *, is_whole: bool) -> Iterator[Line]:
         node for node, count in report.running.items() if count and node not in nodes
     ):
         which = "one node" if not nodes else safe[0] if len(safe) == 1 else "another node"
-        yield line(Span(f"  If {which} fails, PVE HA restarts all of its guests.", Tone.GOOD))
+        text = f"  If {which} fails, PVE HA restarts all of its guests."
+        yield line(Span(text, Tone.PLAIN if report.has_hidden_disks else Tone.GOOD))
+    if report.has_hidden_disks:
+        text = "    Not checked: whether other nodes see the disks. The token may not list them."
+        yield line(Span(text, Tone.DIM))
 
 
 def _risk_lines(risks: Sequence[Risk], *, is_whole: bool) -> Iterator[Line]:
