@@ -41,6 +41,7 @@ PARTS = {
     "peers": "qlop against proxctl, Ansible, ProxLB and prometheus-pve-exporter",
     "placement": "placement against OR-tools; 3,000 guests on 32 nodes",
     "recovery": "minutes until a service works again, with qlop and by hand, in simulated time",
+    "status": "`qlop status` without a daemon, against `qlop plan`",
 }
 """The title of each part. Its module has a function ``measure``, which returns a row or rows."""
 
@@ -55,8 +56,16 @@ def main() -> None:
             serve.serve_spec(cluster_spec.fleet(int(nodes), int(guests)), Path(directory))
         case ["vms", guests, directory]:
             serve.serve_spec(worlds.unmanaged_spec(int(guests)), Path(directory))
+        case ["saved", guests, storage, directory]:
+            serve.serve_spec(worlds.spec_with_reader(int(guests)), Path(directory), storage)
         case [
-            "adoption" | "commands" | "crash" | "first_cycle" | "makespan" | "peers" as name,
+            "adoption"
+            | "commands"
+            | "crash"
+            | "first_cycle"
+            | "makespan"
+            | "peers"
+            | "status" as name,
             *sizes,
         ]:
             rows = importlib.import_module(f"bench.{name}").measure(*map(int, sizes))
@@ -76,7 +85,7 @@ def main() -> None:
         case []:
             _all()
         case _:
-            sized = "adoption GUESTS... | makespan GUESTS... | commands GUESTS ROUNDS | first_cycle GUESTS | peers GUESTS... | idle GUESTS | images MIB | against CHECKOUT"
+            sized = "adoption GUESTS... | makespan GUESTS... | commands GUESTS ROUNDS | first_cycle GUESTS | peers GUESTS... | status GUESTS ROUNDS | idle GUESTS | images MIB | against CHECKOUT"
             raise SystemExit(f"usage: scripts/bench [{' | '.join(PARTS)} | {sized}]")
 
 

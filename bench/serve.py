@@ -68,6 +68,13 @@ def vms(guests: int) -> Iterator[Served]:
 
 
 @contextmanager
+def saved_vms(guests: int, storage: str) -> Iterator[Served]:
+    """Serve ``worlds.spec_with_reader(guests)`` with a week of backups, in another process."""
+    with _serving("saved", str(guests), storage) as served:
+        yield served
+
+
+@contextmanager
 def _serving(*arguments: str) -> Iterator[Served]:
     with tempfile.TemporaryDirectory(prefix="qlop-bench-") as name:
         directory = Path(name)
@@ -85,9 +92,21 @@ def serve(guests: int, directory: Path) -> None:
     serve_spec(worlds.converged_spec(guests), directory)
 
 
-def serve_spec(spec: ClusterSpec, directory: Path) -> None:
-    """Serve a cluster until standard input ends. Answer each line with the number of calls."""
-    cluster = _CountingCluster(spec, now=time.time() - 60)
+def serve_spec(spec: ClusterSpec, directory: Path, backups_on: str = "") -> None:
+    """Serve a cluster until standard input ends. Answer each line with the number of calls.
+
+    With ``backups_on``, a job has saved all guests but the first on this storage for a week.
+    """
+    cluster = _CountingCluster(spec, now=time.time() - (7 * 86400 if backups_on else 60))
+    if backups_on:
+        job = {"all": "1", "exclude": str(worlds.FIRST_VMID), "schedule": "01:00"}
+        request = SimRequest(
+            method="POST",
+            path="/cluster/backup",
+            params={**job, "storage": backups_on},
+            authorization=f"PVEAPIToken={DEFAULT_TOKEN}",
+        )
+        cluster.handle(request, cluster.now)
     cluster.advance(time.time())
     server = SimServer(cluster, directory=directory)
     with server.in_background():

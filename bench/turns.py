@@ -44,6 +44,7 @@ class Programs:
     def __init__(self, served: Served) -> None:
         """Write the program ``qlop`` and its bytecode, as pip does."""
         self.served = served
+        self.exit_codes = {0, 2}  # 2: a plan has changes.
         self._environment = daemon.environment_for(served)
         project = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
         module, _, function = project["scripts"]["qlop"].partition(":")
@@ -65,7 +66,7 @@ class Programs:
             text=True,
             check=False,
         )
-        if done.returncode not in {0, 2}:  # 2: a plan has changes.
+        if done.returncode not in self.exit_codes:
             raise RuntimeError(f"{command} has failed: {done.stdout[-2000:]}{done.stderr[-2000:]}")
         return done.stdout + done.stderr
 

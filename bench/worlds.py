@@ -5,7 +5,18 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from pvesim.cluster import Cluster
-from pvesim.cluster_spec import LOCAL, LOCAL_LVM, NAS, ClusterSpec, GuestSpec, NodeSpec, root
+from pvesim.cluster_spec import (
+    LOCAL,
+    LOCAL_LVM,
+    NAS,
+    PBS,
+    AclSpec,
+    ClusterSpec,
+    GuestSpec,
+    NodeSpec,
+    UserSpec,
+    root,
+)
 from qlop.controller.manifests.active import ActiveManifests
 from qlop.manifest.load import load
 from qlop.model.action.action import CreateGuest
@@ -14,6 +25,7 @@ from qlop.model.desired.state import Desired
 from qlop.model.guest.guest import GuestKind
 from qlop.model.history.records import History
 from qlop.model.plan.plan import Plan, PlanInput
+from qlop.model.privileges import Feature, grants_of
 from qlop.observer.observer import Observer
 from qlop.planner import planner
 from qlop.pve.reads.limits import WantedReads
@@ -104,6 +116,23 @@ def unmanaged_spec(guests: int) -> ClusterSpec:
     ]
     return ClusterSpec(
         name="bench", nodes=nodes, storages=(LOCAL, LOCAL_LVM, NAS), guests=there, users=(root(),)
+    )
+
+
+READER = "reader@pve!status"
+READER_SECRET = "33333333-4444-5555-6666-777777777777"  # noqa: S105 - of a simulated cluster
+
+
+def spec_with_reader(guests: int) -> ClusterSpec:
+    """Return ``unmanaged_spec`` with a backup server, and a token as of ``setup --read-only``."""
+    spec, (user, _, token) = unmanaged_spec(guests), READER.partition("!")
+    names = [name for one in grants_of([Feature.READ]) for name in one.privileges]
+    return replace(
+        spec,
+        storages=(LOCAL, LOCAL_LVM, *(replace(one, total_gib=10**6) for one in (NAS, PBS))),
+        users=(*spec.users, UserSpec(userid=user, tokens={token: READER_SECRET})),
+        roles={"Reader": names},
+        acl=(AclSpec(path="/", who=user, role="Reader"),),
     )
 
 

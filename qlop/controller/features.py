@@ -70,8 +70,9 @@ class CycleFeatures:
         """Return what the status needs if there are no manifests, None if it needs nothing."""
         if self.risks is None:
             return None
-        asked = self.risks.questions
-        return WantedReads(cluster=ClusterName(""), snapshots_of=frozenset(), questions=asked)
+        return self.risks.with_reads(
+            WantedReads(cluster=ClusterName(""), snapshots_of=frozenset())
+        )
 
     def with_survey(self, status: Status, observed: Observed, ahead: timedelta) -> Status:
         """Return the status of a cycle without manifests, with the risks of all guests."""
@@ -84,7 +85,7 @@ class CycleFeatures:
     def with_reads(self, wanted: WantedReads, desired: Desired, now: datetime) -> WantedReads:
         """Return ``wanted`` with the data that only the status needs."""
         if self.risks is not None:
-            wanted = replace(wanted, questions=wanted.questions.joined(self.risks.questions))
+            wanted = self.risks.with_reads(wanted)
         return replace(
             wanted,
             questions=wanted.questions.joined(self.outlook.questions(desired)),

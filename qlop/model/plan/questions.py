@@ -67,8 +67,6 @@ class Questions:
     """Read whether the balancer of PVE HA is enabled."""
     archives: bool = False
     """Read the backups of all guests, because manifests declare backups."""
-    hidden_backups: bool = False
-    """With ``archives``: find the times of the backups that the token may not list."""
     previews: frozenset[PruneRequest] = frozenset()
     """Read which backups PVE would delete."""
     replication: bool = False

@@ -195,7 +195,7 @@ class AnswerReader:
         """Return the observation with the answers that need its guests: offers, Ceph, backups."""
         await self._offers.read_due(observed, wanted.questions, overview)
         await self._ceph.read_due(observed, wanted=wanted.questions.ha_services)
-        await self._hidden.read_due(observed, overview, wanted=wanted.questions.hidden_backups)
+        await self._hidden.read_due(observed, overview, wanted=wanted.hidden_backups)
         observed = replace(observed, hidden_backups=self._hidden.found)
         read_at = {**observed.read_at, **self._offers.read_at, **self._ceph.read_at}
         observed = replace(

@@ -27,6 +27,8 @@ class WantedReads:
     """The storages of the backups that manifests declare."""
     backups_of: frozenset[VmId] = frozenset()
     """Guests that may be destroyed only with a backup."""
+    hidden_backups: bool = False
+    """Find the times of the backups that the token may not list. Only the status needs them."""
     reread: frozenset[VmId] = frozenset()
     """Guests whose configuration is read every time, because it may change without a sign."""
     rereads_objects: bool = False

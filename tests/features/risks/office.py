@@ -9,7 +9,7 @@ from pathlib import Path
 from pvesim import cluster_spec
 from pvesim.accidents import commands
 from pvesim.cluster import Cluster
-from pvesim.cluster_spec import AclSpec, ClusterSpec, GuestSpec, StorageSpec
+from pvesim.cluster_spec import ClusterSpec, GuestSpec, StorageSpec
 from qlop.model import privileges
 from qlop.model.privileges import Feature
 from tests.laws.blindness.blind_api import Fault
@@ -39,7 +39,13 @@ class Office:
     """Without ``reads_only``, the token has the usual privileges. ``without`` are taken away."""
 
     def __init__(
-        self, root: Path, spec: ClusterSpec, *, reads_only: bool = True, without: str = "", features: Sequence[str] = ()
+        self,
+        root: Path,
+        spec: ClusterSpec,
+        *,
+        reads_only: bool = True,
+        without: str = "",
+        features: Sequence[str] = (),
     ) -> None:
         spec = setup_token.set_up(spec, {}, features)
         if reads_only:

@@ -140,12 +140,12 @@ def test_storage_that_hangs_gives_unknown_within_seconds(tmp_path, reads_only):
     assert ("backup-unknown" in kinds, "no-recent-backup" in kinds) == (True, False)
 
 
-def test_storage_that_is_down_gives_unknown(tmp_path):
+def test_storage_that_is_disabled_gives_unknown(tmp_path):
     office = with_one_backup(tmp_path)
 
-    office.do("storage nas down")
+    office.root_runs("pvesm set nas --disable 1")
 
-    assert office.names("backup-unknown") == ["erp", "web"]
+    assert office.names("backup-unknown") == ["erp"]
     assert "storage nas does not answer" in office.text()
 
 

@@ -59,7 +59,10 @@ class ConnectionOptions:
     ] = None
     read_only: Annotated[
         bool,
-        typer.Option("--read-only", help="Only ask for privileges to read: for `qlop status` and `qlop plan`."),
+        typer.Option(
+            "--read-only",
+            help="Only ask for privileges to read: for `qlop status` and `qlop plan`.",
+        ),
     ] = False
     images: Annotated[
         bool | None,
@@ -147,7 +150,9 @@ def setup(
     doctor.show(areas)
     if connection.read_only:
         terminal.say("")
-        terminal.say(f"Next, see whether your guests are safe: {options.command_text('status', config)}")
+        terminal.say(
+            f"Next, see whether your guests are safe: {options.command_text('status', config)}"
+        )
     elif cluster.is_empty:
         terminal.say("")
         terminal.say(f"Next, describe the first VM: {options.command_text('new web', config)}")

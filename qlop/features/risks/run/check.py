@@ -25,10 +25,11 @@ from qlop.model.plan.plan import PlanInput
 from qlop.model.plan.questions import Questions
 from qlop.model.reading import Known
 from qlop.model.status import Status
+from qlop.pve.reads.limits import WantedReads
 
 JUDGED_EVERY = timedelta(minutes=1)
 
-_OF_BACKUPS = Questions(archives=True, hidden_backups=True, node_limits=True)
+_OF_BACKUPS = Questions(archives=True, node_limits=True)
 _WITH_HA = _OF_BACKUPS.joined(Questions(ha_services=True, replication=True))
 
 
@@ -36,11 +37,16 @@ class RiskCheck:
     """The last report, and the data for which it is valid."""
 
     def __init__(self) -> None:
-        self.questions = _WITH_HA
+        self._questions = _WITH_HA
         """What the next report needs. PVE HA is read again only if it has guests."""
         self.awaits_backups = False
         """Whether the storages are still listing their backups."""
         self._last: tuple[tuple[object, ...], datetime, RiskReport] | None = None
+
+    def with_reads(self, wanted: WantedReads) -> WantedReads:
+        """Return ``wanted`` with the data that the report needs."""
+        questions = wanted.questions.joined(self._questions)
+        return replace(wanted, questions=questions, hidden_backups=True)
 
     def current(self, source: PlanInput, status: Status) -> RiskReport:
         """Return the report. Without manifests, ``status`` has no guests and no facts."""
@@ -65,7 +71,7 @@ class RiskCheck:
             if before == made_from and timedelta() <= source.now - at < JUDGED_EVERY:
                 return report
         has_ha = any(map(is_ha_managed, observed.guests.values()))
-        self.questions = _WITH_HA if has_ha else _OF_BACKUPS
+        self._questions = _WITH_HA if has_ha else _OF_BACKUPS
         report = _report(source, status if source.desired.revision else None)
         self._last = made_from, source.now, report
         return report
@@ -91,7 +97,9 @@ def without_manifests(observed: Observed, now: datetime, ahead: timedelta) -> Pl
 def _report(source: PlanInput, status: Status | None) -> RiskReport:
     observed, visible = source.observed, _without_hidden_disks(source)
     failures = status.node_failures if status and visible is source else node_failures(visible)
-    facts = status.facts if status else Facts(read_at={**observed.read_at, Fact.CLUSTER: source.now})
+    facts = (
+        status.facts if status else Facts(read_at={**observed.read_at, Fact.CLUSTER: source.now})
+    )
     guests = [one for _, one in sorted(observed.guests.items()) if _is_lasting(one)]
     running = [one for one in guests if one.power in {Power.RUNNING, Power.PAUSED}]
     others = {one.vmid for one in status.unmanaged} if status else set()

@@ -123,7 +123,7 @@ class DataCheck:
         if any(one.storage is None for one in jobs):
             return "the job writes to a place that qlop can't list"
         shared = {one.storage for one in self._stores if one.shared}
-        for name in sorted(self._active | shared | {one.storage for one in jobs if one.storage}):
+        for name in sorted(self._active | shared | self._named_by_jobs(guest)):
             if not isinstance(archives.of(guest.vmid, guest.kind, name), Known):
                 return f"storage {name} does not answer"
             if not self._is_hidden(guest, name):
@@ -133,6 +133,18 @@ class DataCheck:
             if name in self._hidden.from_task_logs and since < self._now - RECENT:
                 return f"the API token may not list older backups on {name}"
         return ""
+
+    def _named_by_jobs(self, guest: ObservedGuest) -> set[StorageId]:
+        """Return the storages of a guest's jobs. PVE does not list a storage that is disabled."""
+        jobs = (
+            self._jobs.value.selecting(guest.vmid, guest.pool)
+            if isinstance(self._jobs, Known)
+            else ()
+        )
+        names = (
+            one.found.options.get(backup_job.STORAGE) for one in jobs if one.runs_on(guest.node)
+        )
+        return {StorageId(name) for name in names if name}
 
     def _add_missing(
         self, guest: ObservedGuest, jobs: Sequence[Coverage], at: datetime | None, since: datetime
