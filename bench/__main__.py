@@ -46,7 +46,7 @@ PARTS = {
 """The title of each part. Its module has a function ``measure``, which returns a row or rows."""
 
 
-def main() -> None:
+def main() -> None:  # noqa: C901 - one case for each kind of arguments
     """Run all, or the one part that the arguments name."""
     structlog.configure(wrapper_class=structlog.make_filtering_bound_logger(logging.ERROR))
     match sys.argv[1:]:

@@ -25,7 +25,7 @@ from qlop.model.desired.state import Desired
 from qlop.model.guest.guest import GuestKind
 from qlop.model.history.records import History
 from qlop.model.plan.plan import Plan, PlanInput
-from qlop.model.privileges import Feature, grants_of
+from qlop.model.privileges import READ_ONLY
 from qlop.observer.observer import Observer
 from qlop.planner import planner
 from qlop.pve.reads.limits import WantedReads
@@ -126,12 +126,11 @@ READER_SECRET = "33333333-4444-5555-6666-777777777777"  # noqa: S105 - of a simu
 def spec_with_reader(guests: int) -> ClusterSpec:
     """Return ``unmanaged_spec`` with a backup server, and a token as of ``setup --read-only``."""
     spec, (user, _, token) = unmanaged_spec(guests), READER.partition("!")
-    names = [name for one in grants_of([Feature.READ]) for name in one.privileges]
     return replace(
         spec,
         storages=(LOCAL, LOCAL_LVM, *(replace(one, total_gib=10**6) for one in (NAS, PBS))),
         users=(*spec.users, UserSpec(userid=user, tokens={token: READER_SECRET})),
-        roles={"Reader": names},
+        roles={"Reader": READ_ONLY.privileges},
         acl=(AclSpec(path="/", who=user, role="Reader"),),
     )
 

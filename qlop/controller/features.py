@@ -87,14 +87,13 @@ class CycleFeatures:
 
     def with_reads(self, wanted: WantedReads, desired: Desired, now: datetime) -> WantedReads:
         """Return ``wanted`` with the data that only the status needs."""
-        if self.risks is not None:
-            wanted = self.risks.with_reads(wanted)
-        return replace(
+        wanted = replace(
             wanted,
             questions=wanted.questions.joined(self.outlook.questions(desired)),
             rereads_objects=wanted.rereads_objects or self.outlook.needs_new_jobs(now),
             lists_backups=self.lists_backups,
         )
+        return self.risks.with_reads(wanted) if self.risks else wanted
 
     def failed_tests(self, source: PlanInput) -> Iterator[Finding]:
         """Yield the warnings about failed tests."""

@@ -295,6 +295,24 @@ GRANTS: Final = (
     ),
 )
 
+READ_ONLY: Final = Grant(
+    feature=Feature.READ,
+    privileges=(
+        *(name for one in GRANTS if one.feature is Feature.READ for name in one.privileges),
+        *("SDN.Audit", "Mapping.Audit"),  # The bridges and devices that a failover needs.
+    ),
+    path="/",
+    role="QlopReadOnly",
+    use="`qlop setup --read-only`",
+)
+"""It has a role of its own, because another token of qlop adds changes to the roles above."""
+
+
+def only_reads(privilege: str) -> bool:
+    """Return whether a privilege allows no change."""
+    return privilege.endswith(".Audit") or privilege in READ_ONLY.privileges
+
+
 STANDBY_GROUP: Final = "qlop-daemons"
 FENCING: Final = (
     Grant(

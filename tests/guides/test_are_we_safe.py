@@ -58,6 +58,27 @@ def test_first_step_of_the_readme(guide: Guide, tmp_path: Path) -> None:
     assert shown.startswith(answer), shown
 
 
+def test_token_only_reads_although_another_token_of_qlop_may_change_guests(tmp_path: Path) -> None:
+    def set_up(folder: str, *options: str, paste: bool = True) -> str:
+        words = ("setup", site.server.url, "--no-import", "--no-start", "--no-images", *options)
+        environment = served.clean_environment({"COLUMNS": "400"})
+        config = str(tmp_path / folder / "qlop.yaml")
+        with PseudoTerminal(environment, *words, "--config", config) as terminal:
+            if paste:
+                printed = commands_in(terminal.wait_for("Paste the output here"))
+                terminal.paste(node_shell.run(site.server, tmp_path / "node", printed))
+            assert terminal.exit_code() == 0, terminal.text
+            return terminal.text
+
+    with served.serve_site(tmp_path, spec_of(GUESTS), speed=30) as site:
+        set_up("full")
+        reused = set_up("full", "--read-only", "--yes", paste=False)
+        new = set_up("trial", "--read-only", "--token-id", "trial@pve!status")
+
+    assert "can also change the cluster" in reused
+    assert "can also change the cluster" not in new
+
+
 def test_daemon_gives_the_answer_without_and_with_manifests(tmp_path: Path) -> None:
     web = served.managed_vm("web", 10000)
     other = GuestSpec(
@@ -75,7 +96,7 @@ def test_daemon_gives_the_answer_without_and_with_manifests(tmp_path: Path) -> N
         (site.desired / "all.yaml").unlink(missing_ok=True)
         with served.run_daemon(site) as daemon:
             served.wait_until(daemon.answers)
-            served.wait_until(lambda: without_backup() == ["erp", "web"])
+            served.wait_until(lambda: without_backup() == ["erp"])
             asked = site.qlop("status")
             assert (asked.returncode, asked.stderr) == (0, "")
             assert asked.stdout.startswith("Are we safe?")
@@ -83,4 +104,5 @@ def test_daemon_gives_the_answer_without_and_with_manifests(tmp_path: Path) -> N
             site.declare(served.service("web"))
             served.wait_until(daemon.is_converged)
 
+            served.wait_until(lambda: without_backup() == ["erp", "web"])
             assert site.qlop("status").stdout.startswith("No recent backup: 2 guests. 1/1")

@@ -12,12 +12,13 @@ from pathlib import Path
 from qlop.cli.doctor.connection import REFUSED, UNAUTHORIZED
 from qlop.cli.terminal import CommandError
 from qlop.model.ids import NodeName
+from qlop.model.privileges import only_reads
 from qlop.model.reading import Known, Unknown
 from qlop.ports import PortError
 from qlop.pve.calls import read_calls
 from qlop.pve.http import certificate
 from qlop.pve.http.client import ProxmoxerApi
-from qlop.pve.parsers import parse_members
+from qlop.pve.parsers import parse, parse_members
 from qlop.pve.parsers.parse_members import Members
 from qlop.pve.reads import api_reads
 from qlop.settings.connections import ApiSettings
@@ -47,6 +48,8 @@ class Cluster:
     """Nodes that can't be endpoints now, because this machine does not reach or trust them."""
     is_empty: bool = False
     """Whether PVE lists no guest, except templates."""
+    changing_privileges: tuple[str, ...] = ()
+    """The privileges of the token that allow more than reading."""
 
 
 async def read(api_settings: ApiSettings, servers: Sequence[Address]) -> Cluster:
@@ -70,11 +73,14 @@ async def read(api_settings: ApiSettings, servers: Sequence[Address]) -> Cluster
             *(_certificates(api, node) for node in sorted(members.value.online))
         )
         guests = await api_reads.ask(api, read_calls.resources(), parse_members.parse_guest_count)
+        given = await api_reads.ask(api, read_calls.permissions(), parse.parse_permissions)
+    names = frozenset[str]().union(*given.value.values()) if isinstance(given, Known) else ()
     known = [answer.value for answer in answers if isinstance(answer, Known)]
     pins = frozenset(api_settings.fingerprints).union(*(node.fingerprints for node in known))
     ca = next((node.ca for node in known if node.ca), "")
     cluster = await asyncio.to_thread(_choose, members.value, servers, ca, pins)
-    return replace(cluster, is_empty=guests == Known(0))
+    changing = tuple(sorted(one for one in names if not only_reads(one)))
+    return replace(cluster, is_empty=guests == Known(0), changing_privileges=changing)
 
 
 async def _certificates(

@@ -9,9 +9,9 @@ from pathlib import Path
 from pvesim import cluster_spec
 from pvesim.accidents import commands
 from pvesim.cluster import Cluster
-from pvesim.cluster_spec import ClusterSpec, GuestSpec, StorageSpec
+from pvesim.cluster_spec import AclSpec, ClusterSpec, GuestSpec, StorageSpec
 from qlop.model import privileges
-from qlop.model.privileges import Feature
+from qlop.render.pveum import CALLER
 from tests.laws.blindness.blind_api import Fault
 from tests.laws.blindness.virtual_machine import Ended, Machine
 from tests.scenarios import setup_token
@@ -49,10 +49,9 @@ class Office:
     ) -> None:
         spec = setup_token.set_up(spec, {}, features)
         if reads_only:
-            grants = privileges.grants_of([Feature.READ])
-            allowed = {name for one in grants for name in one.privileges} - {without}
-            roles = {name: [*{*own} & allowed] for name, own in spec.roles.items()}
-            spec = replace(spec, roles=roles)
+            grant, user = privileges.READ_ONLY, CALLER.partition("!")[0]
+            acl = [AclSpec(path=grant.path, who=who, role=grant.role) for who in (user, CALLER)]
+            spec = replace(spec, roles={grant.role: [*{*grant.privileges} - {without}]}, acl=acl)
         self.cluster = Cluster(spec, seed=1, now=BEGAN.timestamp() - 60)
         self.world, self.machine, self.root = self.cluster.world, Machine(self.cluster, root), root
         self.wait(30)

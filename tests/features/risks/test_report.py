@@ -310,6 +310,8 @@ def test_keys_that_the_report_names_end_the_risks_of_a_managed_guest(tmp_path):
     text = file.read_text().replace("  onBoot: false\n", "")
     file.write_text(text.replace("backup: false", keys[0]))
     edit(office, "erp", "\n  ".join(keys[1:]))
+    (key,) = {*re.findall(r"`qlop approve (\w+)`", office.run("apply").output)}
+    office.run("approve", key, "--yes")
     applied = office.run("apply")
     office.wait(120)
 

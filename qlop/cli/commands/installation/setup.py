@@ -27,7 +27,8 @@ from qlop.model import privileges
 from qlop.model.check_result import CheckedArea
 from qlop.model.desired.manifest_files import SourceFile
 from qlop.model.desired.state import Desired
-from qlop.model.privileges import Feature, Grant
+from qlop.model.privileges import Grant
+from qlop.model.text import names_text
 from qlop.planner import required_privileges
 from qlop.render import pveum
 from qlop.settings.values import Fingerprint, TokenId
@@ -148,7 +149,18 @@ def setup(
         areas += (CheckedArea(name="images", results=results),) if results else ()
     terminal.say("")
     doctor.show(areas)
+    _show_next_step(cluster, connection, config)
+    return doctor.exit_code(areas)
+
+
+def _show_next_step(cluster: Cluster, connection: ConnectionOptions, config: Path) -> None:
     if connection.read_only:
+        if cluster.changing_privileges:
+            terminal.show_note(
+                f"The token {connection.token_id} can also change the cluster: it has"
+                f" {names_text(cluster.changing_privileges)}. For a token that only reads, run setup"
+                " with a new --token-id, and with --config in a new directory."
+            )
         terminal.say("")
         terminal.say(
             f"Next, see whether your guests are safe: {options.command_text('status', config)}"
@@ -156,7 +168,6 @@ def setup(
     elif cluster.is_empty:
         terminal.say("")
         terminal.say(f"Next, describe the first VM: {options.command_text('new web', config)}")
-    return doctor.exit_code(areas)
 
 
 def _print_steps(steps: StepOptions, token_id: str) -> int:
@@ -214,7 +225,7 @@ def _grants(
 ) -> tuple[tuple[Grant, ...], tuple[Grant, ...]]:
     """Return the privileges for the manifests, and the wider ones that a person may choose."""
     if given.read_only:
-        return privileges.grants_of([Feature.READ]), ()
+        return (privileges.READ_ONLY,), ()
     features = required_privileges.setup_features(desired)
     wider = required_privileges.setup_grants(features | images.FEATURES, desired)
     if given.images or features >= images.FEATURES:

@@ -29,29 +29,31 @@ from qlop.pve.reads.limits import WantedReads
 
 JUDGED_EVERY = timedelta(minutes=1)
 
-_OF_BACKUPS = Questions(archives=True, node_limits=True)
-_WITH_HA = _OF_BACKUPS.joined(Questions(ha_services=True, replication=True))
-
 
 class RiskCheck:
     """The last report, and the data for which it is valid."""
 
     def __init__(self) -> None:
-        self._questions = _WITH_HA
-        """What the next report needs. PVE HA is read again only if it has guests."""
+        self._has_ha = True
+        """After the first report, PVE HA is read only if it has guests."""
         self.awaits_backups = False
         """Whether the storages are still listing their backups."""
         self._last: tuple[tuple[object, ...], datetime, RiskReport] | None = None
 
     def with_reads(self, wanted: WantedReads) -> WantedReads:
-        """Return ``wanted`` with the data that the report needs."""
-        questions = wanted.questions.joined(self._questions)
-        return replace(wanted, questions=questions, hidden_backups=True)
+        """Return ``wanted`` with the data of the report. A daemon lists the backups meanwhile."""
+        asked = Questions(
+            archives=not wanted.lists_backups,
+            node_limits=True,
+            ha_services=self._has_ha,
+            replication=self._has_ha,
+        )
+        return replace(wanted, questions=wanted.questions.joined(asked), hidden_backups=True)
 
     def current(self, source: PlanInput, status: Status) -> RiskReport:
         """Return the report. Without manifests, ``status`` has no guests and no facts."""
         observed = source.observed
-        self.awaits_backups = observed.complete and observed.archives is None
+        self.awaits_backups = observed.complete and observed.listed_backups is None
         if not observed.complete:
             self._last = None
             why = "; ".join(observed.gaps) or "the cluster could not be read completely"
@@ -60,7 +62,7 @@ class RiskCheck:
             *(
                 source.desired.revision,
                 observed.guests,
-                observed.archives,
+                observed.listed_backups,
                 observed.hidden_backups,
             ),
             *(observed.objects, observed.ha_services, observed.replication),
@@ -70,8 +72,7 @@ class RiskCheck:
             before, at, report = self._last
             if before == made_from and timedelta() <= source.now - at < JUDGED_EVERY:
                 return report
-        has_ha = any(map(is_ha_managed, observed.guests.values()))
-        self._questions = _WITH_HA if has_ha else _OF_BACKUPS
+        self._has_ha = any(map(is_ha_managed, observed.guests.values()))
         report = _report(source, status if source.desired.revision else None)
         self._last = made_from, source.now, report
         return report

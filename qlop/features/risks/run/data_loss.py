@@ -86,9 +86,10 @@ class DataCheck:
 
     def _newest(self, guest: ObservedGuest) -> dict[StorageId, datetime]:
         """Return the newest usable backup on each storage that answers."""
-        archives, found = self._observed.archives, {}
-        for name in self._active if archives is not None else ():
-            assert archives is not None
+        archives, found = self._observed.listed_backups, dict[StorageId, datetime]()
+        if archives is None:
+            return found
+        for name in self._active:
             listed = archives.of(guest.vmid, guest.kind, name)
             if not isinstance(listed, Known):
                 continue
@@ -106,7 +107,7 @@ class DataCheck:
         """Return the time of the run before the last one, because the last may still be running."""
         event = coverage.job.found.options.get(backup_job.SCHEDULE, "")
         if (event, node) not in self._due:
-            archives, cron, before = self._observed.archives, cron_line(event), None
+            archives, cron, before = self._observed.listed_backups, cron_line(event), None
             if cron is not None and archives is not None and node in archives.zones:
                 before = _run_before_last(cron, archives.zones[node], self._now)
             since = before - SKEW if before else self._now - RECENT
@@ -115,9 +116,9 @@ class DataCheck:
 
     def _doubt(self, guest: ObservedGuest, jobs: Sequence[Coverage], since: datetime) -> str:
         """Return why the guest may have a backup after ``since`` that qlop does not know."""
-        archives = self._observed.archives
+        archives = self._observed.listed_backups
         if archives is None or self._outdated:
-            return self._outdated if archives else "the storages have not answered in time"
+            return self._outdated if archives else "the storages have not answered yet"
         if not self._sees_storages:
             return "the API token may not see all storages"
         if any(one.storage is None for one in jobs):

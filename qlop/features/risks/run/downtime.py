@@ -106,7 +106,8 @@ def _add_without_ha(
     elif guest.vmid in found.managed:
         message, remedy = "Not in PVE HA", "Write `survive: {maxDataLoss: 5m}` in their manifests."
     else:
-        message, remedy, commands = "Not in PVE HA", "Let PVE HA restart them:", _add_to_ha
+        message, commands = "Not in PVE HA", _add_to_ha
+        remedy = "Add them. A node with HA guests reboots itself if it loses the quorum:"
     found.add(guest, RiskKind.STAYS_DOWN, message, remedy, commands=commands, detail=detail)
 
 

@@ -47,13 +47,15 @@ class HiddenBackupReader:
     async def read_due(self, observed: Observed, overview: Overview, *, wanted: bool) -> None:
         """Read the times if they are needed and old; forget them if they are not needed."""
         listed_at, rights = observed.read_at.get(Fact.BACKUPS), observed.own_rights
-        if not wanted or listed_at is None or rights is None:
+        lists = observed.listed_backups
+        if not wanted or lists is None or rights is None:
             self.found = self._read_for = None
         elif listed_at != self._read_for:
             stores = [
                 store
                 for store in overview.stores(frozenset({"backup"}))
-                if not all(rights.sees_backups(vmid, store.storage) for vmid in observed.guests)
+                if isinstance(lists.on_storage.get(store.storage), Known)
+                and not all(rights.sees_backups(vmid, store.storage) for vmid in observed.guests)
             ]
             self.found, self._read_for = await self._read(stores, observed, rights), listed_at
 
