@@ -101,8 +101,8 @@ def test_daemon_gives_the_answer_without_and_with_manifests(tmp_path: Path) -> N
             assert (asked.returncode, asked.stderr) == (0, "")
             assert asked.stdout.startswith("Are we safe?")
 
-            site.declare(served.service("web"))
+            site.declare(served.service("web", power="running"))
             served.wait_until(daemon.is_converged)
 
             served.wait_until(lambda: without_backup() == ["erp", "web"])
-            assert site.qlop("status").stdout.startswith("No recent backup: 2 guests. 1/1")
+            assert "Are we safe?\n  Recent backups: 0 of 2" in site.qlop("status").stdout

@@ -188,6 +188,13 @@ def test_disk_on_the_storage_of_its_backups_is_named_until_another_job_has_it(tm
     assert office.names("disk-beside-backup") == []
 
 
+def test_backups_are_not_offered_on_the_system_disk_or_beside_the_guest(tmp_path):
+    text = Office(tmp_path, spec_of([vm(100, "erp", scsi0="nas:1")])).text()
+
+    assert "No recent backup: erp Add a storage for backups" in text
+    assert "--storage" not in text
+
+
 def test_guests_that_do_not_start_with_their_node_are_named_until_they_do(tmp_path):
     guests = [vm(100, "erp", onboot="0"), vm(101, "in-ha", onboot="0"), vm(102, "web"), FILES]
     office = Office(tmp_path, spec_of(guests))
@@ -311,7 +318,7 @@ def test_keys_that_the_report_names_end_the_risks_of_a_managed_guest(tmp_path):
     file.write_text(text.replace("backup: false", keys[0]))
     edit(office, "erp", "\n  ".join(keys[1:]))
     (key,) = {*re.findall(r"`qlop approve (\w+)`", office.run("apply").output)}
-    office.run("approve", key, "--yes")
+    assert office.run("approve", key).code == 0
     applied = office.run("apply")
     office.wait(120)
 

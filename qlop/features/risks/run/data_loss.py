@@ -27,6 +27,8 @@ RECENT_MIN = timedelta(days=1)
 _BAD = frozenset({BackupState.LATE, BackupState.MISSING, BackupState.DAMAGED})
 _NEW_JOB = "--schedule 02:30 --prune-backups keep-daily=7,keep-monthly=6"
 _KEEPS = "It keeps 7 daily and 6 monthly backups of them, and deletes the others:"
+_OF_THE_SYSTEM = "local"
+"""Backups on this storage could fill the root file system of a node."""
 _NO_STORAGE = "Add a storage for backups, without their disks, under Datacenter > Storage."
 _DOCTOR = "Run `qlop doctor`."
 
@@ -211,6 +213,7 @@ class DataCheck:
             (one.storage in own, one.shared, one.plugin == "pbs", one.free_bytes, one.storage)
             for one in self._stores
             if one.node == guest.node and one.active and one.storage not in used
+            if one.storage in own or one.storage != _OF_THE_SYSTEM
         ]
         return max(ranked)[-1] if ranked else None
 
