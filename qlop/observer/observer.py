@@ -245,6 +245,7 @@ class Observer:
             tasks=self._events.tasks.tasks,
             own_rights=self._rights,
             has_tasks=self._events.has_tasks,
+            edits=self._events.log.edits,
             gaps=tuple(gaps),
             backups=self._backups.readings if listed else {},
             backup_gaps=self._backups.gaps if listed else {},
