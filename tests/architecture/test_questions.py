@@ -112,6 +112,7 @@ async def test_every_question_causes_a_call(name):
 
 FILLED_IN_OTHER_TESTS = {
     "health": "the cycle adds it",
+    "hidden_backups": "only the status reads it",
     "tasks": "it needs a task",
     "job_defaults": "it needs a backup job",
     "skipped": "it needs an invalid answer",

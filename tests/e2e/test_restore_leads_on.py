@@ -157,7 +157,7 @@ def test_swap_to_yesterday_uses_the_shown_backup_and_leaves_no_problem(site: Sit
     assert [one for one in site.cluster.changes if older in one.params]
     shown = " ".join(site.qlop("status").stdout.split())
     status = json.loads(site.qlop("status", "--json").stdout)
-    assert shown.startswith("All is well."), shown
+    assert shown.startswith("No recent backup: 1 guest."), shown  # The new guest has none yet.
     assert "kept The guest was replaced by guest 10001" in shown
     assert (status["ready"], status["wanted"], len(status["guests"])) == (1, 1, 2)
 

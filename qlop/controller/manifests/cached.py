@@ -15,6 +15,7 @@ from qlop.controller.manifests.active import ActiveManifests, LastGoodManifests
 from qlop.controller.manifests.reader_process import COMMAND_DEADLINE_S, ManifestProcess
 from qlop.controller.manifests.reader_source import Source
 from qlop.model.desired.manifest_files import SourceTree, digest_of_tree
+from qlop.model.finding import Severity
 from qlop.sources import tree_process, user_cache
 
 SLOTS = 16
@@ -61,6 +62,8 @@ async def _files_in(root: Path) -> SourceTree:
 
 
 async def _cached(tree: SourceTree) -> ActiveManifests:
+    if not tree.files and [one.severity for one in tree.findings] == [Severity.ERROR]:
+        return ActiveManifests(desired=None, findings=tree.findings, is_current=False)
     about = repr((tree.findings, tree.busy, [*_program()])).encode(errors="backslashreplace")
     key = hashlib.sha256(digest_of_tree(tree) + about).digest()
     name = f"manifests.{key[0] % SLOTS}"

@@ -55,13 +55,17 @@ def _marks(call: Call) -> list[tuple[str, Volume]]:
         raise ApiError(f"no prune-backups options configured for storage '{name}'")
     storage = volumes.on_node(world, name, call.node)
     wanted_policy = policy(call, storage)
-    vmids = {volume.vmid for volume in world.volumes.values() if volume.content == "backup"}
-    wanted = {int(call.params["vmid"])} if "vmid" in call.params else vmids
-    kinds = [call.params["type"]] if "type" in call.params else [kind.value for kind in Kind]
+    groups: dict[tuple[int | None, Kind], list[Volume]] = {}
+    for volume in world.volumes.values():
+        is_here = (volume.storage, volume.node) == (name, volumes.place(storage, call.node))
+        if is_here and volume.content == "backup" and volume.vmid is not None:
+            groups.setdefault((volume.vmid, volume.saved_kind), []).append(volume)
     marked: list[tuple[str, Volume]] = []
-    for vmid in sorted(vmid for vmid in vmids & wanted if vmid is not None):
-        for kind in kinds:
-            found = archives_of(world, storage, call.node, vmid, kind)
+    for (vmid, kind), found in groups.items():
+        if (call.text("vmid", str(vmid)), call.text("type", kind.value)) == (
+            str(vmid),
+            kind.value,
+        ):
             marks = archives.marks(found, wanted_policy)
             marked += [(marks[volume.volid], volume) for volume in found]
     return sorted(marked, key=lambda pair: (pair[1].vmid or 0, pair[1].ctime))
