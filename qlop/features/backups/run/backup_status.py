@@ -105,6 +105,8 @@ def _status(
     former = next((one.vmid for one in found.usable[-1:] if guest and one.vmid != vmid), None)
     if former is not None:  # Its backups lack all that users have written since.
         found = replace(found, backups=(), predecessor=former)
+    if not found.backups and (hidden := backup_list.hidden_by_pve(source, plan, want)):
+        found = _Found(backups=(), doubt=hidden)
     usual = _usual_size(found.usable)
     state, message = BackupState.UNDECLARED, found.doubt
     if policy is not None:
