@@ -101,12 +101,14 @@ def every_call() -> Iterator[PveCall]:
     yield read_calls.guest_backups(NODE, StorageId("nas"), VMID)
     yield read_calls.storage_volumes(NODE, StorageId("nas"))
     yield from _image_calls()
-    yield read_calls.backup_jobs()
+    yield from (read_calls.backup_jobs(), read_calls.backup_defaults(NODE, "nas"))
     yield read_calls.storage_backups(NODE, StorageId("nas"))
     asked = PruneRequest(
         storage=StorageId("nas"), vmid=VMID, kind=GuestKind.VM, keep="keep-last=1"
     )
     yield read_calls.prune_preview(NODE, asked)
+    yield read_calls.backup_times(NODE, asked.storage)
+    yield read_calls.backup_tasks(NODE, datetime(2026, 1, 1, tzinfo=UTC), limit=50)
     yield read_calls.storages()
     yield from _node_calls()
     yield read_calls.backup_config(NODE, "nas:backup/vzdump-qemu-110-2026_03_02-01_00_00.vma.zst")

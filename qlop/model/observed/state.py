@@ -5,12 +5,14 @@ from dataclasses import dataclass, field, replace
 from datetime import datetime
 
 from qlop.model.archives import Archives, PruneRequest, Verification
+from qlop.model.backup_job import DefaultsByPlace
 from qlop.model.cluster_object import ObservedObjects
 from qlop.model.evidence import ReadTimes
 from qlop.model.features.balancer import ObservedBalancer
 from qlop.model.features.files import ObservedFile
 from qlop.model.features.firewall import FirewallReading, ServiceFirewall
 from qlop.model.features.images import ObservedImages
+from qlop.model.features.risks import HiddenBackups
 from qlop.model.features.templates import BootReport
 from qlop.model.guest.guest import Disk, FileLocation, GuestKind, Nic, OptionValue, Power
 from qlop.model.guest.guest_run import GuestRuns
@@ -270,7 +272,7 @@ class Observed:
     """The guests in backups, by volume id, for the backups that were read."""
     firewalls: Mapping[ServiceName, FirewallReading] = field(default_factory=dict)
     objects: Mapping[SubjectKind, ObservedObjects] = field(default_factory=dict)
-    """Objects of the cluster, for the kinds that were read."""
+    """Objects of the cluster, for the kinds that were read. Backup jobs are always read."""
     guest_runs: Mapping[VmId, Reading[GuestRuns]] = field(default_factory=dict)
     """The last runs in the guests that a plan has asked for."""
     boots: Mapping[VmId, Reading[BootReport]] = field(default_factory=dict)
@@ -288,6 +290,10 @@ class Observed:
     """Whether the balancer of PVE HA is enabled. None if not read."""
     archives: Archives | None = None
     """The backups of all guests. None if not read."""
+    hidden_backups: HiddenBackups | None = field(default=None, repr=False)
+    """What ``archives`` lacks because of the token's privileges. None if not read."""
+    own_rights: TokenRights | None = field(default=None, repr=False)
+    """The privileges of the token, up to ten minutes old. Unlike ``token_rights``, always read."""
     pruned: Mapping[PruneRequest, Reading[tuple[str, ...]]] = field(default_factory=dict)
     """The backups that PVE would delete, for each question that was asked."""
     replication: Known[ReplicationJobs] | Unknown | None = None
@@ -307,6 +313,10 @@ class Observed:
     """None if not read."""
     guest_volumes: Mapping[VmId, frozenset[StoredVolume]] = field(default_factory=dict, repr=False)
     """The disk images with the VMIDs that were asked for, on the storages that have answered."""
+    listed_backups: Archives | None = field(default=None, compare=False, repr=False)
+    """The last lists that were read, also if no plan needs ``archives``. Only the status uses them."""
+    job_defaults: DefaultsByPlace = field(default_factory=dict, repr=False)
+    """What backup jobs get from their storages and nodes. ``job_coverage`` applies it."""
 
     def with_offers(self) -> "Observed":
         """Return the observation with ``offers`` in place of the answers for a plan."""

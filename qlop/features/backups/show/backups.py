@@ -10,6 +10,7 @@ from qlop.model.features.backups import (
     BackupStatus,
     GuestBackups,
     ListedBackup,
+    only_of,
     shared_storage_warning,
 )
 from qlop.model.features.restore_tests import TestResult
@@ -37,6 +38,7 @@ _TONES: Mapping[BackupState, Tone] = {
     BackupState.SMALL: Tone.WARN,
     BackupState.UNKNOWN: Tone.WARN,
     BackupState.HELD: Tone.WARN,
+    BackupState.AT_RISK: Tone.BAD,
     BackupState.UNDECLARED: Tone.DIM,
 }
 HARMLESS = frozenset({BackupState.GOOD, BackupState.UNDECLARED})
@@ -44,9 +46,15 @@ HARMLESS = frozenset({BackupState.GOOD, BackupState.UNDECLARED})
 
 def backup_lines(status: Status, *, now: datetime) -> list[Line]:
     """Return a row for each guest: its newest backup, and what is wrong."""
-    if not status.backups:
-        return [line(NONE_DECLARED), line("To list the backups that exist: `qlop backups NAME`.")]
     notes = [line(Span(f"{names}: {text}", Tone.WARN)) for names, text in _risks(status, ())]
+    if without := [
+        found.guest
+        for found in status.backups
+        if found.is_running and found.newest_at is None and not found.is_unread
+    ]:
+        notes.insert(0, line(Span(f"Running without a backup: {', '.join(without)}.", Tone.BAD)))
+    if all(found.state is BackupState.UNDECLARED for found in status.backups):
+        notes.append(line(NONE_DECLARED))
     return [
         *table([backup_row(found, now + status.cluster_ahead) for found in status.backups]),
         *notes,
@@ -76,13 +84,14 @@ def _risks(status: Status, warned: Collection[str]) -> list[tuple[str, str]]:
 def list_lines(found: GuestBackups, *, now: datetime) -> list[Line]:
     """Return a row for each backup of a guest. Its time can be given to ``--at``."""
     number = counted(len(found.backups), "backup")
-    is_unknown = found.unread and not found.backups
+    is_unknown = (found.unread or found.hidden) and not found.backups
     title = line(Span(found.guest, Tone.STRONG), f": {'not known' if is_unknown else number}")
     unread = [
         line(Span(f"  Storage {name} does not answer. It may have more.", Tone.BAD))
         for name in found.unread
     ]
-    unread += [line(Span(f"  It may have more: {why}.", Tone.BAD)) for why in found.unreadable]
+    doubts = (found.hidden,) if found.hidden else found.unreadable
+    unread += [line(Span(f"  It may have more: {why}.", Tone.BAD)) for why in doubts]
     unread += [line(Span(f"  {found.hint}", Tone.WARN))] if found.hint else []
     return [title, *table((_listed_row(one, now) for one in found.backups), indent="  "), *unread]
 
@@ -123,15 +132,15 @@ def problem_rows(status: Status) -> list[tuple[str, str]]:
 
 def backup_row(found: BackupStatus, now: datetime) -> tuple[Span, ...]:
     """Return the name of a guest, the state of its backups, and the newest one."""
-    is_sure = found.state is BackupState.MISSING or not found.message
-    newest, size = "no backup" if is_sure else "not known", ""
+    newest, size = "not known" if found.is_unread else "no backup", ""
     if found.newest_at is not None:
         newest = f"{age_text(now - found.newest_at)} ago on {found.storage}"
         size = rounded_size(found.size_bytes)
     left_out = f"not in backups: {', '.join(found.left_out)}" if found.left_out else ""
     missing = "the guest is missing" if found.is_guest_missing else ""
     root = f"only root can restore it: {', '.join(found.needs_root)}" if found.needs_root else ""
-    remarks = "; ".join(filter(None, (missing, found.message, left_out, root)))
+    former = only_of(found.predecessor) if found.predecessor and not found.message else ""
+    remarks = "; ".join(filter(None, (missing, former, found.message, left_out, root)))
     return (
         Span(found.guest),
         Span(found.state.value, _TONES[found.state]),
