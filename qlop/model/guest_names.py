@@ -14,6 +14,9 @@ from qlop.model.reading import Known
 from qlop.model.subject import SURVIVE_KINDS, SubjectKind, parse_subject
 from qlop.model.verdict import Hold, held_in
 
+_WITHOUT_MARK = frozenset({Hold.ADOPTION, Hold.POSSIBLE_DUPLICATE})
+"""With these holds, the VMID in a verdict is that of the guest, although it has no owner mark."""
+
 
 class AmbiguousNameError(ValueError):
     """A name fits several guests. The message lists them."""
@@ -103,10 +106,11 @@ def _candidates(source: PlanInput, plan: Plan) -> Iterator[_Candidate]:
         if want is not None:
             names = {want.options.get("name"), want.options.get("hostname")}
             names.add(f"{want.service}-{want.index}")
-            if gone := source.history.vanished.get(want.replica):
+            gone = source.history.vanished.get(want.replica)
+            if gone is not None and vmid != gone.guest.vmid:
                 # Another guest may have the VMID of a missing one.
                 vmid = None if gone.guest.vmid in source.observed.guests else gone.guest.vmid
-        if vmid in unmanaged and not (held is not None and held.reason is Hold.ADOPTION):
+        if vmid in unmanaged and not (held is not None and held.reason in _WITHOUT_MARK):
             vmid = None
         guest = source.observed.guests.get(vmid) if vmid is not None else None
         if guest is not None:

@@ -8,7 +8,7 @@ differences are shown. ``release`` is the opposite.
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 
-from qlop.guests.adoption import mark_write
+from qlop.guests.adoption import lost_mark, mark_write
 from qlop.guests.adoption.mark_write import guest_text, not_possible, option_text
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal
@@ -102,7 +102,13 @@ def _plan_guest(builder: PlanBuilder, scratch: PlanBuilder, want: DesiredGuest) 
     order = builder.orders.adoptions.get(guest.vmid)
     if order is not None and order.replica != want.replica:
         order = None
-    if want.replica in builder.ownership.duplicates or (order is None and not is_existing):
+    if want.replica in builder.ownership.duplicates:
+        return False
+    if order is None and (lost := lost_mark.hold(builder, want)):
+        builder.reread.add(guest.vmid)
+        builder.set_verdict(want.name, guest.vmid, lost)
+        return True
+    if order is None and not is_existing:
         return False
     preview, step = _preview(scratch, want, guest)
     if step is None:
@@ -162,6 +168,8 @@ def _preview(
         reasons = (*reasons, needed.held.message)
     if needed.held is not None and needed.held.reason in _TEMPORARY and not needed.steps:
         held = needed.held
+    elif lost := lost_mark.hold(builder, want):
+        held, reasons = lost, (*reasons, lost.message)
     else:
         texts = [change.difference for change in changes]
         held = _differs(want, guest, [*texts, *reasons])

@@ -1,5 +1,6 @@
 """``qlop adopt`` and ``qlop release``: start and stop managing existing guests."""
 
+import shlex
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import timedelta
@@ -13,6 +14,7 @@ from qlop.cli.ownership import run_adoption
 from qlop.cli.ownership.run_adoption import MarkOrder
 from qlop.cli.terminal import CommandError
 from qlop.controller.cycle import CycleResult
+from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.ownership import ownership
 from qlop.guests.ownership.renames import Renames
 from qlop.model.active_orders import in_force
@@ -80,8 +82,13 @@ def adopt(
     chosen, unknown = choose(previews.values(), names)
     if unknown:
         listed = ", ".join(previews) or "none"
+        new = [one for one in unknown if _has_no_manifest(source, one)]
+        first = "".join(
+            f". {one} has no manifest yet. Write one first: `qlop import {shlex.quote(one)}`"
+            for one in new
+        )
         raise CommandError(
-            f"nothing to adopt has the name {', '.join(unknown)}", f"to adopt: {listed}"
+            f"nothing to adopt has the name {', '.join(unknown)}", f"to adopt: {listed}{first}"
         )
     if as_json:
         terminal.show_json([adoption_document(preview) for preview in chosen])
@@ -183,6 +190,14 @@ def await_marks(
     waiting = [name for vmid, name in names.items() if vmid not in result.done]
     terminal.show_on_stderr(outcome_lines(verb[1], finished, waiting, result.last))
     return vmids - result.done
+
+
+def _has_no_manifest(source: PlanInput, name: str) -> bool:
+    """Return whether this is the name or the VMID of an unmanaged guest, and of no manifest."""
+    managed = PlanBuilder(source).replicas
+    guests = (one for one in source.observed.guests.values() if one.vmid not in managed)
+    is_unmanaged = any(name in {guest.name, str(guest.vmid)} for guest in guests)
+    return is_unmanaged and name not in source.desired.guests
 
 
 def _resolved(seen: CycleResult, guests: Iterable[Guest], names: Sequence[str]) -> list[str]:

@@ -1,5 +1,6 @@
 """List all backups of a guest, and say of each whether it counts."""
 
+from qlop.guests.adoption import lost_mark
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.existence import deleted_guests
 from qlop.guests.existence.own_backups import FUTURE, Judged, OwnBackups
@@ -103,8 +104,14 @@ def backups_of(source: PlanInput, plan: Plan, want: DesiredGuest) -> GuestBackup
         backups=tuple(sorted(listed, key=lambda one: (one.taken_at, one.volume), reverse=True)),
         unread=unread_storages(PlanBuilder(source), want),
         unreadable=tuple(_unreadable(source, want, found)),
-        hint="" if found else deleted_guests.rename_hint(PlanBuilder(source), want),
+        hint=_hint(PlanBuilder(source), want, has_backups=bool(found)),
     )
+
+
+def _hint(builder: PlanBuilder, want: DesiredGuest, *, has_backups: bool) -> str:
+    if lost := lost_mark.hold(builder, want):
+        return f"{lost.message} {lost.remedy}"
+    return "" if has_backups else deleted_guests.rename_hint(builder, want)
 
 
 def _damage(backup: Archive) -> str:

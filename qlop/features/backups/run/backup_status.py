@@ -9,6 +9,7 @@ from statistics import median_low
 from qlop.features.backups.plan import backup_jobs, foreign_jobs
 from qlop.features.backups.plan.foreign_jobs import Judgement
 from qlop.features.backups.run import backup_list
+from qlop.guests.adoption import lost_mark
 from qlop.guests.builder import schedule_times
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.creation import root_restore
@@ -115,6 +116,8 @@ def _status(
         state, message = _objection(source, plan, want, newest) or (state, message)
     if others is not None:
         state, message = _with_other_jobs(state, message, others)
+    if is_missing and (lost := lost_mark.hold(builder, want)):
+        is_missing, message = False, f"{lost.message} {lost.remedy} {message}".rstrip()
     return BackupStatus(
         guest=want.name,
         state=state,
