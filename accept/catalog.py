@@ -65,6 +65,7 @@ CHECKS = (
     Check(backups.foreign_job, "backups", 5, "backups jobs", on_each_storage=False),
     Check(backups.restore, "restores", 3, "backups deleted"),
     Check(backups.swap, "restores", 2, "backups"),
+    Check(backups.adopted_swap, "adopted-swap", 6, "backups jobs", on_each_storage=False),
     Check(backups.restore_test, "copies", 4, "backups address test-bridge", on_each_storage=False),
     Check(moves.replication, "replication", 5, "zfs two-nodes replication-jobs"),
     Check(accidents.killed_daemon, "accidents", 2, on_each_storage=False),

@@ -6,6 +6,7 @@ from functools import partial
 
 from accept import inventory
 from accept.api import Row
+from accept.checks.guests import adopted
 from accept.checks.health import web_check
 from accept.errors import CheckError, require, require_equal
 from accept.ground import Kind
@@ -207,6 +208,53 @@ def swap(site: Site) -> None:
     for guest in guests:
         site.qlop.run("restore", guest.name, "--undo", "--yes", "--wait")
     site.each(later, site.has_rebooted)
+
+
+def adopted_swap(site: Site) -> None:
+    """After a swap, qlop protects the backup, and names the job that has the old VMID."""
+    guests, before = adopted(site)
+    storage, job = site.options.backup_storage or "", f"qlop-{site.run}-older"
+    site.step("a job that qlop does not manage lists the guests")
+    site.api.do(
+        "POST",
+        "/cluster/backup",
+        id=job,
+        comment=f"[qlop/v1 {site.run} none]",  # The mark of no job: only the cleanup accepts it.
+        schedule=time.strftime("%a 03:00", time.gmtime(time.time() + 3 * 86400)).lower(),
+        storage=storage,
+        vmid=",".join(str(one.vmid) for one in before),
+    )
+    for guest in guests:
+        site.qlop.run("backup", guest.name, "--storage", storage, "--wait")
+    restored = {_archives(site, guest)[-1]["volid"] for guest in guests}
+    site.overwrite(guests)
+
+    def has_protected(volumes: set[str]) -> None:
+        path = f"/nodes/{site.cluster.home}/storage/{storage}/content"
+        lists = (site.api.rows(path, content="backup", vmid=one.vmid) for one in before)
+        found = {row["volid"] for rows in lists for row in rows if row.get("protected")}
+        require_equal("the list of protected backups", sorted(found), sorted(volumes))
+
+    site.step("the swap names the job, and protects its backup")
+    for guest in guests:
+        said = site.qlop.run("restore", guest.name, "--swap", "--yes", "--wait")
+        require(job in said, "the swap has not named the job")
+    site.each(guests, site.has_rebooted)
+    site.until(lambda: has_protected(restored))
+    site.step("the command in the status, and a backup, end the problem and the protection")
+    vmids = ",".join(str(site.place(guest).vmid) for guest in guests)
+    command = f"pvesh set /cluster/backup/{job} --vmid {vmids}"
+    site.until(lambda: require(command in _status(site), f"the status lacks `{command}`"))
+    site.api.do("PUT", f"/cluster/backup/{job}", vmid=vmids)
+    for guest in guests:
+        site.qlop.run("backup", guest.name, "--storage", storage, "--wait")
+    site.until(lambda: require("backups-left-behind" not in _status(site), "the problem stays"), 4)
+    site.until(lambda: has_protected(set()))
+    site.api.do("DELETE", f"/cluster/backup/{job}")
+
+
+def _status(site: Site) -> str:
+    return site.qlop.ask("status", "--json")[1]
 
 
 def delete(site: Site, guests: list[Guest]) -> dict[str, int]:

@@ -2,6 +2,7 @@
 
 from accept.errors import HarmError, require, require_equal
 from accept.ground import DISK_MIB, MEMORY_MIB, Kind
+from accept.inventory import Found
 from accept.site import Guest, Site
 
 
@@ -171,8 +172,8 @@ def clone(site: Site) -> None:
     site.each(clones, site.has_data)
 
 
-def adoption(site: Site) -> None:
-    """Import and adoption change only the notes. Then qlop manages the guests."""
+def adopted(site: Site) -> tuple[list[Guest], list[Found]]:
+    """Return guests that were made by hand and then adopted, and their state before that."""
     guests = _by_hand(site, "-old")
     before = [site.place(one) for one in guests]
     site.step("import and adoption change only the notes")
@@ -188,6 +189,12 @@ def adoption(site: Site) -> None:
             mark in site.running(one).config["description"], "the owner mark is missing"
         ),
     )
+    return guests, before
+
+
+def adoption(site: Site) -> None:
+    """Import and adoption change only the notes. Then qlop manages the guests."""
+    guests, before = adopted(site)
     site.pause()
     for guest, old in zip(guests, before, strict=True):
         new = site.place(guest).config

@@ -22,7 +22,7 @@ from qlop.model.ids import ClusterName
 from qlop.model.observed.state import Observed
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.plan.preview import Preview
-from qlop.model.plan.questions import Questions
+from qlop.model.plan.questions import NONE, Questions
 from qlop.model.reading import Absent, Known, Reading, Unknown
 from qlop.model.verdict import Hold, held_in
 from qlop.observer.observer import ObserverCache
@@ -44,12 +44,12 @@ HEALTH_WAIT_MAX = timedelta(seconds=10)
 _NEED_HEALTH = frozenset({Hold.HEALTH_UNKNOWN, Hold.DEPENDENCY, Hold.ROLLOUT, Hold.BUDGET})
 
 
-def read(settings: Settings) -> tuple[CycleResult, ObserverCache]:
+def read(settings: Settings, more: Questions = NONE) -> tuple[CycleResult, ObserverCache]:
     """Return the state of the cluster with a plan, and all data that was read.
 
     Nothing is changed. Another reader can start from the data instead of reading it again.
     """
-    return asyncio.run(_read(settings, lambda parts, _: parts.observer.cache))
+    return asyncio.run(_read(settings, lambda parts, _: parts.observer.cache, more=more))
 
 
 def read_with_journal(settings: Settings) -> tuple[CycleResult, Sequence[JournalRecord]]:
@@ -100,9 +100,11 @@ async def _read(
     tree: SourceTree | None = None,
     *,
     is_proposal: bool = False,
+    more: Questions = NONE,
 ) -> tuple[CycleResult, Extra]:
     async with for_commands.read_only(settings, tree) as parts:
         parts.secrets.is_locked = is_proposal
+        parts.cycle_runner.also_read = parts.cycle_runner.also_read.joined(more)
         with status_line.showing(lambda: status_line.reading_text(parts.observer)):
             result = await observe(parts)
             return result, also(parts, result)

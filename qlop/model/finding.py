@@ -7,6 +7,9 @@ from typing_extensions import override
 
 from qlop.model.ids import ActionId
 
+BACKUPS_LEFT_BEHIND = "backups-left-behind"
+"""The code of the finding for a guest that is not backed up under its new VMID."""
+
 
 class Severity(Enum):
     """How bad a finding is."""

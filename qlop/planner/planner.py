@@ -13,7 +13,13 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
 
-from qlop.features.backups.plan import foreign_jobs, last_backup, own_retention, routine_copies
+from qlop.features.backups.plan import (
+    foreign_jobs,
+    last_backup,
+    own_retention,
+    restored_backup,
+    routine_copies,
+)
 from qlop.features.balancer.plan import balancers
 from qlop.features.drain.plan import move_order, plan_moves, progress, rebalance
 from qlop.features.files.plan import guest_files
@@ -51,6 +57,7 @@ from qlop.guests.gates import (
     restore_order,
     rollout,
 )
+from qlop.guests.new_vmid import announce, left_behind
 from qlop.guests.placement import spread
 from qlop.guests.preconditions import (
     in_flight,
@@ -206,6 +213,10 @@ def _describe(builder: PlanBuilder, proposed: _Proposed, cared: _Cared) -> Plan:
     undo.recommend_undo(builder)
     routine_copies.plan_left_over(builder, cared.busy)
     foreign_jobs.hold_deleting_jobs(builder)
+    restored_backup.protect_before_swaps(builder)
+    announce.add_hints(builder)
+    left_behind.warn_of_access(builder)
+    without_backups = left_behind.findings(builder)
     own_backups.ask_for_proofs(builder)
     builder.seen = journal_gap.noted(builder, last_seen.changes(builder))
     return replace(
@@ -216,6 +227,7 @@ def _describe(builder: PlanBuilder, proposed: _Proposed, cared: _Cared) -> Plan:
         rebalanced=cared.rebalanced,
         access=proposed.access,
         built_at=built_at,
+        left_behind=without_backups,
     )
 
 

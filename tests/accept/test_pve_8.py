@@ -11,7 +11,7 @@ from tests.accept.results import assert_can_be_shared, assert_passed
 pytestmark = [pytest.mark.real, pytest.mark.timeout(1800)]
 
 WITH_MORE_RIGHTS = {
-    *("backup-job", "foreign-job", "restore", "replication", "lost-site"),
+    *("backup-job", "foreign-job", "adopted-swap", "restore", "replication", "lost-site"),
     *("firewall", "drain", "maintain", "ha", "power-cut"),
 }
 

@@ -72,9 +72,8 @@ def _node_calls() -> Iterator[PveCall]:
 def every_call() -> Iterator[PveCall]:
     """Yield examples of all calls, with every parameter that qlop can send."""
     yield read_calls.version()
-    yield read_calls.permissions()
+    yield from (read_calls.permissions(), read_calls.acl(), read_calls.accounts())
     yield read_calls.guest_permissions("ani@pve", VMID)
-    yield read_calls.accounts()
     backups = (one for _, one, *_ in ACTIONS if isinstance(one, BackUpGuest))
     yield action_calls.without_pruning(action_calls.call_for(next(backups)))
     yield read_calls.resources()

@@ -137,6 +137,7 @@ CASES = {
     ),
     "adopt_guest: qlop not-ours": web(*ADOPTS_THE_MISSING),
     "adopt_guest: qlop release": web(FIXED, (80, "order", "adopt portal 1h")),
+    "adoption/lost_mark: qlop claim": Case("adopted-guest-loses-its-mark"),
     "adoption/renaming: qlop not-ours": Case(
         "cluster-renamed", fill={"--cluster clinic": "10000 10001 10002"}
     ),
@@ -449,6 +450,10 @@ NOT_HOLDS = (
     "changes/snapshot_support: commands",  # test_storage_warnings.py runs it.
     "backups/backup_jobs: pvesh set",  # tests/features/backups/test_foreign_jobs.py runs it.
     "changes/power: ha-manager crm-command",  # tests/features/survive/test_ready.py runs it.
+    # tests/laws/recovery/test_new_vmid.py runs these.
+    *(f"new_vmid/left_behind: {one}" for one in ("commands", "qlop backup")),
+    *(f"new_vmid/references: {one}" for one in ("commands", "pveum pool", "pveum acl")),
+    "new_vmid/references: ha-manager add",
     "existence/deleted_guests: qlop rename",
     "dumps/choose: qlop restore-dump",
     "dumps/ordered_dump: qlop restore-dump",

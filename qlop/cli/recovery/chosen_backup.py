@@ -10,10 +10,12 @@ from qlop.cli.recovery import journal_record
 from qlop.controller import guest_in_use, restore_orders
 from qlop.controller.cycle import CycleResult
 from qlop.controller.restore_orders import Ignored
+from qlop.guests.new_vmid import references
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.ids import GuestName
 from qlop.model.local_time import utc_text
 from qlop.model.observed.state import ObservedBackup
+from qlop.model.plan.questions import NONE
 from qlop.settings.settings import Settings
 from qlop.text.duration import age_text
 from qlop.text.line import Span, Tone, line
@@ -49,12 +51,13 @@ def read(
         typer.BadParameter: if ``at`` is not a time.
     """
     until = None if at is None else arguments.parse_time("--at", at)
+    more = references.QUESTIONS if is_swap else NONE
 
     def read_backups() -> CycleResult:
         return read_cluster.read_more(
             settings,
             lambda seen: check(seen, guest),
-            lambda seen: restore_orders.backup_question(seen, guest, until),
+            lambda seen: restore_orders.backup_question(seen, guest, until).joined(more),
         )
 
     seen = read_backups()

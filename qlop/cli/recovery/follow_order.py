@@ -19,13 +19,14 @@ from qlop.cli.terminal import CommandError
 from qlop.controller.cycle import CycleResult
 from qlop.controller.site_restore.unprotected import unprotected
 from qlop.model import backup_job
-from qlop.model.action.action import BackUpGuest
-from qlop.model.action.verb import verb_of
+from qlop.model.action.action import BackUpGuest, ProtectBackup
+from qlop.model.action.verb import Verb, verb_of
 from qlop.model.guest.purpose import Purpose, service_of_copy
 from qlop.model.ids import ObjectId, OrderId
 from qlop.model.orders import BackUp, DeleteCopy, MakeCopy, Recreate, Restore, Revoke, UndoRestore
 from qlop.model.plan.plan import Plan, PlannedAction
 from qlop.render import order_progress, site_restore
+from qlop.render.finding import findings_lines
 from qlop.render.order import order_document
 from qlop.render.order_progress import Followed, OrderProgress, Stage
 from qlop.text.line import Span, Tone, line
@@ -133,6 +134,7 @@ async def _carry_out(results: _Results, given: OrderOptions) -> None:
     """Run cycles that change only the guests of the orders, until all have ended.
 
     A backup job must follow the guest in use, or it would delete the good backups of the old one.
+    If qlop can't change the job, it protects the restored backup.
     """
     restores = (one for one in results.orders if isinstance(one, Restore | UndoRestore | Recreate))
     jobs = {backup_job.job_of(order.service).object_id for order in restores}
@@ -157,11 +159,13 @@ async def _carry_out(results: _Results, given: OrderOptions) -> None:
                         Stage.UNSURE, "", "Other changes must come first: run `qlop apply`."
                     )
                 results.note(order, found)
-            if not results.open and not _is_changed(jobs, result):
+            if not (results.open or _is_changed(jobs, result) or _protects(results, result)):
                 rest = (
                     one for one in unprotected(result, has_daemon=False) if one.subject in jobs
                 )
                 terminal.show_on_stderr(site_restore.unprotected_lines(rest))
+                left = result.plan.left_behind if result.plan is not None and jobs else ()
+                terminal.show_on_stderr(findings_lines(left) if left else [])
                 parts.stop()
 
         def on_error(error: Exception) -> None:
@@ -184,6 +188,17 @@ def _is_changed(jobs: set[ObjectId], result: CycleResult) -> bool:
     return not jobs.isdisjoint((*planned, *result.source.history.objects_in_flight))
 
 
+def _protects(results: _Results, result: CycleResult) -> bool:
+    """Return whether qlop is protecting a backup for one of the orders, or is about to."""
+    if result.plan is None or result.source is None or result.status.stalled:
+        return False
+    running = (one.intended.verb for one in result.source.history.inflight.values())
+    return Verb.PROTECT_BACKUP in running or any(
+        isinstance(one.action, ProtectBackup) and not one.after and _is_for(one, results.orders)
+        for one in result.plan.on_guests
+    )
+
+
 def _is_for(planned: PlannedAction, orders: Sequence[Followed]) -> bool:
     """Return whether an action is part of one of the orders."""
     for order in orders:
@@ -195,7 +210,8 @@ def _is_for(planned: PlannedAction, orders: Sequence[Followed]) -> bool:
                 purpose = order.purpose if isinstance(order, MakeCopy) else Purpose.TEST_COPY
                 service = service_of_copy(purpose, service)
             is_part = (planned.service, planned.index) == (service, order.index)
-            is_part = is_part and verb_of(action) not in order_progress.ROUTINE
+            protects = isinstance(action, ProtectBackup) and isinstance(order, Restore)
+            is_part = is_part and (protects or verb_of(action) not in order_progress.ROUTINE)
         if is_part:
             return True
     return False

@@ -170,7 +170,12 @@ def _with_archives(
         if isinstance(action, act.BackUpGuest)
         else StorageId(action.volume.partition(":")[0])
     )
-    listed, whole = known.of(action.vmid, None, storage), known.on_storage.get(storage)
+    whole, vmid = known.on_storage.get(storage), action.vmid
+    if isinstance(action, act.ProtectBackup):  # The backup may be of a former guest.
+        lists = whole.value if isinstance(whole, Known) else known.single.get(storage, {})
+        backups = (one for own in lists.values() for one in own)
+        vmid = next((one.vmid for one in backups if one.volume == action.volume), vmid)
+    listed = known.of(vmid, None, storage)
     if not isinstance(listed, Known):
         return observed
     own = listed.value
@@ -189,9 +194,9 @@ def _with_archives(
         case _ as never:
             assert_never(never)
     if not isinstance(whole, Known):
-        single = {**known.single, storage: {**known.single[storage], action.vmid: own}}
+        single = {**known.single, storage: {**known.single[storage], vmid: own}}
         return replace(observed, archives=replace(known, single=single))
-    on_storage = {**known.on_storage, storage: Known({**whole.value, action.vmid: own})}
+    on_storage = {**known.on_storage, storage: Known({**whole.value, vmid: own})}
     return replace(observed, archives=replace(known, on_storage=on_storage))
 
 

@@ -288,7 +288,9 @@ def check_read(needed: Questions, asked: Questions, observed: Observed) -> None:
     unread = Questions(
         objects=needed.objects - observed.objects.keys(),
         ha_services=needed.ha_services and observed.votes is None,
-        replication=needed.objects >= SURVIVE_KINDS and observed.replication is None,
+        replication=observed.replication is None
+        and (needed.objects >= SURVIVE_KINDS or (needed.permissions and needed.replication)),
+        permissions=needed.permissions and observed.permissions is None,
         archives=needed.archives and observed.archives is None,
         previews=needed.previews - observed.pruned.keys(),
         guest_files=needed.guest_files - observed.guest_files.keys(),

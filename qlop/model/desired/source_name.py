@@ -33,6 +33,11 @@ def is_restored(build: str) -> bool:
     return build.startswith((_BACKUP, _GUEST))
 
 
+def restored_volume(build: str) -> str:
+    """Return the backup in the name of a source, empty for other sources."""
+    return build.removeprefix(_BACKUP) if build.startswith(_BACKUP) else ""
+
+
 def guest_name(vmid: VmId) -> str:
     """Return the name of an earlier guest as the source of the next one."""
     return f"{_GUEST}{vmid}"

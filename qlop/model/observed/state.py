@@ -19,6 +19,7 @@ from qlop.model.guest.health import Health
 from qlop.model.guest.owner_mark import OwnerMark
 from qlop.model.ids import NodeName, PoolId, ServiceName, StorageId, Upid, VmId
 from qlop.model.observed.account import TokenRights
+from qlop.model.observed.guest_permissions import GuestPermissions
 from qlop.model.observed.ha_services import CephRisks, HaServices, Votes
 from qlop.model.observed.migration import MigrationCheck, NodeLimits
 from qlop.model.observed.node import ObservedNode, ObservedStorage
@@ -288,6 +289,8 @@ class Observed:
     offers: NodeOffers = field(default_factory=NodeOffers, repr=False)
     token_rights: TokenRights | None = None
     """None if not read, or unreadable."""
+    permissions: Known[GuestPermissions] | Unknown | None = field(default=None, repr=False)
+    """None if not read."""
     mappings: Mappings = field(default_factory=dict)
     """The resource mappings, for the kinds that were read."""
     read_at: ReadTimes = field(default_factory=dict, compare=False, repr=False)

@@ -286,6 +286,8 @@ class Plan:
     unknown: tuple[Unmanaged, ...] = ()
     """Guests with an unknown owner, by VMID."""
     findings: tuple[Finding, ...] = ()
+    left_behind: tuple[Finding, ...] = field(default=(), repr=False)
+    """The guests whose backups have not followed them to another VMID. Nothing is held for it."""
     trial_results: tuple[TrialJudged, ...] = ()
     """Results of trials for the journal. They don't depend on the actions."""
     reconsider_at: datetime | None = None

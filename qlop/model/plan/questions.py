@@ -77,6 +77,8 @@ class Questions:
     """Read the equipment of the nodes each minute, because a failover depends on it."""
     cpus: bool = False
     """With ``site``: read the processors of the nodes."""
+    permissions: bool = False
+    """Read the permissions on single guests, because a guest gets another VMID."""
     token_rights: bool = False
     """Read the privileges of the API token."""
     mappings: frozenset[str] = frozenset()

@@ -22,6 +22,7 @@ from qlop.model.plan.questions import Questions
 from qlop.model.subject import SURVIVE_KINDS, SubjectKind
 from qlop.observer.plan_questions.backup_contents import BackupContentReader
 from qlop.observer.plan_questions.backup_search import BackupSearcher
+from qlop.observer.plan_questions.guest_permissions import GuestPermissionReader
 from qlop.observer.plan_questions.guest_tasks import GuestTaskReader, PastReader
 from qlop.observer.plan_questions.guest_volumes import GuestVolumeReader
 from qlop.observer.plan_questions.in_guests import InGuestReader
@@ -71,6 +72,7 @@ class AnswerReader:
         self._replication = ReplicationReader(api)
         self._protection = ProtectionReader(api)
         self._token_rights = TokenRightsReader(api)
+        self._permissions = GuestPermissionReader(api)
         self._mappings = MappingReader(api)
 
     def forget_files(self, vmid: VmId) -> None:
@@ -154,6 +156,7 @@ class AnswerReader:
         await self.balancers.read_due(now, asked.load_balancers)
         await self._migrations.read_balancer(wanted=asked.balancer)
         await self._token_rights.read_due(now, wanted=asked.token_rights)
+        await self._permissions.read_due(now, wanted=asked.permissions)
         await self._mappings.read_due(now, asked.mappings, online)
         often = asked.ha_rules or asked.ha_services
         has_rules = often or (asked.node_limits and len(online) > 1)
@@ -232,6 +235,7 @@ class AnswerReader:
             backup_contents=self._backup_contents.found,
             replication=self._replication.found,
             token_rights=self._token_rights.found,
+            permissions=self._permissions.found,
             mappings=self._mappings.found,
             read_at={
                 **observed.read_at,

@@ -25,6 +25,11 @@ def permissions() -> PveCall:
     return _read("/access/permissions")
 
 
+def acl() -> PveCall:
+    """Read who has which role on which path."""
+    return _read("/access/acl")
+
+
 def mappings(kind: str) -> PveCall:
     """Read the resource mappings of a kind that the token may use."""
     return _read(f"/cluster/mapping/{kind}")

@@ -1,10 +1,11 @@
-"""Read bridges, volumes, pools, resource mappings, and the guests of backup jobs."""
+"""Read bridges, volumes, pools, resource mappings, permissions, and the guests of backup jobs."""
 
 import re
 from collections import Counter
 from collections.abc import Mapping
 
 from qlop.model.ids import NodeName, PoolId, VmId
+from qlop.model.observed.guest_permissions import GuestPermission, GuestPermissions
 from qlop.model.observed.node_offers import Bridge, Cpu, ResourceMapping
 from qlop.model.observed.vmid_uses import StoredVolume
 from qlop.ports import Json
@@ -133,6 +134,18 @@ def parse_job_vmids(payload: Json) -> frozenset[VmId]:
     rows, _ = objects_of(payload)
     listed = ",".join(str(row.get("vmid") or "") for row in rows)
     return frozenset(VmId(int(vmid)) for vmid in listed.split(",") if vmid.strip().isdigit())
+
+
+@reading_of("permissions")
+def parse_acl(payload: Json) -> GuestPermissions:
+    """Return the permissions on single guests, from ``GET /access/acl``."""
+    found: dict[VmId, frozenset[GuestPermission]] = {}
+    for row in rows_of(payload):
+        if path := re.fullmatch(r"/vms/([0-9]{1,9})", text(row, "path")):
+            kind, who, role = (text(row, key) for key in ("type", "ugid", "roleid"))
+            vmid, one = VmId(int(path[1])), GuestPermission(kind=kind, who=who, role=role)
+            found[vmid] = found.get(vmid, frozenset()) | {one}
+    return found
 
 
 # Read the resource mappings of the cluster.

@@ -46,12 +46,12 @@ export function Approvals({ list }) {
   return html`<${ListSection} title=${t("Waiting for approval")} list=${list} row=${row} tone="change" />`;
 }
 
-function change({ summary, impact, tone, reason, changes, commit }) {
+function change({ summary, impact, tone, reason, changes, commit, hints = [] }) {
   const [id, author, subject] = commit ?? [];
   return html`<div>
     <p><b lang="en">${summary}</b> <span class="badge ${tone}">${t("Impact:")} ${t(impact)}</span></p>
     ${changes.map(([field, text]) => html`<p class="values" lang="en"><span class="minor">${field}</span> <b>${text}</b></p>`)}
-    <p class="minor"><${Message} text=${reason} /></p>
+    ${[reason, ...hints].map((text) => html`<p class="minor"><${Message} text=${text} /></p>`)}
     ${commit && html`<p><span class="minor">${t("Last commit for this service:")}</span> <code>${id}</code> ${subject} <span class="minor">${t("by {name}", { name: author })}</span></p>`}
   </div>`;
 }

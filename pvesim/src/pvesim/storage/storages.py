@@ -378,7 +378,27 @@ def volume_update(call: Call) -> None:
     if "notes" in call.params:
         volume.notes = call.params["notes"]
     if "protected" in call.params:
+        if call.flag("protected") and not volume.protected:
+            _check_protected_max(call, volume)
         volume.protected = call.flag("protected")
+
+
+def _check_protected_max(call: Call, volume: Volume) -> None:
+    """Refuse one more protected backup of a guest (``update_volume_attribute``, PVE/Storage.pm)."""
+    name = volume.volid.partition(":")[0]
+    storage = volumes.config_of(call.world, name)
+    usual = "-1" if call.may(f"/storage/{storage.name}", "Datastore.Allocate") else "5"
+    allowed = int(storage.options.get("max-protected-backups", usual))
+    own = (name, volume.node, volume.vmid)
+    protected = sum(
+        one.protected and (one.volid.partition(":")[0], one.node, one.vmid) == own
+        for one in call.world.volumes.values()
+    )
+    if -1 < allowed <= protected:
+        raise ApiError(
+            f"The number of protected backups per guest is limited to {allowed} on storage "
+            f"'{storage.name}'"
+        )
 
 
 def volume_delete(call: Call) -> Json:

@@ -10,9 +10,11 @@ import typer
 from qlop.cli import arguments, options, order_options, read_cluster
 from qlop.cli.commands.ownership import adopt
 from qlop.cli.order_options import OrderOptions
+from qlop.cli.recovery import other_vmid
 from qlop.cli.terminal import CommandError
 from qlop.guests.adoption import claim as claims
 from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.new_vmid import references
 from qlop.guests.ownership import ownership
 from qlop.guests.preconditions import suspend
 from qlop.model.desired.state import DesiredGuest
@@ -47,7 +49,7 @@ def claim(name: Name, vmid: Vmid, *, given: OrderOptions) -> int:
     with the usual approvals.
     """
     settings = options.settings_of(given.config, given.overrides)
-    seen, cache = read_cluster.read(settings)
+    seen, cache = read_cluster.read(settings, references.QUESTIONS)
     source, _ = read_cluster.complete(seen, cache)
     name = arguments.guest_in(seen, name)
     builder = PlanBuilder(source)
@@ -67,6 +69,7 @@ def claim(name: Name, vmid: Vmid, *, given: OrderOptions) -> int:
         raise CommandError(f"guest {vmid} does not exist")
     if problem := why_not(builder, want, guest):
         raise CommandError(problem)
+    other_vmid.show(source, want, guest.vmid)
     order = Claim(
         **order_options.head(given, default=CLAIMED_FOR),
         vmid=guest.vmid,

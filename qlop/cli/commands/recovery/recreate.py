@@ -7,7 +7,7 @@ import typer
 
 from qlop.cli import arguments, options, order_options, read_cluster, terminal
 from qlop.cli.order_options import EndOptions, OrderOptions
-from qlop.cli.recovery import follow_order, journal_record
+from qlop.cli.recovery import follow_order, journal_record, other_vmid
 from qlop.cli.terminal import CommandError
 from qlop.controller import restore_orders
 from qlop.controller.cycle import CycleResult
@@ -15,6 +15,7 @@ from qlop.controller.prediction.preview import problem_of
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.data.disk_data import DiskData
 from qlop.guests.existence import missing_under_old_name
+from qlop.guests.new_vmid import references
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.ids import GuestName
 from qlop.model.observed.last_known import VanishedGuest
@@ -81,9 +82,9 @@ def recreate(
         question = f"continue with guest {older.vmid}"
     if empty:
         warning += f" These disks will be empty: {', '.join(empty)}."
-    terminal.show_on_stderr(
-        [line(held.message), line(held.remedy), line(Span(warning, Tone.WARN))]
-    )
+    terminal.show_on_stderr([line(held.message), line(held.remedy)])
+    other_vmid.show_for_new_guest(result.source, want)
+    terminal.show_on_stderr([line(Span(warning, Tone.WARN))])
     if not (yes or build_empty) and not terminal.is_confirmed(
         name, f"Type {name} to {question}", flag="--yes"
     ):
@@ -101,7 +102,7 @@ def recreate(
 
 def _read(settings: Settings, typed: str) -> tuple[CycleResult, DesiredGuest, Held]:
     """Return the cluster, a missing guest, and its hold. That may be the hold of an earlier order."""
-    result, _ = read_cluster.read(settings)
+    result, _ = read_cluster.read(settings, references.QUESTIONS)
     if problem := problem_of(result):
         raise CommandError(
             f"{typed} can't be recreated now: {problem}",

@@ -9,16 +9,17 @@ import typer
 from qlop.cli import options, order_options, read_cluster, terminal
 from qlop.cli.commands.recovery.restore_site import SiteOptions, restore_site
 from qlop.cli.order_options import OrderOptions
-from qlop.cli.recovery import chosen_backup, follow_order
+from qlop.cli.recovery import chosen_backup, follow_order, other_vmid
 from qlop.cli.terminal import CommandError
 from qlop.controller import guest_in_use, restore_orders
 from qlop.controller.cycle import CycleResult
 from qlop.controller.restore_orders import Ignored
 from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.new_vmid import references
 from qlop.guests.preconditions import suspend
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.purpose import Purpose
-from qlop.model.ids import GuestName
+from qlop.model.ids import GuestName, VmId
 from qlop.model.local_time import utc_text
 from qlop.model.observed.state import ObservedBackup
 from qlop.model.orders import Head, MakeCopy, Restore
@@ -88,35 +89,36 @@ def restore(
             raise typer.BadParameter("--swap, --undo and --yes need the name of a guest")
         waits = wait is not False
         return restore_site(site, given, at=at, storage=storage, wait=waits, as_json=as_json)
-    if site.empty or site.skip or site.dumps or site.dry_run or site.is_off:
-        raise typer.BadParameter(
-            "--empty, --skip, --dumps, --dry-run and --old-servers-off need --all or --node"
-        )
-    if swap and undo:
-        raise typer.BadParameter("use --swap or --undo, not both")
+    _check_options(site, swap=swap, undo=undo, as_json=as_json)
     settings = options.settings_of(given.config, given.overrides)
     name, confirmed = order_options.state_if_possible(given).one_guest(name), confirmed or site.yes
     guest = GuestName(name)
     head = order_options.head(given, default=ORDERED_FOR)
     if undo:
-        seen, _ = read_cluster.read(settings)
+        seen, _ = read_cluster.read(settings, references.QUESTIONS)
         chosen_backup.check(seen, guest)
         want = restore_orders.wanted_guest(seen, guest)
-        order: Followed = restore_orders.undo_restore(head, seen, want)
-        _confirm(name, _undo_text(seen, want), confirmed=confirmed)
-        return follow_order.give([replace(order, name=guest)], given, wait=wait, as_json=as_json)
+        back = restore_orders.undo_restore(head, seen, want)
+        _warn(seen, want, back.previous, _undo_text(seen, want))
+        if site.dry_run:
+            return options.CHANGES
+        _confirm(name, confirmed=confirmed)
+        return follow_order.give([replace(back, name=guest)], given, wait=wait, as_json=as_json)
     ignores = Ignored.ALL if site.ignores_unreadable else Ignored.NOTHING
     seen, backup = chosen_backup.read(settings, guest, at, ignores, is_swap=swap)
     want = restore_orders.wanted_guest(seen, guest)
     assert seen.source is not None, "the cluster was read"
     if restore_orders.is_missing(seen, guest):
-        order = restore_orders.restore_missing(head, seen, want, backup.volume, storage)
+        order: Followed = restore_orders.restore_missing(head, seen, want, backup.volume, storage)
     elif swap:
-        _confirm(name, _loss_text(name, backup), confirmed=confirmed)
+        _warn(seen, want, None, _loss_text(name, backup))
+        _confirm(name, confirmed=confirmed or site.dry_run)
         order = restore_orders.replace_by_backup(head, seen, want, backup.volume, storage)
     else:
         to_swap = _swap_text(name, backup if at is not None else None, storage)
         order = _copy(head, seen, want, backup, to_swap)
+    if site.dry_run:
+        return options.CHANGES
     order = _with_risks(order, site) if isinstance(order, Restore) else order
     orders = PlanBuilder(seen.source).orders
     ends = suspend.revocations(orders, want, order_options.head(given, default=ORDERED_FOR))
@@ -125,6 +127,24 @@ def restore(
     return follow_order.give(
         [replace(order, name=guest), *ends], given, wait=wait, as_json=as_json
     )
+
+
+def _check_options(site: SiteOptions, *, swap: bool, undo: bool, as_json: bool) -> None:
+    """Check the options for one guest.
+
+    Raises:
+        typer.BadParameter: if they do not fit.
+    """
+    if site.empty or site.skip or site.dumps or site.is_off:
+        raise typer.BadParameter(
+            "--empty, --skip, --dumps and --old-servers-off need --all or --node"
+        )
+    if site.dry_run and (as_json or not (swap or undo)):
+        raise typer.BadParameter(
+            "--dry-run needs --all or --node, or --swap or --undo without --json"
+        )
+    if swap and undo:
+        raise typer.BadParameter("use --swap or --undo, not both")
 
 
 def _with_risks(order: Restore, site: SiteOptions) -> Restore:
@@ -182,12 +202,18 @@ def _undo_text(seen: CycleResult, want: DesiredGuest) -> str:
     )
 
 
-def _confirm(name: str, warning: str, *, confirmed: bool) -> None:
-    """Show which data will be lost, and let the person type the name of the guest.
+def _warn(seen: CycleResult, want: DesiredGuest, new: VmId | None, loss: str) -> None:
+    """Show what stays with the old VMID, and which data will be lost."""
+    assert seen.source is not None, "the cluster was read"
+    other_vmid.show(seen.source, want, new)
+    terminal.show_on_stderr([line(Span(loss, Tone.WARN))])
+
+
+def _confirm(name: str, *, confirmed: bool) -> None:
+    """Let the person type the name of the guest.
 
     Raises:
         CommandError: if the person did not.
     """
-    terminal.show_on_stderr([line(Span(warning, Tone.WARN))])
     if not confirmed and not terminal.is_confirmed(name, f"Type {name} to continue", flag="--yes"):
         raise CommandError("Nothing was changed.")

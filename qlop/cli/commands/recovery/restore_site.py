@@ -9,7 +9,7 @@ import typer
 
 from qlop.cli import arguments, options, read_cluster, terminal
 from qlop.cli.order_options import OrderOptions
-from qlop.cli.recovery import chosen_backup, follow_site
+from qlop.cli.recovery import chosen_backup, follow_site, other_vmid
 from qlop.cli.recovery.dumps import verified_dumps
 from qlop.cli.recovery.follow_order import INTERRUPTED
 from qlop.cli.terminal import CommandError
@@ -18,6 +18,7 @@ from qlop.controller.prediction.preview import problem_of
 from qlop.controller.site_restore import duration, refusals, site_orders
 from qlop.controller.site_restore.shown_work import ShownWork
 from qlop.controller.site_restore.site_plan import SitePlan, Wishes
+from qlop.guests.new_vmid import references
 from qlop.model.ids import GuestName, NodeName
 from qlop.model.plan.site_restore import Way
 from qlop.observer.health.network import NetworkProber
@@ -82,7 +83,10 @@ class SiteOptions:
         ),
     ] = False
     dry_run: Annotated[
-        bool, typer.Option("--dry-run", help="With --all or --node: only show the plan.")
+        bool,
+        typer.Option(
+            "--dry-run", help="With --all, --node, --swap or --undo: only show what would be done."
+        ),
     ] = False
     yes: options.Yes = False
     is_off: Annotated[
@@ -129,6 +133,7 @@ def restore_site(
     )
     lines += map(line, ShownWork(plan).notes())
     (terminal.show if site.dry_run and not as_json else terminal.show_on_stderr)(lines)
+    _show_other_vmids(plan)
     has_orders = bool(site_orders.orders(plan, follow_site.signer(given)))
     if has_orders:
         _check_silence(plan, settings)
@@ -165,6 +170,13 @@ def restore_site(
     return options.HELD if Stage.HELD in stages else options.CONVERGED
 
 
+def _show_other_vmids(plan: SitePlan) -> None:
+    """Show what stays with the old VMIDs of new guests. A restored guest keeps its VMID."""
+    for row in plan.guests:
+        if row.way in {Way.BUILD, Way.EMPTY}:
+            other_vmid.show_for_new_guest(plan.source, plan.source.desired.guests[row.name])
+
+
 def _without_manifest(plan: SitePlan) -> list[Line]:
     """Return the lost guests that stay lost, because no manifest has them."""
     rows = [
@@ -191,7 +203,9 @@ def _read_plan(
         return replace(wishes, empty=_guests(seen, site.empty), skip=_guests(seen, site.skip))
 
     seen = read_cluster.read_more(
-        settings, check, lambda seen: SitePlan(seen, named(seen)).questions
+        settings,
+        check,
+        lambda seen: SitePlan(seen, named(seen)).questions.joined(references.QUESTIONS),
     )
     plan = SitePlan(seen, named(seen))
     refusals.check(plan)

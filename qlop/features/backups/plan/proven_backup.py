@@ -43,7 +43,7 @@ def plan_last_backups(
     steps, doubts = [], [*found.unreadable]
     for backup, slot in found.unprotected:
         step = replace(
-            _step(want, guest, have, backup, protected=True),
+            protection_step(want, guest, have, backup, protected=True),
             reason=f"newer backups lack the data of {_DISKS.get(slot, slot)}",
             expects=expect.PROTECTED.of("lasting"),
         )
@@ -75,11 +75,11 @@ def plan_protection(
         return ()
     steps, is_at_risk = [], DiskData(builder, want).last_backups(guest).until is not None
     if not proven.is_protected:
-        steps.append(_step(want, guest, have, proven, protected=True))
+        steps.append(protection_step(want, guest, have, proven, protected=True))
     for other in sorted(history.protected_backups.get(replica, frozenset()) - {proven.volume}):
         earlier = _find(builder, guest, other)
         if earlier is not None and earlier.is_protected and not is_at_risk:
-            steps.append(_step(want, guest, have, earlier, protected=False))
+            steps.append(protection_step(want, guest, have, earlier, protected=False))
     return tuple(steps)
 
 
@@ -92,7 +92,7 @@ def _find(builder: PlanBuilder, guest: ObservedGuest, volume: str) -> Archive | 
     return next((backup for backup in found if backup.volume == volume), None)
 
 
-def _step(
+def protection_step(
     want: DesiredGuest,
     guest: ObservedGuest,
     have: GuestConfig,
@@ -100,6 +100,7 @@ def _step(
     *,
     protected: bool,
 ) -> ProposedAction:
+    """Return the action that protects a backup, or ends its protection."""
     action = ProtectBackup(
         **on_guest(want.name, guest), volume=backup.volume, holder=backup.node, protected=protected
     )

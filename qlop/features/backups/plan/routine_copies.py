@@ -5,7 +5,13 @@ They wait for no change that is held, and one that fails delays none of the othe
 
 from collections.abc import Iterable, Iterator
 
-from qlop.features.backups.plan import backups, ordered_backups, proven_backup, scheduled_snapshots
+from qlop.features.backups.plan import (
+    backups,
+    ordered_backups,
+    proven_backup,
+    restored_backup,
+    scheduled_snapshots,
+)
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal
 from qlop.guests.gates import late_order
@@ -88,6 +94,7 @@ def _due(
     parts = (
         ordered_backups.plan_ordered(builder, want, guest),
         proven_backup.plan_last_backups(builder, want, guest, have),
+        restored_backup.plan_protection(builder, want, guest),
         scheduled_snapshots.plan_scheduled(builder, want, guest, have),
         Proposal(steps=proven_backup.plan_protection(builder, want, guest, have)),
         backups.plan_backups(builder, want, guest, have),

@@ -6,7 +6,8 @@ from typing import Final
 
 from qlop.features.backups.show import backups
 from qlop.model.features.backups import BackupState, BackupStatus
-from qlop.model.problem import SLOW, Problem, Problems, Proof, Topic
+from qlop.model.finding import BACKUPS_LEFT_BEHIND
+from qlop.model.problem import SLOW, Problem, Problems, Proof, Topic, of_findings
 from qlop.model.status import Status
 from qlop.model.view import View
 from qlop.text.gauge import GUEST, StatusGauge, counting, single, timestamp
@@ -18,6 +19,7 @@ FIRST_BACKUP: Final = timedelta(days=1)
 
 def problems(status: Status, delay: timedelta) -> Problems:
     """Yield the backups that are missing, late or damaged."""
+    yield from of_findings(BACKUPS_LEFT_BEHIND, Topic.BACKUPS, status, delay)
     for found in status.backups:
         # The hold of a job that deletes backups is one problem for all its guests.
         if found.state not in backups.HARMLESS and found.state is not BackupState.AT_RISK:
