@@ -12,6 +12,7 @@ from qlop.model.features.balancer import ObservedBalancer
 from qlop.model.features.files import ObservedFile
 from qlop.model.features.firewall import FirewallReading, ServiceFirewall
 from qlop.model.features.images import ObservedImages
+from qlop.model.features.risks import HiddenBackups
 from qlop.model.features.templates import BootReport
 from qlop.model.guest.guest import Disk, FileLocation, GuestKind, Nic, OptionValue, Power
 from qlop.model.guest.guest_run import GuestRuns
@@ -147,6 +148,16 @@ class ObservedTask:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class LoggedEdit:
+    """A line of the cluster log about the options of a VM. It has no values: they may be secret."""
+
+    vmid: VmId
+    keys: frozenset[str]
+    user: str
+    at: datetime
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class ObservedBackup:
     """A backup of a guest on ``storage``, as seen from ``node``.
 
@@ -248,6 +259,7 @@ class Observed:
     """All tasks of qlop's user that the nodes still have in their lists. None if not read."""
     has_tasks: bool = field(default=True, repr=False)
     """False if ``tasks`` is empty because the list could not be read."""
+    edits: tuple[LoggedEdit, ...] = field(default=(), repr=False, compare=False)
     past_tasks_error: str = field(default="", repr=False)
     backup_search: BackupSearch | None = None
     """None if not read. ``guests.ownership.catalogue`` decides whose these backups are."""
@@ -279,6 +291,10 @@ class Observed:
     """Whether the balancer of PVE HA is enabled. None if not read."""
     archives: Archives | None = None
     """The backups of all guests. None if not read."""
+    hidden_backups: HiddenBackups | None = field(default=None, repr=False)
+    """What ``archives`` lacks because of the token's privileges. None if not read."""
+    own_rights: TokenRights | None = field(default=None, repr=False)
+    """The privileges of the token, up to ten minutes old. Unlike ``token_rights``, always read."""
     pruned: Mapping[PruneRequest, Reading[tuple[str, ...]]] = field(default_factory=dict)
     """The backups that PVE would delete, for each question that was asked."""
     replication: Known[ReplicationJobs] | Unknown | None = None
