@@ -127,7 +127,9 @@ def test_every_field_of_the_input_counts_unless_it_is_named():
     in_parts = ("nodes", "storages", "objects", "tasks")
     assert _ignored(PlanInput, of_input, but=("observed", "reads")) == {"now"}
     times = {"taken_at", "read_at", "configs_at"}
-    assert _ignored(Observed, of_observed, but=in_parts) == {*times, "silent_s", "usage", "edits"}
+    only_shown = {"edits", "listed_backups", "hidden_backups", "own_rights"}
+    ignored = _ignored(Observed, of_observed, but=in_parts)
+    assert ignored == {*times, *only_shown, "silent_s", "usage"}
     assert _ignored(ObservedNode, of_each("nodes")) == {"memory_used_bytes", "uptime_s"}
     assert _ignored(ObservedStorage, of_each("storages")) == {"used_bytes", "total_bytes"}
 
