@@ -71,14 +71,12 @@ def _node_calls() -> Iterator[PveCall]:
 
 def every_call() -> Iterator[PveCall]:
     """Yield examples of all calls, with every parameter that qlop can send."""
-    yield read_calls.version()
-    yield read_calls.permissions()
+    yield from (read_calls.version(), read_calls.permissions())
     yield read_calls.guest_permissions("ani@pve", VMID)
     yield read_calls.accounts()
     backups = (one for _, one, *_ in ACTIONS if isinstance(one, BackUpGuest))
     yield action_calls.without_pruning(action_calls.call_for(next(backups)))
-    yield read_calls.resources()
-    yield read_calls.cluster_status()
+    yield from (read_calls.resources(), read_calls.cluster_status())
     yield read_calls.cluster_tasks()
     yield read_calls.cluster_log()
     for kind in GuestKind:
