@@ -76,8 +76,7 @@ def every_call() -> Iterator[PveCall]:
     yield read_calls.guest_permissions("ani@pve", VMID)
     backups = (one for _, one, *_ in ACTIONS if isinstance(one, BackUpGuest))
     yield action_calls.without_pruning(action_calls.call_for(next(backups)))
-    yield read_calls.resources()
-    yield read_calls.cluster_status()
+    yield from (read_calls.resources(), read_calls.cluster_status())
     yield read_calls.cluster_tasks()
     yield read_calls.cluster_log()
     for kind in GuestKind:
