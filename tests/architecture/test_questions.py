@@ -111,10 +111,11 @@ async def test_every_question_causes_a_call(name):
 
 
 FILLED_IN_OTHER_TESTS = {
-    "edits": "it needs a change by hand",
     "health": "the cycle adds it",
     "hidden_backups": "only the status reads it",
+    "hidden_backups": "only the status reads it",
     "tasks": "it needs a task",
+    "edits": "it needs a line in the cluster log",
     "job_defaults": "it needs a backup job",
     "skipped": "it needs an invalid answer",
     "ceph": "it needs a guest of PVE HA on Ceph",
