@@ -19,6 +19,9 @@ from qlop.controller.background import Tasks
 from qlop.controller.cycle import CycleResult
 from qlop.controller.git.git_watch import GitWatch
 from qlop.controller.git.pull_requests import PullRequestComments, recent_reports
+from qlop.controller.keep.live_guest import live_guest
+from qlop.controller.keep.process import patch_of
+from qlop.model.desired.patch import Patch, Wishes
 from qlop.controller.lease.cluster_lease import ClusterLease
 from qlop.controller.lease.file_lease import FileLease
 from qlop.controller.lease.standby_setup import StandbySetup
@@ -129,6 +132,7 @@ class Daemon:
         self._uptime_kuma = UptimeKuma(settings.uptime_kuma, self.view)
         self._uptime = UptimeFile(settings.journal.with_name("uptime.json"), saves=act)
         self._stopping = asyncio.Event()
+        self._patching = asyncio.Lock()
         self._planning = asyncio.Lock()
         self._last: CycleResult | None = None
         self._events: deque[Event] = deque(maxlen=EVENTS_KEPT)
@@ -353,6 +357,16 @@ class Daemon:
     def _journal_error(self) -> str:
         executor = self._parts.executor if self._parts is not None else None
         return executor.journal_error if executor is not None else ""
+
+    async def patch(self, name: GuestName, wishes: Wishes) -> Patch:
+        """Return the edit of the manifests that keeps the changes by hand of a guest."""
+        view, git = self.view(), self._settings.git
+        live = view.source and view.plan and live_guest(view.source, view.plan, name)
+        if not live:
+            return Patch(guest=name, problem="qlop can't compare this guest now.")
+        async with self._patching:
+            source = await self.manifests_at("") if git else self._settings.desired_state
+            return await patch_of(source, live, wishes, (git.path or "") if git else "")
 
     async def manifests_at(self, revision: str) -> SourceTree:
         """Return the manifests of a branch, tag or commit. Empty means the newest commit."""

@@ -9,7 +9,9 @@ from pathlib import Path
 
 from aiohttp import web
 
+from qlop.model.desired.patch import Wishes
 from qlop.model.guest_names import AmbiguousNameError
+from qlop.model.history.by_hand import HandState
 from qlop.model.ids import OrderId, ServiceName
 from qlop.model.observed.usage import PERIODS
 from qlop.model.orders import Head
@@ -77,6 +79,7 @@ class Page:
             web.get("/page/caller", self._caller, name="public.caller"),
             web.get("/page/{view:overview|guest|services|service|plan|events|fleet}", self._view),
             web.get("/page/changes", self._changes),
+            web.get("/page/patch", self._patch),
             web.get("/page/plots", self._plots),
             web.get("/page/restore", self._restore),
             web.post("/page/orders", self._give),
@@ -109,6 +112,8 @@ class Page:
             else 0,
         }
         content = _VIEWS[request.match_info["view"]](view, situation, request.query)
+        if request.match_info["view"] == "guest":
+            content = {**content, "patch": _patch_offer(view, request.query, caller)}
         return _answer(
             view, site=site, content=content, caller=_caller_fields(caller), files=self._digest
         )
@@ -124,6 +129,18 @@ class Page:
         except PortError as error:
             return _answer(view, changes=[], problem=str(error))
         return _answer(view, changes=guests.change_rows(entries), problem="")
+
+    async def _patch(self, request: web.Request) -> web.Response:
+        """Answer with the edit that keeps the changes by hand. It has lines of the manifests."""
+        if not _may_read_files(await self._find_caller(request)):
+            raise web.HTTPForbidden(text="A patch requires a token that may operate.")
+        view = self._control.view()
+        guest = _guest_in(view, request.query)
+        if guest is None:
+            raise web.HTTPNotFound
+        found = await self._control.patch(guest.name, Wishes(undone="undone" in request.query))
+        texts = ("diff", "summary", "problem", "lines", "notes")
+        return web.json_response({name: getattr(found, name) for name in texts})
 
     async def _plots(self, request: web.Request) -> web.Response:
         view, period = self._control.view(), request.query.get("period", "")
@@ -179,6 +196,28 @@ def _caller_fields(caller: Caller | Refusal) -> Fields:
     if isinstance(caller, Refusal):
         return {"needs_token": True}
     return {"name": caller.name, "may_order": bool(caller.name) and caller.right is Right.OPERATE}
+
+
+def _may_read_files(caller: Caller | Refusal) -> bool:
+    return isinstance(caller, Caller) and caller.right is Right.OPERATE
+
+
+def _patch_offer(view: View, query: Mapping[str, str], caller: Caller | Refusal) -> Fields | None:
+    """Return which patches a guest has, None if nobody has changed it in PVE."""
+    guest = _guest_in(view, query)
+    if guest is None or guest.vmid is None or view.source is None:
+        return None
+    watched = view.source.history.watched.get(guest.vmid)
+    changes = watched.changes if watched is not None else ()
+    states = {one.state for one in changes if not one.is_secret}
+    if states.isdisjoint({HandState.OPEN, HandState.UNDONE}):
+        return None
+    return {
+        "is_open": HandState.OPEN in states,
+        "is_undone": HandState.UNDONE in states,
+        "may_read": _may_read_files(caller),
+        "version": sha256(repr((view.source.desired.revision, changes)).encode()).hexdigest()[:8],
+    }
 
 
 async def _form_in(request: web.Request) -> page_orders.Form:

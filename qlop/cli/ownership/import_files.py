@@ -1,5 +1,6 @@
 """Write manifests for chosen guests, check that they match, and group them into files."""
 
+from collections import Counter
 from collections.abc import Mapping
 from dataclasses import dataclass
 from enum import Enum
@@ -10,6 +11,7 @@ from qlop.cli.ownership.import_selection import Choice
 from qlop.manifest.export import write_manifests
 from qlop.manifest.export.write_manifests import Manifest, Skipped
 from qlop.manifest.load import load
+from qlop.manifest.yaml.paths import value_at
 from qlop.model.active_orders import Orders
 from qlop.model.desired.manifest_files import SourceTree
 from qlop.model.history.records import History
@@ -65,7 +67,7 @@ def imported(
     wanted, skipped = import_selection.select(
         load(tree), observed, history, choice, orders or Orders()
     )
-    exported = write_manifests.export(wanted, tree, profiles=profiles)
+    exported = write_manifests.export(wanted, tree, profiles=profiles, asks_by_hand=True)
     texts = {f"qlop-import/{new.service}.yaml": new.text for new in exported.manifests}
     desired = load(tree.with_files(texts), exported.loaded).desired
     previews: Mapping[GuestName, AdoptionPreview] = {}
@@ -91,6 +93,16 @@ def files_of(found: Import, grouping: Grouping) -> dict[Path, str]:
     for manifest in found.manifests:
         documents.setdefault(_path(manifest, grouping), []).append(manifest.text)
     return {path: "---\n".join(texts) for path, texts in documents.items()}
+
+
+def usual_folder(tree: SourceTree) -> Path:
+    """Return the folder with most manifests of adopted guests, else with most services."""
+    counts = Counter[tuple[bool, Path]](
+        (value_at({**one.spec}, ("source", "existing")) is not None, Path(one.document.file).parent)
+        for one in write_manifests.entries_of(load(tree))
+        if one.kind == "Service" and not one.document.file.startswith("../")
+    )
+    return max(counts, key=lambda key: (key[0], counts[key]), default=(False, Path()))[1]
 
 
 def _path(manifest: Manifest, grouping: Grouping) -> Path:

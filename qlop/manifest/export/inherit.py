@@ -89,7 +89,7 @@ def minimal(full: Mapping[str, Yaml], base: Base, node: str) -> dict[str, Yaml]:
     inherited = {**base.spec}
     for path, default in _missing(full, base):
         if default is None:
-            if removable := _removable_part(path, full):
+            if removable := removable_part(path, full):
                 put(own, removable, NONE)
         elif default != value_at(inherited, path):
             put(own, path, default)
@@ -114,16 +114,21 @@ def unwanted(
             yield path_text(path), base.labels[path]
 
 
+def defaults_of(full: Mapping[str, Yaml]) -> dict[str, Yaml]:
+    """Return the values that mean the same as no value for this type of guest, by key."""
+    return {**_DEFAULTS, **_DEFAULTS_OF_TYPE[str(full["type"])]}
+
+
 def _missing(full: Mapping[str, Yaml], base: Base) -> Iterator[tuple[Path, Yaml]]:
     """Yield the path of each inherited value that the guest does not have, with the default."""
-    defaults = {**_DEFAULTS, **_DEFAULTS_OF_TYPE[str(full["type"])]}
+    defaults = defaults_of(full)
     for path in base.labels:
         is_of_guest = path[0] in _OF_GUEST or path_text(path[:2]) in _OF_GUEST
         if is_of_guest and not merge.overrides(full, path):
             yield path, defaults.get(path_text(path))
 
 
-def _removable_part(path: Path, full: Mapping[str, Yaml]) -> Path:
+def removable_part(path: Path, full: Mapping[str, Yaml]) -> Path:
     """Return the largest part with ``path`` that the guest lacks, and that can be ``none``."""
     model: type[ManifestModel] | None = ServiceSpec
     for depth, key in enumerate(path, start=1):
@@ -159,12 +164,12 @@ def _different(full: Mapping[str, Yaml], base: Mapping[str, Yaml]) -> dict[str, 
             inner = _different(value, below)
             if inner:
                 own[key] = inner
-        elif key not in base or not _is_same(value, below):
+        elif key not in base or not is_same(value, below):
             own[key] = value
     return own
 
 
-def _is_same(one: Yaml, other: Yaml) -> bool:
+def is_same(one: Yaml, other: Yaml) -> bool:
     """Return whether two values have the same meaning: ``2048MiB`` is ``2GiB``."""
     if isinstance(one, str) and isinstance(other, str):
         try:

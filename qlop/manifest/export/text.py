@@ -95,11 +95,20 @@ def _written(value_as_json: str) -> str:
 
 def short_text(kind: str, name: str, spec: Mapping[str, Yaml]) -> str:
     """Return the text of a document, with one line for each key of ``spec``."""
-    head = f"apiVersion: {API_VERSION}\nkind: {kind}\nmetadata: {_flow({'name': name})}\nspec:\n"
-    return head + "".join(f"  {key}: {_flow(value)}\n" for key, value in spec.items())
+    head = f"apiVersion: {API_VERSION}\nkind: {kind}\nmetadata: {flow_text({'name': name})}\nspec:\n"
+    return head + "".join(f"  {key}: {flow_text(value)}\n" for key, value in spec.items())
 
 
-def _flow(value: Yaml) -> str:
+def block_lines(value: Yaml) -> list[str]:
+    """Return a mapping or a list with one line for each key or item."""
+    try:
+        return _lines(value)
+    except _SeveralLinesError:
+        return dumped(value).removesuffix("\n").split("\n")
+
+
+def flow_text(value: Yaml) -> str:
+    """Return a value on one line."""
     node = _Dumper(io.StringIO(), sort_keys=False).represent_data([value])
     assert isinstance(node, yaml.SequenceNode), "the value is in a list"
     node.flow_style = True  # This also applies to everything in it.

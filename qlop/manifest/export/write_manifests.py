@@ -78,6 +78,7 @@ class _Draft:
     profiles: tuple[str, ...]
     base: Base
     full: dict[str, Yaml]
+    asks_by_hand: bool
     not_overridden: set[Path] = field(default_factory=set)
     left_out: list[str] = field(default_factory=list)
     _text: str = ""
@@ -86,6 +87,8 @@ class _Draft:
         """Return the settings that are not inherited."""
         own = inherit.minimal(self.full, self.base, self.guest.node)
         own = shorten(without(own, self.not_overridden), self.guest.kind)
+        if self.asks_by_hand and value_at({**self.base.spec}, ("changes", "byHand")) is None:
+            own["changes"] = {"byHand": "ask"}
         if self.profiles:
             own["profiles"] = [*self.profiles]
         return ordered(own)
@@ -143,13 +146,14 @@ class _Draft:
 
 
 def export(
-    guests: Iterable[ObservedGuest], tree: SourceTree, *, profiles: Sequence[str] = ()
+    guests: Iterable[ObservedGuest], tree: SourceTree, *, profiles: Sequence[str] = (), asks_by_hand: bool = False
 ) -> Exported:
     """Return manifests for ``guests``, to be added to ``tree``.
 
     ``tree`` must have no errors. The manifests inherit from the cluster's defaults and from
     ``profiles``, and have only the settings that differ. The names are those of the guests,
-    changed if they are not valid in DNS or not unique.
+    changed if they are not valid in DNS or not unique. With ``asks_by_hand`` they get
+    ``changes.byHand: ask``, unless they inherit a value for it.
     """
     loaded = load(tree)
     entries = entries_of(loaded)
@@ -179,6 +183,7 @@ def export(
             profiles=fitting[kind],
             base=resolver.base(fitting[kind], kind),
             full=exported.spec,
+            asks_by_hand=asks_by_hand,
         )
     loaded = _remove_errors(drafts, tree, loaded, skipped)
     return Exported(

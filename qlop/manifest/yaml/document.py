@@ -27,7 +27,7 @@ MAX_FILE_VALUES = 500_000
 MAX_FINDINGS = 100
 """Findings reported for one file. With more, the file is probably not a manifest."""
 
-_LOADER = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
+LOADER = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
 """libyaml if PyYAML was built with it: 20 times faster, with the same positions."""
 
 _NOT_TEXT = re.compile(
@@ -178,7 +178,7 @@ def _chunks(text: str) -> Iterator[tuple[str, int]]:
 def _parse_chunk(
     file: str, text: str, line: int, documents: list[Document], findings: list[Finding]
 ) -> None:
-    loader = _LOADER(text)
+    loader = LOADER(text)
     try:
         _parse_events(file, loader.get_event, (line, text.count("\n")), documents, findings)
     except yaml.MarkedYAMLError as error:

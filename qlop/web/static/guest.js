@@ -5,12 +5,13 @@ import { Badge, Fact, Message, Meter, Reason, Remedy, Section, Spans, html, serv
 import { size, t, time } from "./format.js";
 import { backupAge, verdictText } from "./guest_list.js";
 import { Approvals, OrderButton, Orders } from "./orders.js";
+import { Patch } from "./patch.js";
 import { Plots } from "./plots.js";
 import { ask } from "./state.js";
 import { outageTitle } from "./summary.js";
 import { Component } from "./vendor/preact.js";
 
-export function Guest({ guest, outage, verdict, health, backup, survive, disks, comparison, approvals, orders, last_event: lastEvent }) {
+export function Guest({ guest, outage, verdict, health, backup, survive, disks, comparison, patch, approvals, orders, last_event: lastEvent }) {
   if (!guest) return html`<h1>${t("Guest not found")}</h1><p><a href="#/">${t("Show all guests")}</a></p>`;
   const { name, vmid, node, service } = guest;
   const facts = [vmid && `VMID ${vmid}`, node && `${t("Node")} ${node}`, ...guest.addresses];
@@ -33,6 +34,7 @@ export function Guest({ guest, outage, verdict, health, backup, survive, disks, 
     <div class="grid">${verdictCard(guest, verdict)}${healthCard(health)}${backupCard(guest, backup)}${survive && surviveCard(survive)}</div>
     <${Approvals} list=${approvals} />
     <${Orders} list=${orders} />
+    ${patch && html`<${Patch} key=${patch.version} name=${name} ...${patch} />`}
     ${comparison && html`<${Comparison} ...${comparison} />`}
     ${node && html`<${Plots} key=${vmid} name=${name} />`}
     ${disks.length > 0 && html`<${Section} title=${t("Disk space")}>

@@ -59,12 +59,12 @@ export function storedToken() {
 }
 
 // The token is sent in a header and is in no cookie, so another site can't send it.
-export async function ask(path, { body, token = storedToken() } = {}) {
+export async function ask(path, { body, token = storedToken(), waitMs = ANSWER_MS } = {}) {
   const answer = await fetch(`page/${path}`, {
     method: body ? "POST" : "GET",
     body: JSON.stringify(body),
     headers: token ? { Authorization: `Bearer ${token}` } : {},
-    signal: AbortSignal.timeout(ANSWER_MS),
+    signal: AbortSignal.timeout(waitMs),
   });
   if (!answer.ok) throw new Refusal(answer.status, await answer.text());
   return answer.json();

@@ -1,4 +1,4 @@
-"""``qlop import``: write manifests for existing guests."""
+"""``qlop import``: write manifests for existing guests, and keep their changes by hand."""
 
 import asyncio
 from collections.abc import Iterable, Mapping
@@ -8,12 +8,16 @@ from typing import Annotated
 
 import typer
 
-from qlop.cli import options, status_line, terminal
-from qlop.cli.ownership import import_files, import_selection
+from qlop.cli import options, read_cluster, status_line, terminal
+from qlop.cli.ownership import import_changes, import_files, import_selection
 from qlop.cli.ownership.import_files import Grouping, Import
 from qlop.cli.ownership.import_selection import Choice
 from qlop.cli.terminal import CommandError
 from qlop.controller.cycle import ObserverPort
+from qlop.controller.keep.live_guest import LiveGuest
+from qlop.controller.prediction.preview import problem_of
+from qlop.model.desired.patch import Wishes
+from qlop.model.guest_names import AmbiguousNameError, resolve
 from qlop.manifest.export import write_manifests
 from qlop.manifest.load import load
 from qlop.model.active_orders import Orders
@@ -42,6 +46,29 @@ READS_MAX = 60
 NO_CLUSTER = "no-cluster"
 DEFAULT_CLUSTER = "pve"
 
+Name = Annotated[
+    str | None,
+    typer.Argument(
+        metavar="[NAME]",
+        help="A managed guest whose changes in PVE are to be kept, or a new guest to take in.",
+    ),
+]
+Undone = Annotated[
+    bool, typer.Option("--undone", help="With NAME: bring back the last change that qlop undid.")
+]
+AllReplicas = Annotated[
+    bool,
+    typer.Option("--all-replicas", help="With NAME: write the values although replicas differ."),
+]
+Checkout = Annotated[
+    Path | None,
+    typer.Option(
+        "--checkout",
+        metavar="DIR",
+        help="With NAME: your clone of the manifests. By default that of the current directory.",
+    ),
+]
+DryRun = Annotated[bool, typer.Option("--dry-run", help="Show the result, and write no file.")]
 All = Annotated[bool, typer.Option("--all", help="All unmanaged guests.")]
 Pools = Annotated[
     list[str] | None,
@@ -62,7 +89,14 @@ GroupBy = Annotated[
     Grouping,
     typer.Option("--group-by", help="Which guests share a file. By default each has its own."),
 ]
-Force = Annotated[bool, typer.Option("--force", help="Overwrite existing files.")]
+Force = Annotated[
+    bool,
+    typer.Option(
+        "--force",
+        help="Overwrite existing files. For a managed guest: write all its values, also over a"
+        " commit that is waiting.",
+    ),
+]
 ClusterOption = Annotated[
     str,
     typer.Option(
@@ -74,6 +108,7 @@ ClusterOption = Annotated[
 
 
 def import_guests(
+    name: Name = None,
     *,
     everything: All = False,
     pool: Pools = None,
@@ -84,6 +119,10 @@ def import_guests(
     out: Out = None,
     group_by: GroupBy = Grouping.GUEST,
     force: Force = False,
+    undone: Undone = False,
+    all_replicas: AllReplicas = False,
+    checkout: Checkout = None,
+    dry_run: DryRun = False,
     cluster: ClusterOption = DEFAULT_CLUSTER,
     config: options.Config = None,
     overrides: options.Overrides = None,
@@ -91,12 +130,19 @@ def import_guests(
 ) -> int:
     """Write manifests for existing guests, and check that adopting them changes nothing.
 
-    The cluster is not changed. With several options, a guest has to match all of them.
-    0: all guests have a manifest, 3: some guests were left out, with the reason, 1: no manifest
+    For a managed guest, `qlop import NAME` writes what people have changed in PVE into its manifest.
+    The cluster is not changed, and nothing is committed. With several options, a guest has to match all of them.
+    0: all guests have a manifest, 3: some guests or changes were left out, with the reason, 1: no manifest
     was written.
     """
-    if not (everything or pool or tag or node or vmid):
-        raise typer.BadParameter("choose the guests: --all, --pool, --tag, --node or --vmid")
+    has_choice = bool(everything or pool or tag or node or vmid)
+    if not (has_choice or name):
+        raise typer.BadParameter("choose the guests: --all, --pool, --tag, --node or --vmid, or a NAME")
+    if has_choice and (name or undone or all_replicas or checkout):
+        raise typer.BadParameter(
+            "NAME, --undone, --all-replicas and --checkout are for one guest. Leave out --all,"
+            " --pool, --tag, --node and --vmid"
+        )
     choice = Choice(
         vmids=frozenset(map(VmId, vmid or ())),
         pools=frozenset(map(PoolId, pool or ())),
@@ -104,21 +150,24 @@ def import_guests(
         tags=frozenset(name.lower() for name in tag or ()),
     )
     settings = options.settings_of(config, overrides)
-    if settings.git is not None:
-        tree = asyncio.run(manifest_sources.fetched_manifests(settings.git, settings.git.ref))
-        tree = _or_empty(tree)
-    else:
-        tree = existing_manifests(settings.desired_state)
-    errors = manifest_errors(tree, profile or ())
-    if errors:
-        terminal.show_on_stderr(findings_lines(errors))
-        raise CommandError(
-            "the existing manifests have errors; correct them first", "qlop validate"
-        )
+    tree = _checked(_manifests_in_force(settings), profile or ())
+    known_cluster = write_manifests.cluster_name(load(tree)) if name else ""
+    if name and known_cluster and (live := _managed(settings, name)) is not None:
+        if out is not None or profile:
+            raise typer.BadParameter(f"{live.name} has a manifest: leave out --out and --profile")
+        root = import_changes.own_directory(settings, checkout, known_cluster)
+        wishes = Wishes(undone=undone, everything=force, all_replicas=all_replicas)
+        return import_changes.keep(settings, root, live, wishes, dry_run=dry_run, as_json=as_json)
+    if name and out is None:
+        root = import_changes.own_directory(settings, checkout, known_cluster)
+        tree = _checked(existing_manifests(root), profile or ())
+        out = root / import_files.usual_folder(tree)
     observed, history, orders = asyncio.run(_read_everything(settings))
     if problem := import_selection.incomplete_reason(observed):
         terminal.show_on_stderr(_gap_lines(observed))
         raise CommandError(f"{problem}; nothing was written", "try again when it can be read")
+    if name:
+        choice = Choice(vmids=frozenset({_vmid_of(name, observed)}))
     with status_line.showing(lambda: "writing and checking the manifests"):
         found = import_files.imported(
             tree,
@@ -130,6 +179,7 @@ def import_guests(
             orders=orders,
         )
     texts = import_files.files_of(found, group_by)
+    out = None if dry_run else out
     if out is not None:
         write_files(out, texts, force=force)
     if as_json:
@@ -137,11 +187,46 @@ def import_guests(
     elif out is None:
         terminal.show_text("---\n".join(texts.values()))
     unknown = import_selection.unknown_names(choice, observed)
-    terminal.show_on_stderr(summary_lines(found, observed, unknown, out))
+    terminal.show_on_stderr(summary_lines(found, observed, unknown, out, is_named=bool(name)))
     if not found.manifests:
         return options.ERROR
     is_complete = not unknown and all(skipped.is_needless for skipped in found.skipped)
     return options.CONVERGED if is_complete else options.HELD
+
+
+def _manifests_in_force(settings: Settings) -> SourceTree:
+    if settings.git is None:
+        return existing_manifests(settings.desired_state)
+    return _or_empty(asyncio.run(manifest_sources.fetched_manifests(settings.git, settings.git.ref)))
+
+
+def _checked(tree: SourceTree, profiles: Iterable[str]) -> SourceTree:
+    if errors := manifest_errors(tree, profiles):
+        terminal.show_on_stderr(findings_lines(errors))
+        raise CommandError("the existing manifests have errors; correct them first", "qlop validate")
+    return tree
+
+
+def _managed(settings: Settings, name: str) -> LiveGuest | None:
+    """Return the guest of the manifests that a person means, None if the name is not theirs."""
+    result, _ = read_cluster.read(settings)
+    if result.source is None or result.plan is None or not result.status.quorate:
+        raise CommandError(f"{problem_of(result)}; nothing was written")
+    try:
+        named = resolve(name, result.source, result.plan)
+    except AmbiguousNameError as error:
+        raise CommandError(str(error)) from None
+    return import_changes.managed_guest(result.source, result.plan, named.name)
+
+
+def _vmid_of(name: str, observed: Observed) -> VmId:
+    found = sorted(import_selection.vmids_named(name, observed))
+    if not found:
+        raise CommandError(f"no guest has the name or VMID {name}", "qlop status")
+    if len(found) > 1:
+        listed = ", ".join(map(str, found))
+        raise CommandError(f"{name} fits the guests {listed}", "write the VMID instead")
+    return found[0]
 
 
 def existing_manifests(root: Path) -> SourceTree:
@@ -255,7 +340,7 @@ def write_files(out: Path, texts: Mapping[Path, str], *, force: bool) -> None:
 
 
 def summary_lines(
-    found: Import, observed: Observed, unknown: Iterable[str], out: Path | None
+    found: Import, observed: Observed, unknown: Iterable[str], out: Path | None, *, is_named: bool = False
 ) -> list[Line]:
     """Return a summary: how many manifests match, which do not, and which guests are left out."""
     lines = _gap_lines(observed)
@@ -284,7 +369,10 @@ def summary_lines(
             Span(f"; {left_out} left out", Tone.WARN) if left_out else "",
         )
     )
-    if out is not None:
+    if out is not None and is_named:
+        service = found.manifests[0].service
+        lines.append(line(f"Next: check {service}.yaml, commit it, then run `qlop adopt {service}`"))
+    elif out is not None:
         lines.append(
             line("Next: check the files, commit them, then run `qlop adopt --all --dry-run`")
         )

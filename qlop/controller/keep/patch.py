@@ -1,0 +1,228 @@
+"""Edit the manifest of a guest so that it keeps the changes by hand, and check the result."""
+
+import difflib
+import posixpath
+import re
+from collections.abc import Collection, Iterator, Sequence
+from dataclasses import replace
+
+from qlop.controller.keep.live_guest import (
+    LiveGuest,
+    differences,
+    last_undone,
+    unlisted_disks,
+    with_changes,
+)
+from qlop.guests.config import config_diff
+from qlop.guests.ownership.marks import config_of
+from qlop.guests.reverts import fields
+from qlop.manifest.export import edit, write_manifests
+from qlop.manifest.export.edit import Edit, EditError
+from qlop.manifest.export.live_values import LiveValues
+from qlop.manifest.inherit import merge
+from qlop.manifest.inherit.resolve import Resolver
+from qlop.manifest.load import Loaded, load
+from qlop.manifest.yaml.paths import value_at
+from qlop.model.desired.change_policy import ChangeMode
+from qlop.model.desired.manifest_files import SourceFile, SourceTree
+from qlop.model.desired.patch import Patch, Wishes
+from qlop.model.desired.state import Desired, DesiredGuest
+from qlop.model.finding import Severity
+from qlop.model.guest import variables
+from qlop.model.guest.impact import Impact
+from qlop.model.guest.owner_mark import OWN_TAG
+from qlop.model.history.by_hand import HandState
+from qlop.model.plan.plan import Change
+from qlop.model.secret import PASSWORD_OPTION
+
+_LINE = re.compile(r"[^\n]*\n|[^\n]+")
+_REASONS = {
+    variables.OPTION: "a variable may be a secret. Write it into container.env yourself",
+    PASSWORD_OPTION: "a password is a secret. Store it with `qlop secret`",
+    "tags": f"qlop always adds the tag {OWN_TAG}",
+}
+
+
+class _RefusedError(Exception):
+    """The manifest must not be written. The message says why."""
+
+
+def patch_for(
+    tree: SourceTree, live: LiveGuest, wishes: Wishes, *, folder: str = ""
+) -> Patch:
+    """Return the edit that keeps the changes of a guest. ``folder`` is the tree's place in git."""
+    loaded = load(tree)
+    if loaded.desired is None:
+        problem = f"The manifests in {tree.root} have errors. `qlop validate` lists them."
+        return Patch(guest=live.name, problem=problem)
+    if live.name not in loaded.desired.guests:
+        problem = f"The manifests in {tree.root} have no guest {live.name}. Run `git pull` there."
+        return Patch(guest=live.name, problem=problem)
+    return _Keeper(tree, loaded, loaded.desired, live, wishes).patch(folder)
+
+
+class _Keeper:
+    def __init__(
+        self, tree: SourceTree, loaded: Loaded, desired: Desired, live: LiveGuest, wishes: Wishes
+    ) -> None:
+        self._tree, self._loaded, self._desired = tree, loaded, desired
+        self._live, self._wishes, self._want = live, wishes, desired.guests[live.name]
+        self._entry = loaded.memory.services[self._want.service].origins.entry
+        self._file = next(one for one in tree.files if one.path == self._entry.document.file)
+        self._undone = last_undone(live, self._want)
+        self._back = {one.field for one in self._undone} if wishes.undone else set()
+        self._guest = with_changes(live.replicas[live.name], self._undone if self._back else ())
+        self._differing = differences(self._want, self._guest, live.templates)
+        self._open = [one for one in live.changes if one.state is HandState.OPEN]
+
+    def patch(self, folder: str) -> Patch:
+        names = self._chosen()
+        values = self._values(names)
+        found = Patch(guest=self._live.name, file=self._file.path)
+        after = self._want
+        if values.edits:
+            try:
+                content, after = self._checked(values.edits, names)
+            except (_RefusedError, EditError) as error:
+                return replace(found, problem=str(error), lines=values.lines())
+            path = posixpath.normpath(posixpath.join(folder, self._file.path))
+            summary = f"{self._file.path}: {_listed(values.words)}. {self._effect(after, names)}"
+            diff = _diff(path, self._file.content, content)
+            found = replace(found, content=content, diff=diff, summary=summary)
+        left = differences(after, self._guest, self._live.templates)
+        if not values.edits:
+            state = "has no change that qlop can keep" if left else "matches its manifest"
+            found = replace(found, summary=f"{self._live.name} {state}. Nothing was written.")
+        doubts = {one.field for one in self._open if not one.is_certain}
+        return replace(
+            found,
+            notes=tuple(self._notes(left, names)),
+            is_complete=not left & (names | doubts),
+        )
+
+    def _chosen(self) -> set[str]:
+        """Return the fields to write."""
+        known = {one.field for one in self._open if one.is_certain} | self._back
+        if self._wishes.everything:
+            return self._differing | known | unlisted_disks(self._live, self._want)
+        # A device is one field, so a change of it includes its properties.
+        found = {name for name in self._differing if {name, fields.key_of(name)} & known}
+        found |= self._differing & {name.removesuffix(".volume") for name in known}
+        listed = {one.slot for one in (*self._want.disks, *self._want.nics)}
+        named = fields.declared(self._want).keys() | listed
+        return found | (known - named)
+
+    def _values(self, names: Collection[str]) -> LiveValues:
+        entries = write_manifests.entries_of(self._loaded)
+        cluster = next(one for one in entries if one.kind == "Cluster")
+        resolver = Resolver(cluster, {one.name: one for one in entries if one.kind == "Profile"})
+        service = self._desired.services[self._want.service]
+        kind = resolver.resolve(self._entry).spec.type
+        inherited = resolver.base(service.profiles, kind or "").spec
+        own = value_at(self._entry.document.data, self._entry.spec_path)
+        if own != self._entry.spec:  # A load balancer or a VPN adds values to its service.
+            inherited = merge.overlay(inherited, self._entry.spec)
+        replicas = [self._desired.guests[one] for one in service.guests]
+        live = (self._guest, config_of(self._guest))
+        values = LiveValues(own if isinstance(own, dict) else {}, inherited, self._want, replicas, live)
+        secret = {one.field for one in self._open if one.is_secret} - {PASSWORD_OPTION}
+        values.take({*names} - secret)
+        return values
+
+    def _checked(self, edits: Sequence[Edit], names: set[str]) -> tuple[bytes, DesiredGuest]:
+        """Return the new file and the guest that it describes, if only this guest is affected."""
+        document = self._entry.document
+        if self._file.path.startswith("../"):
+            raise _RefusedError(f"Other clusters share the file {self._file.path}.")
+        placed = (replace(one, path=(*self._entry.spec_path, *one.path)) for one in edits)
+        content = edit.edited(
+            self._file.content, str(document.data["kind"]), self._entry.name, placed
+        )
+        file = SourceFile(path=self._file.path, content=content, size_bytes=len(content))
+        files = tuple(file if one is self._file else one for one in self._tree.files)
+        loaded = load(replace(self._tree, files=files), self._loaded)
+        if loaded.desired is None:
+            error = next(one for one in loaded.findings if one.severity is Severity.ERROR)
+            hint = f" ({error.hint})" if error.hint else ""
+            raise _RefusedError(f"The manifest would be invalid: {error.message}{hint}.")
+        after = loaded.desired.guests[self._live.name]
+        before = {one.field for one in self._changes(self._want)}
+        new = differences(after, self._guest, self._live.templates) - self._differing
+        new |= {one.field for one in self._changes(after)} - before
+        if new:
+            raise _RefusedError(f"qlop would then change {', '.join(sorted(new))} of the guest.")
+        for name, other in self._desired.guests.items():
+            if name != after.name:
+                self._check_other(other, loaded.desired.guests[name], names)
+        return content, after
+
+    def _changes(self, want: DesiredGuest) -> list[Change]:
+        return config_diff.config_diff(want, self._guest, config_of(self._guest)).changes
+
+    def _check_other(self, before: DesiredGuest, after: DesiredGuest, names: set[str]) -> None:
+        if replace(before, origin=after.origin) == after:
+            return
+        if before.service != self._want.service:
+            raise _RefusedError(f"The edit would also change {before.name}.")
+        guest, templates = self._live.replicas.get(before.name), self._live.templates
+        if self._wishes.all_replicas:
+            return
+        state = "can't be compared now"
+        if guest is not None:
+            new, old = (differences(one, guest, templates) for one in (after, before))
+            if not (affected := (new - old) | (new & names)):
+                return
+            state = f"differs from {self._live.name} in {', '.join(sorted(affected))}"
+        raise _RefusedError(
+            f"The replicas of {before.service} share one manifest, and {before.name} {state}. To"
+            f" give all of them these values: `qlop import {self._live.name} --all-replicas`."
+        )
+
+    def _effect(self, after: DesiredGuest, names: set[str]) -> str:
+        """Return what qlop does when the new manifest is in force."""
+        others = " and the other replicas" * (
+            self._wishes.all_replicas and len(self._desired.services[after.service].guests) > 1
+        )
+        if self._back:
+            return f"qlop then gives the guest{others} these values again."
+        text = "The guest does not change."
+        kept = {*map(fields.key_of, names)}
+        if pending := [*kept.intersection(config_diff.managed_pending(after, config_of(self._guest)))]:
+            modes = {after.change_policy.of(key, Impact.REBOOT) for key in pending}
+            step = "reboots the guest" if modes <= _UNASKED else "does not reboot it unasked"
+            text = f"PVE applies {_listed(sorted(pending))} at the next start, and qlop {step}."
+        return f"{text} qlop gives the other replicas these values." if others else text
+
+    def _notes(self, left: set[str], names: set[str]) -> Iterator[str]:
+        name = self._live.name
+        for one in sorted(left & names):
+            reason = _REASONS.get(one, "the service can't say this. Edit its manifest or profile")
+            yield f"Not written: {one}, because {reason}."
+        if waiting := sorted(left - names):
+            yield (
+                f"Not written: {_listed(waiting)}. qlop has no record of such a change in PVE, so"
+                f" a commit may be waiting. To write the guest's values anyway: `qlop import {name}"
+                " --force`."
+            )
+        if self._undone and not self._back:
+            undone = _listed(sorted(one.field for one in self._undone))
+            yield f"qlop has undone a change of {undone}. To get it back: `qlop import {name} --undone`."
+        elif self._wishes.undone and not self._undone:
+            yield f"qlop knows no undone change of {name} that it can bring back."
+
+
+_UNASKED = frozenset({ChangeMode.DO, ChangeMode.WINDOW})
+
+
+def _listed(words: Sequence[str]) -> str:
+    return ", and ".join(filter(None, (", ".join(words[:-1]), *words[-1:])))
+
+
+def _diff(path: str, old: bytes, new: bytes) -> str:
+    """Return the difference of two files, so that `git apply` reads it."""
+    texts = (edit.decoded(one) for one in (old, new))
+    before, after = (_LINE.findall("\ufeff" * bool(mark) + text) for text, mark, _ in texts)
+    lines = difflib.unified_diff(before, after, f"a/{path}", f"b/{path}")
+    return "".join(
+        one if one.endswith("\n") else f"{one}\n\\ No newline at end of file\n" for one in lines
+    )

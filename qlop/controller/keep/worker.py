@@ -1,0 +1,25 @@
+"""Read one request of ``process``, and answer with its patch: ``python -m`` this module."""
+
+import contextlib
+import pickle
+import resource
+import sys
+from pathlib import Path
+
+from qlop.controller.keep.patch import patch_for
+from qlop.controller.manifests.reader_source import MEMORY_BYTES_MAX
+from qlop.sources import files
+
+
+def main() -> None:
+    """Answer the request on standard input."""
+    with contextlib.suppress(OSError, ValueError):  # A sandbox may not allow this.
+        limit = 2 * MEMORY_BYTES_MAX  # The manifests are loaded before and after the edit.
+        resource.setrlimit(resource.RLIMIT_DATA, (limit, limit))
+    source, live, wishes, folder = pickle.load(sys.stdin.buffer)  # noqa: S301 - our own process
+    tree = files.load(source) if isinstance(source, Path) else source
+    pickle.dump(patch_for(tree, live, wishes, folder=folder), sys.stdout.buffer)
+
+
+if __name__ == "__main__":
+    main()

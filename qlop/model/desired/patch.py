@@ -1,0 +1,33 @@
+"""Describe the edit of a manifest that keeps the changes which people have made to a guest."""
+
+from dataclasses import dataclass, field
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Wishes:
+    """What a person asks for, beyond the changes that are known to be made by hand."""
+
+    undone: bool = False
+    everything: bool = False
+    """Also the differences that may come from a commit."""
+    all_replicas: bool = False
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Patch:
+    """The new content of one file. With a ``problem``, the file must stay as it is."""
+
+    guest: str
+    file: str = ""
+    """The path below the directory of the manifests."""
+    content: bytes = field(default=b"", repr=False)
+    diff: str = ""
+    """In the format of git, empty if nothing changes."""
+    summary: str = ""
+    problem: str = ""
+    lines: tuple[str, ...] = ()
+    """The keys below ``spec`` that a person can write in spite of the problem."""
+    notes: tuple[str, ...] = ()
+    """What was left out and why, and what else is possible."""
+    is_complete: bool = True
+    """False if a change that was, or may have been, made by hand is left out."""
