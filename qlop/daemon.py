@@ -21,7 +21,6 @@ from qlop.controller.git.git_watch import GitWatch
 from qlop.controller.git.pull_requests import PullRequestComments, recent_reports
 from qlop.controller.keep.live_guest import live_guest
 from qlop.controller.keep.process import patch_of
-from qlop.model.desired.patch import Patch, Wishes
 from qlop.controller.lease.cluster_lease import ClusterLease
 from qlop.controller.lease.file_lease import FileLease
 from qlop.controller.lease.standby_setup import StandbySetup
@@ -36,6 +35,7 @@ from qlop.journal import orderbook
 from qlop.journal.orderbook import SqliteOrderBook
 from qlop.model.command_error import CommandError
 from qlop.model.desired.manifest_files import SourceTree
+from qlop.model.desired.patch import Patch, Wishes
 from qlop.model.event import Event, EventKind
 from qlop.model.finding import Finding, Severity
 from qlop.model.green_words import proven

@@ -7,6 +7,7 @@ from datetime import timedelta
 from qlop.controller import restore_orders
 from qlop.controller.cycle import CycleResult
 from qlop.model.desired.manifest_files import SourceTree
+from qlop.model.desired.patch import Patch, Wishes
 from qlop.model.features.dumps import DumpRequest, DumpTask
 from qlop.model.ids import GuestName
 from qlop.model.observed.state import ObservedGuest
@@ -70,6 +71,9 @@ class Obedient:
     def offer_restore(self, head: Head, name: GuestName) -> OfferedRestore:
         seen = CycleResult(status=self.seen.status, plan=self.seen.plan, source=self.seen.source)
         return restore_orders.offer(head, seen, name)
+
+    async def patch(self, name: GuestName, wishes: Wishes) -> Patch:
+        return Patch(guest=name, diff=f"+\tundone: {wishes.undone}\r\n")
 
     async def manifests_at(self, revision: str) -> SourceTree:
         if self.error is not None:

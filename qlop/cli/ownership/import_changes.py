@@ -105,7 +105,9 @@ def keep(
         terminal.show(_lines(patch, settings, dry_run=dry_run))
     if patch.problem:
         lines = "".join(f"\n  {one}" for one in patch.lines)
-        remedy = lines and f"To keep the changes, {root / patch.file} needs this below spec:{lines}"
+        remedy = (
+            lines and f"To keep the changes, {root / patch.file} needs this below spec:{lines}"
+        )
         raise CommandError(f"{patch.problem} Nothing was written.", remedy)
     return options.CONVERGED if patch.is_complete else options.HELD
 

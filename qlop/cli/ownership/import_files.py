@@ -98,7 +98,10 @@ def files_of(found: Import, grouping: Grouping) -> dict[Path, str]:
 def usual_folder(tree: SourceTree) -> Path:
     """Return the folder with most manifests of adopted guests, else with most services."""
     counts = Counter[tuple[bool, Path]](
-        (value_at({**one.spec}, ("source", "existing")) is not None, Path(one.document.file).parent)
+        (
+            value_at({**one.spec}, ("source", "existing")) is not None,
+            Path(one.document.file).parent,
+        )
         for one in write_manifests.entries_of(load(tree))
         if one.kind == "Service" and not one.document.file.startswith("../")
     )

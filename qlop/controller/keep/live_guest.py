@@ -122,7 +122,9 @@ def unlisted_disks(live: LiveGuest, want: DesiredGuest) -> set[str]:
     """Return the slots of the disks that come neither from the manifest nor from the template."""
     known = {disk.slot for disk in want.disks}
     for template in live.templates:
-        known |= template.config.value.disks.keys() if isinstance(template.config, Known) else {*()}
+        known |= (
+            template.config.value.disks.keys() if isinstance(template.config, Known) else {*()}
+        )
     disks = config_of(live.replicas[live.name]).disks
     return {slot for slot, disk in disks.items() if slot not in known and not disk.is_cdrom}
 
@@ -177,7 +179,9 @@ def _with_property(have: GuestConfig, key: str, part: str, value: str) -> GuestC
 
     if (nic := have.nics.get(key)) is not None:
         is_mac = part == fields.MAC
-        nic = replace(nic, mac=value) if is_mac else replace(nic, properties=changed(nic.properties))
+        nic = (
+            replace(nic, mac=value) if is_mac else replace(nic, properties=changed(nic.properties))
+        )
         return replace(have, nics={**have.nics, key: nic})
     if (disk := have.disks.get(key)) is not None:
         if part == fields.ISO:

@@ -47,9 +47,7 @@ class _RefusedError(Exception):
     """The manifest must not be written. The message says why."""
 
 
-def patch_for(
-    tree: SourceTree, live: LiveGuest, wishes: Wishes, *, folder: str = ""
-) -> Patch:
+def patch_for(tree: SourceTree, live: LiveGuest, wishes: Wishes, *, folder: str = "") -> Patch:
     """Return the edit that keeps the changes of a guest. ``folder`` is the tree's place in git."""
     loaded = load(tree)
     if loaded.desired is None:
@@ -124,7 +122,9 @@ class _Keeper:
             inherited = merge.overlay(inherited, self._entry.spec)
         replicas = [self._desired.guests[one] for one in service.guests]
         live = (self._guest, config_of(self._guest))
-        values = LiveValues(own if isinstance(own, dict) else {}, inherited, self._want, replicas, live)
+        values = LiveValues(
+            own if isinstance(own, dict) else {}, inherited, self._want, replicas, live
+        )
         secret = {one.field for one in self._open if one.is_secret} - {PASSWORD_OPTION}
         values.take({*names} - secret)
         return values
@@ -187,7 +187,9 @@ class _Keeper:
             return f"qlop then gives the guest{others} these values again."
         text = "The guest does not change."
         kept = {*map(fields.key_of, names)}
-        if pending := [*kept.intersection(config_diff.managed_pending(after, config_of(self._guest)))]:
+        if pending := [
+            *kept.intersection(config_diff.managed_pending(after, config_of(self._guest)))
+        ]:
             modes = {after.change_policy.of(key, Impact.REBOOT) for key in pending}
             step = "reboots the guest" if modes <= _UNASKED else "does not reboot it unasked"
             text = f"PVE applies {_listed(sorted(pending))} at the next start, and qlop {step}."

@@ -150,7 +150,7 @@ class _File:
         old, new = value_at(self._all[self._number], edit.path), edit.value
         if not (edit.verb is Verb.PUT and isinstance(old, list) and isinstance(new, list) and new):
             return []
-        matcher = difflib.SequenceMatcher(None, [*map(repr, old)], [*map(repr, new)], False)  # noqa: FBT003
+        matcher = difflib.SequenceMatcher(None, [*map(repr, old)], [*map(repr, new)], False)
         found = []
         for kind, first, end, new_first, new_end in reversed(matcher.get_opcodes()):
             if kind != "equal":

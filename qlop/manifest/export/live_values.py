@@ -95,7 +95,9 @@ class LiveValues:
         """Return the edited keys as a person would write them."""
         own = _mapping(self._own)
         keys = dict.fromkeys(str(one.path[0]) for one in self.edits)
-        found = (block_lines({key: own[key]}) if key in own else [f"# remove {key}"] for key in keys)
+        found = (
+            block_lines({key: own[key]}) if key in own else [f"# remove {key}"] for key in keys
+        )
         return tuple(line for lines in found for line in lines)
 
     def _now(self, path: Path) -> Yaml:
@@ -173,7 +175,12 @@ class LiveValues:
             self.words.append(f"{'without ' * (live is None)}the disk {slot}")
 
     def _take_list(self, path: Path, base: str, table: Table, names: Collection[str]) -> None:
-        noun = {"networks": "NIC", "disks": "disk", "cdDrives": "CD drive", "mountPoints": "volume"}
+        noun = {
+            "networks": "NIC",
+            "disks": "disk",
+            "cdDrives": "CD drive",
+            "mountPoints": "volume",
+        }
         live = _by_slot(value_at(self._live, path), base)
         is_whole = path[0] not in {"disks", "cdDrives", "mountPoints"}
         if self._now(path) is None:
@@ -277,5 +284,7 @@ def _by_slot(entries: Yaml, base: str) -> dict[str, Yaml]:
     found: dict[str, Yaml] = {}
     for position, entry in enumerate(entries if isinstance(entries, list) else ()):
         keys = _mapping(entry)
-        found[str(keys.get("slot") or f"{keys.get('bus', base)}{keys.get('index', position)}")] = keys
+        found[str(keys.get("slot") or f"{keys.get('bus', base)}{keys.get('index', position)}")] = (
+            keys
+        )
     return found

@@ -95,7 +95,9 @@ def _written(value_as_json: str) -> str:
 
 def short_text(kind: str, name: str, spec: Mapping[str, Yaml]) -> str:
     """Return the text of a document, with one line for each key of ``spec``."""
-    head = f"apiVersion: {API_VERSION}\nkind: {kind}\nmetadata: {flow_text({'name': name})}\nspec:\n"
+    head = (
+        f"apiVersion: {API_VERSION}\nkind: {kind}\nmetadata: {flow_text({'name': name})}\nspec:\n"
+    )
     return head + "".join(f"  {key}: {flow_text(value)}\n" for key, value in spec.items())
 
 

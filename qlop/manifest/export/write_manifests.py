@@ -146,7 +146,11 @@ class _Draft:
 
 
 def export(
-    guests: Iterable[ObservedGuest], tree: SourceTree, *, profiles: Sequence[str] = (), asks_by_hand: bool = False
+    guests: Iterable[ObservedGuest],
+    tree: SourceTree,
+    *,
+    profiles: Sequence[str] = (),
+    asks_by_hand: bool = False,
 ) -> Exported:
     """Return manifests for ``guests``, to be added to ``tree``.
 

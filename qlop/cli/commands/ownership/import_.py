@@ -16,13 +16,13 @@ from qlop.cli.terminal import CommandError
 from qlop.controller.cycle import ObserverPort
 from qlop.controller.keep.live_guest import LiveGuest
 from qlop.controller.prediction.preview import problem_of
-from qlop.model.desired.patch import Wishes
-from qlop.model.guest_names import AmbiguousNameError, resolve
 from qlop.manifest.export import write_manifests
 from qlop.manifest.load import load
 from qlop.model.active_orders import Orders
 from qlop.model.desired.manifest_files import SourceTree
+from qlop.model.desired.patch import Wishes
 from qlop.model.finding import Finding, Severity
+from qlop.model.guest_names import AmbiguousNameError, resolve
 from qlop.model.history.folds.fold import fold
 from qlop.model.history.observation_lag import as_of_observation
 from qlop.model.history.records import History
@@ -137,7 +137,9 @@ def import_guests(
     """
     has_choice = bool(everything or pool or tag or node or vmid)
     if not (has_choice or name):
-        raise typer.BadParameter("choose the guests: --all, --pool, --tag, --node or --vmid, or a NAME")
+        raise typer.BadParameter(
+            "choose the guests: --all, --pool, --tag, --node or --vmid, or a NAME"
+        )
     if has_choice and (name or undone or all_replicas or checkout):
         raise typer.BadParameter(
             "NAME, --undone, --all-replicas and --checkout are for one guest. Leave out --all,"
@@ -197,13 +199,17 @@ def import_guests(
 def _manifests_in_force(settings: Settings) -> SourceTree:
     if settings.git is None:
         return existing_manifests(settings.desired_state)
-    return _or_empty(asyncio.run(manifest_sources.fetched_manifests(settings.git, settings.git.ref)))
+    return _or_empty(
+        asyncio.run(manifest_sources.fetched_manifests(settings.git, settings.git.ref))
+    )
 
 
 def _checked(tree: SourceTree, profiles: Iterable[str]) -> SourceTree:
     if errors := manifest_errors(tree, profiles):
         terminal.show_on_stderr(findings_lines(errors))
-        raise CommandError("the existing manifests have errors; correct them first", "qlop validate")
+        raise CommandError(
+            "the existing manifests have errors; correct them first", "qlop validate"
+        )
     return tree
 
 
@@ -340,7 +346,12 @@ def write_files(out: Path, texts: Mapping[Path, str], *, force: bool) -> None:
 
 
 def summary_lines(
-    found: Import, observed: Observed, unknown: Iterable[str], out: Path | None, *, is_named: bool = False
+    found: Import,
+    observed: Observed,
+    unknown: Iterable[str],
+    out: Path | None,
+    *,
+    is_named: bool = False,
 ) -> list[Line]:
     """Return a summary: how many manifests match, which do not, and which guests are left out."""
     lines = _gap_lines(observed)
@@ -371,7 +382,9 @@ def summary_lines(
     )
     if out is not None and is_named:
         service = found.manifests[0].service
-        lines.append(line(f"Next: check {service}.yaml, commit it, then run `qlop adopt {service}`"))
+        lines.append(
+            line(f"Next: check {service}.yaml, commit it, then run `qlop adopt {service}`")
+        )
     elif out is not None:
         lines.append(
             line("Next: check the files, commit them, then run `qlop adopt --all --dry-run`")
