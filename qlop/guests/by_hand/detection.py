@@ -77,7 +77,7 @@ def _of_field(
         return replace(_change(live, name, live.declared[name], now), is_certain=False)
     last = last if last is not None and last.state is HandState.OPEN else None
     old = (before.values or {}).get(name, "" if live.is_listed(name) else None)
-    old = None if name.endswith(SIZE) and not old else old  # The disk is new.
+    old = None if name.endswith((SIZE, ".storage")) and not old else old  # The disk is new.
     is_same = old is None or live.has(name, old)
     if before.values is None and last is not None and not last.is_secret:
         is_same = live.whole(name) == last.after
@@ -255,7 +255,7 @@ def _written(
     expected = {
         name: value
         for name in sorted({*old, *after.declared})
-        if key_of(name) in keys and not name.endswith(SIZE)
+        if key_of(name) in keys and not name.endswith((SIZE, ".storage"))
         if (value := values.stored(name, after.value(name))) != old.get(name)
     }
     # See ``pending_changes.added_by_pve``. A new volume has the size that its storage gives it.

@@ -116,7 +116,8 @@ def _ask(builder: PlanBuilder, live: Fields, found: Watched) -> None:
     if other is not None and other.reason in STOPS_CARE:
         return
     what = by_hand_text.changed(found, found.open, live.declared)
-    keep = f"Keep it: `qlop import {want.name}`."
+    force = "" if all(one.is_certain for one in found.open) else " --force"
+    keep = f"Keep it: `qlop import {want.name}{force}`."
     if step is None:  # PVE HA has the power, or the guest is paused.
         why = power.plan_power(builder, want, live.guest, live.have).held
         remedy = f"{keep} Undo it: {why.remedy if why else 'change it back in PVE.'}"

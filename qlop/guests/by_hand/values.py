@@ -29,6 +29,8 @@ PRESENT = "+"
 """The stored value of a slot that is in use, and of a password."""
 HASHED = "#"
 _LENGTH_MAX = 60
+_STORAGE = ".storage"
+_OF_VOLUME = (SIZE, _STORAGE)
 _SECRET = frozenset({PASSWORD_OPTION, variables.OPTION, "sshkeys", "args", "entrypoint", "lxc"})
 """Command lines and the raw lines of LXC often contain passwords."""
 
@@ -60,6 +62,8 @@ class Fields:
         for disk in want.disks:
             if disk.size_bytes and not disk.is_cd_drive:
                 declared[disk.slot + SIZE] = format_size(disk.size_bytes)
+            if disk.storage and disk.volume is None:
+                declared[disk.slot + _STORAGE] = disk.storage
         slots = (*(one.slot for one in want.disks), *(one.slot for one in want.nics))
         declared |= dict.fromkeys(slots, PRESENT)
         others = (
@@ -87,6 +91,8 @@ class Fields:
         if name.endswith(SIZE):
             size = have.disks[key].size_bytes if key in have.disks else None
             return format_size(size) if size else ""
+        if name.endswith(_STORAGE):
+            return (have.disks[key].storage if key in have.disks else None) or ""
         return fields.value_of(self.guest, have, name)
 
     def whole(self, name: str) -> str:
@@ -103,7 +109,7 @@ class Fields:
         """Return whether a field has a value from the journal, or one that means the same."""
         if stored(name, self.value(name)) == kept:
             return True
-        is_plain = not (self.is_slot(name) or name.endswith(SIZE) or name == PASSWORD_OPTION)
+        is_plain = not (self.is_slot(name) or name.endswith(_OF_VOLUME) or name == PASSWORD_OPTION)
         if not is_plain or name == NOTES or kept.startswith(HASHED):
             return False
         return fields.has_value(self.guest, self.have, name, kept)
@@ -127,7 +133,7 @@ class Fields:
             wanted = strip_mark(signed_description(wanted, mark_of(self.guest)))
         if self.value(name) == wanted:
             return False
-        if name in {POOL, NOTES, PASSWORD_OPTION}:
+        if name in {POOL, NOTES, PASSWORD_OPTION} or name.endswith(_STORAGE):
             return True
         is_met = fields.has_value(self.guest, self.have, name, wanted)
         return not is_met and (key in self._written or bool(self._diff.holds))
@@ -136,7 +142,7 @@ class Fields:
         """Return whether a write would give a field its wanted value. qlop removes no disk."""
         mode = self.want.change_policy.of_field(name)
         is_written = name == POOL or fields.key_of(name) in self._written
-        return is_written and not name.endswith(SIZE) and mode is not ChangeMode.WARN
+        return is_written and not name.endswith(_OF_VOLUME) and mode is not ChangeMode.WARN
 
     def _slot_differs(self, slot: str, wanted: str) -> bool:
         if self.value(slot) == wanted:
