@@ -54,6 +54,7 @@ CHECKS = (
     Check(edits.list_edit, "lists", 1, on_each_storage=False, has_vm=False),
     Check(edits.revert, "edits", 3, on_each_storage=False),
     Check(edits.crash, "edits", 3, on_each_storage=False),
+    Check(edits.keep, "keep", 3, on_each_storage=False),
     Check(guests.clone, "clone", 1, "templates"),
     Check(guests.adoption, "adoption", 2, on_each_storage=False),
     Check(health.snapshot, "health", 1, "snapshots"),

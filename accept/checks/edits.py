@@ -3,7 +3,7 @@
 from accept.api import Row
 from accept.checks.guests import edit_for_reboot, require_edit, require_question
 from accept.errors import HarmError, require, require_equal
-from accept.ground import Kind
+from accept.ground import DISK_MIB, MEMORY_MIB, Kind
 from accept.site import Guest, Site
 
 
@@ -102,3 +102,38 @@ def crash(site: Site) -> None:
     site.write(guests)
     require_question(site, guests)
     site.each(guests, lambda one: require_edit(site, one, is_seen=True), approves=True)
+
+
+def keep(site: Site) -> None:
+    """More memory and a new disk from PVE's interface are kept with one command."""
+    guests, memory = site.guests(changes={"byHand": "ask"}), MEMORY_MIB + 128
+    site.step("qlop names a change in PVE, and does not undo it")
+    for guest in guests:
+        path, disk = site.place(guest).path, f"{site.storage}:{DISK_MIB / 1024}"
+        if guest.kind is Kind.VM:
+            site.api.do("PUT", f"{path}/config", memory=memory, scsi3=disk)
+            site.api.do("POST", f"{path}/status/reboot")
+            site.each([guest], site.has_rebooted)
+        else:
+            site.api.do("PUT", f"{path}/config", memory=memory, mp1=f"{disk},mp=/more")
+    site.write(guests)
+    before = _all_options(site, guests)
+
+    def is_named(guest: Guest) -> None:
+        _require_unchanged(site, guest, before[guest.name])
+        _, text = site.qlop.ask("status")
+        require(f"qlop import {guest.name}" in text, f"the status does not name {guest.name}")
+
+    site.each(guests, is_named, 12)
+    site.step("the import writes both into the manifest, and no guest changes")
+    for guest in guests:
+        text = site.qlop.run("import", guest.name)
+        disk = "disk scsi3" if guest.kind is Kind.VM else "volume mp1"
+        summary = f"site.yaml: memory: {memory}MiB, and the {disk}. The guest does not change."
+        require(summary in " ".join(text.split()), f"the import of {guest.name} says: {text}")
+    site.until(lambda: require(not site.questions(), "qlop still asks"))
+    site.pause()
+    for guest in guests:
+        _require_unchanged(site, guest, before[guest.name])
+        require_equal("the list of pending options", site.pending(guest), [])
+    site.each(guests, site.is_untouched)

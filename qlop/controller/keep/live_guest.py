@@ -16,7 +16,7 @@ from qlop.model.guest.option import base_of
 from qlop.model.guest.owner_mark import signed_description
 from qlop.model.history.by_hand import HandChange, HandState
 from qlop.model.ids import GuestName, PoolId, StorageId
-from qlop.model.observed.config_versions import as_written
+from qlop.model.observed.config_versions import as_running, as_written
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.plan.plan import NOTES, Plan, PlanInput
 from qlop.model.reading import Known
@@ -34,6 +34,8 @@ class LiveGuest:
     replicas: Mapping[GuestName, ObservedGuest]
     changes: tuple[HandChange, ...]
     templates: tuple[ObservedGuest, ...]
+    has_history: bool
+    """Whether the journal has earlier values. Without them, any difference may be by hand."""
 
 
 def live_guest(source: PlanInput, plan: Plan, name: str) -> LiveGuest | None:
@@ -56,6 +58,7 @@ def live_guest(source: PlanInput, plan: Plan, name: str) -> LiveGuest | None:
         name=want.name,
         replicas=replicas,
         changes=watched.changes if watched is not None else (),
+        has_history=replicas[want.name].vmid in source.history.watched,
         templates=tuple(
             one
             for one in source.observed.guests.values()
@@ -113,9 +116,9 @@ def _volumes(want: DesiredGuest, have: GuestConfig) -> Iterator[str]:
             continue
         if disk.storage and current.storage not in {None, disk.storage}:
             yield f"{disk.slot}.storage"
-        if disk.size_bytes is not None and current.size_bytes is not None:
-            if not 0 <= current.size_bytes - disk.size_bytes < ROUNDING_BYTES:
-                yield f"{disk.slot}.size"
+        wanted, size = disk.size_bytes, current.size_bytes
+        if wanted is not None and size is not None and not 0 <= size - wanted < ROUNDING_BYTES:
+            yield f"{disk.slot}.size"
 
 
 def unlisted_disks(live: LiveGuest, want: DesiredGuest) -> set[str]:
@@ -143,6 +146,21 @@ def last_undone(live: LiveGuest, want: DesiredGuest) -> list[HandChange]:
     ]
     newest = max((one.noticed_at for one in found), default=None)
     return [one for one in found if newest is not None and newest - one.noticed_at <= SITTING]
+
+
+def still_running(live: LiveGuest) -> list[HandChange]:
+    """Return the changes that are still in effect, because qlop has left their undoing pending."""
+    guest = live.replicas[live.name]
+    have = config_of(guest)
+    return [
+        one
+        for one in live.changes
+        if (one.state is HandState.UNDONE or (one.state is HandState.OPEN and one.is_written))
+        and not one.is_secret
+        and fields.key_of(one.field) in have.pending
+        and _has_earlier_value(guest, one)
+        and not _has_earlier_value(replace(guest, config=Known(as_running(have))), one)
+    ]
 
 
 def _has_earlier_value(guest: ObservedGuest, change: HandChange) -> bool:

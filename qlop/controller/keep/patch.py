@@ -10,6 +10,7 @@ from qlop.controller.keep.live_guest import (
     LiveGuest,
     differences,
     last_undone,
+    still_running,
     unlisted_disks,
     with_changes,
 )
@@ -32,6 +33,7 @@ from qlop.model.guest import variables
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.owner_mark import OWN_TAG
 from qlop.model.history.by_hand import HandState
+from qlop.model.masking import Masker
 from qlop.model.plan.plan import Change
 from qlop.model.secret import PASSWORD_OPTION
 
@@ -67,11 +69,13 @@ class _Keeper:
         self._live, self._wishes, self._want = live, wishes, desired.guests[live.name]
         self._entry = loaded.memory.services[self._want.service].origins.entry
         self._file = next(one for one in tree.files if one.path == self._entry.document.file)
-        self._undone = last_undone(live, self._want)
-        self._back = {one.field for one in self._undone} if wishes.undone else set()
-        self._guest = with_changes(live.replicas[live.name], self._undone if self._back else ())
-        self._differing = differences(self._want, self._guest, live.templates)
+        back = still_running(live)
+        self._undone = [one for one in last_undone(live, self._want) if one not in back]
         self._open = [one for one in live.changes if one.state is HandState.OPEN]
+        back += self._undone if wishes.undone else ()
+        self._back = {one.field for one in back}
+        self._guest = with_changes(live.replicas[live.name], back)
+        self._differing = differences(self._want, self._guest, live.templates)
 
     def patch(self, folder: str) -> Patch:
         names = self._chosen()
@@ -92,6 +96,7 @@ class _Keeper:
             state = "has no change that qlop can keep" if left else "matches its manifest"
             found = replace(found, summary=f"{self._live.name} {state}. Nothing was written.")
         doubts = {one.field for one in self._open if not one.is_certain}
+        doubts = doubts if self._live.has_history else left
         return replace(
             found,
             notes=tuple(self._notes(left, names)),
@@ -105,7 +110,8 @@ class _Keeper:
             return self._differing | known | unlisted_disks(self._live, self._want)
         # A device is one field, so a change of it includes its properties.
         found = {name for name in self._differing if {name, fields.key_of(name)} & known}
-        found |= self._differing & {name.removesuffix(".volume") for name in known}
+        # Another volume in a slot shows as a change of its storage or its size.
+        found |= self._differing & {fields.key_of(name) for name in known}
         listed = {one.slot for one in (*self._want.disks, *self._want.nics)}
         named = fields.declared(self._want).keys() | listed
         return found | (known - named)
@@ -125,9 +131,12 @@ class _Keeper:
         values = LiveValues(
             own if isinstance(own, dict) else {}, inherited, self._want, replicas, live
         )
-        secret = {one.field for one in self._open if one.is_secret} - {PASSWORD_OPTION}
-        values.take({*names} - secret)
+        values.take([name for name in names if not self._looks_secret(name)])
         return values
+
+    def _looks_secret(self, name: str) -> bool:
+        value = fields.value_of(self._guest, config_of(self._guest), name)
+        return Masker().masked(value) != value
 
     def _checked(self, edits: Sequence[Edit], names: set[str]) -> tuple[bytes, DesiredGuest]:
         """Return the new file and the guest that it describes, if only this guest is affected."""
@@ -199,6 +208,7 @@ class _Keeper:
         name = self._live.name
         for one in sorted(left & names):
             reason = _REASONS.get(one, "the service can't say this. Edit its manifest or profile")
+            reason = "its value looks like a secret" if self._looks_secret(one) else reason
             yield f"Not written: {one}, because {reason}."
         if waiting := sorted(left - names):
             yield (
@@ -206,10 +216,10 @@ class _Keeper:
                 f" a commit may be waiting. To write the guest's values anyway: `qlop import {name}"
                 " --force`."
             )
-        if self._undone and not self._back:
+        if self._undone and not self._wishes.undone:
             undone = _listed(sorted(one.field for one in self._undone))
             yield f"qlop has undone a change of {undone}. To get it back: `qlop import {name} --undone`."
-        elif self._wishes.undone and not self._undone:
+        elif self._wishes.undone and not self._back:
             yield f"qlop knows no undone change of {name} that it can bring back."
 
 

@@ -82,11 +82,8 @@ def documents(text: str) -> list[Span]:
         YAMLError: if the text is not YAML.
     """
     reader = _Reader(text)
-    found = []
-    for event in reader.events:
-        if isinstance(event, events.DocumentStartEvent):
-            found.append(reader.node(next(reader.events), is_in_flow=False))
-    return found
+    starts = (one for one in reader.events if isinstance(one, events.DocumentStartEvent))
+    return [reader.node(next(reader.events), is_in_flow=False) for _ in starts]
 
 
 class _Reader:

@@ -1,8 +1,8 @@
 """The oracle *keep*: after any edits in PVE, `qlop import NAME` gives an empty plan, and no guest is changed.
 
 A sequence is a start, commits, and edits in PVE: ``vm; set cpu.cores 2; edit cores=4; detach scsi1``.
-People make each edit in all replicas. The words ``undone`` and ``flow`` after the name of the start
-let qlop undo the edits before the import, and write the manifest with braces.
+People make each edit in all replicas. Three more words may follow the name of the start. With ``down``
+qlop is stopped during the edits, with ``undone`` it undoes them, and with ``flow`` the file has braces.
 """
 
 import argparse
@@ -12,15 +12,17 @@ import shlex
 import sys
 from collections import Counter
 from collections.abc import Iterator
+from contextlib import suppress
 from random import Random
 from urllib.parse import quote
 
 import structlog
 import yaml
 
-from pvesim.cluster_spec import DEFAULT_TOKEN
+from pvesim.accidents import colleague
+from pvesim.accidents.colleague import Step
+from pvesim.messages import ApiError
 from pvesim.core.state import Guest, Kind
-from pvesim.messages import SimRequest
 from qlop.controller.keep.live_guest import live_guest
 from qlop.controller.keep.patch import patch_for
 from qlop.model.desired.patch import Patch, Wishes
@@ -38,6 +40,8 @@ _ROUNDS = 3
 """A reboot may need a second approval, and the record in the notes follows it."""
 _NOT_IN_MANIFESTS = ("cipassword", "env.", "lxc", "unprivileged", "arch", "efidisk", "tpmstate")
 """Secrets, and what PVE's interface can't change."""
+_NEEDED = ("scsi0", "net0")
+"""The system disk, and the NIC that identifies a container."""
 _DEVICES = {
     VM: (
         "scsi2=nas:5",
@@ -66,10 +70,8 @@ _DEVICES = {
 def _call(site: Site, guest: Guest, method: str, route: str, **params: str) -> None:
     kind = "qemu" if guest.kind is Kind.QEMU else "lxc"
     path = route if route.startswith("/") else f"/nodes/{guest.node}/{kind}/{guest.vmid}/{route}"
-    token = f"PVEAPIToken={DEFAULT_TOKEN}"
-    with site.person():
-        request = SimRequest(method=method, path=path, params=params, authorization=token)
-        site.cluster.handle(request, site.cluster.now)
+    with site.person(), suppress(ApiError):
+        colleague.act(site.cluster, colleague.ROOT, [Step(method=method, path=path, params=params)])
 
 
 def _set(site: Site, guest: Guest, option: str, text: str) -> None:
@@ -199,12 +201,16 @@ async def _story(site: Site, words: list[str], taken: list[str]) -> str:
         return "a commit is held"
     if "undone" not in words:
         await steps.take(site, "set changes.byHand ask")
+    if {"undone", "down"} & {*words}:
+        await site.daemon.stop()
     for step in (one for one in taken if one.split()[0] not in manifests.EDITS):
         await _in_pve(site, step)
     edited, first = _state(site), len(site.log)
     await site.settle()
     if "undone" in words:
         await _approve_all(site)
+        if _state(site).keys() != edited.keys():
+            return "replaced before the import"
     else:
         _require_same(edited, site, "before the import")
     patch = _import(site, words)
@@ -283,6 +289,8 @@ def _edits_of(random: Random, row: Row, spec: manifests.Spec) -> Iterator[str]:
     number = re.sub(r"\D", "", slot)
     value = manifests.stored(row, manifests.parsed(other.replace("#", number)))
     fact = row.fact.replace("drive#", slot).replace("#", number)
+    if (fact, spec["type"]) == ("net0.mac", "container"):
+        return  # This MAC is the identity of a container, so it would need `qlop claim`.
     fact, value = ("serial1", "socket") if fact == "serial" else (fact, value)
     yield f"edit {fact}={'' if random.random() < 0.3 else value}"
 
@@ -291,7 +299,7 @@ def sequence(random: Random) -> str:
     """Return a start, commits, and a few edits in PVE."""
     start = random.choice(STARTS) + "".join(
         f" {word}" * (random.random() < share)
-        for word, share in (("slots", 0.3), ("keep", 0.3), ("flow", 0.3), ("undone", 0.15))
+        for word, share in (("slots", 0.3), ("keep", 0.3), ("flow", 0.3), ("down", 0.3), ("undone", 0.15))
     )
     spec, parts = first_manifest(start), [start]
     rows = [
@@ -299,7 +307,7 @@ def sequence(random: Random) -> str:
         for one in ROWS[spec["type"]]
         if one.fact and not one.fact.startswith(_NOT_IN_MANIFESTS)
     ]
-    slots = [slot for key in ENTRIES for slot in manifests.slots(spec, key) if slot != "scsi0"]
+    slots = [slot for key in ENTRIES for slot in manifests.slots(spec, key) if slot not in _NEEDED]
     for _ in range(random.randint(1, 5)):
         chance = 0 if "undone" in start else random.random()
         if chance < 0.6:

@@ -136,15 +136,7 @@ def import_guests(
     was written.
     """
     has_choice = bool(everything or pool or tag or node or vmid)
-    if not (has_choice or name):
-        raise typer.BadParameter(
-            "choose the guests: --all, --pool, --tag, --node or --vmid, or a NAME"
-        )
-    if has_choice and (name or undone or all_replicas or checkout):
-        raise typer.BadParameter(
-            "NAME, --undone, --all-replicas and --checkout are for one guest. Leave out --all,"
-            " --pool, --tag, --node and --vmid"
-        )
+    _check_usage(name, has_choice=has_choice, is_for_one=bool(undone or all_replicas or checkout))
     choice = Choice(
         vmids=frozenset(map(VmId, vmid or ())),
         pools=frozenset(map(PoolId, pool or ())),
@@ -194,6 +186,16 @@ def import_guests(
         return options.ERROR
     is_complete = not unknown and all(skipped.is_needless for skipped in found.skipped)
     return options.CONVERGED if is_complete else options.HELD
+
+
+def _check_usage(name: str | None, *, has_choice: bool, is_for_one: bool) -> None:
+    if not (has_choice or name):
+        raise typer.BadParameter("choose the guests: --all, --pool, --tag, --node or --vmid, or a NAME")
+    if has_choice and (name or is_for_one):
+        raise typer.BadParameter(
+            "NAME, --undone, --all-replicas and --checkout are for one guest. Leave out --all,"
+            " --pool, --tag, --node and --vmid"
+        )
 
 
 def _manifests_in_force(settings: Settings) -> SourceTree:
