@@ -85,7 +85,9 @@ def test_memory_and_a_new_disk_are_kept_with_the_command_of_the_status(site):
     said = site.follow(site.qlop("status"), "import erp-app", "")
 
     assert "- memory: 4GiB # sized by the vendor + memory: 8GiB # sized by the vendor" in said
-    assert said.endswith("erp-app.yaml: memory: 8GiB, and the disk scsi1. The guest does not change.")
+    assert said.endswith(
+        "erp-app.yaml: memory: 8GiB, and the disk scsi1. The guest does not change."
+    )
     assert site.file.read_text() == KEPT
     site.qlop("plan")
     site.qlop("apply")

@@ -245,6 +245,8 @@ class LiveValues:
                 self._take_value(path, live, name, row)
         if is_new and self._now((*path, "persistent")) and value_at(live, ("size",)) is None:
             self._edit(Edit(Verb.REMOVE, (*path, "persistent")))
+        if (is_new or f"{slot}.storage" in names) and self._now((*path, "format")):
+            self._set((*path, "format"), value_at(live, ("format",)), f"{slot} format")
 
     def _set(self, path: Path, value: Yaml, label: str) -> None:
         if value is None:

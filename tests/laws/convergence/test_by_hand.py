@@ -16,11 +16,7 @@ COMMITS, EDITS = CaseCounter(), CaseCounter()
 
 _ASK = "set changes.byHand ask"
 _BY_PEOPLE = ("by-hand", "remedy", "lose-journal")
-_VALUES = (
-    "cores=6 cores=1 memory=2560 memory=3584 cpuunits=150 onboot=1 onboot=0 tags=hand"
-    " nameserver=10.9.9.9 net0.tag=99 net0.firewall=1 net1.rate=120 scsi1.cache=writethrough"
-    " keyboard=it mp1.backup=0 tty=5 delete=net2 delete=tags swap=128"
-).split()
+_VALUES = ["cores=6", "cores=1", "memory=2560", "memory=3584", "cpuunits=150", "onboot=1", "onboot=0", "tags=hand", "nameserver=10.9.9.9", "net0.tag=99", "net0.firewall=1", "net1.rate=120", "scsi1.cache=writethrough", "keyboard=it", "mp1.backup=0", "tty=5", "delete=net2", "delete=tags", "swap=128"]
 
 
 def _play(start: str, story) -> Site:

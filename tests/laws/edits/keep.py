@@ -21,8 +21,8 @@ import yaml
 
 from pvesim.accidents import colleague
 from pvesim.accidents.colleague import Step
-from pvesim.messages import ApiError
 from pvesim.core.state import Guest, Kind
+from pvesim.messages import ApiError
 from qlop.controller.keep.live_guest import live_guest
 from qlop.controller.keep.patch import patch_for
 from qlop.model.desired.patch import Patch, Wishes
@@ -71,7 +71,9 @@ def _call(site: Site, guest: Guest, method: str, route: str, **params: str) -> N
     kind = "qemu" if guest.kind is Kind.QEMU else "lxc"
     path = route if route.startswith("/") else f"/nodes/{guest.node}/{kind}/{guest.vmid}/{route}"
     with site.person(), suppress(ApiError):
-        colleague.act(site.cluster, colleague.ROOT, [Step(method=method, path=path, params=params)])
+        colleague.act(
+            site.cluster, colleague.ROOT, [Step(method=method, path=path, params=params)]
+        )
 
 
 def _set(site: Site, guest: Guest, option: str, text: str) -> None:
@@ -150,12 +152,12 @@ async def _reboot(site: Site, guest: Guest) -> None:
             site.cluster.advance(VirtualClock().now().timestamp())
 
 
-def _import(site: Site, words: list[str]) -> Patch:
+def _import(site: Site, words: list[str], replica: int = 0) -> Patch:
     """Let qlop edit a file with the manifest, and commit the result."""
     body = yaml.safe_dump(site.spec, sort_keys=False, default_flow_style="flow" in words)
     tree = trees.tree(manifests.CLUSTER, web=trees.service(_COMMENT + body) + _COMMENT)
     last = site.daemon.last
-    live = live_guest(last.source, last.plan, site.subjects[0].name)
+    live = live_guest(last.source, last.plan, site.subjects[replica].name)
     _require(live is not None, "qlop does not manage the guest any more")
     patch = patch_for(tree, live, Wishes(undone="undone" in words))
     site.log += [patch.diff, patch.summary, patch.problem, *patch.notes]
@@ -197,6 +199,9 @@ async def _story(site: Site, words: list[str], taken: list[str]) -> str:
     for step in (one for one in taken if one.split()[0] in manifests.EDITS):
         await steps.take(site, step)
         await _approve_all(site)
+        if not _is_calm(site):  # Only root sets some options.
+            await steps.take(site, "remedy")
+            await _approve_all(site)
     if not _is_calm(site) or any(one.pending or one.deletes for one in _guests(site)):
         return "a commit is held"
     if "undone" not in words:
@@ -219,6 +224,8 @@ async def _story(site: Site, words: list[str], taken: list[str]) -> str:
         _require(re.search(REFUSALS, patch.problem), patch.problem)
         return "refused"
     _require(patch.is_complete, " ".join(patch.notes))
+    for replica in range(1, len(site.subjects)):  # Each one has addresses of its own.
+        _import(site, words, replica)
     await site.settle()
     if "undone" in words:
         await _approve_all(site)
@@ -232,7 +239,7 @@ async def _story(site: Site, words: list[str], taken: list[str]) -> str:
         edited = _state(site)
         await site.settle()
         _require_same(edited, site, "after a reboot")
-    _require(_is_calm(site), f"the plan is not empty: {site.subjects[0].verdict}")
+    _require(_is_calm(site), f"the plan is not empty: {[one.verdict for one in site.subjects]}")
     _require_wanted(edited, site)
     _require(not _import(site, words).diff, "a second import writes again")
     return "kept" if patch.diff else "nothing to write"
@@ -241,11 +248,11 @@ async def _story(site: Site, words: list[str], taken: list[str]) -> str:
 def _require_wanted(edited: dict[int, facts.Facts], site: Site) -> None:
     """Compare the manifest with what people have made, by the table and not by qlop's code."""
     for index, status in enumerate(site.subjects, start=1):
-        for fact, value in manifests.wanted(site.spec, index).items():
+        for fact, text in manifests.wanted(site.spec, index).items():
+            is_list = ";" in text and fact.endswith((".mac", ".ip", ".ip6"))
+            value = text.split(";")[index - 1] if is_list else text
             have = edited[status.vmid].get(fact, "")
-            is_met = (
-                fact == "power" or value.startswith("[") or manifests.is_met(fact, value, have)
-            )
+            is_met = fact == "power" or manifests.is_met(fact, value, have)
             _require(is_met, f"the manifest has {fact}={value}, and people have made {have!r}")
 
 
@@ -299,7 +306,13 @@ def sequence(random: Random) -> str:
     """Return a start, commits, and a few edits in PVE."""
     start = random.choice(STARTS) + "".join(
         f" {word}" * (random.random() < share)
-        for word, share in (("slots", 0.3), ("keep", 0.3), ("flow", 0.3), ("down", 0.3), ("undone", 0.15))
+        for word, share in (
+            ("slots", 0.3),
+            ("keep", 0.3),
+            ("flow", 0.3),
+            ("down", 0.3),
+            ("undone", 0.15),
+        )
     )
     spec, parts = first_manifest(start), [start]
     rows = [

@@ -190,7 +190,9 @@ def import_guests(
 
 def _check_usage(name: str | None, *, has_choice: bool, is_for_one: bool) -> None:
     if not (has_choice or name):
-        raise typer.BadParameter("choose the guests: --all, --pool, --tag, --node or --vmid, or a NAME")
+        raise typer.BadParameter(
+            "choose the guests: --all, --pool, --tag, --node or --vmid, or a NAME"
+        )
     if has_choice and (name or is_for_one):
         raise typer.BadParameter(
             "NAME, --undone, --all-replicas and --checkout are for one guest. Leave out --all,"
