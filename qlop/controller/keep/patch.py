@@ -112,7 +112,7 @@ class _Keeper:
         found = {name for name in self._differing if {name, fields.key_of(name)} & known}
         # Another volume in a slot shows as a change of its storage or its size.
         found |= self._differing & {fields.key_of(name) for name in known}
-        listed = {one.slot for one in (*self._want.disks, *self._want.nics)}
+        listed = {one.slot for one in self._want.disks} | {one.slot for one in self._want.nics}
         named = fields.declared(self._want).keys() | listed
         return found | (known - named)
 

@@ -137,7 +137,8 @@ class LiveValues:
             return removable, NONE
         key, _, part = name.partition(".")
         kind, rule = self._want.kind, rule_for(self._want.kind, key)
-        default = property_default(kind, key, part) if part else rule.default if rule else ""
+        whole = rule.default if rule is not None and isinstance(rule.default, str) else ""
+        default = property_default(kind, key, part) if part else whole
         if above:
             is_device = base_of(key) in option_map.DEVICES
             return keys, row[1].read(default) if default and not is_device else None

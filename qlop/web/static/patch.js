@@ -29,7 +29,7 @@ export class Patch extends Component {
 
   // Browsers have no clipboard for a page without HTTPS. The text can still be selected.
   shown({ diff, summary, problem, notes = [], lines = [] }) {
-    const row = (text) => html`<span class=${TONES[text[0]]}>${text}\n</span>`;
+    const row = (text) => html`<span class=${TONES[text[0]]}>${`${text}\n`}</span>`;
     return html`
       ${[problem, summary, ...notes].filter(Boolean).map((text) => html`<p><${Message} text=${text} /></p>`)}
       ${lines.length > 0 && html`<pre lang="en">${lines.join("\n")}</pre>`}

@@ -194,18 +194,21 @@ def _is_calm(site: Site) -> bool:
     return all(isinstance(one.verdict, Converged) for one in site.subjects)
 
 
-async def _story(site: Site, words: list[str], taken: list[str]) -> str:
+async def _commit(site: Site, words: list[str], taken: list[str]) -> None:
     await site.begin()
+    await steps.take(site, f"set changes.byHand {'undo' if 'undone' in words else 'ask'}")
     for step in (one for one in taken if one.split()[0] in manifests.EDITS):
         await steps.take(site, step)
         await _approve_all(site)
         if not _is_calm(site):  # Only root sets some options.
             await steps.take(site, "remedy")
             await _approve_all(site)
+
+
+async def _story(site: Site, words: list[str], taken: list[str]) -> str:
+    await _commit(site, words, taken)
     if not _is_calm(site) or any(one.pending or one.deletes for one in _guests(site)):
         return "a commit is held"
-    if "undone" not in words:
-        await steps.take(site, "set changes.byHand ask")
     if {"undone", "down"} & {*words}:
         await site.daemon.stop()
     for step in (one for one in taken if one.split()[0] not in manifests.EDITS):
