@@ -114,6 +114,7 @@ FILLED_IN_OTHER_TESTS = {
     "health": "the cycle adds it",
     "tasks": "it needs a task",
     "edits": "it needs a line in the cluster log",
+    "job_defaults": "it needs a backup job",
     "skipped": "it needs an invalid answer",
     "ceph": "it needs a guest of PVE HA on Ceph",
 }

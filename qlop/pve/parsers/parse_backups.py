@@ -1,10 +1,14 @@
 """Read a backup job. Its options get one form, because PVE has several for the same meaning."""
 
 from qlop.model import backup_job
+from qlop.model.backup_job import JobDefaults
 from qlop.model.cluster_object import COMMENT, ObservedObject
-from qlop.pve.parsers.payload import FormatError, Row, name_in, text
+from qlop.model.retention import parse_retention
+from qlop.ports import Json
+from qlop.pve.parsers.payload import FormatError, Row, flag, name_in, reading_of, row_of, text
 
 _RULES = ("last", "hourly", "daily", "weekly", "monthly", "yearly")
+_FLAGS = (backup_job.ALL, backup_job.STOP, backup_job.PROTECTED)
 _TEXTS = (
     backup_job.SCHEDULE,
     backup_job.STORAGE,
@@ -12,6 +16,13 @@ _TEXTS = (
     backup_job.NOTES,
     backup_job.COMPRESS,
     backup_job.LOCK_WAIT,
+    backup_job.POOL,
+    backup_job.NODE,
+    backup_job.DUMPDIR,
+    backup_job.REMOVE,
+    backup_job.MAX_FILES,
+    backup_job.SCRIPT,
+    backup_job.TMPDIR,
     COMMENT,
 )
 
@@ -24,12 +35,27 @@ def parse_job(row: Row) -> ObservedObject:
     """
     options = {key: text(row, key) for key in _TEXTS}
     options[backup_job.VMIDS] = _vmids(text(row, backup_job.VMIDS))
+    options[backup_job.EXCLUDE] = _vmids(text(row, backup_job.EXCLUDE))
+    options |= {key: "1" for key in _FLAGS if flag(row, key)}
+    options[backup_job.EXCLUDE_PATH] = str(row.get(backup_job.EXCLUDE_PATH) or "")
     options[backup_job.PRUNE] = _retention(row)
     options[backup_job.ENABLED] = text(row, backup_job.ENABLED, "1")
     options[backup_job.REPEAT_MISSED] = text(row, backup_job.REPEAT_MISSED, "0")
     return ObservedObject(
         subject=backup_job.job_with_id(name_in(row, "id")),
         options={key: value for key, value in options.items() if value},
+    )
+
+
+@reading_of("defaults of backups")
+def parse_defaults(payload: Json) -> JobDefaults:
+    """Return the answer to ``GET /nodes/{node}/vzdump/defaults``."""
+    row = row_of(payload)
+    return JobDefaults(
+        storage=text(row, backup_job.STORAGE),
+        folder=text(row, backup_job.DUMPDIR).rstrip("/"),
+        keep=parse_retention(_retention(row)),
+        removes=text(row, backup_job.REMOVE, "1") != "0",
     )
 
 
