@@ -29,6 +29,8 @@ class WantedReads:
     """Guests that may be destroyed only with a backup."""
     lists_backups: bool = False
     """Whether to read all backups for the status. No observation waits for that."""
+    hidden_backups: bool = False
+    """Find the times of the backups that the token may not list. Only the status needs them."""
     reread: frozenset[VmId] = frozenset()
     """Guests whose configuration is read every time, because it may change without a sign."""
     rereads_objects: bool = False
