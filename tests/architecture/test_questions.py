@@ -111,7 +111,6 @@ async def test_every_question_causes_a_call(name):
 
 
 FILLED_IN_OTHER_TESTS = {
-    "edits": "it needs a change by hand",
     "health": "the cycle adds it",
     "hidden_backups": "only the status reads it",
     "tasks": "it needs a task",
