@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
+from operator import is_
 from typing import Self
 
 from qlop.features.backups.run import backup_status
@@ -19,7 +20,6 @@ from qlop.features.risks.run.check import RiskCheck, without_manifests
 from qlop.features.survive.run.failover_watch import FailoverWatch
 from qlop.features.survive.run.outlook_check import OutlookCheck
 from qlop.guests import lost_answers
-from qlop.model.archives import Archives
 from qlop.model.desired.state import Desired
 from qlop.model.event import Event
 from qlop.model.features.backups import BackupStatus
@@ -58,7 +58,7 @@ class CycleFeatures:
     """A preview with actions shows ``predicted_failures``, so it does not need the present ones."""
     lists_backups: bool = False
     """The daemon reads the backups also if no manifest declares any."""
-    _backups: tuple[Plan, Archives | None, datetime, tuple[BackupStatus, ...]] | None = None
+    _backups: tuple[Plan, tuple[object, ...], datetime, tuple[BackupStatus, ...]] | None = None
 
     @classmethod
     def continued(cls, source: PlanInput, status: Status) -> Self:
@@ -135,12 +135,16 @@ class CycleFeatures:
 
     def _backup_status(self, source: PlanInput, plan: Plan) -> tuple[BackupStatus, ...]:
         """Return the backups of all guests, judged again every minute or after a change."""
-        listed = source.observed.listed_backups
+        listed = source.observed.listed_backups, source.observed.reused_vmids
         if self._backups is not None:
             judged, lists, at, found = self._backups
             # Without a plan that needs backups, no manifest says how old they may be.
             every = BACKUPS_JUDGED_EVERY * (1 if plan.questions.archives else 15)
-            if judged is plan and lists is listed and timedelta() <= source.now - at < every:
+            if (
+                judged is plan
+                and all(map(is_, lists, listed))
+                and timedelta() <= source.now - at < every
+            ):
                 return found
         found = backup_status.backups(source, plan, is_listing=self.lists_backups)
         self._backups = plan, listed, source.now, found

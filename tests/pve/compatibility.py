@@ -106,7 +106,10 @@ def every_call() -> Iterator[PveCall]:
     )
     yield read_calls.prune_preview(NODE, asked)
     yield read_calls.backup_times(NODE, asked.storage)
-    yield read_calls.backup_tasks(NODE, datetime(2026, 1, 1, tzinfo=UTC), limit=50)
+    yield from (
+        read_calls.backup_tasks(NODE, datetime(2026, 1, 1, tzinfo=UTC), limit=50),
+        read_calls.tasks_of_type(NODE, "qmdestroy"),
+    )
     yield read_calls.storages()
     yield from _node_calls()
     yield read_calls.backup_config(NODE, "nas:backup/vzdump-qemu-110-2026_03_02-01_00_00.vma.zst")

@@ -24,7 +24,7 @@ from qlop.manifest.inherit import merge
 from qlop.manifest.inherit.resolve import Resolver
 from qlop.manifest.load import Loaded, load
 from qlop.manifest.yaml.paths import value_at
-from qlop.model.desired.change_policy import ChangeMode
+from qlop.model.desired.change_policy import POWER, ChangeMode
 from qlop.model.desired.manifest_files import SourceFile, SourceTree
 from qlop.model.desired.patch import Patch, Wishes
 from qlop.model.desired.state import Desired, DesiredGuest
@@ -106,6 +106,7 @@ class _Keeper:
     def _chosen(self) -> set[str]:
         """Return the fields to write."""
         known = {one.field for one in self._open if one.is_certain} | self._back
+        known -= {POWER} - self._differing  # No manifest says that a guest is paused.
         if self._wishes.everything:
             return self._differing | known | unlisted_disks(self._live, self._want)
         # A device is one field, so a change of it includes its properties.

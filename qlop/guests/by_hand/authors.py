@@ -10,7 +10,9 @@ from datetime import datetime, timedelta
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.plan_facts import PlanFacts, once_per_plan
 from qlop.guests.changes.power import is_ha_managed
+from qlop.guests.data.backup_jobs import known_jobs
 from qlop.guests.reverts.fields import key_of
+from qlop.model import backup_job
 from qlop.model.guest.guest import Power
 from qlop.model.history.by_hand import SIZE
 from qlop.model.ids import VmId
@@ -25,6 +27,8 @@ _POWER = {
     "qmpause": Power.PAUSED,
     "qmsuspend": Power.SUSPENDED,
 }
+_POWER_LAG = timedelta(minutes=1)
+"""After this time, PVE's list of guests shows what a task has done."""
 _POWER_IN_HA = {"hastart": Power.RUNNING, "hastop": Power.STOPPED}
 """PVE HA carries these requests out with tasks of root, which are no person's."""
 
@@ -76,7 +80,26 @@ def of_power(
         task = _newest(older.value, verbs)
     if task is None or verbs[task.verb] is not guest.power or not is_person(builder, task.user):
         return None
-    return None if task.user == _ROOT and _is_with_node(builder, task) else task
+    if task.user == _ROOT and (
+        _is_with_node(builder, task) or _is_in_backup(builder, guest, task)
+    ):
+        return None
+    return task
+
+
+def outlived_stop(builder: PlanBuilder, guest: ObservedGuest) -> ObservedTask | None:
+    """Return the last stop of a guest that runs again without a task for its start.
+
+    A backup and the rollback of a snapshot start a VM in that way. The stop explains no later one.
+    """
+    task = _newest(_tasks(builder).get(guest.vmid, ()), _POWER)
+    if task is None or guest.power is not Power.RUNNING or _POWER[task.verb] is Power.RUNNING:
+        return None
+    certain_at = (task.ended_at or task.started_at) + _POWER_LAG - builder.source.cluster_ahead
+    if builder.source.now < certain_at:
+        builder.replan_at(certain_at)
+        return None
+    return task
 
 
 def _newest(tasks: Iterable[ObservedTask], verbs: Iterable[str]) -> ObservedTask | None:
@@ -102,6 +125,20 @@ def _is_with_node(builder: PlanBuilder, task: ObservedTask) -> bool:
         and (one.node, one.user) == (task.node, _ROOT)
         and one.started_at <= task.started_at <= (one.ended_at or task.started_at)
         for one in builder.node_tasks
+    )
+
+
+def _is_in_backup(builder: PlanBuilder, guest: ObservedGuest, task: ObservedTask) -> bool:
+    """Return whether a backup in the mode ``stop`` has shut a VM down (``stop_vm`` of vzdump)."""
+    observed, jobs = builder.source.observed, known_jobs(builder)
+    own = jobs.value.selecting(guest.vmid, guest.pool) if isinstance(jobs, Known) else ()
+    has_job = any(one.found.options.get(backup_job.MODE) == "stop" for one in own)
+    older = observed.guest_tasks.get(guest.vmid)
+    return task.verb == "qmshutdown" and any(
+        (one.verb, one.node) == ("vzdump", task.node)
+        and (one.vmid == guest.vmid or (one.vmid is None and has_job))
+        and one.started_at <= task.started_at <= (one.ended_at or task.started_at)
+        for one in (*observed.tasks, *(older.value if isinstance(older, Known) else ()))
     )
 
 

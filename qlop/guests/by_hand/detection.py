@@ -32,6 +32,8 @@ from qlop.model.units import format_size
 
 KEPT_FOR = timedelta(days=30)
 """How long a change that has ended can be brought back."""
+_OUTLIVED = "power.outlived"
+"""The name of the stored value with the task of ``authors.outlived_stop``."""
 _ANY = "*"
 """The expected value of a field that PVE may change together with a write of qlop."""
 
@@ -59,8 +61,16 @@ def watch(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> Wat
             changes[name] = change
     power, change = _of_power(builder, want, guest, before, changes.get(POWER))
     changes |= {POWER: change} if change else {}
-    found = live.snapshot() | ({POWER: power} if power else {})
+    stop = authors.outlived_stop(builder, guest)
+    outlived = stop.upid if stop else _last_value(before, _OUTLIVED)
+    found = live.snapshot() | {
+        key: one for key, one in ((POWER, power), (_OUTLIVED, outlived)) if one
+    }
     return replace(now, values=found, changes=tuple(one for _, one in sorted(changes.items())))
+
+
+def _last_value(before: Watched | None, name: str) -> str:
+    return (before.values or {}).get(name, "") if before is not None else ""
 
 
 def _is_recent(change: HandChange, now: datetime) -> bool:
@@ -143,7 +153,7 @@ def _of_power(
 ) -> tuple[str, HandChange | None]:
     """Return the power state for the journal, and its last change if that is new or has ended."""
     source, policy, power = builder.source, want.change_policy, guest.power.value
-    old = (before.values or {}).get(POWER, "") if before is not None else ""
+    old = _last_value(before, POWER)
     if guest.power is Power.UNKNOWN or guest.lock == "backup" or builder.is_busy(guest):
         return old, None
     differs = guest.power is not want.power and policy.of_field(POWER) is not ChangeMode.IGNORE
@@ -163,7 +173,7 @@ def _of_power(
     if isinstance(task, Unknown):
         builder.unread_tasks[want.name] = task.reason
         return old, last
-    if task is None:
+    if task is None or task.upid == _last_value(before, _OUTLIVED):
         return power, last
     at = task.started_at - source.cluster_ahead
     if before is not None and old == power and at <= before.at:
@@ -233,7 +243,9 @@ def _unwatched(builder: PlanBuilder, guest: ObservedGuest, name: GuestName) -> W
     """Return a guest that is not in use. No manifest says what its values should be."""
     before, now = builder.source.history.watched.get(guest.vmid), builder.source.now
     name, service = before.name if before else name, builder.replicas[guest.vmid][0]
-    changes = tuple(one for one in before.changes if one.ended_at) if before else ()
+    # An undo may bring the guest back, with its open changes. It starts the guest itself.
+    known = before.changes if before else ()
+    changes = tuple(one for one in known if one.ended_at or one.field != POWER)
     return Watched(
         vmid=guest.vmid, kind=guest.kind, name=name, service=service, at=now, changes=changes
     )

@@ -18,6 +18,7 @@ from qlop.guests.by_hand.values import Fields
 from qlop.guests.changes import power
 from qlop.guests.config import config_actions, config_diff, reboot_writes, select_fields
 from qlop.guests.creation import swapped_guest
+from qlop.guests.data.disk_data import DiskData
 from qlop.guests.ownership.marks import config_of
 from qlop.guests.reverts.fields import key_of
 from qlop.model.action.action import RebootGuest, ResumeGuest, StartGuest
@@ -34,6 +35,8 @@ from qlop.model.orders import Approve, approval_id
 from qlop.model.plan.plan import NOTES, ProposedAction
 from qlop.model.text import sentence
 from qlop.model.verdict import STOPS_CARE, Held, Hold, held_in
+
+_HALTED = frozenset({Power.PAUSED.value, Power.SUSPENDED.value})
 
 
 def protected(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> DesiredGuest:
@@ -118,6 +121,8 @@ def _ask(builder: PlanBuilder, live: Fields, found: Watched) -> None:
     what = by_hand_text.changed(found, found.open, live.declared)
     force = "" if all(one.is_certain for one in found.open) else " --force"
     keep = f"Keep it: `qlop import {want.name}{force}`."
+    if all(one.field == POWER and one.after in _HALTED for one in found.open):
+        keep = f"No manifest can say that. To leave it so: `qlop suspend {want.name} --for 1d`."
     if step is None:  # PVE HA has the power, or the guest is paused.
         why = power.plan_power(builder, want, live.guest, live.have).held
         remedy = f"{keep} Undo it: {why.remedy if why else 'change it back in PVE.'}"
@@ -133,8 +138,10 @@ def _ask(builder: PlanBuilder, live: Fields, found: Watched) -> None:
         )
         cost = " (needs a reboot)" if isinstance(step.action, RebootGuest) else ""
         undo = f"Undo it: `qlop approve {want.name if is_alone else key}`{cost}."
-        hints = (f"{keep} {undo}", *by_hand_text.staying(found))
-        step = replace(step, reason=what, hints=hints, is_by_hand=True)
+        losses = _losses(builder, live, waiting)
+        hints = (f"{keep} {undo}", *losses, *by_hand_text.staying(found))
+        impact = Impact.DATA_LOSS if losses else step.impact
+        step = replace(step, reason=what, hints=hints, impact=impact, is_by_hand=True)
         builder.request(*in_sequence([step], want.service, want.index))
         held = Held(
             reason=Hold.APPROVAL,
@@ -144,6 +151,17 @@ def _ask(builder: PlanBuilder, live: Fields, found: Watched) -> None:
             repeats_request=True,
         )
     builder.reword_hold(want.name, other or held)
+
+
+def _losses(builder: PlanBuilder, live: Fields, waiting: Collection[HandChange]) -> list[str]:
+    """Return the data that undoing would put at stake, because its approval covers that too."""
+    data, keys = DiskData(builder, live.want), {key_of(one.field) for one in waiting}
+    lost = data.lost(live.guest)
+    return [
+        f"If you undo it: {text}. {data.way_back(live.guest, slot) if slot in lost else ''}".strip()
+        for slot, text in data.endangered(live.guest).items()
+        if slot in keys
+    ]
 
 
 def _undecided(builder: PlanBuilder, live: Fields, found: Watched) -> list[HandChange]:

@@ -3,13 +3,23 @@
 import shlex
 from collections.abc import Iterable, Mapping
 
+from qlop.guests.builder.plan_facts import PlanFacts
+from qlop.model import backup_job
+from qlop.model.desired.state import DesiredGuest
 from qlop.model.ids import VmId
-from qlop.model.job_coverage import Job
+from qlop.model.job_coverage import Job, remove_command
+
+
+def follows(facts: PlanFacts, want: DesiredGuest, job: Job) -> bool:
+    """Return whether a job should get the next guest. Not if it could prune the declared backups."""
+    policy = facts.source.desired.services[want.service].backup
+    return policy is None or policy.storage != job.found.options.get(backup_job.STORAGE)
 
 
 def listing(job: Job, moved: Mapping[VmId, str]) -> str:
-    """Return the command that replaces VMIDs in the list of a job."""
-    return _command(job, "--vmid", (moved.get(vmid, str(vmid)) for vmid in sorted(job.vmids)))
+    """Return the command that replaces VMIDs in the list of a job. An empty one is removed."""
+    vmids = [*filter(None, (moved.get(vmid, str(vmid)) for vmid in sorted(job.vmids)))]
+    return _command(job, "--vmid", vmids) if vmids else remove_command(job, job.vmids)
 
 
 def excluding(job: Job, vmid: str, *, instead_of: VmId | None = None) -> str:

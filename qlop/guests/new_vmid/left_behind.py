@@ -5,6 +5,7 @@ its reason. Nothing is held. ``replacement.ha_and_replication`` reports HA and r
 """
 
 from collections.abc import Iterator, Mapping, Sequence
+from functools import partial
 
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.plan_facts import PlanFacts, once_per_plan
@@ -14,6 +15,7 @@ from qlop.guests.new_vmid.references import JOBS, References
 from qlop.guests.ownership import ownership
 from qlop.guests.ownership.catalogue import Ours
 from qlop.guests.ownership.marks import mark_of
+from qlop.model import backup_job
 from qlop.model.archives import Archive
 from qlop.model.cluster_object import is_ours
 from qlop.model.desired.state import DesiredGuest
@@ -39,8 +41,7 @@ def warn_of_access(builder: PlanBuilder) -> None:
 def findings(builder: PlanBuilder) -> tuple[Finding, ...]:
     """Return a problem for each guest whose backups have not followed it to its VMID."""
     former, owned = _former_vmids(builder), builder.ownership.owned
-    # One command has all guests of a job, or each command would undo the one before.
-    moved = {old: str(owned[replica].vmid) for replica, olds in former.items() for old in olds}
+    moved = {old: replica for replica, olds in former.items() for old in olds}
     found = (
         _finding(builder, builder.wanted[replica], owned[replica], olds, moved)
         for replica, olds in sorted(former.items())
@@ -117,13 +118,14 @@ def _finding(
     want: DesiredGuest,
     guest: ObservedGuest,
     olds: Sequence[VmId],
-    moved: Mapping[VmId, str],
+    moved: Mapping[VmId, ReplicaId],
 ) -> Finding | None:
     if want.replica in builder.ownership.predecessors:
         builder.ask(JOBS)
     jobs = foreign_jobs(builder)
     known = () if isinstance(jobs, Unknown) else jobs
-    parts = [part for job in known for part in _job_without(builder, job, guest, olds, moved)]
+    parts = [part for job in known for part in _job_without(builder, want, job, olds, moved)]
+    parts = parts or [*_job_elsewhere(builder, want, guest, known)]
     parts = parts or [*_no_backup(builder, want, guest, olds, jobs)]
     if not parts:
         return None
@@ -137,23 +139,26 @@ def _finding(
 
 def _job_without(
     builder: PlanBuilder,
+    want: DesiredGuest,
     job: Job,
-    guest: ObservedGuest,
     olds: Sequence[VmId],
-    moved: Mapping[VmId, str],
+    moved: Mapping[VmId, ReplicaId],
 ) -> Iterator[tuple[str, str]]:
     """Yield the problem and its remedy if a job has a former guest, and lacks the one in use."""
+    guest, follows = builder.ownership.owned[want.replica], job_edits.follows(builder, want, job)
     if job.selects(guest.vmid, guest.pool):
         return
     for vmid in olds:
         old = builder.source.observed.guests.get(vmid)
         if vmid in job.vmids:
-            command = job_edits.listing(job, moved)
+            command = _listing(builder, job, moved)
         elif old is None or not job.selects(vmid, old.pool):
             continue
         elif job.takes_all:
-            command = job_edits.excluding(job, str(vmid), instead_of=guest.vmid)
-        elif guest.pool is None:
+            command = job_edits.excluding(
+                job, str(vmid), instead_of=guest.vmid if follows else None
+            )
+        elif guest.pool is None and follows:
             command = add_command(job, [guest.vmid])
         else:
             continue  # Somebody has chosen another pool for it.
@@ -162,6 +167,30 @@ def _job_without(
             has = f"saves the old guest {vmid} instead, and its retention deletes older backups"
         yield f"job {job.id} {has}", f"Run on a node: `{command}`."
         return
+
+
+def _listing(builder: PlanBuilder, job: Job, moved: Mapping[VmId, ReplicaId]) -> str:
+    """Return one command for all guests of a job, or each command would undo the one before."""
+    owned, follows = builder.ownership.owned, partial(job_edits.follows, builder, job=job)
+    new = {
+        old: str(owned[one].vmid) if follows(builder.wanted[one]) else ""
+        for old, one in moved.items()
+    }
+    return job_edits.listing(job, new)
+
+
+def _job_elsewhere(
+    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, jobs: Sequence[Job]
+) -> Iterator[tuple[str, str]]:
+    """Yield the problem and its remedy if the jobs of a guest run only on other nodes."""
+    own = [job for job in jobs if job.selects(guest.vmid, guest.pool)]
+    is_declared = builder.source.desired.services[want.service].backup is not None
+    if own and not is_declared and not any(job.runs_on(guest.node) for job in own):
+        node = own[0].found.options[backup_job.NODE]
+        yield (
+            f"job {own[0].id} saves only guests on {node}, and it is on {guest.node}",
+            f"Migrate it to {node}, add it to a job for {guest.node}, or write `backup` in its manifest.",
+        )
 
 
 def _no_backup(

@@ -8,16 +8,20 @@ import shlex
 from collections.abc import Iterator, Mapping
 
 from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.by_hand import detection
 from qlop.guests.data.backup_jobs import known_jobs
 from qlop.guests.new_vmid import job_edits
 from qlop.guests.ownership import ha
+from qlop.model import backup_job
 from qlop.model.cluster_object import is_ours
+from qlop.model.desired.change_policy import POWER
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import GuestKind, Power
+from qlop.model.history import by_hand_text
 from qlop.model.ids import VmId
 from qlop.model.job_coverage import Job
 from qlop.model.plan.questions import Questions
-from qlop.model.reading import NOT_READ, Unknown
+from qlop.model.reading import NOT_READ, Known, Unknown
 from qlop.model.subject import SubjectKind
 
 JOBS = Questions(objects=frozenset({SubjectKind.BACKUP_JOB}))
@@ -45,13 +49,29 @@ class References:
     def before(self) -> tuple[str, ...]:
         """Ask for the facts, and return a text for each reference and each unknown kind."""
         self._builder.ask(JOBS.joined(Questions(permissions=True, replication=True)))
-        texts = (*self._jobs(), *self.access(), *self._ha(), *self._replication())
+        texts = (
+            *self._by_hand(),
+            *self._jobs(),
+            *self.access(),
+            *self._ha(),
+            *self._replication(),
+        )
         if self._new is None and any(NEW in text for text in texts):
             return (
                 *texts,
                 f"Replace {NEW} by the VMID that `qlop explain {self._want.name}` shows afterwards.",
             )
         return texts
+
+    def _by_hand(self) -> Iterator[str]:
+        if self._guest is None or not isinstance(self._guest.config, Known):
+            return
+        found = detection.watch(self._builder, self._want, self._guest)
+        if changes := [one for one in found.open if one.field != POWER]:
+            yield (
+                f"{by_hand_text.changed(found, changes)}. The next guest gets the values of the"
+                f" manifest. To keep these changes, first run `qlop import {self._want.name}`."
+            )
 
     def _jobs(self) -> Iterator[str]:
         jobs = known_jobs(self._builder)
@@ -66,7 +86,10 @@ class References:
 
     def _foreign_job(self, job: Job) -> Iterator[str]:
         old, name = self._old, f"Backup job {job.id}"
-        moved: Mapping[VmId, str] = {old: self._vmid}
+        follows = job_edits.follows(self._builder, self._want, job)
+        moved: Mapping[VmId, str] = {old: self._vmid if follows else ""}
+        if follows and (node := job.found.options.get(backup_job.NODE)):
+            name += f", which saves only guests on {node},"
         deletes = f"goes on saving guest {old}, and its retention deletes the older backups"
         if old in job.vmids:
             harm = f" It {deletes}." if self._guest is not None else ""
@@ -82,7 +105,7 @@ class References:
         elif self._guest is None:
             return
         elif job.takes_all:
-            command = job_edits.excluding(job, str(old), instead_of=self._new)
+            command = job_edits.excluding(job, str(old), instead_of=self._new if follows else None)
             yield (
                 f"{name} is for all guests. It {deletes}. Afterwards, run on a node: `{command}`."
             )

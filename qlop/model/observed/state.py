@@ -293,6 +293,8 @@ class Observed:
     """The backups of all guests. None if not read."""
     hidden_backups: HiddenBackups | None = field(default=None, repr=False)
     """What ``archives`` lacks because of the token's privileges. None if not read."""
+    reused_vmids: Known[Mapping[VmId, datetime]] | Unknown | None = field(default=None, repr=False)
+    """When the earlier guest with each such VMID was deleted. None if not read."""
     own_rights: TokenRights | None = field(default=None, repr=False)
     """The privileges of the token, up to ten minutes old. Unlike ``token_rights``, always read."""
     pruned: Mapping[PruneRequest, Reading[tuple[str, ...]]] = field(default_factory=dict)

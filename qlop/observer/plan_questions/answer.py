@@ -6,6 +6,7 @@ from datetime import datetime
 from functools import partial
 
 from qlop.features.backups.run.read_archives import ArchiveReader
+from qlop.features.backups.run.reused_vmids import ReusedVmidReader
 from qlop.features.balancer.run.haproxy import BalancerReader
 from qlop.features.drain.run.read_node_limits import NodeLimitReader
 from qlop.features.firewall.run.read_firewall import FirewallReader
@@ -69,6 +70,7 @@ class AnswerReader:
         self._job_defaults = JobDefaultsReader(api)
         self._archives = ArchiveReader(api)
         self._hidden = HiddenBackupReader(api)
+        self._reused = ReusedVmidReader(api)
         self._backup_contents = BackupContentReader(api)
         self.guest_files = GuestFileReader(api)
         self._replication = ReplicationReader(api)
@@ -200,7 +202,10 @@ class AnswerReader:
         await self._offers.read_due(observed, wanted.questions, overview)
         await self._ceph.read_due(observed, wanted=wanted.questions.ha_services)
         await self._hidden.read_due(observed, overview, wanted=wanted.hidden_backups)
-        observed = replace(observed, hidden_backups=self._hidden.found)
+        await self._reused.read_due(observed, wanted=wanted.questions.reused_vmids)
+        observed = replace(
+            observed, hidden_backups=self._hidden.found, reused_vmids=self._reused.found
+        )
         read_at = {**observed.read_at, **self._offers.read_at, **self._ceph.read_at}
         observed = replace(
             observed, offers=self._offers.found, ceph=self._ceph.found, read_at=read_at

@@ -170,6 +170,11 @@ def backup_tasks(node: NodeName, since: datetime, *, limit: int) -> PveCall:
     return _read("/nodes/{node}/tasks", {"node": node}, limit=limit, source="all", **only)
 
 
+def tasks_of_type(node: NodeName, verb: str, *, limit: int = 1000) -> PveCall:
+    """Read the newest finished tasks of one type on a node."""
+    return _read("/nodes/{node}/tasks", {"node": node}, typefilter=verb, limit=limit)
+
+
 def guest_backups(node: NodeName, storage: StorageId, vmid: VmId) -> PveCall:
     """Read the backups of a guest on a storage."""
     return _read(

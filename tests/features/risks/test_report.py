@@ -338,3 +338,27 @@ def test_declared_backups_are_not_missing_because_the_token_may_not_list_them(tm
     assert "no backup" not in office.run("backups").output
     assert "0 backups" not in office.run("backups", "erp").output
     assert office.names("no-recent-backup") == ["web"]
+
+
+@BOTH_TOKENS
+def test_backup_of_a_deleted_guest_is_not_that_of_the_next_one_with_its_vmid(tmp_path, reads_only):
+    office = with_one_backup(tmp_path, reads_only=reads_only)
+
+    office.root_runs("qm shutdown 100", "qm destroy 100")
+    office.root_runs("pvesh create /nodes/pve1/qemu --vmid 100 --name shop --start 1")
+
+    assert (office.report()["backed_up"], office.names("no-recent-backup")) == (0, ["shop", "web"])
+    office.wait(DAY_S)
+    assert office.names("no-recent-backup") == ["web"]
+
+
+def test_backup_of_a_deleted_guest_stays_its_own_after_a_restore(tmp_path):
+    office = with_one_backup(tmp_path)
+    (backup,) = (one for one in office.world.volumes.values() if one.content == "backup")
+
+    office.root_runs("qm shutdown 100", "qm destroy 100")
+    office.root_runs(
+        f"pvesh create /nodes/pve1/qemu --vmid 100 --archive {backup.volid} --start 1"
+    )
+
+    assert (office.report()["backed_up"], office.names("no-recent-backup")) == (1, ["web"])

@@ -20,6 +20,7 @@ from tests.laws.recovery.clinic import ALL, SWAP, UNDO, Clinic, vm
 
 PROBLEM = "The backups of db have not followed it to VMID"
 GOOD = f"{SWAP} --at yesterday"
+LOCAL_DISKS = {"with-local-disks": "1"}
 
 
 def damaged(root, **job):
@@ -286,3 +287,29 @@ def test_each_module_that_gives_a_guest_another_vmid_has_its_ways():
 
     # The first of these only reads the marks, and the second builds templates.
     assert found - {"ownership/lineage.py", "plan/new_vms.py"} == WAYS.keys()
+
+
+def test_problem_stays_while_the_job_runs_only_on_another_node(tmp_path):
+    site = damaged(tmp_path, vmid=str(OLD), node="pve1")
+    assert "which saves only guests on pve1" in site.qlop(GOOD)
+    run_as_root(site, status(site), "pvesh set"), site.qlop("backup db --storage nas --wait")
+    node = site.world.guests[NEW].node
+
+    assert f"job nightly saves only guests on pve1, and it is on {node}" in status(site)
+    site.call(
+        "POST", f"/nodes/{node}/qemu/{NEW}/migrate", target="pve1", online="1", **LOCAL_DISKS
+    )
+    site.wait(600)
+    assert PROBLEM not in status(site)
+
+
+def test_job_that_would_delete_declared_backups_does_not_get_the_restored_guest(tmp_path):
+    site = damaged(tmp_path)
+    keep = "backup: {schedule: '02:30', storage: nas, keep: {monthly: 12}}"
+    site.edit("memory: 1GiB}", f"memory: 1GiB, {keep}}}")
+    assert "--vmid 800`" in site.qlop(GOOD, None)
+
+    run_as_root(site, status(site), "pvesh set")
+
+    assert site.world.jobs["nightly"]["vmid"] == "800"
+    assert PROBLEM not in status(site)

@@ -172,11 +172,18 @@ def _find(builder: PlanBuilder, want: DesiredGuest, judged: Sequence[Judged[Arch
     """Return the backups that count.
 
     qlop reads the owner marks only in the newest backups of guests with declared backups. So a
-    doubt about any other backup does not speak against it.
+    doubt about any other backup does not speak against it, unless its VMID was free since.
     """
     source = builder.source
     is_declared = source.desired.services[want.service].backup is not None
-    possible = [one for one in judged if not one.refusal]
+    reused = source.observed.reused_vmids
+    deleted_at = reused.value if isinstance(reused, Known) else {}
+    possible = [
+        one
+        for one in judged
+        if not one.refusal
+        if one.counts or one.backup.taken_at >= deleted_at.get(one.vmid, one.backup.taken_at)
+    ]
     unproven = [*takewhile(lambda one: not (one.counts and one.backup.is_usable), possible)]
     doubtful = [one for one in unproven if is_declared and one.doubt and one.backup.is_usable]
     doubt = ""

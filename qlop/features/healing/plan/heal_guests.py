@@ -329,7 +329,9 @@ def _changing_guest(builder: PlanBuilder, want: DesiredGuest) -> GuestName | Non
 def _step_hold(builder: PlanBuilder, unhealthy: UnhealthyGuest, chosen: NextStep) -> Held | None:
     """Return why this step must not be taken, None if it may be."""
     if chosen.step.kind is StepKind.RESTART:
-        pending = sorted(config_of(unhealthy.guest).pending)
+        # A person has made these in PVE for the next start, and nobody has asked to undo them.
+        by_hand = builder.undecided.get(unhealthy.want.name, frozenset())
+        pending = sorted(config_of(unhealthy.guest).pending - by_hand)
         if pending:
             held = held_in(builder.verdicts[unhealthy.want.name].verdict)
             which = "are not in its manifest" if held is None else "have no approval"

@@ -44,6 +44,7 @@ class RiskCheck:
         """Return ``wanted`` with the data of the report. A daemon lists the backups meanwhile."""
         asked = Questions(
             archives=not wanted.lists_backups,
+            reused_vmids=True,
             node_limits=True,
             ha_services=self._has_ha,
             replication=self._has_ha,
@@ -64,6 +65,7 @@ class RiskCheck:
                 observed.guests,
                 observed.listed_backups,
                 observed.hidden_backups,
+                observed.reused_vmids,
             ),
             *(observed.objects, observed.ha_services, observed.replication),
             *(status.backups, status.node_failures),

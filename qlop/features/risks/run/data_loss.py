@@ -17,7 +17,7 @@ from qlop.model.ids import NodeName, StorageId, VmId
 from qlop.model.job_coverage import Coverage, jobs_in
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import PlanInput
-from qlop.model.reading import Known
+from qlop.model.reading import Known, Unknown
 from qlop.model.schedule import cron_line, parse_schedule
 from qlop.text.duration import age_text
 
@@ -54,7 +54,11 @@ class DataCheck:
         self._sees_storages = rights is not None and not rights.lacks(
             "Datastore.Audit", "/storage"
         )
-        self._outdated = first_doubt(facts.evidence(Word.GOOD), source.now)
+        reused = observed.reused_vmids
+        self._reused = reused.value if isinstance(reused, Known) else {}
+        self._outdated = first_doubt(facts.evidence(Word.GOOD), source.now) or (
+            reused.reason if isinstance(reused, Unknown) else ""
+        )
         self._due: dict[tuple[str, NodeName], datetime] = {}
 
     def add(self, guest: ObservedGuest) -> bool:
@@ -99,7 +103,8 @@ class DataCheck:
                 found[name] = max(usable)
             elif self._is_hidden(guest, name) and guest.vmid in self._hidden.newest.get(name, ()):
                 found[name] = self._hidden.newest[name][guest.vmid]
-        return found
+        deleted_at = self._reused.get(guest.vmid)
+        return {name: at for name, at in found.items() if deleted_at is None or at > deleted_at}
 
     def _is_hidden(self, guest: ObservedGuest, storage: StorageId) -> bool:
         rights = self._observed.own_rights

@@ -89,7 +89,8 @@ def _backups_now(config: Path | None, overrides: list[str] | None) -> tuple[Daem
     from qlop.model.plan.questions import Questions
 
     def ask(seen: CycleResult) -> Questions:
-        return Questions(archives=seen.source is not None and bool(seen.source.observed.storages))
+        is_read = seen.source is not None and bool(seen.source.observed.storages)
+        return Questions(archives=is_read, reused_vmids=is_read)
 
     result = read_cluster.read_more(options.settings_of(config, overrides), lambda _: None, ask)
     lines = tuple(backup_lines(result.status, now=result.status.at))

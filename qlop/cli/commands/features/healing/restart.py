@@ -46,7 +46,7 @@ def restart(
         raise CommandError(
             f"{name} is not a running guest that qlop manages",
             "`qlop status` lists all guests. A stopped guest is started by itself, unless its"
-            " manifest says power: stopped.",
+            " manifest says power: stopped, or a person has stopped it: then `qlop status` asks.",
         )
     if stopped := [one for one in named if one not in running]:
         terminal.show_note(f"Not running, so not restarted: {', '.join(stopped)}.")
