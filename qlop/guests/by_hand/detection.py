@@ -59,6 +59,8 @@ def watch(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> Wat
     for name in sorted({*live.declared, *changes} - {POWER}):
         if change := _of_field(builder, live, name, before, changes.get(name)):
             changes[name] = change
+        elif name in changes and _is_brought_back(live, changes[name]):
+            changes[name] = replace(changes[name], state=HandState.KEPT, ended_at=now.at)
     power, change = _of_power(builder, want, guest, before, changes.get(POWER))
     changes |= {POWER: change} if change else {}
     stop = authors.outlived_stop(builder, guest)
@@ -110,6 +112,12 @@ def _of_field(
     if author := authors.of_field(builder, live.guest, name, before.at):
         change = replace(change, by=author[0], at=author[1])
     return _dated(builder, change, before)
+
+
+def _is_brought_back(live: Fields, last: HandChange) -> bool:
+    """Return whether a commit has given the guest a value that qlop had undone."""
+    is_undone = last.state is HandState.UNDONE and not last.is_secret
+    return is_undone and live.whole(last.field) == last.after and not live.differs(last.field)
 
 
 def _dated(builder: PlanBuilder, change: HandChange, before: Watched | None) -> HandChange:

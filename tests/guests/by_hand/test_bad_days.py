@@ -96,3 +96,13 @@ def test_backups_of_a_deleted_guest_are_not_shown_for_an_adopted_one_with_its_vm
     site.call("POST", "/nodes/pve1/qemu", vmid=str(OLD), name="db", memory="1024", start="1")
 
     assert " on nas" not in adopt(site).qlop("backups", None)
+
+
+def test_change_that_a_commit_has_brought_back_is_no_longer_offered(tmp_path):
+    site = Clinic(tmp_path, vm(more=KEYS))
+    site.configure(10000, tags="qlop;a;b"), site.qlop("apply")
+    assert "--undone" in site.qlop("status", None)
+
+    site.qlop("import db --undone"), site.qlop("apply")
+
+    assert "--undone" not in site.qlop("status", None)
