@@ -185,6 +185,7 @@ def _show_commands(request: Request) -> None:
             line(f"{user} with an API token, and give it only the privileges that qlop needs."),
             line("Messages that something already exists are no problem, except for the token."),
             line(f"If it exists, remove it first: pveum user token remove {user} {name}"),
+            line("If another qlop uses it, keep it: end this setup, and choose a new --token-id."),
             line(""),
             *(line(Span(command, Tone.CHANGE)) for command in commands),
             line(""),

@@ -88,7 +88,7 @@ class References:
         old, name = self._old, f"Backup job {job.id}"
         follows = job_edits.follows(self._builder, self._want, job)
         moved: Mapping[VmId, str] = {old: self._vmid if follows else ""}
-        if follows and (node := job.found.options.get(backup_job.NODE)):
+        if node := job.found.options.get(backup_job.NODE):
             name += f", which saves only guests on {node},"
         deletes = f"goes on saving guest {old}, and its retention deletes the older backups"
         if old in job.vmids:
