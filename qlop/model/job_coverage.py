@@ -97,6 +97,12 @@ class Jobs:
         found = (_coverage(self._observed, job, node) for job in running)
         return tuple(one for one in found if one is not None)
 
+    def deletes_nothing(self, job: Job, node: NodeName) -> bool:
+        """Return whether a job is known to keep all backups of the guests on a node."""
+        found = _coverage(self._observed, job, node)
+        keep = found.keep if found is not None else None
+        return isinstance(keep, Known) and keep.value.keeps_everything
+
 
 def jobs_in(observed: Observed) -> Known[Jobs] | Unknown:
     """Return the backup jobs of the cluster."""

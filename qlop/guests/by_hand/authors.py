@@ -129,16 +129,26 @@ def _is_with_node(builder: PlanBuilder, task: ObservedTask) -> bool:
 
 
 def _is_in_backup(builder: PlanBuilder, guest: ObservedGuest, task: ObservedTask) -> bool:
-    """Return whether a backup in the mode ``stop`` has shut a VM down (``stop_vm`` of vzdump)."""
+    """Return whether a backup in the mode ``stop`` has shut a VM down (``stop_vm`` of vzdump).
+
+    It does so once, and keeps the VM locked meanwhile. So an unlocked VM that is off during the
+    backup, or after a second shutdown, was shut down by a person.
+    """
     observed, jobs = builder.source.observed, known_jobs(builder)
     own = jobs.value.selecting(guest.vmid, guest.pool) if isinstance(jobs, Known) else ()
     has_job = any(one.found.options.get(backup_job.MODE) == "stop" for one in own)
     older = observed.guest_tasks.get(guest.vmid)
+    tasks = (*observed.tasks, *(older.value if isinstance(older, Known) else ()))
+    starts = [
+        one.started_at for one in tasks if (one.verb, one.vmid) == ("qmshutdown", guest.vmid)
+    ]
     return task.verb == "qmshutdown" and any(
         (one.verb, one.node) == ("vzdump", task.node)
         and (one.vmid == guest.vmid or (one.vmid is None and has_job))
-        and one.started_at <= task.started_at <= (one.ended_at or task.started_at)
-        for one in (*observed.tasks, *(older.value if isinstance(older, Known) else ()))
+        and one.ended_at is not None
+        and one.started_at <= task.started_at <= one.ended_at
+        and not any(one.started_at <= at < task.started_at for at in starts)
+        for one in tasks
     )
 
 

@@ -16,7 +16,13 @@ from qlop.guests.builder.proposal import Proposal, in_sequence
 from qlop.guests.by_hand import detection
 from qlop.guests.by_hand.values import Fields
 from qlop.guests.changes import power
-from qlop.guests.config import config_actions, config_diff, reboot_writes, select_fields
+from qlop.guests.config import (
+    config_actions,
+    config_diff,
+    mount_paths,
+    reboot_writes,
+    select_fields,
+)
 from qlop.guests.creation import swapped_guest
 from qlop.guests.data.disk_data import DiskData
 from qlop.guests.ownership.marks import config_of
@@ -139,7 +145,12 @@ def _ask(builder: PlanBuilder, live: Fields, found: Watched) -> None:
         cost = " (needs a reboot)" if isinstance(step.action, RebootGuest) else ""
         undo = f"Undo it: `qlop approve {want.name if is_alone else key}`{cost}."
         losses = _losses(builder, live, waiting)
-        hints = (f"{keep} {undo}", *losses, *by_hand_text.staying(found))
+        hints = (
+            f"{keep} {undo}",
+            *_detaching(live, waiting),
+            *losses,
+            *by_hand_text.staying(found),
+        )
         impact = Impact.DATA_LOSS if losses else step.impact
         step = replace(step, reason=what, hints=hints, impact=impact, is_by_hand=True)
         builder.request(*in_sequence([step], want.service, want.index))
@@ -160,8 +171,17 @@ def _losses(builder: PlanBuilder, live: Fields, waiting: Collection[HandChange])
     return [
         f"If you undo it: {text}. {data.way_back(live.guest, slot) if slot in lost else ''}".strip()
         for slot, text in data.endangered(live.guest).items()
-        if slot in keys
+        if slot in keys and (slot in live.have.disks or slot not in live.have.attached)
     ]
+
+
+def _detaching(live: Fields, waiting: Collection[HandChange]) -> list[str]:
+    """Return the disks whose removal is pending, with the command that keeps them attached."""
+    slots = {one.field for one in waiting} & live.have.attached.keys() - live.have.disks.keys()
+    if not slots:
+        return []
+    revert = mount_paths.revert_text(live.guest, sorted(slots))
+    return [f"The next start detaches {', '.join(sorted(slots))}. {revert}"]
 
 
 def _undecided(builder: PlanBuilder, live: Fields, found: Watched) -> list[HandChange]:

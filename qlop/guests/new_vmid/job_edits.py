@@ -4,16 +4,26 @@ import shlex
 from collections.abc import Iterable, Mapping
 
 from qlop.guests.builder.plan_facts import PlanFacts
+from qlop.guests.data.backup_jobs import known_jobs
 from qlop.model import backup_job
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.ids import VmId
 from qlop.model.job_coverage import Job, remove_command
+from qlop.model.reading import Known
+
+LEFT_OUT = (
+    "The command does not add the new guest, because the job could delete the backups that its"
+    " manifest declares on the same storage."
+)
 
 
 def follows(facts: PlanFacts, want: DesiredGuest, job: Job) -> bool:
     """Return whether a job should get the next guest. Not if it could prune the declared backups."""
     policy = facts.source.desired.services[want.service].backup
-    return policy is None or policy.storage != job.found.options.get(backup_job.STORAGE)
+    if policy is None or policy.storage != job.found.options.get(backup_job.STORAGE):
+        return True
+    jobs, nodes = known_jobs(facts), facts.source.observed.nodes
+    return isinstance(jobs, Known) and any(jobs.value.deletes_nothing(job, one) for one in nodes)
 
 
 def listing(job: Job, moved: Mapping[VmId, str]) -> str:

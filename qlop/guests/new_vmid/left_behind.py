@@ -125,7 +125,7 @@ def _finding(
     jobs = foreign_jobs(builder)
     known = () if isinstance(jobs, Unknown) else jobs
     parts = [part for job in known for part in _job_without(builder, want, job, olds, moved)]
-    parts = parts or [*_job_elsewhere(builder, want, guest, known)]
+    parts = parts or [*_job_elsewhere(builder, want, olds, known)]
     parts = parts or [*_no_backup(builder, want, guest, olds, jobs)]
     if not parts:
         return None
@@ -158,14 +158,15 @@ def _job_without(
             command = job_edits.excluding(
                 job, str(vmid), instead_of=guest.vmid if follows else None
             )
-        elif guest.pool is None and follows:
+        elif guest.pool is None:
             command = add_command(job, [guest.vmid])
         else:
             continue  # Somebody has chosen another pool for it.
+        left_out = "" if follows or job.pool else f" {job_edits.LEFT_OUT}"
         has = f"lists the deleted guest {vmid} instead"
         if old is not None:
             has = f"saves the old guest {vmid} instead, and its retention deletes older backups"
-        yield f"job {job.id} {has}", f"Run on a node: `{command}`."
+        yield f"job {job.id} {has}", f"Run on a node: `{command}`.{left_out}"
         return
 
 
@@ -180,12 +181,16 @@ def _listing(builder: PlanBuilder, job: Job, moved: Mapping[VmId, ReplicaId]) ->
 
 
 def _job_elsewhere(
-    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, jobs: Sequence[Job]
+    builder: PlanBuilder, want: DesiredGuest, olds: Sequence[VmId], jobs: Sequence[Job]
 ) -> Iterator[tuple[str, str]]:
-    """Yield the problem and its remedy if the jobs of a guest run only on other nodes."""
+    """Yield the problem and its remedy if a former guest was saved, and its jobs run elsewhere."""
+    guest = builder.ownership.owned[want.replica]
     own = [job for job in jobs if job.selects(guest.vmid, guest.pool)]
     is_declared = builder.source.desired.services[want.service].backup is not None
-    if own and not is_declared and not any(job.runs_on(guest.node) for job in own):
+    if not own or is_declared or not want.has_data or any(job.runs_on(guest.node) for job in own):
+        return
+    builder.ask(Questions(archives=True))
+    if any(archives_of(builder, vmid) for vmid in olds):
         node = own[0].found.options[backup_job.NODE]
         yield (
             f"job {own[0].id} saves only guests on {node}, and it is on {guest.node}",

@@ -96,6 +96,7 @@ class References:
             yield (
                 f"{name} lists guest {old}, and qlop does not change this job.{harm}"
                 f" Afterwards, run on a node: `{job_edits.listing(job, moved)}`."
+                + ("" if follows else f" {job_edits.LEFT_OUT}")
             )
         elif old in job.excluded:
             yield (

@@ -1,15 +1,21 @@
 """A question about a change by hand meets backups, crashes, healing and restores."""
 
 import asyncio
+import re
 
 import pytest
 
 from pvesim.accidents import commands
+from tests.features.risks.office import DAY_S, Office, spec_of
+from tests.features.risks.office import vm as office_vm
 from tests.guests.by_hand.test_by_hand import ASK, KEYS, events, guest, press
 from tests.laws.recovery.adopted import OLD, add_job, adopt, made_by_hand
 from tests.laws.recovery.clinic import BACKUP, SWAP, UNDO, Clinic, vm
+from tests.simulated import node_commands
 
 pytestmark = pytest.mark.slow  # runs commands on a simulated cluster
+
+BIG = office_vm(103, "erp", scsi0="san:200")
 
 
 @pytest.fixture
@@ -39,10 +45,19 @@ def test_stop_before_the_rollback_of_a_snapshot_does_not_keep_a_crashed_guest_of
     assert guest(site).is_running
 
 
-def test_hung_guest_is_healed_while_a_pending_change_by_hand_waits(tmp_path):
+@pytest.mark.parametrize(
+    ("change", "is_healed"), [({"memory": "2048"}, True), ({"delete": "scsi1"}, False)]
+)
+def test_hung_guest_is_restarted_with_pending_memory_but_not_without_its_disk(
+    tmp_path, change, is_healed
+):
     heal = "agent: {}, health: [{agent: true, heal: {mode: act, restart: true, reset: true}}],"
     site = Clinic(tmp_path, vm(more=ASK + heal) + vm("web", "agent: {}, health: [{agent: true}],"))
-    site.configure(10000, memory="2048")
+    (
+        site.configure(10000, hotplug="network"),
+        press(site, "reboot"),
+        site.configure(10000, **change),
+    )
 
     async def hang(_cycles):
         await asyncio.sleep(400)
@@ -51,7 +66,36 @@ def test_hung_guest_is_healed_while_a_pending_change_by_hand_waits(tmp_path):
 
     site.machine.serve(hang)
 
-    assert "qmreset" in {task.type for task in site.world.tasks.values()}
+    assert ("qmreset" in {task.type for task in site.world.tasks.values()}) == is_healed
+    assert "scsi1" in guest(site).config
+
+
+def test_pending_removal_of_a_disk_is_not_called_lost_data(site):
+    site.configure(10000, hotplug="network"), press(site, "reboot")
+    site.configure(10000, delete="scsi1")
+
+    said = site.qlop("status", None)
+
+    assert "The next start detaches scsi1." in said
+    assert "is gone" not in said
+    node_commands.run(site.cluster, re.search("`(qm set .*?)`", said)[1], guest(site).node)
+    site.qlop("apply")
+
+
+@pytest.mark.parametrize("looks_after_s", [0, 7200])
+def test_shutdown_by_root_while_a_job_saves_another_guest_stays(tmp_path, looks_after_s):
+    office = Office(tmp_path, spec_of([office_vm(102, "files"), BIG]), reads_only=False)
+    office.run("import", "--all", "--out", f"{tmp_path}/desired"), office.run("adopt", "--all")
+    office.do("volume san:103/vm-103-disk-0.raw write 190G"), office.run("apply")
+    job = "pvesh create /cluster/backup --schedule 05:00 --storage nas --mode stop --vmid 102,103"
+    office.root_runs(job)
+    office.wait(5 * 3600 + 120 - office.machine.now().timestamp() % DAY_S)
+    assert office.world.guests[103].config["lock"] == "backup"
+
+    office.root_runs("qm shutdown 102"), office.wait(looks_after_s), office.run("apply")
+
+    assert not office.world.guests[102].is_running
+    assert "by root@pam: power running -> stopped" in office.text()
 
 
 @pytest.mark.parametrize("options", [{}, {"todisk": "1"}])

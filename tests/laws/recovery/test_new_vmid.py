@@ -307,9 +307,17 @@ def test_job_that_would_delete_declared_backups_does_not_get_the_restored_guest(
     site = damaged(tmp_path)
     keep = "backup: {schedule: '02:30', storage: nas, keep: {monthly: 12}}"
     site.edit("memory: 1GiB}", f"memory: 1GiB, {keep}}}")
-    assert "--vmid 800`" in site.qlop(GOOD, None)
+    assert "--vmid 800`. The command does not add the new guest" in site.qlop(GOOD, None)
 
     run_as_root(site, status(site), "pvesh set")
 
     assert site.world.jobs["nightly"]["vmid"] == "800"
     assert PROBLEM not in status(site)
+
+
+def test_job_that_deletes_nothing_gets_the_restored_guest_beside_declared_backups(tmp_path):
+    site = damaged(tmp_path)
+    site.call("PUT", "/cluster/backup/nightly", **{"prune-backups": "keep-all=1"})
+    site.edit("memory: 1GiB}", "memory: 1GiB, backup: {schedule: '02:30', storage: nas}}")
+
+    assert f"--vmid 800,{NEW}`" in site.qlop(GOOD, None)

@@ -26,7 +26,7 @@ from qlop.model.ids import VmId
 from qlop.model.local_time import local_text
 from qlop.model.observed.state import BackupContent, ObservedGuest
 from qlop.model.plan.plan import Plan, PlanInput
-from qlop.model.reading import Known
+from qlop.model.reading import Known, Unknown
 from qlop.model.text import after_colon
 from qlop.model.units import rounded_size
 from qlop.model.verdict import STOPS_ROUTINE_CARE, Hold, held_in
@@ -191,6 +191,8 @@ def _find(builder: PlanBuilder, want: DesiredGuest, judged: Sequence[Judged[Arch
         doubt = f"storage {', '.join(unread)} does not answer"
     elif source.observed.archives is None:
         doubt = "the storages have not answered yet"
+    elif isinstance(reused, Unknown) and unproven and not is_declared:
+        doubt = f"the backups may be of a deleted guest with this VMID: {reused.reason}"
     elif doubtful:
         doubt = f"{doubtful[0].backup.volume} may be of another guest: {doubtful[0].doubt}"
     backups = tuple(one.backup for one in reversed(possible) if one not in doubtful)

@@ -34,6 +34,8 @@ class ReusedVmidReader:
         self._api = api
         self._read_at: datetime | None = None
         self._read_for: frozenset[VmId] = frozenset()
+        self._deleted: dict[VmId, datetime] = {}
+        """Each deletion that was seen stays while its VMID is in use, also if its node goes away."""
         self.found: _Times | None = None
 
     async def read_due(self, observed: Observed, *, wanted: bool) -> None:
@@ -41,18 +43,23 @@ class ReusedVmidReader:
         if not wanted or not observed.complete:
             self.found = self._read_at = None
             return
-        is_new = not observed.guests.keys() <= self._read_for or isinstance(self.found, Unknown)
+        self._read_for &= frozenset(observed.guests)
+        is_new = len(self._read_for) < len(observed.guests) or not isinstance(self.found, Known)
         pause, now = PAUSE if is_new else READ_EVERY, observed.taken_at
         if self._read_at is None or not timedelta() <= now - self._read_at < pause:
-            self.found, self._read_at = await self._read(observed), now
-            self._read_for = frozenset(observed.guests)
+            found, self._read_at = await self._read(observed), now
+            if isinstance(found, Known):
+                self._read_for, self._deleted = frozenset(observed.guests), dict(found.value)
+            if isinstance(found, Known) or is_new:  # Otherwise nothing can have changed.
+                self.found = found
 
     async def _read(self, observed: Observed) -> _Times:
         nodes = [*filter(observed.is_online, sorted(observed.nodes))]
         deleted = await self._last(nodes, _DELETIONS)
         if isinstance(deleted, Unknown):
             return deleted
-        reused = {vmid: at for vmid, at in deleted.value.items() if vmid in observed.guests}
+        seen = {**self._deleted, **deleted.value}
+        reused = {vmid: at for vmid, at in seen.items() if vmid in observed.guests}
         restored = await self._last(nodes if reused else (), _RESTORES)
         if isinstance(restored, Unknown):
             return restored

@@ -326,11 +326,15 @@ def _changing_guest(builder: PlanBuilder, want: DesiredGuest) -> GuestName | Non
     return None
 
 
+_SIZES = frozenset({"memory", "balloon", "cores", "sockets", "vcpus"})
+"""A restart with another value of these options takes no disk, network or device from a guest."""
+
+
 def _step_hold(builder: PlanBuilder, unhealthy: UnhealthyGuest, chosen: NextStep) -> Held | None:
     """Return why this step must not be taken, None if it may be."""
     if chosen.step.kind is StepKind.RESTART:
         # A person has made these in PVE for the next start, and nobody has asked to undo them.
-        by_hand = builder.undecided.get(unhealthy.want.name, frozenset())
+        by_hand = builder.undecided.get(unhealthy.want.name, frozenset()) & _SIZES
         pending = sorted(config_of(unhealthy.guest).pending - by_hand)
         if pending:
             held = held_in(builder.verdicts[unhealthy.want.name].verdict)

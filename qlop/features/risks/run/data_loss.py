@@ -158,7 +158,7 @@ class DataCheck:
         self, guest: ObservedGuest, jobs: Sequence[Coverage], at: datetime | None, since: datetime
     ) -> None:
         if doubt := self._doubt(guest, jobs, since):
-            remedy = "Run `pvesm status` on a node, and `qlop doctor`."
+            remedy = "Run `qlop doctor`. For a storage, also run `pvesm status` on a node."
             self._found.add(guest, RiskKind.BACKUP_UNKNOWN, f"Backups unknown, {doubt}", remedy)
             return
         logged = any(self._is_hidden(guest, name) for name in self._hidden.from_task_logs)
