@@ -134,6 +134,7 @@ FEATURES = (
     Feature("files", (), None, {}, None),
     Feature("images", (), None, {}, None),
     Feature("objects", (), None, {}, None),
+    Feature("risks", (), None, {}, None),
 )
 """Metrics are listed in this order, and problems of one topic in the reverse order."""
 

@@ -2,6 +2,7 @@
 
 import json
 import re
+import shlex
 import stat
 import subprocess
 from pathlib import Path
@@ -93,6 +94,24 @@ def test_memory_and_a_new_disk_are_kept_with_the_command_of_the_status(site):
     site.qlop("apply")
     assert site.state() == before
     assert "erp-app matches its manifest. Nothing was written." in site.qlop("import erp-app")
+
+
+@pytest.mark.guide("adopting.md", "Keep a change that was made in PVE")
+def test_example_of_the_manual_pushes_the_kept_changes(site, guide):
+    folder, remote = site.file.parent, site.root / "remote.git"
+    git(site.root, "init", "--bare", str(remote)), git(folder, "init", "--initial-branch", "main")
+    git(folder, "add", "."), git(folder, "commit", "-m", "Add erp-app")
+    (
+        git(folder, "remote", "add", "origin", str(remote)),
+        git(folder, "push", "-u", "origin", "main"),
+    )
+    site.enlarge()
+
+    for command in re.split(r"\n| && ", guide.take().strip()):
+        program, *words = shlex.split(command)
+        site.qlop(shlex.join(words)) if program == "qlop" else git(folder, *words)
+
+    assert git(remote, "show", "main:erp-app.yaml") == KEPT
 
 
 def test_dry_run_writes_nothing_and_git_applies_its_diff_to_a_file_of_windows(site):

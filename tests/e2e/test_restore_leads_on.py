@@ -145,7 +145,7 @@ def test_status_of_a_dead_node_names_the_restore(site: Site) -> None:
     assert "`qlop restore --node pve3`" in " ".join(site.qlop("status").stdout.split())
 
 
-def test_swap_to_yesterday_uses_the_shown_backup_and_leaves_no_problem(site: Site) -> None:
+def test_swap_to_yesterday_uses_the_shown_backup_and_asks_only_for_a_new_one(site: Site) -> None:
     site.do("backup 10000 nas age=-1")  # Never of yesterday, whatever the hour is.
     older = min(one.volid for one in site.cluster.world.volumes.values() if "vzdump" in one.volid)
     refused = site.qlop("restore", "app", "--at", "yesterday")
@@ -157,7 +157,8 @@ def test_swap_to_yesterday_uses_the_shown_backup_and_leaves_no_problem(site: Sit
     assert [one for one in site.cluster.changes if older in one.params]
     shown = " ".join(site.qlop("status").stdout.split())
     status = json.loads(site.qlop("status", "--json").stdout)
-    assert shown.startswith("No recent backup: 1 guest."), shown  # The new guest has none yet.
+    assert shown.startswith("Needs attention: 1 problem."), shown
+    assert "have not followed it to VMID 10001: it has no backup yet" in shown
     assert "kept The guest was replaced by guest 10001" in shown
     assert (status["ready"], status["wanted"], len(status["guests"])) == (1, 1, 2)
 

@@ -220,7 +220,7 @@ def test_watch_follows_the_daemon(hospital: Hospital, guide: Guide) -> None:
     with PseudoTerminal(clean_environment(settings), *arguments) as terminal:
         terminal.wait_for("No daemon answers")
         link.hardlink_to(socket)
-        assert "CPU" in terminal.wait_for(" WIB")
+        assert "Are we safe?" in terminal.wait_for(" WIB")
         terminal.process.send_signal(signal.SIGINT)
 
         assert terminal.exit_code() == 0

@@ -13,7 +13,7 @@ from qlop.cli.progress import count_bar
 from qlop.controller.background import in_background
 from qlop.controller.cycle import CycleResult
 from qlop.model.action import expect
-from qlop.model.history.records import Finished, Intended, JournalRecord, Outcome
+from qlop.model.history.records import Finished, GuestsSeen, Intended, JournalRecord, Outcome
 from qlop.model.ids import ActionId, VmId
 from qlop.model.plan.plan import Plan
 from qlop.observer.observer import ObserverCache
@@ -124,14 +124,17 @@ async def write_marks(
 def only_marks(plan: Plan, vmids: frozenset[VmId]) -> Plan:
     """Return ``plan`` with only the actions that write or remove the owner marks of ``vmids``.
 
-    Journal notes are left out too: the command that carries out the whole plan writes them.
+    Journal notes are left out too: the command that carries out the whole plan writes them. Only
+    the values of these guests are recorded, so that the next commit is not taken for a change in PVE.
     """
     actions = tuple(
         planned
         for planned in plan.on_guests
         if planned.action.vmid in vmids and adopt_guest.changes_owner(planned)
     )
-    return replace(plan, actions=actions, journal_notes=(), trial_results=(), seen=None)
+    watched = tuple(one for one in plan.seen.watched if one.vmid in vmids) if plan.seen else ()
+    seen = GuestsSeen(at=plan.seen.at, watched=watched) if plan.seen and watched else None
+    return replace(plan, actions=actions, journal_notes=(), trial_results=(), seen=seen)
 
 
 async def await_daemon(

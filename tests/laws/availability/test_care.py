@@ -76,6 +76,12 @@ def test_failing_call_delays_no_care(steps: str, call: str) -> None:
     care.compare(found, twin("vm", _QCOW2))
 
 
+def test_ordered_restart_comes_although_two_writes_fail_in_turns() -> None:
+    edits = "insert cdDrives.0 {slot: sata2}; set cloudInit.type configdrive2"
+
+    care.compare(care.play(f"vm; drop */config; {edits}"), twin("vm", ""))
+
+
 @settings(phases=[Phase.generate], max_examples=max(settings().max_examples // 7, 1))
 @given(st.randoms(use_true_random=True).map(care.sequence))
 def test_no_sequence_of_edits_and_failures_delays_care(sequence: str) -> None:

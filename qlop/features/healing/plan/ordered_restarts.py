@@ -61,12 +61,24 @@ def _steps(
         order=order.id,
     )
     waiting = () if order.reset else reboot.with_restart(builder.waiting_writes.get(want.name, ()))
-    writes = tuple(one for one in waiting if not builder.backoff_hold(action_id(one.action)))
+    writes = tuple(one for one in waiting if not _is_failing(builder, one, order))
     if not writes or interruption.why_not(builder, want.replica, (*writes, restart)):
         return (restart,)
     changes = ", ".join(one.field for write in writes for one in write.changes)
     reason += f". The restart also applies the waiting change of {changes}{pending}"
     return (*writes, replace(restart, reason=reason))
+
+
+def _is_failing(builder: PlanBuilder, write: ProposedAction, order: Restart) -> bool:
+    """Return whether a write must wait, or has had its attempt for this order."""
+    history, name = builder.source.history, action_id(write.action)
+    # The journal has only the last unsent action of a guest, which may be another write.
+    subject = write.action.subject
+    unsent = (
+        one for other, one in history.unsent.items() if action_name(other).subject == subject
+    )
+    attempts = filter(None, (history.failures.get(name), *unsent))
+    return bool(builder.backoff_hold(name)) or any(one.at >= order.at for one in attempts)
 
 
 def _is_forgotten(builder: PlanBuilder, want: DesiredGuest, order: Restart) -> bool:
