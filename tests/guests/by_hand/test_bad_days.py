@@ -6,12 +6,17 @@ import re
 import pytest
 
 from pvesim.accidents import commands
+from qlop.model.guest.guest import GuestKind
+from qlop.model.history.by_hand import Watched
+from qlop.model.history.folds.fold import fold
+from qlop.model.history.records import GuestsSeen
 from tests.features.risks.office import DAY_S, Office, spec_of
 from tests.features.risks.office import vm as office_vm
 from tests.guests.by_hand.test_by_hand import ASK, KEYS, events, guest, press
 from tests.laws.recovery.adopted import OLD, add_job, adopt, made_by_hand
 from tests.laws.recovery.clinic import BACKUP, SWAP, UNDO, Clinic, vm
 from tests.simulated import node_commands
+from tests.virtual_time import BEGAN
 
 pytestmark = pytest.mark.slow  # runs commands on a simulated cluster
 
@@ -150,3 +155,20 @@ def test_change_that_a_commit_has_brought_back_is_no_longer_offered(tmp_path):
     site.qlop("import db --undone"), site.qlop("apply")
 
     assert "--undone" not in site.qlop("status", None)
+
+
+def test_first_commit_after_an_adoption_is_no_change_by_hand(tmp_path):
+    site = adopt(made_by_hand(tmp_path))
+
+    site.edit("memory: 1GiB}", f"memory: 1GiB, {ASK} tags: [a]}}")
+    site.qlop("apply")
+
+    assert events(site) == []
+
+
+def test_values_of_an_adoption_do_not_make_a_new_journal_a_checked_one():
+    seen = BEGAN
+    values = Watched(vmid=100, kind=GuestKind.VM, name="db", service="db", at=seen)
+
+    assert not fold([GuestsSeen(at=seen, watched=(values,))]).has_seen_guests
+    assert fold([GuestsSeen(at=seen)]).has_seen_guests

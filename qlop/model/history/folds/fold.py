@@ -226,7 +226,11 @@ class HistoryFold:
         return self._history
 
     def _see(self, record: GuestsSeen) -> None:
-        self._has_seen_guests = True
+        # `qlop adopt` records only values. It has not checked whether a journal was lost.
+        is_only_values = record.watched and record == GuestsSeen(
+            at=record.at, watched=record.watched
+        )
+        self._has_seen_guests |= not is_only_values
         seen = (guest.replica for guest in (*record.guests, *record.vanished))
         self._replicas |= {replica for replica in seen if replica is not None}
         if record.gap:
