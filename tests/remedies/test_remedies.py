@@ -451,6 +451,8 @@ IN_FAULT_TRIALS = (
 NOT_HOLDS = (
     "changes/pending_changes: qm set",  # tests/guests/restore/test_old_tag.py runs it.
     "by_hand/question: qlop import",  # It edits a manifest; tests/laws/edits/keep.py runs it.
+    "by_hand/question: qlop suspend",  # tests/guests/by_hand/test_bad_days.py runs it.
+    "new_vmid/references: qlop import",  # The same.
     "reverts/kept_values: commands",  # Lines for a manifest; tests/guests/reverts writes them.
     "changes/snapshot_support: commands",  # test_storage_warnings.py runs it.
     "backups/backup_jobs: pvesh set",  # tests/features/backups/test_foreign_jobs.py runs it.

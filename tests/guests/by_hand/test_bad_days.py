@@ -172,3 +172,14 @@ def test_values_of_an_adoption_do_not_make_a_new_journal_a_checked_one():
 
     assert not fold([GuestsSeen(at=seen, watched=(values,))]).has_seen_guests
     assert fold([GuestsSeen(at=seen)]).has_seen_guests
+
+
+def test_change_that_is_imported_before_a_swap_reaches_the_restored_guest(tmp_path):
+    site = Clinic(tmp_path, vm(more=BACKUP + ASK + KEYS))
+    site.days("good")
+    site.configure(10000, tags="qlop;a;b")
+
+    site.follow(site.qlop(f"{SWAP} --dry-run", 2), "import db", "")
+    site.qlop(SWAP, None)
+
+    assert "b" in site.world.guests[10001].config["tags"].split(";")
