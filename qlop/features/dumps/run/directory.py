@@ -85,10 +85,18 @@ class Directory(FileStorage):
     async def _opened(self, path: str, mode: Literal["rb", "wb"]) -> AsyncIterator[BinaryIO]:
         """Close the file also after a cancellation, which does not stop the thread that opens it."""
         opening = asyncio.create_task(self._call(lambda: (self._root / path).open(mode)))
+
+        async def close() -> None:
+            await self._call((await opening).close)
+
         try:
             yield await asyncio.shield(opening)
         finally:
-            await self._call((await opening).close)
+            closing = asyncio.create_task(close())
+            try:
+                await asyncio.shield(closing)  # It may still wait for a thread.
+            finally:
+                await asyncio.wait([closing])
 
     async def _call(
         self,
