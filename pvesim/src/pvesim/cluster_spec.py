@@ -52,6 +52,8 @@ class Timing:
     """Time for data that passes through a guest agent: files and output of programs."""
     guest_s_per_mib: float = 0.002
     """Time for data that a program in a guest reads or writes."""
+    helper_vm_s: float = 8.0
+    """Time to start the VM in which a node reads single files from the backup of a VM."""
     install_s: float = 5.0
     """Time to install one package in a guest."""
     push_s: float = 10.0

@@ -44,7 +44,7 @@ class SimResponse:
     595). ``lost`` answers never reach the client, although the call was carried out. ``half``
     answers are cut in the middle of the body. ``hops`` are the ``Connection`` headers of the
     daemons that passed the answer on. ``file`` is the name of an answer that is a file, and
-    ``content`` its text.
+    ``content`` its text. A stream has ``content`` too, but no length: it ends with the connection.
     """
 
     status: int = 200
@@ -62,10 +62,11 @@ class SimResponse:
     hops: tuple[str, ...] = ()
     file: str = ""
     content: bytes = b""
+    is_stream: bool = False
 
     def body(self) -> bytes:
         """Return the body of the HTTP answer."""
-        if self.empty or self.file:
+        if self.empty or self.file or self.is_stream:
             return self.content
         head: Row = dict(self.extra)
         if self.errors is not None:

@@ -22,7 +22,7 @@ from pvesim.qemu import create as qemu_create
 from pvesim.qemu import migrate as qemu_migrate
 from pvesim.qemu import power as qemu_power
 from pvesim.replication import calls as replication_api
-from pvesim.storage import download, storages, upload
+from pvesim.storage import download, file_restore, storages, upload
 
 _MODULES = (
     access,
@@ -37,6 +37,7 @@ _MODULES = (
     options,
     disks,
     download,
+    file_restore,
     firewall,
     ha_api,
     ha_rule_api,

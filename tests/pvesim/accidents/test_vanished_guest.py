@@ -90,6 +90,7 @@ WITHOUT_GUEST = {
     "imgcopy",
     "download",
     "ociregistrypull",
+    "pbs-download",
     "imgdel",
     "prunebackups",
     "reloadnetworkall",

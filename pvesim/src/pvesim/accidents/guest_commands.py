@@ -4,7 +4,7 @@ There are two kinds. Changes by hand edit configuration files and processes on t
 neither a task nor a line in the log. Commands with ``by USER`` make API calls.
 """
 
-from pvesim.accidents import colleague, software_commands
+from pvesim.accidents import colleague, file_commands, software_commands
 from pvesim.accidents.colleague import Step
 from pvesim.cluster import Cluster
 from pvesim.core.engine import World
@@ -29,6 +29,7 @@ guest VMID rescan                                update disk sizes: `qm disk res
 guest VMID pool POOL | none                      add the guest to a pool, or remove it
 """
     + software_commands.HELP
+    + file_commands.HELP
     + """\
 guest VMID delete [purge] [by USER]              stop and delete the guest in the web interface
 guest VMID template [by USER]                    stop the guest and turn it into a template
@@ -73,6 +74,8 @@ def command(cluster: Cluster, words: list[str]) -> str:
             return _in_web_interface(cluster, guest, verb, rest)
         case _ if verb in software_commands.VERBS:
             return software_commands.command(world, guest, verb, rest)
+        case _ if verb in file_commands.VERBS:
+            return file_commands.command(world, guest, verb, rest)
         case "rescan":
             return rescan.rescan(world, guest)
         case "pool":

@@ -94,6 +94,10 @@ class Software:
     units: tuple[Unit, ...] = (Unit(name="app.service"),)
     files: Mapping[str, bytes] = field(default_factory=dict)
     """Files that users and programs have written, by path."""
+    links: Mapping[str, tuple[str, bool]] = field(default_factory=dict)
+    """The target of each link, and whether it is a hard link. Only backups show them."""
+    file_systems: Mapping[str, tuple[str, str]] = field(default_factory=dict)
+    """For folders of a VM with their own file system: the disk, and the place in it."""
     disk: str = ""
     """For a real guest: the name of the disk that has its files."""
     has_cloud_init: bool = False

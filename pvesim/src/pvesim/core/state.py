@@ -67,6 +67,8 @@ class Volume:
     """For a backup: its data can't be read to the end."""
     unfinished: bool = False
     """For a backup on a Proxmox Backup Server: it is still being written, or was interrupted."""
+    helpers: Mapping[str, tuple[float, float]] = field(default_factory=dict)
+    """For a backup of a VM: when each node's helper for single files is ready, and was used."""
     data: bytes = b""
     """For a small ISO file or an OCI image: its content."""
     verification: str = ""

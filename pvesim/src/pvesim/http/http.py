@@ -70,6 +70,7 @@ class HttpAnswer:
     body: bytes = b""
     content_type: str = ""
     file: str = ""
+    is_stream: bool = False
     location: str = ""
     hops: tuple[str, ...] = ()
     cut: Cut = Cut.NOT
@@ -265,7 +266,7 @@ class Connection(asyncio.Protocol):
             self._close(0.0)
             return
         self._transport.write(whole)
-        if not keeps:
+        if not keeps or answer.is_stream:
             self._close(_LINGER_S if head.is_too_long or head.refusal else 0.0)
 
     def _close(self, linger_s: float) -> None:
@@ -327,7 +328,7 @@ def _refusal(head: _Head) -> tuple[int, str, bool] | None:
 
 def _compressed(answer: HttpAnswer, accepted: str) -> tuple[bytes, str]:
     """Return the body as it is sent, and its encoding."""
-    if len(answer.body) <= _COMPRESSED_OVER_BYTES:
+    if len(answer.body) <= _COMPRESSED_OVER_BYTES or answer.is_stream:
         return answer.body, ""
     if "gzip" in accepted:
         return gzip.compress(answer.body, 1), "gzip"
@@ -354,7 +355,7 @@ def _lines(
     yield "Server: pve-api-daemon/3.0"
     if encoding:
         yield f"Content-Encoding: {encoding}"
-    if length:
+    if length and not answer.is_stream:
         yield f"Content-Length: {length}"
     if answer.content_type:
         yield f"Content-Type: {answer.content_type}"

@@ -190,6 +190,7 @@ class Proxy:
             body=body,
             content_type=_content_type(response, body),
             file=response.file,
+            is_stream=response.is_stream,
             hops=response.hops,
             cut=Cut.HALF if response.half else Cut.NOT,
         )
@@ -255,6 +256,8 @@ class Proxy:
 
 
 def _content_type(response: SimResponse, body: bytes) -> str:
+    if response.is_stream:
+        return "application/octet-stream"
     if response.file:
         return "text/plain"
     # PVE formats errors of parameters even if the body is empty.
