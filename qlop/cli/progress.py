@@ -1,5 +1,6 @@
 """Show progress: bars on a terminal, a line per event elsewhere."""
 
+import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from datetime import UTC, datetime
@@ -13,8 +14,11 @@ from qlop.cli import terminal
 from qlop.controller.cycle import CycleResult
 from qlop.model.event import Event
 from qlop.model.local_time import utc_clock_text
+from qlop.model.units import rounded_size
 from qlop.render.event import event_line
 from qlop.text.line import Span, Tone, line
+
+LINE_EVERY_S = 10.0
 
 
 def _bars(count: str, console: Console, *, disable: bool = False) -> RichProgress:
@@ -37,6 +41,28 @@ def count_bar(title: str, total: int, console: Console) -> Iterator[Callable[[in
     bar = bars.add_task(title, total=total)
     with bars:
         yield lambda done: bars.update(bar, completed=done)
+
+
+@contextmanager
+def byte_bar(total: int | None, console: Console) -> Iterator[Callable[[int], None]]:
+    """Show a bar for a download. Yield a function that adds received bytes.
+
+    Without a terminal, write a line from time to time.
+    """
+    bars, done, shown_at = _bars("{task.fields[done]}", console), 0, time.monotonic()
+    bar = bars.add_task("fetching", total=total, done="")
+
+    def add(count: int) -> None:
+        nonlocal done, shown_at
+        done += count
+        text = rounded_size(done) + (f" of {rounded_size(total)}" if total else "")
+        bars.update(bar, completed=done, done=text)
+        if not console.is_terminal and time.monotonic() - shown_at >= LINE_EVERY_S:
+            shown_at = time.monotonic()
+            terminal.write(console, [line(f"fetching: {text}")])
+
+    with bars:
+        yield add
 
 
 @contextmanager

@@ -49,6 +49,7 @@ Schema = Mapping[str, Mapping[str, Any]]
 """The methods of a version, by path template and HTTP method."""
 
 UPID = Upid("UPID:pve1:00003869:0003B2E9:6B04FC3A:qmcreate:101:root@pam!test:")
+SNAPSHOT = "pbs:backup/ct/110/2026-03-02T01:00:00Z"
 
 
 def _image_calls() -> Iterator[PveCall]:
@@ -65,6 +66,8 @@ def _node_calls() -> Iterator[PveCall]:
     yield read_calls.node_time(NODE)
     yield read_calls.node_machines(NODE)
     yield read_calls.node_certificates(NODE)
+    yield from (read_calls.backup_folder(SNAPSHOT, b"/"), read_calls.download_tasks(NODE))
+    yield read_calls.backup_download(SNAPSHOT, b"/root.pxar.didx/etc/motd", is_folder=False)
     yield from (ceph_call(NODE, name) for name in ("status", "osd"))
     yield ceph_call(NODE, "cmd-safety", service="osd", id="0", action="stop")
 
@@ -133,6 +136,7 @@ def optional_calls() -> Iterator[PveCall]:
     """Yield the calls that a supported version may lack. qlop then works without them."""
     yield from (read_calls.mappings(kind) for kind in ("pci", "usb", "dir"))
     yield from (read_calls.mapping_checks(kind, NODE) for kind in ("pci", "usb", "dir"))
+    yield read_calls.backup_download(SNAPSHOT, b"/root.pxar.didx/etc", is_folder=True)
     yield images.pull(NODE, "local:vztmpl/a.tar", "a.example/app:1")
     rule = {"type": "node-affinity", "resources": "vm:100", "nodes": "pve1", "strict": "1"}
     yield from _object_calls(SubjectKind.HA_RULE, "qlop-100", rule, {**rule, "disable": "0"})

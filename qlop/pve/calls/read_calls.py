@@ -1,5 +1,6 @@
 """Return the calls of the PVE API that only read."""
 
+import base64
 from collections.abc import Mapping
 from datetime import datetime
 
@@ -266,6 +267,36 @@ def backup_size(node: NodeName, volume: str) -> PveCall:
 def backup_config(node: NodeName, volume: str) -> PveCall:
     """Read the guest configuration in a backup."""
     return _read("/nodes/{node}/vzdump/extractconfig", {"node": node}, volume=volume)
+
+
+def backup_folder(volume: str, path: bytes) -> PveCall:
+    """Read a folder in a backup on a Proxmox Backup Server. PVE answers 503 after 25 seconds."""
+    return _file_restore("list", volume, path)
+
+
+def backup_download(volume: str, path: bytes, *, is_folder: bool) -> PveCall:
+    """Download a file from a backup on a Proxmox Backup Server, or a folder as tar.zst."""
+    return _file_restore("download", volume, path, **({"tar": True} if is_folder else {}))
+
+
+def _file_restore(verb: str, volume: str, path: bytes, **more: Scalar) -> PveCall:
+    """Return a call for the node that answers, as PVE's web interface makes it.
+
+    For another node, pveproxy would keep the whole download in its memory (``proxy_request`` in
+    ``PVE/APIServer/AnyEvent.pm``).
+    """
+    return PveCall(
+        method=Method.GET,
+        route=f"/nodes/{{node}}/storage/{{storage}}/file-restore/{verb}",
+        at={"node": "localhost", "storage": volume.partition(":")[0]},
+        params={"volume": volume, "filepath": base64.b64encode(path).decode(), **more},
+        asks_outside=True,
+    )
+
+
+def download_tasks(node: NodeName) -> PveCall:
+    """Read the newest tasks of a node that send files from backups, including running ones."""
+    return _read("/nodes/{node}/tasks", {"node": node}, typefilter="pbs-download", source="all")
 
 
 def user_tasks(node: NodeName, user: str, *, limit: int = 1000) -> PveCall:

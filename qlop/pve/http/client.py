@@ -14,8 +14,9 @@ the reads that this node has answered meanwhile are repeated on a node with a qu
 import asyncio
 import random
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing, contextmanager
 from datetime import datetime
 from typing import TYPE_CHECKING
 
@@ -120,6 +121,27 @@ class ProxmoxerApi(PveApi):
         except TimeoutError:
             message = f"{call.route}: no answer within {READ_ATTEMPTS * self._timeout_s:.0f} s"
             raise PortError(ErrorKind.TRANSIENT, message) from None
+
+    @contextmanager
+    def download(self, call: PveCall) -> Iterator[Callable[[int], bytes]]:
+        """Yield a function that reads the next bytes of a file. It blocks, so only commands use it.
+
+        The call goes to the endpoint that answered last, and is not repeated.
+
+        Raises:
+            PortError: if PVE refuses the call, or the connection fails.
+        """
+        from qlop.pve.http.download import Download  # noqa: PLC0415
+
+        authority = next(iter(self.endpoints.candidates(self._monotonic())), None)
+        if authority is None:
+            raise PortError(ErrorKind.TRANSIENT, self.endpoints.errors())
+        with closing(Download(self._reader.send(authority, call), authority, call)) as answer:
+            if (refusal := answer.refusal()) is not None:
+                found = self._result(call, refusal, authority)
+                other = PortError(ErrorKind.INVALID, f"{authority} did not answer with a file")
+                raise found if isinstance(found, PortError) else other
+            yield answer.read
 
     async def _repeated(self, call: PveCall) -> Json:
         """Try a read several times. The pause between attempts grows, and has a random part."""

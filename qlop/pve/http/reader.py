@@ -61,6 +61,23 @@ class Reader:
             else:
                 connection.close()
 
+    def send(self, authority: str, call: PveCall) -> ssl.SSLSocket:
+        """Send ``call`` on a new blocking connection. The caller reads the answer, and closes it.
+
+        Raises:
+            NoAnswerError: if the call could not be sent.
+        """
+        try:
+            with contextlib.ExitStack() as stack:
+                request, limit_s = self._request(authority, call), wire.CONNECT_TIMEOUT_S
+                sock = stack.enter_context(self._open(self._addresses[authority], limit_s))
+                sock.settimeout(limit_s)
+                sock.sendall(request)
+                stack.pop_all()
+        except (OSError, ValueError) as error:
+            raise no_answer.unsent(authority, error) from None
+        return sock
+
     def close(self) -> None:
         """End all reads, and close all connections."""
         self._is_closed = True

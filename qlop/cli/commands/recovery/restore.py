@@ -7,6 +7,7 @@ from typing import Annotated
 import typer
 
 from qlop.cli import options, order_options, read_cluster, terminal
+from qlop.cli.commands.recovery.restore_file import FileOptions, guest_for_files, restore_file
 from qlop.cli.commands.recovery.restore_site import SiteOptions, restore_site
 from qlop.cli.order_options import OrderOptions
 from qlop.cli.recovery import chosen_backup, follow_order, other_vmid
@@ -69,6 +70,7 @@ def restore(
     undo: Undo = False,
     confirmed: OldYes = False,
     wait: follow_order.Wait = None,
+    files: FileOptions,
     site: SiteOptions,
     given: OrderOptions,
     as_json: options.Json = False,
@@ -77,11 +79,15 @@ def restore(
 
     A missing guest gets its old VMID. qlop then starts it and manages it again.
     For an existing guest, the backup becomes a copy on the test network, for a day.
-    With `--swap` it replaces the guest.
+    With `--swap` it replaces the guest. `--file` only fetches a file or a folder from the backup.
 
     `--all` and `--node` show one plan for many missing guests, ask once, and wait for the result.
     After an interruption, run the same command again.
     """
+    if files != FileOptions():
+        has_others = any((storage, swap, undo, confirmed, wait is not None, given.reason))
+        name = guest_for_files(name, site, has_others=has_others)
+        return restore_file(name, files, given, at=at, site=site, as_json=as_json)
     if [name is not None, site.everything, site.node is not None].count(True) != 1:
         raise typer.BadParameter("name a guest, or use either --all or --node")
     if name is None:
@@ -182,7 +188,10 @@ def _swap_text(name: str, chosen: ObservedBackup | None, storage: str) -> str:
     """Return the command for a swap. It has the exact time, because "yesterday" changes."""
     at = f" --at {chosen.taken_at.isoformat()}" if chosen is not None else ""
     to = f" --storage {storage}" if storage else ""
-    return f"To replace {name} by this backup: `qlop restore {name}{at}{to} --swap`."
+    return (
+        f"To replace {name} by this backup: `qlop restore {name}{at}{to} --swap`."
+        f" For a single file or folder: `qlop restore {name}{at} --file PATH`."
+    )
 
 
 def _loss_text(name: str, backup: ObservedBackup) -> str:

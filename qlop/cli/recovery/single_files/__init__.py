@@ -1,0 +1,1 @@
+"""Fetch single files and folders from a backup: ``qlop restore NAME --file``."""

@@ -1,0 +1,33 @@
+"""Describe what a person wants from a backup, and write the commands for the next step."""
+
+import os
+import shlex
+from dataclasses import dataclass
+from pathlib import PurePosixPath
+
+ROOT = PurePosixPath("/")
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Request:
+    """A path in a guest, or in ``file_system``. ``options`` choose the backup and the settings."""
+
+    name: str
+    path: PurePosixPath
+    file_system: str | None = None
+    options: tuple[str, ...] = ()
+
+    def command(self, path: PurePosixPath, file_system: str | None, *more: str) -> str:
+        """Return the command for another path in the same backup."""
+        chosen = ("--file-system", file_system) if file_system else ()
+        words = (self.name, *self.options, *chosen, "--file", str(path), *more)
+        return f"`qlop restore {' '.join(map(quoted, words))}`"
+
+
+def quoted(word: str) -> str:
+    """Return a word for bash, with escapes for characters that can't be printed."""
+    if word.isprintable():
+        return shlex.quote(word)
+    plain = frozenset(range(32, 127)) - set(b"\\'")
+    text = "".join(chr(byte) if byte in plain else f"\\x{byte:02x}" for byte in os.fsencode(word))
+    return f"$'{text}'"

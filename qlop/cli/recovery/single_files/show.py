@@ -1,0 +1,65 @@
+"""Show the entries of a folder in a backup, and the result of a fetch."""
+
+import json
+from collections.abc import Sequence
+
+from qlop.cli import terminal
+from qlop.cli.recovery.single_files.fetch import Fetched
+from qlop.cli.site_zone import SITE_ZONE
+from qlop.model.local_time import utc_text
+from qlop.model.units import counted, rounded_size
+from qlop.pve.parsers.parse_file_restore import Entry, EntryKind
+from qlop.text.json_value import Document, json_value
+from qlop.text.line import Span, Tone, line, table
+
+LEFT_OUT_MAX = 20
+
+
+def entries(found: Sequence[Entry]) -> None:
+    """Show one line for each entry."""
+    if not found:
+        terminal.show_note("The folder is empty.")
+    terminal.show(
+        table(
+            (
+                Span(one.kind.value if one.size_bytes is None else rounded_size(one.size_bytes)),
+                Span(_time(one), Tone.DIM),
+                Span(one.name + "/" * (one.kind is EntryKind.FOLDER)),
+            )
+            for one in found
+        )
+    )
+
+
+def _time(entry: Entry) -> str:
+    """Return the time as it is shown, so that the columns stay aligned."""
+    return SITE_ZONE.shown(utc_text(entry.modified_at)) if entry.modified_at else ""
+
+
+def fetched(done: Fetched, *, is_folder: bool) -> None:
+    """Show where the files are, and how they differ from those in the guest."""
+    notes = [f"Left out: {name} is {why}." for name, why in done.left_out.items()]
+    if (more := len(notes) - LEFT_OUT_MAX) > 0:
+        notes[LEFT_OUT_MAX:] = [f"Left out: {more} more. --json lists all."]
+    terminal.show_on_stderr(line(Span(text, Tone.WARN)) for text in notes)
+    size = rounded_size(done.size_bytes)
+    terminal.say(f"Fetched {counted(done.files, 'file')} ({size}): {done.target}")
+    terminal.show_note(
+        "The files belong to you, and have their old modes. Set their owners in the guest."
+        if is_folder
+        else "The file belongs to you, and has the mode 0600. Set its owner and mode in the guest."
+    )
+
+
+def as_json(head: Document, result: Sequence[Entry] | Fetched) -> None:
+    """Show a result as JSON. It has only ASCII, because names may have any byte."""
+    if isinstance(result, Fetched):
+        more: Document = {
+            "target": str(result.target),
+            "files": result.files,
+            "size_bytes": result.size_bytes,
+            "left_out": json_value(result.left_out),
+        }
+    else:
+        more = {"entries": json_value(result)}
+    terminal.show_text(json.dumps({**head, **more}, indent=2) + "\n")

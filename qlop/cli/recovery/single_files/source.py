@@ -1,0 +1,152 @@
+"""Find the backup from which files are fetched.
+
+A guest of the manifests gets the backup that a restore would take. Other guests have no owner mark
+and no history, so their backups are found by VMID, or by the name in PVE or in their notes.
+"""
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from datetime import UTC, datetime
+from functools import partial
+
+from qlop.cli import arguments, read_cluster, terminal
+from qlop.cli.recovery import chosen_backup
+from qlop.cli.recovery.single_files.backup_files import ask
+from qlop.cli.terminal import CommandError
+from qlop.controller.prediction.preview import problem_of
+from qlop.controller.restore_orders import LISTED_MAX, Ignored
+from qlop.model.archives import Archive, guest_name_in
+from qlop.model.ids import GuestName, NodeName, VmId
+from qlop.model.local_time import utc_text
+from qlop.model.observed.state import name_in
+from qlop.model.reading import Known
+from qlop.ports import PortError
+from qlop.pve.calls import read_calls
+from qlop.pve.http.client import ProxmoxerApi
+from qlop.pve.parsers import parse_archives, parse_resources
+from qlop.pve.parsers.payload import objects_of, reading_of
+from qlop.pve.parsers.upid import vmid_of
+from qlop.pve.reads import assemble
+from qlop.pve.reads.archives import VERIFYING
+from qlop.settings.settings import Settings
+from qlop.text.duration import age_text
+from qlop.text.line import Span, Tone, line
+
+_BACKUP = frozenset({"backup"})
+_HIDDEN = (
+    "PVE shows a backup only to a token with VM.Backup on its VMID, and Datastore.AllocateSpace"
+    " on its storage."
+)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Source:
+    """A backup, and a node that lists it."""
+
+    volume: str
+    node: NodeName
+    taken_at: datetime
+
+
+def find(
+    settings: Settings, api: ProxmoxerApi, typed: str, at: str | None, ignores: Ignored
+) -> Source:
+    """Return the newest backup from ``at`` or before, and show its age.
+
+    A VMID needs neither manifests nor a complete cluster.
+
+    Raises:
+        CommandError: if there is none.
+    """
+    if vmid_of(typed) is not None:
+        return _without_manifest(api, typed, at)
+    seen, _ = read_cluster.read(settings)
+    if seen.source is None:
+        terminal.show_note(f"The manifests are not used: {problem_of(seen)}")
+        return _without_manifest(api, typed, at)
+    named, desired = arguments.found_in(seen, typed), seen.source.desired
+    guests = [want.name for want in desired.guests.values() if want.service == named.name]
+    if named.name not in desired.guests and not guests:
+        return _without_manifest(api, str(named.vmid or typed), at)
+    name = named.name if named.name in desired.guests else arguments.only_guest(named.name, guests)
+    try:
+        _, backup = chosen_backup.read(settings, GuestName(name), at, ignores)
+    except CommandError as error:
+        other = (
+            f"To take any backup of its VMID, write {named.vmid or 'the VMID'} instead of {typed}."
+        )
+        raise CommandError(str(error), f"{error.remedy}\n{other}".strip()) from None
+    return Source(volume=backup.volume, node=backup.node, taken_at=backup.taken_at)
+
+
+def _without_manifest(api: ProxmoxerApi, typed: str, at: str | None) -> Source:
+    until = None if at is None else arguments.parse_time("--at", at)
+    backups, gaps = _backups_of(api, typed)
+    terminal.show_on_stderr(
+        line(Span(f"Backups may be missing: {why}", Tone.WARN)) for why in gaps
+    )
+    if not backups:
+        raise CommandError(
+            f"qlop finds no backup of a guest {typed}.",
+            f"If the guest was deleted, write its VMID. {_HIDDEN}",
+        )
+    if len(vmids := sorted({backup.vmid for backup in backups})) > 1:
+        listed = ", ".join(map(str, vmids))
+        raise CommandError(f"Several guests were called {typed}: {listed}.", "Write the VMID.")
+    # Of two copies, the one on a backup server comes first.
+    usable = sorted(
+        (backup for backup in backups if backup.is_usable),
+        key=lambda backup: (backup.taken_at, is_on_server(backup.volume)),
+        reverse=True,
+    )
+    found = next((one for one in usable if until is None or one.taken_at <= until), None)
+    if found is None:
+        times = ", ".join(utc_text(one.taken_at) for one in usable[:LISTED_MAX])
+        raise CommandError(
+            "There is no backup from this time or before.",
+            f"backups: {times or 'all have failed their verification'}",
+        )
+    age = age_text(datetime.now(UTC) - found.taken_at)
+    shown = f"Backup: {utc_text(found.taken_at)} ({age} old), {found.volume}"
+    terminal.show_on_stderr([line(shown)])
+    call = read_calls.backup_config(found.node, found.volume)
+    config = ask(api, call, partial(parse_archives.parse_backup_config, found.kind))
+    terminal.show_note(
+        f"The guest in this backup is called {name_in(config.options) or found.vmid}."
+        " Check that: PVE gives the VMID of a deleted guest to new ones."
+    )
+    return Source(volume=found.volume, node=found.node, taken_at=found.taken_at)
+
+
+def _backups_of(api: ProxmoxerApi, typed: str) -> tuple[Sequence[Archive], Sequence[str]]:
+    """Return the backups of a VMID or name, and why some may be missing."""
+    rows, _ = ask(api, read_calls.resources(), reading_of("resources")(objects_of))
+    status = ask(api, read_calls.cluster_status(), parse_resources.parse_cluster_status)
+    overview, name = assemble.overview(rows, Known(status)), typed.casefold()
+    called = (row for row in rows if str(row.get("name")).casefold() == name)
+    vmids: set[VmId | None] = {vmid_of(typed)} - {None} or {*map(parse_resources.vmid_in, called)}
+    backups, gaps = list[Archive](), [why.reason for _, why in overview.unavailable(_BACKUP)]
+    for store in overview.stores(_BACKUP):
+        parser = partial(
+            parse_archives.parse_archives,
+            node=store.node,
+            storage=store.storage,
+            verifies=store.plugin in VERIFYING,
+        )
+        calls = [
+            read_calls.guest_backups(store.node, store.storage, vmid) for vmid in vmids if vmid
+        ]
+        try:
+            for call in calls:
+                backups += ask(api, call, parser)
+            if not calls:  # A deleted guest has its name only in the notes of its backups.
+                every = ask(api, read_calls.storage_backups(store.node, store.storage), parser)
+                backups += (one for one in every if guest_name_in(one.notes).casefold() == name)
+        except PortError as error:
+            gaps.append(f"storage {store.storage}: {error}")
+    return backups, gaps
+
+
+def is_on_server(volume: str) -> bool:
+    """Return whether a backup is on a Proxmox Backup Server."""
+    return volume.partition(":")[2].startswith(("backup/vm/", "backup/ct/"))
