@@ -9,6 +9,7 @@ HEAD = "apiVersion: qlop/v1\nkind: Template\nmetadata: {name: base}\nspec:\n"
 KEYS = {"image": "debian-13", "storage": "local-lvm", "networks": "[{bridge: vmbr0}]"}
 URL = "url: 'https://mirror.test/a.qcow2'"
 SHORT = "type: vm\nmemory: 1GiB\nsource: {image: debian-13}\n"
+CLONE = "type: vm\nmemory: 1GiB\nsource: {clone: {template: base}}\n"
 DISK, NET = (
     "disks: [{slot: scsi0, storage: local-lvm, size: 8GiB}]\n",
     "networks: [{bridge: vmbr0}]\n",
@@ -137,3 +138,35 @@ def test_incomplete_service_with_a_short_name_has_an_error_in_its_file(rest):
 
     assert result.desired is None
     assert {one.origin.file for one in result.findings} == {"a.yaml"}
+
+
+def test_image_gets_the_controller_for_iothread():
+    result = loaded("", trees.service(SHORT + NET + DISK.replace("}", ", iothread: true}")))
+
+    assert result.findings == ()
+
+
+def test_false_is_not_sent_for_a_bus_without_the_property():
+    spec = CLONE + DISK.replace("}]", "}, {slot: sata0, storage: nas, size: 1GiB, iothread: no}]")
+
+    (guest,) = loaded(template(), trees.service(spec)).desired.guests.values()
+
+    assert [one.properties for one in guest.disks if one.slot == "sata0"] == [{}]
+
+
+@pytest.mark.parametrize(
+    ("disk", "is_warned"),
+    [
+        ("slot: virtio0", True),
+        ("slot: sata0", True),
+        ("slot: scsi0", False),
+        ("slot: scsi1", False),
+        ("slot: virtio0, persistent: true", False),
+    ],
+)
+def test_clone_whose_first_disk_is_not_the_system_disk_gets_a_warning(disk, is_warned):
+    spec = CLONE + DISK.replace("slot: scsi0", disk)
+
+    found = loaded(template(), trees.service(spec)).findings
+
+    assert ["new, empty disk" in one.message for one in found] == [True] * is_warned

@@ -245,6 +245,9 @@ def _refuse_value(path: str, error: ErrorDetails, inputs: _Inputs) -> None:
             inputs.refuse("unknown-setting", f"unknown setting {path}", path, _like(path))
         case "missing":
             inputs.refuse("missing-setting", _missing(path, inputs.file), path)
+        case _ if error["input"] is None:
+            hint = "write the value, or remove the key"
+            inputs.refuse("bad-setting", f"{path}: the value is missing", path, hint)
         case _:
             message = error["msg"].removeprefix("Value error, ")
             if error["type"] != "value_error":

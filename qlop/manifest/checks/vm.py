@@ -12,7 +12,7 @@ from qlop.manifest.yaml.positions import Path
 from qlop.model.finding import Finding
 from qlop.model.guest import hotplug, manifest_keys
 from qlop.model.guest.guest import GuestKind
-from qlop.model.guest.option import excluding
+from qlop.model.guest.option import excluding, is_windows
 from qlop.model.guest.option_table import CPU_FLAGS
 from qlop.model.units import MIB, format_size
 
@@ -130,7 +130,7 @@ def _check_disk(
         yield origins.error((*path, "index"), "out-of-range", message)
     settings = {"iothread": disk.iothread, "readOnly": disk.read_only, "ssd": disk.ssd}
     for key, value in settings.items():
-        if value is not None and bus in pve_limits.BUSES_WITHOUT[key]:
+        if value and bus in pve_limits.BUSES_WITHOUT[key]:
             message = f"{key} is not possible for a disk on {bus}"
             hint = "use scsi" if key == "ssd" else "use scsi or virtio"
             yield origins.error((*path, key), "not-on-this-bus", message, hint)
@@ -140,10 +140,20 @@ def _check_disk(
         first, second = (f"{manifest_keys.DISK[name][0]}: {properties[name]}" for name in names)
         message = f"a disk can't have both {first} and {second}"
         yield origins.warning(path, "either-or", message, "remove one of them")
-    if disk.iothread and bus == "scsi" and spec.scsi_controller != "virtio-scsi-single":
+    if disk.iothread and bus == "scsi" and _lacks_controller_for_iothread(spec):
         message = "iothread on scsi has no effect without scsiController: virtio-scsi-single"
         hint = "add scsiController: virtio-scsi-single"
         yield origins.warning((*path, "iothread"), "no-effect", message, hint)
+
+
+def _lacks_controller_for_iothread(spec: ServiceSpec) -> bool:
+    """Return whether the controller is known to differ. A source may bring the right one."""
+    if spec.scsi_controller is not None:
+        return spec.scsi_controller != "virtio-scsi-single"
+    image = spec.source.image if spec.source is not None else None
+    is_downloaded = image is not None and not (isinstance(image, str) and ":" in image)
+    gets_cloud_hardware = is_downloaded and not is_windows(spec.os_type)
+    return not (gets_cloud_hardware or devices.comes_with_disks(spec))
 
 
 def _check_slots(origins: ValueOrigins, spec: ServiceSpec) -> Iterator[Finding]:

@@ -8,6 +8,7 @@ from qlop.manifest.convert import option_map
 from qlop.manifest.schema.base import ManifestModel
 from qlop.manifest.schema.guest.hardware import Disk, MountPoint, Network
 from qlop.manifest.schema.service import ServiceSpec
+from qlop.manifest.schema.values import pve_limits
 from qlop.manifest.schema.values.placeholder import fill
 from qlop.manifest.yaml.positions import Path
 from qlop.model.desired.state import DesiredDisk, DesiredNic
@@ -209,7 +210,9 @@ def _disk(
     storage: str | None,
     size_bytes: int | None = None,
 ) -> DesiredDisk:
-    values = values_of(part)
+    bus = slot.rstrip("0123456789")  # PVE refuses a key that the bus lacks, also as false.
+    lacking = {key for key, buses in pve_limits.BUSES_WITHOUT.items() if bus in buses}
+    values = {key: value for key, value in values_of(part).items() if key not in lacking}
     # PVE starts a VM with an ISO file as a disk only if this is explicit.
     media = {"media": "disk"} if ":iso/" in values.get("volume", "") else {}
     return DesiredDisk(

@@ -48,6 +48,8 @@ _DEFAULTS: Mapping[str, Yaml] = {
 }
 _CLOUD_INIT_SLOT = "scsi30"
 """Some cloud kernels have no driver for other buses."""
+_FIRST_SLOTS = ("virtio0", "sata0", "ide0")
+"""People who write one of these mean the system disk."""
 _OWN_KEYS = frozenset({"image", "storage", "size", "packages", "userData", "renew"})
 """The other keys of a Template mean the same as in a service."""
 _NOT_IN_DIGEST = frozenset({"networks", "dns", "renew", "provision"})
@@ -153,6 +155,12 @@ def _check_drives(converted: Converted, guest: DesiredGuest) -> Iterator[Finding
             yield converted.origins.warning(
                 ("cloudInit", "slot"), "no-such-device", has, "remove slot"
             )
+    if all(disk.slot != "scsi0" for disk in guest.disks):
+        for disk in guest.disks:
+            if disk.slot in _FIRST_SLOTS and disk.size_bytes and not disk.persistent:
+                message = f"{disk.slot} is a new, empty disk, and not the system: {has}"
+                hint = "for the system disk, write slot: scsi0; for a data disk, slot: scsi1"
+                yield converted.origins.warning(("disks",), "no-such-device", message, hint)
     boot = guest.options.get("boot", "")
     for slot in () if isinstance(boot, str) else boot.get("order", "").split(";"):
         if slot.startswith(("ide", "sata", "scsi", "virtio")) and slot not in slots:

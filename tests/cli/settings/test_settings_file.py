@@ -417,3 +417,9 @@ def test_octal_number_causes_a_warning(tmp_path: Path) -> None:
     (warning,) = load(tmp_path, SSH.replace("18", "022")).warnings
 
     assert warning.message == "022 is octal in some YAML tools and decimal in others"
+
+
+def test_empty_value_is_called_missing(tmp_path: Path) -> None:
+    assert refusals(tmp_path, "web:\n  listen:\n") == [
+        "qlop.yaml:2:3: web.listen: the value is missing | write the value, or remove the key"
+    ]

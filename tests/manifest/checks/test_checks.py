@@ -372,7 +372,13 @@ WARNINGS = [
     ("efi-disk-without-ovmf", EMPTY + DISK + "efiDisk: {}\n", "no-effect", "spec.efiDisk"),
     (
         "iothread-without-single",
-        VM + disk("slot: scsi0, iothread: true"),
+        VM + disk("slot: scsi0, iothread: true") + "scsiController: virtio-scsi-pci\n",
+        "no-effect",
+        "spec.disks[0].iothread",
+    ),
+    (
+        "iothread-with-the-default-controller",
+        EMPTY + disk("slot: scsi0, storage: local-lvm, size: 8GiB, iothread: true"),
         "no-effect",
         "spec.disks[0].iothread",
     ),
@@ -432,6 +438,8 @@ def test_setting_without_an_effect_is_a_warning(spec: str, code: str, field: str
         pytest.param(VM + "vmid: 110\nvmidRange: 100-199\n", id="own-range"),
         pytest.param(VM + "replicas: 3\nplacement: {spread: true}\n", id="enough-nodes"),
         pytest.param(VM + "rng: {source: /dev/urandom}\n", id="rng"),
+        pytest.param(VM + disk("slot: virtio0, ssd: false"), id="no-ssd-on-virtio"),
+        pytest.param(VM + disk("slot: scsi0, iothread: true"), id="controller-of-the-template"),
         pytest.param(
             "type: vm\nmemory: 1GiB\nsource: {existing: true}\nvmid: 100\n"
             "hookScript: local:snippets/hook.pl\n",

@@ -195,6 +195,8 @@ def test_template_that_can_be_built_gets_only_a_warning(key):
         CONFIG + "write_files:\n- {path: /etc/hosts, content: a}",
         CONFIG + "apt:\n  proxy:\xa0a",
         CONFIG + "a: b\nfqdn: a.test",
+        CONFIG + 'a: b\nssh_authorized_keys: ["${key}"]',
+        CONFIG + "users:\n- name: ${user}",
         SCRIPT + "echo caf\ufffd",
     ],
 )
@@ -213,6 +215,7 @@ def test_doubtful_line_gets_a_warning_with_its_number(text):
         SCRIPT + "adduser --disabled-password ani; echo 'ani ALL=(ALL) NOPASSWD:ALL'",
         SCRIPT + "cat > /srv/nightly <<'END'\nreboot\nEND\necho a >> /etc/hosts.allow",
         CONFIG + "write_files:\n- path: /srv/nightly\n  content: |\n    reboot\n",
+        CONFIG + "runcmd: ['echo ${HOME}']\nwrite_files: [{path: /a, content: '${a}'}]",
         CONFIG + "runcmd: [{a: b}, null, [[a]]]\nbootcmd: 1",
     ],
 )

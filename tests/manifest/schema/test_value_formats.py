@@ -1,5 +1,6 @@
 """Values are read in the formats that people write, and invalid ones have a hint."""
 
+import re
 from collections.abc import Callable
 from datetime import timedelta
 
@@ -111,3 +112,41 @@ def test_private_key_is_not_in_the_message() -> None:
         value_formats.ssh_key("-----BEGIN OPENSSH PRIVATE KEY----- c2VjcmV0")
 
     assert "c2VjcmV0" not in str(caught.value)
+
+
+FORMATS = {
+    name: getattr(value_formats, name)
+    for name in (
+        *("size", "size_or_zero", "memory", "span", "seconds", "share", "share_up_to_whole"),
+        *("vmid_range", "address4", "address6", "cron", "time_of_day", "weekdays", "day", "zone"),
+    )
+}
+NUMBERS = [0, 1, 8, -1, 0.5, 1.2, 4.6, 150, 1e-9, 10**12]
+TYPED = [
+    *NUMBERS,
+    *(f"{number}{unit}" for number in NUMBERS for unit in ("GiB", "GB", "m", "K", "ms", "h", "%")),
+    *("10.0.0.1", "2001:db8::1", "soon", "", True, []),
+]
+
+
+@pytest.mark.parametrize("name", FORMATS)
+def test_each_advised_value_is_accepted(name: str) -> None:
+    advised = set()
+    for typed in TYPED:
+        try:
+            FORMATS[name](typed)
+        except PydanticCustomError as error:
+            words = re.sub(r'^write (it like |it in quotes: )?|"', "", error.context["hint"])
+            advised |= {*re.split(r", | or (?:more|an address like )?", words)} - {""}
+
+    assert advised
+    for value in advised:
+        FORMATS[name](value)
+
+
+@pytest.mark.parametrize(("typed", "hint"), [("4.6GiB", "4711MiB"), ("1.2 gb", "1229MiB")])
+def test_size_with_a_fraction_is_rounded_up_in_the_advice(typed: str, hint: str) -> None:
+    with pytest.raises(PydanticCustomError) as caught:
+        value_formats.memory(typed)
+
+    assert caught.value.context["hint"] == f"write {hint}"

@@ -50,6 +50,11 @@ _WHERE_SECRETS_GO = (
 )
 _ENDS_THE_BOOT = ("power_state", "package_reboot_if_required", "vendor_data")
 """With these keys, qlop could not see whether the user data has ended."""
+_WITHOUT_A_SHELL = (
+    *("ssh_authorized_keys", "ssh_import_id", "users", "user", "groups", "packages"),
+    *("hostname", "fqdn", "timezone", "locale", "ntp", "mounts"),
+)
+"""The keys whose values no shell reads, so that ``${name}`` stays as it is."""
 _NO_REBOOT = "remove it; the VM is restarted after its user data anyway"
 _REBOOT = re.compile(
     r"""(?:^|[;&|({]|\b(?:then|else|do|sudo|nohup|exec) |sh -c ["']?)[ \t]*(?:/[\w/]{1,9}/)?"""
@@ -220,12 +225,23 @@ def _config_problems(name: str, text: str, *, is_template: bool) -> Iterator[Pro
     yield from _missing_modules(name, config.get("cloud_final_modules"), is_template=is_template)
     top = yaml.compose(text, yaml.SafeLoader)
     for key, commands in top.value if top is not None else ():
+        if key.value in _WITHOUT_A_SHELL:
+            yield from _placeholders(name, text, commands)
         if key.value in ("runcmd", "bootcmd") and isinstance(commands, yaml.SequenceNode):
             for one in commands.value:
                 words = one.value if isinstance(one, yaml.SequenceNode) else [one]
                 script = " ".join(word.value for word in words if isinstance(word.value, str))
                 is_block = getattr(one, "style", "") in {"|", ">"}
                 yield from _reboots(name, script, one.start_mark.line + is_block)
+
+
+def _placeholders(name: str, text: str, value: yaml.Node) -> Iterator[Problem]:
+    """Yield a warning for a variable of another tool's template, such as Terraform's."""
+    written = _COMMENT.sub("", text[value.start_mark.index : value.end_mark.index])
+    if found := re.search(r"\$\{[\w.]+\}", written):
+        where = f"line {value.start_mark.line + _line(found)} of {name}"
+        message = f"{where} has a placeholder, which neither qlop nor cloud-init replaces"
+        yield Problem("no-effect", message, "write the value in its place", is_error=False)
 
 
 def _reboots(name: str, script: str, lines_before: int) -> Iterator[Problem]:

@@ -4,9 +4,12 @@ Every function takes a value from YAML. It returns the value for qlop, or raises
 what is wrong and what to write.
 """
 
+import math
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
+from contextlib import suppress
 from datetime import timedelta
+from decimal import Decimal
 from functools import partial
 from ipaddress import IPv4Interface, IPv6Interface, ip_address
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
@@ -34,38 +37,49 @@ def invalid_value(code: str, message: str, hint: str = "") -> PydanticCustomErro
     )
 
 
-def size_or_zero(value: object) -> int:
-    """Return a size in bytes. It must be a whole number of MiB. ``0B`` is allowed."""
-    if isinstance(value, int | float) and not isinstance(value, bool):
-        hint = f"write {value}MiB or {value}GiB"
-        raise invalid_value("bare-number", f"the size {value} has no unit", hint)
-    if not isinstance(value, str):
-        raise invalid_value("wrong-type", "expected a size", "write it like 8GiB")
-    try:
-        found = parse_size(value)
-    except ValueError:
-        like = _SIZE_LIKE.fullmatch(value.strip())
-        hint = f"write {like[1]}{like[2].upper()}iB" if like else "write it like 512MiB or 8GiB"
-        raise invalid_value(
-            "malformed", f"{value[:TEXT_MAX]!r} is not a valid size", hint
-        ) from None
-    if found % MIB:
-        message = f"{value!r} is not a whole number of MiB"
-        raise invalid_value("malformed", message, f"write {found // MIB + 1}MiB")
-    if found > MAX_SIZE:
-        raise invalid_value("too-large", f"{value!r} is too large")
-    return found
+def _advice(values: Iterable[str], parse: Callable[[str], object], example: str) -> str:
+    """Return a hint with those of ``values`` that ``parse`` accepts, or else with an example."""
+    accepted = []
+    for value in values:
+        with suppress(ValueError):
+            parse(value)
+            accepted.append(value)
+    return f"write {' or '.join(accepted)}" if accepted else f"write it like {example}"
+
+
+def _in_whole_mib(number: str, unit: str) -> str:
+    """Return a size as a person means it, rounded up if PVE could not store it."""
+    mib = Decimal(number) * parse_size(f"1{unit}") / MIB
+    return f"{number}{unit}" if mib == int(mib) else f"{math.ceil(mib)}MiB"
 
 
 def _size_from(value: object, *, min_mib: int) -> int:
-    """Return a size in bytes, if it is large enough."""
-    found = size_or_zero(value)
+    """Return a size in bytes. It must be a whole number of MiB, and large enough."""
+    advice = partial(_advice, parse=partial(_size_from, min_mib=min_mib), example="512MiB or 8GiB")
+    if isinstance(value, int | float) and not isinstance(value, bool):
+        units = ("MiB", "GiB") if _SIZE_LIKE.fullmatch(f"{value}M") else ()
+        hint = advice(_in_whole_mib(str(value), unit) for unit in units)
+        raise invalid_value("bare-number", f"the size {value} has no unit", hint)
+    if not isinstance(value, str):
+        raise invalid_value("wrong-type", "expected a size", "write it like 8GiB")
+    like, found = _SIZE_LIKE.fullmatch(value.strip()), None
+    with suppress(ValueError):
+        found = parse_size(value)
+    if found is None or found % MIB:
+        meant = [_in_whole_mib(like[1], f"{like[2].upper()}iB")] if like else []
+        has_clear_unit = found is not None or (like and "i" in (like[3] or "").lower())
+        what = "a whole number of MiB" if has_clear_unit else "a valid size"
+        hint = advice(one for one in meant if one != value)
+        raise invalid_value("malformed", f"{value[:TEXT_MAX]!r} is not {what}", hint)
+    if found > MAX_SIZE:
+        raise invalid_value("too-large", f"{value!r} is too large")
     if found < min_mib * MIB:
         message = f"{format_size(found)} is less than {min_mib}MiB"
         raise invalid_value("too-small", message, f"write {min_mib}MiB or more")
     return found
 
 
+size_or_zero = partial(_size_from, min_mib=0)
 size = partial(_size_from, min_mib=1)
 memory = partial(_size_from, min_mib=pve_limits.MEMORY_MIN_MIB)
 
@@ -73,7 +87,7 @@ memory = partial(_size_from, min_mib=pve_limits.MEMORY_MIN_MIB)
 def span(value: object) -> timedelta:
     """Return a duration. It must have a unit."""
     if isinstance(value, int | float) and not isinstance(value, bool):
-        hint = f"write {value}s or {value}m"
+        hint = _advice((f"{value}s", f"{value}m"), span, "90s")
         raise invalid_value("bare-number", f"the duration {value} has no unit", hint)
     if not isinstance(value, str):
         raise invalid_value("wrong-type", "expected a duration", "write it like 90s")
@@ -95,22 +109,21 @@ def seconds(value: object) -> timedelta:
     return found
 
 
-def share(value: object) -> float:
+def share(value: object, *, is_up_to_whole: bool = False) -> float:
     """Return a percentage as a number: ``10%`` is 0.1."""
     if isinstance(value, str) and re.fullmatch(SHARE_PATTERN, value):
-        return round(float(value[:-1]) / 100, 6)
-    hint = "write it like 10%"
+        found = round(float(value[:-1]) / 100, 6)
+        if is_up_to_whole and found > 1:
+            raise invalid_value("too-large", f"{value} is more than 100%")
+        return found
+    meant = []
     if isinstance(value, int | float) and not isinstance(value, bool):
-        hint = f"write {value * 100 if value <= 1 else value:g}%"
+        meant = [f"{value * 100 if value <= 1 else value:g}%"]
+    hint = _advice(meant, partial(share, is_up_to_whole=is_up_to_whole), "10%")
     raise invalid_value("malformed", "expected a percentage", hint)
 
 
-def share_up_to_whole(value: object) -> float:
-    """Return a percentage of at most 100% as a number."""
-    found = share(value)
-    if found > 1:
-        raise invalid_value("too-large", f"{value} is more than 100%")
-    return found
+share_up_to_whole = partial(share, is_up_to_whole=True)
 
 
 def vmid_range(value: object) -> tuple[int, int]:
