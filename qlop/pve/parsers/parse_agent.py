@@ -6,7 +6,7 @@ from qlop.model.features.files import ObservedFile, observed_file
 from qlop.model.guest.guest import GuestKind
 from qlop.model.reading import Absent, Unknown
 from qlop.ports import CommandResult, Json
-from qlop.pve.parsers.payload import flag, integer, reading_of, row_of, rows_of, text
+from qlop.pve.parsers.payload import Row, flag, integer, reading_of, row_of, rows_of, text
 
 _LOOPBACK = "lo"
 _LOOPBACK_ADDRESSES = frozenset({"127.0.0.1", "::1"})
@@ -70,9 +70,19 @@ def parse_program_result(payload: Json) -> CommandResult | None:
     is_killed = "exitcode" not in row
     return CommandResult(
         status=-1 if is_killed else integer(row, "exitcode"),
-        output=text(row, "out-data"),
-        errors=text(row, "err-data"),
+        output=_stream(row, "out"),
+        errors=_stream(row, "err"),
     )
+
+
+def _stream(row: Row, name: str) -> str:
+    """Return the output of a program. The agent keeps 16 MiB, which must not look complete."""
+    is_cut = flag(row, f"{name}-truncated")
+    return _decoded(text(row, f"{name}-data")) + "\n[The guest agent has cut the rest.]" * is_cut
+
+
+def _decoded(one_character_per_byte: str) -> str:
+    return one_character_per_byte.encode("latin-1", "replace").decode(errors="replace")
 
 
 @reading_of("file")
@@ -84,7 +94,7 @@ def parse_file(payload: Json) -> ObservedFile:
 @reading_of("file")
 def parse_text(payload: Json) -> str:
     """Return the UTF-8 text in ``GET …/agent/file-read``."""
-    return text(row_of(payload), "content").encode("latin-1", "replace").decode(errors="replace")
+    return _decoded(text(row_of(payload), "content"))
 
 
 def parse_file_error(message: str) -> Absent | Unknown:

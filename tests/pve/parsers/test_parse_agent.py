@@ -5,7 +5,7 @@ import pytest
 from qlop.model.guest.guest import GuestKind
 from qlop.model.reading import Known, Unknown
 from qlop.ports import Json
-from qlop.pve.parsers.parse_agent import parse_addresses
+from qlop.pve.parsers.parse_agent import parse_addresses, parse_program_result
 
 VM, CT = GuestKind.VM, GuestKind.CONTAINER
 
@@ -72,3 +72,12 @@ def test_addresses_of_a_guest_are_read(
 )
 def test_invalid_interfaces_are_unknown(kind: GuestKind, payload: Json) -> None:
     assert isinstance(parse_addresses(kind, payload), Unknown)
+
+
+def test_output_of_a_program_is_utf_8_and_says_if_it_was_cut() -> None:
+    as_sent = "Größe".encode().decode("latin-1")
+    row = {"exited": 1, "exitcode": 0, "out-data": as_sent, "err-data": as_sent}
+
+    found = parse_program_result({**row, "out-truncated": 1}).value
+
+    assert (found.output, found.errors) == ("Größe\n[The guest agent has cut the rest.]", "Größe")
