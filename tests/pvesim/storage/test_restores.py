@@ -487,6 +487,7 @@ def test_token_restores_no_devices_of_the_node(lab: Lab, option: str, ending: st
 def test_only_root_restores_the_raw_lines_of_a_container(lab: Lab) -> None:
     lab.later(60)
     lab.by_hand("guest 201 set lxc.cap.drop=mknod")
+    lab.by_hand("guest 201 set lxc.apparmor.profile=unconfined")
     lab.by_hand("backup 201 nas")
 
     ending = lab.exit_of(str(_restore(lab, 202).value()))
@@ -497,4 +498,5 @@ def test_only_root_restores_the_raw_lines_of_a_container(lab: Lab) -> None:
     by_root = lab.get("/nodes/pve1/lxc/203/config")
     assert ending == "WARNINGS: 1"
     assert "lxc" not in lab.get("/nodes/pve1/lxc/202/config")
-    assert (by_root["lxc"], by_root["mp2"]) == ([["lxc.cap.drop", "mknod"]], "/srv,mp=/srv")
+    assert by_root["lxc"] == [["lxc.cap.drop", "mknod"], ["lxc.apparmor.profile", "unconfined"]]
+    assert by_root["mp2"] == "/srv,mp=/srv"

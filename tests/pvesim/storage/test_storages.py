@@ -145,3 +145,14 @@ def test_moved_unused_disk_has_no_size_option(lab: Lab) -> None:
     assert lab.do("POST", f"{guest}/move_disk", disk="unused0", storage="nas", delete=1) == "OK"
 
     assert lab.get(f"{guest}/config")["unused0"].partition(".")[2] in {"raw", "qcow2"}
+
+
+def test_disk_that_is_attached_again_is_no_longer_unused(lab: Lab) -> None:
+    """qemu-server, ``write_vm_config`` in ``PVE/QemuServer.pm``."""
+    guest = lab.clone(100)
+    lab.call("PUT", f"{guest}/config", scsi5="local-lvm:1")
+    lab.call("PUT", f"{guest}/config", delete="scsi5")
+
+    lab.call("PUT", f"{guest}/config", virtio1=lab.get(f"{guest}/config")["unused0"])
+
+    assert "unused0" not in lab.get(f"{guest}/config")

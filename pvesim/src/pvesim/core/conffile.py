@@ -39,10 +39,12 @@ def _section(config: Mapping[str, str]) -> str:
     lines = []
     if description := config.get("description"):
         lines = ["#" + encode(line) for line in description.rstrip("\n").split("\n")]
-    for key in sorted(config.keys() - {"description", "env"}):
-        values = config[key].split("\n") if key.startswith("lxc.") else [config[key]]
-        lines += [f"{key}: {value}" for value in values]
+    raw = [key for key in config if key.startswith("lxc.")]  # They keep their order.
+    lines += [
+        f"{key}: {config[key]}" for key in sorted(config.keys() - {"description", "env", *raw})
+    ]
     lines += [f"{_VARIABLE}: {one}" for one in config.get("env", "").split("\0") if one]
+    lines += [f"{key}: {value}" for key in raw for value in config[key].split("\n")]
     return "".join(f"{line}\n" for line in lines)
 
 

@@ -303,6 +303,7 @@ class World:
             guest.seen = seen if self.now - gone_at <= _REMEMBERED_S else None
         self.vmlist_version += 1
         guest.version = self.vmlist_version
+        guest.drop_unused_in_use()
         guest.keep()
         self.changed(guest)
 

@@ -260,6 +260,15 @@ class Guest:
             pending_header="PENDING" if self.kind is Kind.QEMU else "pve:pending",
         )
 
+    def drop_unused_in_use(self) -> None:
+        """Remove each ``unusedN`` of a VM whose volume is attached again (``write_vm_config``)."""
+        unused = {key: value for key, value in self.config.items() if key.startswith("unused")}
+        if self.kind is Kind.QEMU and unused:
+            options = (*self.config.items(), *self.pending.items())
+            used = {value.partition(",")[0] for key, value in options if key not in unused}
+            for key in (key for key, volume in unused.items() if volume in used):
+                del self.config[key]
+
     def keep(self) -> None:
         """Record the current configuration as the content of the file."""
         self.written = Written(
