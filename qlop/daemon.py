@@ -40,6 +40,7 @@ from qlop.model.event import Event, EventKind
 from qlop.model.finding import Finding, Severity
 from qlop.model.green_words import proven
 from qlop.model.history.records import JournalRecord
+from qlop.model.history.renamed_records import renamed_records
 from qlop.model.ids import GuestName
 from qlop.model.masking import Masker
 from qlop.model.observed.state import ObservedGuest
@@ -68,7 +69,7 @@ from qlop.web import health, secret_requests, server, standby_requests
 from qlop.web.listening import Listener, LocalSocket, Port, listening
 from qlop.web.tokens import Tokens
 from qlop.web.uptime_kuma import UptimeKuma
-from qlop.wiring import assembly, cluster_access, features, manifest_sources
+from qlop.wiring import assembly, cluster_access, features, manifest_sources, reading
 from qlop.wiring.components import Components
 
 if TYPE_CHECKING:
@@ -298,7 +299,7 @@ class Daemon:
             dump_work=work,
             events=tuple(self._events),
             journal_error=self._journal_error(),
-            records=parts.records if parts is not None else tuple,
+            records=parts.records if parts is not None else self._stored_records,
             orders=self._book.records,
             order_book=lambda: orderbook.identity(self._settings.orders_file),
             metrics=partial(self._metrics.render, now),
@@ -355,6 +356,10 @@ class Daemon:
         commit = self._fleet.promote(commit)
         self._trail.write("commit-promoted", {"commit": commit, "by": by})
         return f"Commit {commit:.10} is being fetched. `qlop status` shows when it is in force."
+
+    def _stored_records(self) -> Sequence[JournalRecord]:
+        """Return the journal while the daemon waits for the lease, as a command would read it."""
+        return renamed_records(reading.stored_records(self._settings), self._book.orders().renames)
 
     def _journal_error(self) -> str:
         executor = self._parts.executor if self._parts is not None else None
