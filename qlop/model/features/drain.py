@@ -57,6 +57,8 @@ class UnplacedGuest:
     vmid: VmId
     message: str
     remedy: str
+    is_pinned: bool = False
+    """Its manifest allows one node, and asks for no failover. That is a choice, and no problem."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -86,6 +88,11 @@ class NodeFailure:
     """False if the search has reached its limit, so fewer guests may be without a place."""
     recoveries: Mapping[VmId, HaRecovery] = field(default_factory=dict, repr=False)
     """For each guest that PVE HA manages, also if it is stopped."""
+
+    @property
+    def lacking(self) -> tuple[UnplacedGuest, ...]:
+        """Return the guests that lack a place, although they may leave their node."""
+        return tuple(one for one in self.unplaced if not one.is_pinned)
 
 
 # Describe the progress of a drain, and of the return of the guests afterwards.

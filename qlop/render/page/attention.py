@@ -81,7 +81,7 @@ def _full_disks(situation: Situation) -> Iterator[Item]:
 
 def _node_failures(situation: Situation) -> Iterator[Item]:
     for failure in situation.status.node_failures:
-        for guest in failure.unplaced[:1]:
+        for guest in failure.lacking[:1]:
             message = f"{failure_text(failure)} {guest.name}: {guest.message}"
             yield Item(topic="spare", names=failure.node, message=message, remedy=guest.remedy)
         for guest in failure.without_ha_rule:

@@ -99,7 +99,10 @@ def _failure(
     for move in moves:
         if move.guest.vmid in placed.nodes:
             continue
-        if move in tied:
+        if is_pinned := _is_pinned(builder, move):
+            message = "Pinned to its node by placement.nodes."
+            remedy = "If it should survive its node, allow another one, and write `survive`."
+        elif move in tied:
             message, remedy = tied[move]
         else:
             held = targets.no_place(
@@ -110,7 +113,13 @@ def _failure(
                 message = f"No node can run all guests of the HA rule {rule} together."
                 remedy = "Make room for them on one node, or change the rule."
         unplaced.append(
-            UnplacedGuest(name=move.title, vmid=move.guest.vmid, message=message, remedy=remedy)
+            UnplacedGuest(
+                name=move.title,
+                vmid=move.guest.vmid,
+                message=message,
+                remedy=remedy,
+                is_pinned=is_pinned,
+            )
         )
     return NodeFailure(
         node=node,
@@ -123,6 +132,13 @@ def _failure(
         without_ha_rule=tuple(replicas_at_risk(moves, builder.source.observed)),
         is_proven=placed.is_proven,
     )
+
+
+def _is_pinned(builder: PlanBuilder, move: Move) -> bool:
+    if move.want is None or move.want.placement.allowed != frozenset({move.guest.node}):
+        return False
+    service = builder.source.desired.services[move.want.service]
+    return service.survive is None and not power.is_ha_managed(move.guest)
 
 
 def _without_device(

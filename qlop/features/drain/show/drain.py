@@ -109,10 +109,10 @@ def failure_lines(failures: Iterable[NodeFailure]) -> list[Line]:
     """Return the result for each node, with the reason of the first guest without a place."""
     lines: list[Line] = []
     for failure in failures:
-        tone = Tone.WARN if failure.unplaced else Tone.DIM
+        tone = Tone.WARN if failure.lacking else Tone.DIM
         lines.append(line(f"  {failure.node}: ", Span(_text(failure), tone)))
         lines += [
-            line(f"    {one.name}: {one.message} {one.remedy}") for one in failure.unplaced[:1]
+            line(f"    {one.name}: {one.message} {one.remedy}") for one in failure.lacking[:1]
         ]
         lines += [
             line(Span(f"    {one.message} {one.remedy}", Tone.WARN))
@@ -123,7 +123,7 @@ def failure_lines(failures: Iterable[NodeFailure]) -> list[Line]:
 
 def failure_warnings(failures: Iterable[NodeFailure]) -> list[Line]:
     """Return a line for each node with guests that would have no place."""
-    return [line(Span(failure_text(one), Tone.WARN)) for one in failures if one.unplaced]
+    return [line(Span(failure_text(one), Tone.WARN)) for one in failures if one.lacking]
 
 
 def failure_text(failure: NodeFailure) -> str:
@@ -139,10 +139,12 @@ def _text(failure: NodeFailure) -> str:
 
 
 def _room_text(failure: NodeFailure) -> str:
-    if not failure.unplaced:
-        return "the other nodes have room for its guests."
-    names = names_text([guest.name for guest in failure.unplaced])
-    return f"no place {'' if failure.is_proven else 'was found '}for {names}."
+    pinned = [guest.name for guest in failure.unplaced if guest.is_pinned]
+    rest = f" Pinned to it, and down with it: {names_text(pinned)}." if pinned else ""
+    if not failure.lacking:
+        return f"the other nodes have room for its {'movable ' * bool(pinned)}guests.{rest}"
+    names = names_text([guest.name for guest in failure.lacking])
+    return f"no place {'' if failure.is_proven else 'was found '}for {names}.{rest}"
 
 
 def drain_events(before: Status | None, after: Status) -> Iterator[Event]:

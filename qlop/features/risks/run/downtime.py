@@ -98,6 +98,8 @@ def _add_without_ha(
         remedy = "It needs three nodes, or two and a QDevice. Keep backups on another machine."
     elif not isinstance(guest.config, Known):
         message, remedy = "Not in PVE HA", _DOCTOR
+    elif unplaced is not None and unplaced.is_pinned:
+        message, remedy = unplaced.message.rstrip("."), unplaced.remedy
     elif disks := local_disks(guest, observed):
         message, detail = "Not in PVE HA, and on local storage", ", ".join(d.slot for d in disks)
         remedy = "Move these disks to a shared storage, or replicate them. Then add PVE HA."

@@ -12,6 +12,7 @@ from hypothesis import strategies as st
 from qlop.features.drain.plan.maintenance_step import step_of
 from qlop.features.drain.plan.node_failures import after_moves, node_failures
 from qlop.features.drain.run.failure_check import FailureCheck
+from qlop.features.drain.show.drain import failure_warnings
 from qlop.model.active_orders import fold
 from qlop.model.desired.state import Placement
 from qlop.model.guest.guest import GuestKind
@@ -53,6 +54,16 @@ def test_guests_without_a_place_are_named_with_what_is_missing() -> None:
     assert ([one.name for one in first.unplaced], first.with_local_disks) == (["web"], ("db",))
     assert "Free 3.20 GiB of memory" in first.unplaced[0].remedy
     assert [one.unplaced for one in others] == [(), ()]
+
+
+@pytest.mark.parametrize(("ha_state", "is_warned"), [(None, False), ("started", True)])
+def test_pinned_guest_without_ha_is_named_but_needs_nobody(ha_state, is_warned) -> None:
+    source = asked(ours(ha_state=ha_state), placement=Placement(allowed=frozenset({b.PVE1})))
+
+    failures = node_failures(source)
+
+    assert [one.name for one in failures[0].unplaced] == ["web"]
+    assert bool(failure_warnings(failures)) is is_warned
 
 
 def limited(source: PlanInput, rule: dict[str, Json]) -> PlanInput:
