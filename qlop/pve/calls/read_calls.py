@@ -276,7 +276,7 @@ def backup_folder(volume: str, path: bytes) -> PveCall:
 
 def backup_download(volume: str, path: bytes, *, is_folder: bool) -> PveCall:
     """Download a file from a backup on a Proxmox Backup Server, or a folder as tar.zst."""
-    return _file_restore("download", volume, path, **({"tar": True} if is_folder else {}))
+    return _file_restore("download", volume, path, **({"tar": 1} if is_folder else {}))
 
 
 def _file_restore(verb: str, volume: str, path: bytes, **more: Scalar) -> PveCall:

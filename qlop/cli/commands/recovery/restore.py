@@ -88,11 +88,8 @@ def restore(
         has_others = any((storage, swap, undo, confirmed, wait is not None, given.reason))
         name = guest_for_files(name, site, has_others=has_others)
         return restore_file(name, files, given, at=at, site=site, as_json=as_json)
-    if [name is not None, site.everything, site.node is not None].count(True) != 1:
-        raise typer.BadParameter("name a guest, or use either --all or --node")
+    _check_name(name, site, is_needed=swap or undo or confirmed)
     if name is None:
-        if swap or undo or confirmed:
-            raise typer.BadParameter("--swap, --undo and --yes need the name of a guest")
         waits = wait is not False
         return restore_site(site, given, at=at, storage=storage, wait=waits, as_json=as_json)
     _check_options(site, swap=swap, undo=undo, as_json=as_json)
@@ -133,6 +130,18 @@ def restore(
     return follow_order.give(
         [replace(order, name=guest), *ends], given, wait=wait, as_json=as_json
     )
+
+
+def _check_name(name: str | None, site: SiteOptions, *, is_needed: bool) -> None:
+    """Check that the command is about one guest, one node, or all guests.
+
+    Raises:
+        typer.BadParameter: if not, or if an option needs a guest.
+    """
+    if [name is not None, site.everything, site.node is not None].count(True) != 1:
+        raise typer.BadParameter("name a guest, or use either --all or --node")
+    if name is None and is_needed:
+        raise typer.BadParameter("--swap, --undo and --yes need the name of a guest")
 
 
 def _check_options(site: SiteOptions, *, swap: bool, undo: bool, as_json: bool) -> None:

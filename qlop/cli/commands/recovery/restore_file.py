@@ -111,10 +111,11 @@ def restore_file(
         same = (
             *(("--at", backup.taken_at.isoformat()) if at is not None else ()),
             *(("--ignore-unreadable",) if site.ignores_unreadable else ()),
-            *(("--config", str(given.config)) if given.config else ()),
             *(("--to", str(wanted.folder)) if wanted.folder else ()),
         )
-        request = Request(name=name, path=path, file_system=wanted.file_system, options=same)
+        request = Request(
+            name=name, path=path, file_system=wanted.file_system, options=same, config=given.config
+        )
         files, kind = (
             BackupFiles(api, backup.volume, settings.api.token_id),
             kind_of(backup.volume),

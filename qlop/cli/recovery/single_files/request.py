@@ -3,25 +3,28 @@
 import os
 import shlex
 from dataclasses import dataclass
-from pathlib import PurePosixPath
+from pathlib import Path, PurePosixPath
+
+from qlop.cli.options import command_text
 
 ROOT = PurePosixPath("/")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Request:
-    """A path in a guest, or in ``file_system``. ``options`` choose the backup and the settings."""
+    """A path in a guest, or in ``file_system``. ``options`` are repeated in each command."""
 
     name: str
     path: PurePosixPath
     file_system: str | None = None
     options: tuple[str, ...] = ()
+    config: Path | None = None
 
     def command(self, path: PurePosixPath, file_system: str | None, *more: str) -> str:
         """Return the command for another path in the same backup."""
         chosen = ("--file-system", file_system) if file_system else ()
-        words = (self.name, *self.options, *chosen, "--file", str(path), *more)
-        return f"`qlop restore {' '.join(map(quoted, words))}`"
+        words = ("restore", self.name, *self.options, *chosen, "--file", str(path), *more)
+        return f"`{command_text(' '.join(map(quoted, words)), self.config)}`"
 
 
 def quoted(word: str) -> str:

@@ -113,7 +113,7 @@ def _without_manifest(api: ProxmoxerApi, typed: str, at: str | None) -> Source:
     config = ask(api, call, partial(parse_archives.parse_backup_config, found.kind))
     terminal.show_note(
         f"The guest in this backup is called {name_in(config.options) or found.vmid}."
-        " Check that: PVE gives the VMID of a deleted guest to new ones."
+        " Check this name, because PVE reuses the VMIDs of deleted guests."
     )
     return Source(volume=found.volume, node=found.node, taken_at=found.taken_at)
 
