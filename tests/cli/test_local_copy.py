@@ -11,7 +11,7 @@ from pathlib import Path, PurePosixPath
 import pytest
 
 from qlop.cli.recovery.single_files import local_copy
-from qlop.cli.recovery.single_files.backup_files import IncompleteError
+from qlop.cli.recovery.single_files.saved_tree import IncompleteError
 from qlop.cli.terminal import CommandError
 
 if sys.version_info >= (3, 14):

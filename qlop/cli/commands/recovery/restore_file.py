@@ -11,8 +11,8 @@ from qlop.cli import options, terminal
 from qlop.cli.commands.recovery.restore_site import SiteOptions
 from qlop.cli.order_options import OrderOptions
 from qlop.cli.recovery.single_files import fetch, locate, other_storage, show, source
-from qlop.cli.recovery.single_files.backup_files import BackupFiles, IncompleteError, ask
 from qlop.cli.recovery.single_files.request import ROOT, Request
+from qlop.cli.recovery.single_files.saved_tree import IncompleteError, SavedTree, ask
 from qlop.cli.terminal import CommandError
 from qlop.controller.restore_orders import Ignored
 from qlop.model.archives import kind_of
@@ -117,7 +117,7 @@ def restore_file(
             name=name, path=path, file_system=wanted.file_system, options=same, config=given.config
         )
         files, kind = (
-            BackupFiles(api, backup.volume, settings.api.token_id),
+            SavedTree(api, backup.volume, settings.api.token_id),
             kind_of(backup.volume),
         )
         try:
@@ -165,7 +165,7 @@ def _checked_path(wanted: FileOptions) -> PurePosixPath:
 
 
 def _finish(
-    files: BackupFiles,
+    files: SavedTree,
     place: locate.Place,
     request: Request,
     target: Path | None,

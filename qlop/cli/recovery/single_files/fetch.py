@@ -8,10 +8,10 @@ from pathlib import Path, PurePosixPath
 
 from qlop.cli import progress, terminal
 from qlop.cli.recovery.single_files import local_copy
-from qlop.cli.recovery.single_files.backup_files import BackupFiles, IncompleteError
 from qlop.cli.recovery.single_files.local_copy import Unpacked
 from qlop.cli.recovery.single_files.locate import Place
 from qlop.cli.recovery.single_files.request import ROOT, Request
+from qlop.cli.recovery.single_files.saved_tree import IncompleteError, SavedTree
 from qlop.cli.terminal import CommandError
 from qlop.model.units import rounded_size
 from qlop.ports import PortError
@@ -42,7 +42,7 @@ def check_free(target: Path) -> None:
         raise CommandError(f"{target} exists, and qlop overwrites nothing.", _OTHER_FOLDER)
 
 
-def fetch(files: BackupFiles, place: Place, request: Request, target: Path) -> Fetched:
+def fetch(files: SavedTree, place: Place, request: Request, target: Path) -> Fetched:
     """Write a file or a folder to ``target``. After any error, ``target`` does not exist.
 
     Raises:
@@ -91,7 +91,7 @@ def _check_kind(place: Place, request: Request) -> None:
         raise CommandError(f"{request.path} is a device, a pipe or a socket. It has no content.")
 
 
-def _file(files: BackupFiles, place: Place, path: Path) -> Unpacked:
+def _file(files: SavedTree, place: Place, path: Path) -> Unpacked:
     size = place.entry.size_bytes or 0
     with (
         progress.byte_bar(size, terminal.error_console()) as add,
@@ -111,7 +111,7 @@ def _file(files: BackupFiles, place: Place, path: Path) -> Unpacked:
     return Unpacked(files=1, size_bytes=size)
 
 
-def _folder(files: BackupFiles, place: Place, request: Request, path: Path) -> Unpacked:
+def _folder(files: SavedTree, place: Place, request: Request, path: Path) -> Unpacked:
     is_vm = place.file_system is not None
     with (
         progress.byte_bar(None, terminal.error_console()) as add,
@@ -135,7 +135,7 @@ def _folder(files: BackupFiles, place: Place, request: Request, path: Path) -> U
     return done
 
 
-def _compare(files: BackupFiles, place: Place, path: Path, done: Unpacked) -> None:
+def _compare(files: SavedTree, place: Place, path: Path, done: Unpacked) -> None:
     """Compare a folder with PVE's list. The helper VM skips what it can't read, without an error."""
     for name in (entry.name for entry in _listed(files, place.in_backup)):
         if not os.path.lexists(path / name) and PurePosixPath(name) not in done.left_out:
@@ -143,7 +143,7 @@ def _compare(files: BackupFiles, place: Place, path: Path, done: Unpacked) -> No
 
 
 def _hard_links(
-    files: BackupFiles, place: Place, empty_files: list[PurePosixPath]
+    files: SavedTree, place: Place, empty_files: list[PurePosixPath]
 ) -> Iterator[PurePosixPath]:
     """Yield the empty files that are hard links. ``create_tar`` sends these without content."""
     empty = frozenset(empty_files)
@@ -158,7 +158,7 @@ def _hard_links(
                     yield folder / entry.name
 
 
-def _listed(files: BackupFiles, folder: PurePosixPath) -> Iterable[Entry]:
+def _listed(files: SavedTree, folder: PurePosixPath) -> Iterable[Entry]:
     """Return the entries for a comparison. A very large folder can be fetched, but not listed."""
     try:
         return files.entries(folder).values()

@@ -17,7 +17,7 @@ from dataclasses import dataclass, field
 from pathlib import Path, PurePosixPath
 from typing import BinaryIO, cast
 
-from qlop.cli.recovery.single_files.backup_files import IncompleteError, Read
+from qlop.cli.recovery.single_files.saved_tree import IncompleteError, Read
 from qlop.cli.terminal import CommandError
 
 PART_BYTES = 256 * 1024

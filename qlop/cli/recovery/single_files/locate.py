@@ -13,8 +13,8 @@ from dataclasses import dataclass, replace
 from pathlib import PurePosixPath
 
 from qlop.cli.recovery.single_files import local_copy
-from qlop.cli.recovery.single_files.backup_files import BackupFiles
 from qlop.cli.recovery.single_files.request import ROOT, Request
+from qlop.cli.recovery.single_files.saved_tree import SavedTree
 from qlop.cli.terminal import CommandError
 from qlop.model.observed.state import GuestConfig
 from qlop.ports import PortError
@@ -51,7 +51,7 @@ class Place:
         return self.root / self.path.relative_to(ROOT)
 
 
-def in_container(files: BackupFiles, request: Request, config: GuestConfig) -> Place:
+def in_container(files: SavedTree, request: Request, config: GuestConfig) -> Place:
     """Return the place of a path in the backup of a container.
 
     Raises:
@@ -91,7 +91,7 @@ def in_container(files: BackupFiles, request: Request, config: GuestConfig) -> P
     return replace(place, warnings=tuple(warnings))
 
 
-def in_vm(files: BackupFiles, request: Request) -> Place:
+def in_vm(files: SavedTree, request: Request) -> Place:
     """Return the place of a path in the backup of a VM.
 
     Raises:
@@ -138,7 +138,7 @@ def in_vm(files: BackupFiles, request: Request) -> Place:
 
 
 def _only_place(
-    files: BackupFiles,
+    files: SavedTree,
     request: Request,
     roots: Mapping[str, PurePosixPath],
     path: PurePosixPath,
@@ -156,7 +156,7 @@ def _only_place(
 
 
 def _walk(
-    files: BackupFiles, root: PurePosixPath, path: PurePosixPath, file_system: str | None
+    files: SavedTree, root: PurePosixPath, path: PurePosixPath, file_system: str | None
 ) -> Place:
     """Return the place of a path, or else of the longest beginning of it that exists."""
     top = Entry(name="", kind=EntryKind.FOLDER)
@@ -169,7 +169,7 @@ def _walk(
     return place
 
 
-def _file_systems(files: BackupFiles) -> Iterator[tuple[str, PurePosixPath]]:
+def _file_systems(files: SavedTree) -> Iterator[tuple[str, PurePosixPath]]:
     """Yield the name and path of each file system. A volume on several drives has one name."""
     for drive in filter(None, map(_DRIVE.fullmatch, files.entries(ROOT))):
         for group in files.entries(ROOT / drive[0]):
@@ -181,7 +181,7 @@ def _file_systems(files: BackupFiles) -> Iterator[tuple[str, PurePosixPath]]:
 
 
 def _readable(
-    files: BackupFiles, request: Request, roots: Mapping[str, PurePosixPath]
+    files: SavedTree, request: Request, roots: Mapping[str, PurePosixPath]
 ) -> tuple[dict[str, PurePosixPath], list[str]]:
     """Return the file systems that PVE can mount, and the names of the others, such as swap.
 
@@ -205,7 +205,7 @@ def _readable(
 
 
 def _mounts(
-    files: BackupFiles, roots: Mapping[str, PurePosixPath]
+    files: SavedTree, roots: Mapping[str, PurePosixPath]
 ) -> tuple[str | None, dict[PurePosixPath, str]]:
     """Return the only file system with an ``/etc/fstab``, and the source of each mount point."""
     places = [_walk(files, root, _FSTAB, name) for name, root in roots.items()]

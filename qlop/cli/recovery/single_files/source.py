@@ -11,7 +11,7 @@ from functools import partial
 
 from qlop.cli import arguments, read_cluster, terminal
 from qlop.cli.recovery import chosen_backup
-from qlop.cli.recovery.single_files.backup_files import ask
+from qlop.cli.recovery.single_files.saved_tree import ask
 from qlop.cli.terminal import CommandError
 from qlop.controller.prediction.preview import problem_of
 from qlop.controller.restore_orders import LISTED_MAX, Ignored

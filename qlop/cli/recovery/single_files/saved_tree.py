@@ -48,7 +48,7 @@ def ask(api: ProxmoxerApi, call: PveCall, parser: Callable[[Json], Known[T] | Un
     return found.value
 
 
-class BackupFiles:
+class SavedTree:
     """The files in a backup. Paths are PVE's: they begin with the name of an archive or a drive."""
 
     def __init__(self, api: ProxmoxerApi, volume: str, token_id: str) -> None:
