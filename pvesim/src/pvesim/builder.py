@@ -7,6 +7,7 @@ from dataclasses import replace
 from pvesim.cluster_spec import GIB, ClusterSpec, GuestSpec, SpecError, VolumeSpec
 from pvesim.core.access import AclEntry, Token, User
 from pvesim.core.engine import World
+from pvesim.core.pbs_state import BackupServer
 from pvesim.core.software import Os, Software, Unit
 from pvesim.core.state import Guest, Kind, Node, Pool, Storage, Volume
 from pvesim.guests import drives, from_file, power, status, units
@@ -37,6 +38,11 @@ def build(spec: ClusterSpec, *, seed: int, now: float) -> World:
             shared=storage.shared or storage.type == "pbs",
             nodes=list(storage.nodes),
             options=dict(storage.options),
+            server=BackupServer(
+                read_only=storage.read_only,
+                syncs_from=storage.syncs_from,
+                prune_job=storage.prune_job,
+            ),
             may_prune=storage.may_prune,
             verifies_new=storage.verifies_new,
             list_s_per_backup=storage.list_s_per_backup,

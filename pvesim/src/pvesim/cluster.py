@@ -15,7 +15,7 @@ from dataclasses import replace
 
 from pvesim import builder, guard, routes
 from pvesim.accidents import injection
-from pvesim.backup import scheduler
+from pvesim.backup import pbs_jobs, scheduler
 from pvesim.cluster_spec import ClusterSpec
 from pvesim.core import vmlist
 from pvesim.core.access import Identity
@@ -56,6 +56,7 @@ class Cluster:
         self._handlers = routes.handlers()
         self._table = schema.table()
         scheduler.begin(self.world, self._table.route("POST", "/nodes/node/vzdump"))
+        pbs_jobs.begin(self.world)
 
     @property
     def now(self) -> float:

@@ -112,6 +112,12 @@ class StorageSpec:
     """For the type ``pbs``: whether the server verifies each new backup."""
     list_s_per_backup: float = 0.0
     """For the type ``pbs``: how long the server needs for each backup in a list."""
+    read_only: bool = False
+    """For the type ``pbs``: whether its user on the server has only ``DatastoreReader``."""
+    syncs_from: str = ""
+    """For the type ``pbs``: the storage whose backups the server pulls each hour."""
+    prune_job: str = ""
+    """For the type ``pbs``: the retention that the server applies each night."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -272,6 +278,17 @@ PBS = StorageSpec(
     options={"server": "192.0.2.8", "datastore": "main", "username": "pve@pbs"},
 )
 """A Proxmox Backup Server. It is not part of the default cluster."""
+PBS_REMOTE = StorageSpec(
+    name="pbs-remote",
+    type="pbs",
+    content=("backup",),
+    total_gib=8000,
+    shared=True,
+    options={"server": "198.51.100.8", "datastore": "copies", "username": "reader@pbs"},
+    read_only=True,
+    syncs_from=PBS.name,
+)
+"""A second server that pulls the backups of ``PBS``. PVE may only read them."""
 
 _VOLUMES = (
     VolumeSpec(volid="local:vztmpl/debian-12-standard_12.7-1_amd64.tar.zst", size_gib=0.12),

@@ -5,7 +5,7 @@ import hashlib
 from dataclasses import replace
 
 from pvesim.accidents.guest_commands import guest_of
-from pvesim.backup import archives, jobs
+from pvesim.backup import archives, jobs, pbs_jobs
 from pvesim.cluster import Cluster
 from pvesim.core.engine import World
 from pvesim.core.software import App, Software
@@ -18,7 +18,14 @@ backup VMID [STORAGE] [age=DAYS] [notes=TEXT] [protected=1] [unfinished=1]
                                                  create a backup of any age
 archive VMID | VOLID damage                      the backup is damaged: restores fail
 archive VMID | VOLID damage app                  restores succeed, but services do not start
-pbs STORAGE verify                               verify all backups on a Proxmox Backup Server
+pbs STORAGE verify [SECONDS]                     verify all backups on a Proxmox Backup Server,
+                                                 and lock them for that time
+pbs STORAGE down | up                            the server is off: the storage is inactive
+pbs STORAGE access read | write                  its user may only read, or also make backups
+pbs STORAGE owner VMID USER                      give the backups of a guest to another user
+pbs STORAGE sync [SOURCE]                        pull new backups from another server now
+pbs STORAGE prune job RETENTION                  set the server's prune job, and run it now
+pbs STORAGE gc                                   free the space of deleted backups
 pbs STORAGE prune allow | deny                   give or take its user's right to delete backups
 pbs STORAGE list SECONDS                         its time for each backup in a list
 pbs STORAGE key new | lose | back                encrypt with a new key, lose it, or enter the key
@@ -26,7 +33,10 @@ pbs STORAGE key new | lose | back                encrypt with a new key, lose it
 vzdump conf NODE [OPTION=VALUE…]                 write /etc/vzdump.conf, the defaults of backups
 vzdump cron HH:MM OPTION=VALUE…                  add a daily job to vzdump.cron, as before PVE 7.1
 """
-_PBS_USAGE = "pbs STORAGE verify | prune allow|deny | list SECONDS | key new|lose|back"
+_PBS_USAGE = (
+    "pbs STORAGE verify [SECONDS] | prune allow|deny | list SECONDS | key new|lose|back | down | up"
+    " | access read|write | owner VMID USER | sync [SOURCE] | prune job RETENTION | gc"
+)
 
 
 def backup(cluster: Cluster, words: list[str]) -> str:
@@ -108,17 +118,19 @@ def archive(cluster: Cluster, words: list[str]) -> str:
 
 
 def backup_server(cluster: Cluster, words: list[str]) -> str:
-    """Run ``pbs STORAGE verify | prune allow|deny | list SECONDS | key new|lose|back``.
+    """Run ``pbs STORAGE …``, as in ``HELP``.
 
     Raises:
         ScriptError: the storage is not a Proxmox Backup Server, or the command is unknown.
     """
     storage = _server_of(cluster.world, words[0])
     match words[1:]:
-        case ["verify"]:
-            for volume in cluster.world.volumes.values():
-                if volume.storage == storage.name:
-                    pbs.verify(volume)
+        case ["down" | "up" as word]:
+            storage.server.is_down = word == "down"
+        case ["access", "read" | "write" as word]:
+            storage.server.read_only = word == "read"
+        case ["owner", vmid, user]:
+            _change_owner(cluster.world, storage, vmid, user)
         case ["prune", "allow" | "deny" as word]:
             storage.may_prune = word == "allow"
         case ["list", seconds]:
@@ -133,8 +145,34 @@ def backup_server(cluster: Cluster, words: list[str]) -> str:
                 raise ScriptError(f"storage '{storage.name}' has no encrypted backup")
             storage.options[pbs.KEY] = keys[-1]
         case _:
-            raise ScriptError(_PBS_USAGE)
+            _run_job(cluster.world, storage, words[1:])
     return f"backup server {storage.name}: {' '.join(words[1:])}"
+
+
+def _run_job(world: World, storage: Storage, words: list[str]) -> None:
+    match words:
+        case ["verify"]:
+            pbs_jobs.verify(world, storage, 0)
+        case ["verify", seconds]:
+            pbs_jobs.verify(world, storage, float(seconds))
+        case ["sync"] if storage.server.syncs_from:
+            pbs_jobs.sync(world, storage, _server_of(world, storage.server.syncs_from))
+        case ["sync", source]:
+            pbs_jobs.sync(world, storage, _server_of(world, source))
+        case ["prune", "job", retention]:
+            storage.server.prune_job = retention
+            pbs_jobs.prune(world, storage)
+        case ["gc"]:
+            pbs_jobs.collect_garbage(world, storage)
+        case _:
+            raise ScriptError(_PBS_USAGE)
+
+
+def _change_owner(world: World, storage: Storage, vmid: str, user: str) -> None:
+    group = archives.group(guest_of(world, vmid))
+    storage.server.owners[group] = user
+    if user == storage.options.get("username", "root@pam"):
+        del storage.server.owners[group]
 
 
 def _keys_of(world: World, storage: Storage) -> list[str]:

@@ -77,10 +77,15 @@ def name(guest: Guest, at: dt.datetime, compress: str) -> str:
 
 def snapshot_name(guest: Guest, at: dt.datetime) -> str:
     """Return the name of a backup on a Proxmox Backup Server."""
-    return f"{_group(guest)}/{guest.vmid}/{at:%Y-%m-%dT%H:%M:%SZ}"
+    return f"{group(guest)}/{at:%Y-%m-%dT%H:%M:%SZ}"
 
 
-def _group(guest: Guest) -> str:
+def group(guest: Guest) -> str:
+    """Return the group of a guest's backups on a Proxmox Backup Server."""
+    return f"{_type(guest)}/{guest.vmid}"
+
+
+def _type(guest: Guest) -> str:
     return "vm" if guest.kind is Kind.QEMU else "ct"
 
 
@@ -93,7 +98,7 @@ def begin(world: World, guest: Guest, storage: Storage, at: dt.datetime) -> Volu
             node="",
             size_bytes=1,
             used_bytes=0,
-            format=f"pbs-{_group(guest)}",
+            format=f"pbs-{_type(guest)}",
             content="backup",
             ctime=int(at.timestamp()),
             vmid=guest.vmid,
@@ -137,7 +142,7 @@ def write(
             node=volumes.place(storage, guest.node),
             size_bytes=_logical_bytes(guest, saved) if is_pbs else max(1, size // 2),
             used_bytes=size // 2,
-            format=f"pbs-{_group(guest)}" if is_pbs else file.partition(".")[2],
+            format=f"pbs-{_type(guest)}" if is_pbs else file.partition(".")[2],
             content="backup",
             ctime=int(at.timestamp()),
             vmid=guest.vmid,

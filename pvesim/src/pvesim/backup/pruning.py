@@ -39,8 +39,8 @@ REFUSED = "error pruning backups - check log"
 
 def check_allowed(task: Task, storage: Storage, backup: Volume) -> None:
     """Fail if the backup server does not let its user prune the backups of a guest."""
-    if refusal := pbs.prune_refusal(storage):
-        group = backup.name.removeprefix("backup/").rpartition("/")[0]
+    group = pbs.group_of(backup.name)
+    if refusal := pbs.prune_refusal(storage, group):
         task.say(f"ERROR: prune '{group}': {refusal}")
         raise TaskError(REFUSED)
 
@@ -58,7 +58,8 @@ def _marks(call: Call) -> list[tuple[str, Volume]]:
     groups: dict[tuple[int | None, Kind], list[Volume]] = {}
     for volume in world.volumes.values():
         is_here = (volume.storage, volume.node) == (name, volumes.place(storage, call.node))
-        if is_here and volume.content == "backup" and volume.vmid is not None:
+        is_seen = is_here and (_is_one_group(call) or not pbs.is_hidden(storage, volume))
+        if is_seen and volume.content == "backup" and volume.vmid is not None:
             groups.setdefault((volume.vmid, volume.saved_kind), []).append(volume)
     marked: list[tuple[str, Volume]] = []
     for (vmid, kind), found in groups.items():
@@ -71,11 +72,19 @@ def _marks(call: Call) -> list[tuple[str, Volume]]:
     return sorted(marked, key=lambda pair: (pair[1].vmid or 0, pair[1].ctime))
 
 
+def _is_one_group(call: Call) -> bool:
+    """Return whether PVE asks a backup server for one group, without listing the backups first."""
+    return {"vmid", "type"} <= call.params.keys()
+
+
 def prune_preview(call: Call) -> Json:
     """Answer ``GET …/prunebackups`` with what a pruning would do."""
     marked = _marks(call)
-    is_one_group = {"vmid", "type"} <= call.params.keys()
-    if (marked or is_one_group) and not call.world.storages[call.params["storage"]].may_prune:
+    storage = call.world.storages[call.params["storage"]]
+    groups = {pbs.group_of(one.name) for _, one in marked} | (
+        {""} if _is_one_group(call) else set()
+    )
+    if any(pbs.prune_refusal(storage, group) for group in groups):
         raise ApiError(REFUSED)
     return [
         {
@@ -105,7 +114,7 @@ def _prune(call: Call, task: Task) -> Worker:
         check_allowed(task, call.world.storages[volume.storage], volume)
         if mark == "remove":
             task.say(f"removing backup {volume.volid}")
-            volumes.drop(call.world, volume)
+            pbs.remove(call.world, volume)
             yield 0.2
 
 

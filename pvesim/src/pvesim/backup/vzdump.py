@@ -106,6 +106,9 @@ def _dump_all(call: Call, task: Task, vmids: list[int], skipped: list[int]) -> W
             f"could not get storage information for '{name}': can't use storage '{name}' for "
             f"backups - wrong content type"
         )
+    if world.storages[name].server.is_down:
+        why = f"error fetching datastores - {volumes.no_connection(world.storages[name])}"
+        raise TaskError(f"could not activate storage '{name}': {name}: {why}")
     yield from _take_turn(complete, task)
     named = re.split(r"[,;\s]+", call.text("vmid"))
     hidden = {"node", "vmid", "job-id"}
@@ -205,6 +208,7 @@ def _dump(call: Call, task: Task, guest: Guest, storage_name: str) -> Worker:
         if storage.is_pbs:
             name = archives.snapshot_name(guest, at)
             task.say(f"INFO: creating Proxmox Backup Server archive '{name}'")
+            pbs.check_new(storage, name)
             begun = archives.begin(world, guest, storage, at)
         else:
             name = archives.name(guest, at, call.text("compress", "0"))
@@ -282,7 +286,7 @@ def _write_archive(
         volume for volume in found if archives.marks(found, policy)[volume.volid] == "remove"
     ]
     for volume in pruned:
-        volumes.drop(call.world, volume)
+        pbs.remove(call.world, volume)
     more = " not covered by keep-retention policy" if pruned else ""
     task.say(f"INFO: pruned {len(pruned)} backup(s){more}")
 

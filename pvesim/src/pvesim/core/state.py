@@ -11,6 +11,7 @@ from enum import Enum
 
 from pvesim.core import conffile
 from pvesim.core.ceph_state import Ceph
+from pvesim.core.pbs_state import BackupServer
 from pvesim.core.software import NOTHING, Haproxy, Software, UnitState
 
 
@@ -302,6 +303,7 @@ class Storage:
     """The growth that the history of the storage shows."""
     own_bytes: dict[str, int] = field(default_factory=dict)
     """Space used by the volumes of the cluster, by node."""
+    server: BackupServer = field(default_factory=BackupServer)
     may_prune: bool = True
     verifies_new: bool = False
     list_s_per_backup: float = 0.0

@@ -204,7 +204,7 @@ def _storages(call: Call) -> Iterator[Row]:
                 "shared": 1 if storage.shared else 0,
                 "status": "unknown",
             }
-            if world.now - world.pushed_at[node] <= STALE_S:
+            if world.now - world.pushed_at[node] <= STALE_S and not storage.server.is_down:
                 row["status"] = "available"
                 row["disk"] = volumes.used_bytes(storage, node)
                 row["maxdisk"] = storage.total_bytes

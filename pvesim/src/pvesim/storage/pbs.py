@@ -8,8 +8,10 @@ import re
 from collections.abc import Sequence
 
 from pvesim.core.call import Call
+from pvesim.core.engine import World
 from pvesim.core.state import Storage, Task, Volume
 from pvesim.messages import ApiError, Row, TaskError
+from pvesim.storage import volumes
 
 NAME = re.compile(r"backup/(?:vm|ct)/(\d+)/\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ")
 KEY = "encryption-key"
@@ -47,15 +49,98 @@ def wait_for_list(call: Call, storage: Storage, backups: Sequence[Volume]) -> No
     call.delay_s = seconds
 
 
-def prune_refusal(storage: Storage) -> str:
+def group_of(name: str) -> str:
+    """Return the group of the backup with this name, such as ``vm/100``."""
+    return name.removeprefix("backup/").rpartition("/")[0]
+
+
+def _path(storage: Storage) -> str:
+    parts = map(storage.options.get, ("datastore", "namespace"))
+    return f"/datastore/{'/'.join(filter(None, parts))}"
+
+
+def _denial(storage: Storage, privilege: str) -> str:
+    return f"permission check failed - missing Datastore.Modify|{privilege} on {_path(storage)}"
+
+
+def _owner_refusal(storage: Storage, group: str) -> str:
+    owner, user = storage.server.owners.get(group), storage.options.get("username", "root@pam")
+    return f"backup owner check failed ({user} != {owner})" if owner else ""
+
+
+def is_hidden(storage: Storage, backup: Volume) -> bool:
+    """Return whether the server lists a backup only for another owner. A reader sees all."""
+    return not storage.server.read_only and group_of(backup.name) in storage.server.owners
+
+
+def check_new(storage: Storage, name: str) -> None:
+    """Refuse a new backup of a reader, or in the group of another owner.
+
+    Raises:
+        TaskError: the server refuses.
+    """
+    refusal = _owner_refusal(storage, group_of(name))
+    if storage.server.read_only:
+        refusal = f"missing permissions 'Datastore.Backup' on '{_path(storage)}'"
+    if refusal:
+        raise TaskError(f"backup connect failed: command error: {refusal}")
+
+
+def prune_refusal(storage: Storage, group: str = "") -> str:
     """Return why the server neither deletes backups nor previews that. Empty: it does."""
-    if storage.may_prune:
+    if storage.server.read_only or not storage.may_prune:
+        return f"{_FAILED} {_denial(storage, 'Datastore.Prune')}"
+    refusal = _owner_refusal(storage, group)
+    return refusal and f"{_FAILED} {refusal}"
+
+
+def _lock_refusal(storage: Storage, backup: Volume) -> str:
+    if backup.volid not in storage.server.verifying:
         return ""
-    path = "/".join(filter(None, map(storage.options.get, ("datastore", "namespace"))))
-    return (
-        f"{_FAILED} permission check failed - missing Datastore.Modify|Datastore.Prune on "
-        f"/datastore/{path}"
-    )
+    folder = f"/mnt{_path(storage)}/{backup.name.removeprefix('backup/')}"
+    return f'unable to acquire lock on snapshot directory "{folder}" - possibly running or in use'
+
+
+def check_deletion(storage: Storage, backup: Volume) -> None:
+    """Refuse to delete one backup.
+
+    Raises:
+        TaskError: the user may not, or a verification has locked the backup.
+    """
+    if refusal := prune_refusal(storage, group_of(backup.name)):
+        raise TaskError(refusal)
+    if refusal := _lock_refusal(storage, backup):
+        raise TaskError(f"{_FAILED} {refusal}")
+
+
+def check_update(storage: Storage, backup: Volume, *, protects: bool) -> None:
+    """Refuse to change the notes or the protection. A verification locks only the protection.
+
+    Raises:
+        ApiError: the server refuses, or is down.
+    """
+    if storage.server.is_down:
+        raise ApiError(volumes.no_connection(storage))
+    refusal = _owner_refusal(storage, group_of(backup.name))
+    if storage.server.read_only:
+        refusal = _denial(storage, "Datastore.Backup")
+    if refusal := refusal or (_lock_refusal(storage, backup) if protects else ""):
+        raise ApiError(refusal if protects else f"{_FAILED} {refusal}")
+
+
+def remove(world: World, backup: Volume) -> None:
+    """Delete a backup of any storage. On a server, its space stays used until a garbage collection.
+
+    A pruning skips a locked backup, and does not fail.
+    """
+    storage = world.storages[backup.storage]
+    if backup.volid in storage.server.verifying:
+        return
+    volumes.drop(world, backup)
+    if storage.is_pbs:
+        touched_at = max(backup.ctime, storage.server.collected_at)
+        storage.server.garbage.append((touched_at, backup.used_bytes))
+        storage.own_bytes[""] += backup.used_bytes
 
 
 def check_finished(backup: Volume) -> None:
@@ -69,7 +154,9 @@ def check_finished(backup: Volume) -> None:
 
 
 def _key_refusal(storage: Storage, backup: Volume) -> str:
-    """Return why the client can't decrypt a backup, as ``check_fingerprint`` words it."""
+    """Return why the client can't open a backup. For keys it follows ``check_fingerprint``."""
+    if is_hidden(storage, backup):
+        return _owner_refusal(storage, group_of(backup.name))
     needed, given = backup.key, key_of(storage)
     if needed in {"", given}:
         return ""

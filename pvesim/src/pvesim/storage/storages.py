@@ -166,12 +166,13 @@ def node_list(call: Call) -> Json:
 
 
 def _status_row(call: Call, storage: Storage) -> Row:
-    usable = not storage.disabled and volumes.is_on_node(storage, call.node)
+    enabled = not storage.disabled and volumes.is_on_node(storage, call.node)
+    usable = enabled and not storage.server.is_down
     return {
         "type": storage.type,
         "content": ",".join(storage.content),
         "shared": 1 if storage.shared else 0,
-        "enabled": 1 if usable else 0,
+        "enabled": 1 if enabled else 0,
         "active": 1 if usable else 0,
         "total": storage.total_bytes if usable else 0,
         "used": volumes.used_bytes(storage, call.node) if usable else 0,
@@ -201,6 +202,8 @@ def content(call: Call) -> Json:
         if (wanted and volume.content not in wanted) or _is_hidden(call, storage, volume):
             continue
         if vmid is not None and not _is_listed_for(volume, int(vmid)):
+            continue
+        if storage.is_pbs and pbs.is_hidden(storage, volume):
             continue
         listed.append(volume)
     if storage.is_pbs:
@@ -375,11 +378,14 @@ def volume_update(call: Call) -> None:
     volume = volumes.find(call.world, volid, call.node)
     if volume is None:
         return
+    server = call.world.storages[storage]
     if "notes" in call.params:
+        pbs.check_update(server, volume, protects=False)
         volume.notes = call.params["notes"]
     if "protected" in call.params:
         if call.flag("protected") and not volume.protected:
             _check_protected_max(call, volume)
+        pbs.check_update(server, volume, protects=True)
         volume.protected = call.flag("protected")
 
 
@@ -389,9 +395,9 @@ def _check_protected_max(call: Call, volume: Volume) -> None:
     storage = volumes.config_of(call.world, name)
     usual = "-1" if call.may(f"/storage/{storage.name}", "Datastore.Allocate") else "5"
     allowed = int(storage.options.get("max-protected-backups", usual))
-    own = (name, volume.node, volume.vmid)
+    own = (name, volume.node, volume.vmid, volume.saved_kind)
     protected = sum(
-        one.protected and (one.volid.partition(":")[0], one.node, one.vmid) == own
+        one.protected and (one.storage, one.node, one.vmid, one.saved_kind) == own
         for one in call.world.volumes.values()
     )
     if -1 < allowed <= protected:
@@ -428,12 +434,14 @@ def _delete(call: Call, task: Task, volid: str) -> Worker:
         raise TaskError(f"cannot remove protected volume '{volume.name}' on '{volume.storage}'")
     if refusal := pbs.prune_refusal(volumes.config_of(call.world, call.params["storage"])):
         raise TaskError(refusal)
+    if volume is not None:
+        pbs.check_deletion(call.world.storages[volume.storage], volume)
     yield call.world.spec.timing.allocate_s
     yield from volumes.lock(call.world, task, call.params["storage"])
     if volume is not None:
         if volumes.children(call.world, volume):
             raise TaskError(f"base volume '{volid}' is still in use by linked clones")
-        volumes.drop(call.world, volume)
+        pbs.remove(call.world, volume)
     task.say(f"Removed volume '{volid}'")
 
 

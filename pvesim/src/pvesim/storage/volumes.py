@@ -37,14 +37,22 @@ def on_node(world: World, name: str, node: str) -> Storage:
     """Return a storage that is enabled and available on ``node``.
 
     Raises:
-        ApiError: 500, it does not exist, is disabled, or is not available there.
+        ApiError: 500, it does not exist, is disabled, is not available there, or its server is down.
     """
     storage = config_of(world, name)
     if storage.disabled:
         raise ApiError(f"storage '{name}' is disabled")
     if storage.nodes and node not in storage.nodes:
         raise ApiError(f"storage '{name}' is not available on node '{node}'")
+    if storage.server.is_down:
+        raise ApiError(f"{name}: error fetching datastores - {no_connection(storage)}")
     return storage
+
+
+def no_connection(storage: Storage) -> str:
+    """Return the error of PVE's client for a Proxmox Backup Server that is down."""
+    server = storage.options.get("server", storage.name)
+    return f"500 Can't connect to {server}:8007 (Connection refused)"
 
 
 def is_on_node(storage: Storage, node: str) -> bool:
