@@ -541,6 +541,16 @@ groups:
             Run `qlop backups` for details. Make a new backup of the guest in PVE, and check the
             storage.
 
+      - alert: QlopBackupKeyMissing
+        expr: qlop_backup_keys_missing > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: Backups can't be decrypted, because their storage does not have their key.
+          description: >-
+            Run `qlop backups` for the storage and the key. Find the old key now, while somebody
+            may still have it.
+
       - alert: QlopBackupMissing
         expr: last_over_time(qlop_guest_backup_state{state="missing"}[10m])
         for: 1d

@@ -106,12 +106,14 @@ def vanished_guest(seen: CycleResult, want: DesiredGuest) -> VanishedGuest:
     return gone
 
 
-def backup_question(seen: CycleResult, name: GuestName, at: datetime | None = None) -> Questions:
+def backup_question(
+    seen: CycleResult, name: GuestName, at: datetime | None = None, only: str = ""
+) -> Questions:
     """Return what has to be read to choose a backup of a guest, which may be missing."""
     assert seen.source is not None, "the cluster was read"
     builder = PlanBuilder(seen.source)
     want = wanted_guest(seen, name)
-    own_backups.OwnBackups(builder, want).choice(at)
+    own_backups.OwnBackups(builder, want, only).choice(at)
     if is_missing(seen, name):  # The journal may be from before its last guest.
         builder.ask(Questions(vmid_uses=True, archived=True))
     if gone := seen.source.history.vanished.get(want.replica):
@@ -147,8 +149,11 @@ def choose(
     at: datetime | None = None,
     *,
     ignores: Ignored = Ignored.NOTHING,
+    only: str = "",
 ) -> Chosen:
     """Return the newest backup that counts, or the newest one from the time ``at`` or before.
+
+    ``only`` is the storage that a person has chosen.
 
     Raises:
         CommandError: if there is none, or if a better one may exist that qlop can't see.
@@ -159,12 +164,18 @@ def choose(
     else:
         guest_in_use.existing(seen, want)
     builder = PlanBuilder(seen.source)
-    own, repair = own_backups.OwnBackups(builder, want), builder.catalogue.repair(want)
+    own, repair = own_backups.OwnBackups(builder, want, only), builder.catalogue.repair(want)
     choice, who = own.choice(at), f"{want.name} ({own.line[-1].vmid})"
     found, unseen, repair = choice.found, choice.unseen, choice.repair(repair)
     if found is None and unseen:
         raise CommandError(
             f"qlop can't see all backups of {who}: {summary(unseen)}. Nothing was changed.", repair
+        )
+    if found is None and only:
+        when = " from this time or before" if at is not None else ""
+        raise CommandError(
+            " ".join((f"Storage {only} has no usable backup of {who}{when}.", *choice.notes)),
+            f"to list the backups with their storages: `qlop backups {want.name}`",
         )
     if found is None:
         raise _no_backup(own, want.name, who, choice.notes, at)

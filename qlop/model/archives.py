@@ -22,6 +22,22 @@ class Verification(Enum):
     """The storage has not verified this backup yet."""
     NOT_OFFERED = "not-offered"
     """The storage does not verify backups."""
+    KEY_MISSING = "key-missing"
+    """The backup is encrypted with a key that its storage does not have, so PVE can't read it."""
+
+
+NO_FINGERPRINT = "1"
+"""What PVE shows for a key that is too old to have a fingerprint."""
+
+
+def key_text(key: str) -> str:
+    """Return "encryption key" with the beginning of a fingerprint, as the backup server shows it."""
+    return "encryption key" if key == NO_FINGERPRINT else f"encryption key {key[:23]}"
+
+
+def no_key_text(storage: StorageId, key: str) -> str:
+    """Return why a backup with ``KEY_MISSING`` can't be restored."""
+    return f"storage {storage} does not have its {key_text(key)}"
 
 
 # Describe the backups on the storages of the cluster, and what the storages can do.
@@ -45,11 +61,22 @@ class Archive:
     verification: Verification = Verification.NOT_OFFERED
     is_protected: bool = False
     notes: str = ""
+    key: str = field(default="", repr=False)
+    """The fingerprint of its encryption key, empty if it is not encrypted."""
+
+    @property
+    def lacks_key(self) -> bool:
+        """Return whether its storage can't decrypt it."""
+        return self.verification is Verification.KEY_MISSING
 
     @property
     def is_usable(self) -> bool:
         """Return whether nothing speaks against a restore from this backup."""
-        return self.size_bytes > 0 and self.verification is not Verification.FAILED
+        return (
+            self.size_bytes > 0
+            and self.verification is not Verification.FAILED
+            and not self.lacks_key
+        )
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -61,6 +88,11 @@ class PruneRequest:
     kind: GuestKind
     keep: str
     """The rules, as in PVE's option ``prune-backups``."""
+
+
+def is_prune_refusal(answer: Reading[tuple[str, ...]] | None) -> bool:
+    """Return whether a backup server has failed a preview. PVE does not say why."""
+    return isinstance(answer, Unknown) and "error pruning backups" in answer.reason
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -89,6 +121,18 @@ class Archives:
             return found
         backups = found.value.get(vmid, ())
         return Known(tuple(backup for backup in backups if kind in {None, backup.kind}))
+
+    def lacks_key(self, volume: str, vmid: VmId) -> bool:
+        """Return whether a backup is listed, and its storage can't decrypt it."""
+        listed = self.of(vmid, None, StorageId(volume.partition(":")[0]))
+        found = listed.value if isinstance(listed, Known) else ()
+        return any(one.volume == volume and one.lacks_key for one in found)
+
+
+def locked_out(backups: Collection[Archive]) -> list[Archive]:
+    """Return the backups without a key of which no other storage has a usable copy."""
+    usable = {(one.vmid, one.taken_at) for one in backups if one.is_usable}
+    return [one for one in backups if one.lacks_key and (one.vmid, one.taken_at) not in usable]
 
 
 def by_guest(backups: Iterable[Archive]) -> Mapping[VmId, tuple[Archive, ...]]:

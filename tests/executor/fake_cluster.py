@@ -168,6 +168,8 @@ class FakeCluster:
             case "snapshot":
                 names = [*sorted(self._guest(call).snapshots), "current"]
                 return [{"name": name} for name in names]
+            case "storage":
+                return [{"storage": "nas", "type": "pbs", "encryption-key": "ab:cd"}]
             case "pools" | "content":
                 return list(self.pools if call.route == "/pools" else self.backups)
             case other:

@@ -317,6 +317,8 @@ def verified(row: dict[str, Json]) -> dict[str, Json]:
             id="damaged",
         ),
         pytest.param(verified(BACKUP), [BACKUP], False, id="no-longer-verified"),
+        pytest.param(BACKUP, [{**BACKUP, "encrypted": "ab:cd"}], True, id="key-is-there"),
+        pytest.param(BACKUP, [{**BACKUP, "encrypted": "12:34"}], False, id="key-is-gone"),
     ],
 )
 async def test_guest_is_destroyed_only_if_its_backup_has_not_changed(

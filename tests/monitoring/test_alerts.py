@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from pvesim.cluster_spec import Timing
-from qlop.model.features.backups import BackupState
+from qlop.model.features.backups import BackupState, MissingKey
 from qlop.model.features.drain import DrainState, NodeDrain
 from qlop.model.features.firewall import AccessProbed
 from qlop.model.features.survive import SurviveState, SurviveStatus
@@ -226,6 +226,9 @@ async def test_late_copy_alerts_at_once_and_first_copy_does_not(tmp_path: Path) 
     check(tmp_path, case(scrapes, *checks))
 
 
+LOST_KEY = MissingKey(storage=StorageId("pbs"), fingerprint="ab:cd")
+
+
 def bad_statuses(good: Status) -> dict[str, Status]:
     """Return a status for each of the other alerts. A comma separates alerts with one cause."""
     db, usage = good.subjects[0], good.usage
@@ -265,6 +268,9 @@ def bad_statuses(good: Status) -> dict[str, Status]:
         **{alert: replace(good, subjects=(guest,)) for alert, guest in guests.items()},
         **{alert: replace(good, usage=found) for alert, found in usages.items()},
         **{f"{alert} guest=db": replace(good, backups=(one,)) for alert, one in backups.items()},
+        "BackupKeyMissing": replace(
+            good, backups=(replace(good.backups[0], missing_keys=(LOST_KEY,)),)
+        ),
         "GuestUnseen guest=db": replace(good, unseen=frozenset({"db"})),
         "AccessWrong": replace(
             good,

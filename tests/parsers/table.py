@@ -366,8 +366,8 @@ CLUSTER: Mapping[str, Parser] = {
     "files": of_json(parse_site.parse_files, _BACKUP),
     "pools": of_json(parse_site.parse_pools, [{"poolid": "a"}]),
     "guests of jobs": of_json(parse_site.parse_job_vmids, [{"vmid": "100,101"}]),
-    "encrypting": of_json(
-        parse_archives.parse_encrypting,
+    "keys": of_json(
+        parse_archives.parse_keys,
         [{"storage": "a", "type": "pbs", "encryption-key": "b"}],
     ),
     "zone": of_json(parse_archives.parse_zone, {"timezone": ZONE}),

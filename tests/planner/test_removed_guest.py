@@ -166,6 +166,14 @@ DETACHED = b.guest(
             id="backup-damaged",
         ),
         pytest.param(
+            with_backups(
+                OFF, b.backup(taken_at=AFTER_SHUTDOWN, verification=Verification.KEY_MISSING)
+            ),
+            Hold.BACKUP_NEEDED,
+            "does not have its encryption key",
+            id="backup-without-its-key",
+        ),
+        pytest.param(
             with_backups(OFF, reading=Unknown("nas: no answer")),
             Hold.OBSERVATION_INCOMPLETE,
             "nas: no answer",

@@ -456,6 +456,7 @@ NOT_HOLDS = (
     "reverts/kept_values: commands",  # Lines for a manifest; tests/guests/reverts writes them.
     "changes/snapshot_support: commands",  # test_storage_warnings.py runs it.
     "backups/backup_jobs: pvesh set",  # tests/features/backups/test_foreign_jobs.py runs it.
+    "backups/refusals: pvesm set",  # tests/features/backups/test_backup_server.py runs it.
     "changes/power: ha-manager crm-command",  # tests/features/survive/test_ready.py runs it.
     # tests/laws/recovery/test_new_vmid.py runs these.
     *(f"new_vmid/left_behind: {one}" for one in ("commands", "qlop backup")),

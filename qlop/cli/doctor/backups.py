@@ -3,14 +3,12 @@
 from qlop.model.check_result import CheckResult, skipped
 from qlop.model.reading import Unknown
 from qlop.ports import PveApi
-from qlop.pve.calls import read_calls
-from qlop.pve.parsers.parse_archives import parse_encrypting
-from qlop.pve.reads import api_reads
+from qlop.pve.reads import backup_keys
 
 
 async def check(api: PveApi) -> list[CheckResult]:
     """Return a result for each storage that encrypts. qlop can't see a copy of a key."""
-    found = await api_reads.ask(api, read_calls.storages(), parse_encrypting)
+    found = await backup_keys.read(api)
     if isinstance(found, Unknown):
         return [skipped(f"It is unknown whether a storage encrypts backups: {found.reason}")]
     return [
@@ -20,5 +18,6 @@ async def check(api: PveApi) -> list[CheckResult]:
             f"Keep /etc/pve/priv/storage/{name}.enc outside the cluster, with the entry of {name}"
             " in /etc/pve/storage.cfg. See docs/emergencies.md#keep-outside-the-cluster.",
         )
-        for name in sorted(found.value)
+        for name, key in sorted(found.value.items())
+        if key
     ]

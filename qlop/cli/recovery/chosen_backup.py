@@ -41,6 +41,7 @@ def read(
     ignores: Ignored = Ignored.STORAGES,
     *,
     is_swap: bool = False,
+    only: str = "",
 ) -> tuple[CycleResult, ObservedBackup]:
     """Return the state of the cluster, and the newest backup of a guest from ``at`` or before.
 
@@ -57,7 +58,7 @@ def read(
         return read_cluster.read_more(
             settings,
             lambda seen: check(seen, guest),
-            lambda seen: restore_orders.backup_question(seen, guest, until).joined(more),
+            lambda seen: restore_orders.backup_question(seen, guest, until, only).joined(more),
         )
 
     seen = read_backups()
@@ -74,7 +75,7 @@ def read(
         )
         seen = read_backups()
     chosen = restore_orders.choose(
-        seen, restore_orders.wanted_guest(seen, guest), until, ignores=ignores
+        seen, restore_orders.wanted_guest(seen, guest), until, ignores=ignores, only=only
     )
     _show(seen, chosen.backup)
     terminal.show_on_stderr([line(Span(text, Tone.WARN)) for text in chosen.warnings])

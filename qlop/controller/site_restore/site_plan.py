@@ -49,6 +49,8 @@ class Wishes:
     node: NodeName | None = None
     at: datetime | None = None
     storage: str = ""
+    only: str = ""
+    """The storage from which all backups are taken. Empty: any."""
     empty: frozenset[GuestName] = frozenset()
     skip: frozenset[GuestName] = frozenset()
     with_dumps: bool = False
@@ -153,7 +155,7 @@ class SitePlan:
         is_agreed = want.name in self.wishes.empty or self.is_confirmed(want)
         if can_be_built and is_agreed and not self.ordered(want):
             return replace(row, way=Way.EMPTY)
-        own, given = own_backups.OwnBackups(builder, want), self.ordered(want)
+        own, given = own_backups.OwnBackups(builder, want, self.wishes.only), self.ordered(want)
         choice = own.choice(self.wishes.at)
         listed = own.restorable() if given is not None and self.wishes.at is None else []
         listed = [] if isinstance(listed, Unknown) else listed
@@ -170,6 +172,8 @@ class SitePlan:
         return self._restore(want, gone, choice.found.backup, (*ignored, *choice.notes), None)
 
     def _none_text(self, want: DesiredGuest, choice: own_backups.Choice) -> str:
+        if self.wishes.only:
+            return " ".join((f"No backup was found on {self.wishes.only}.", *choice.notes))
         parts = [f"No backup was found{' from this time or before' if self.wishes.at else ''}."]
         parts += (*choice.notes, deleted_guests.other_cluster_hint(self.builder, want))
         gone = self.vanished.get(want.replica)

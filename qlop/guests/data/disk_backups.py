@@ -131,7 +131,7 @@ class DiskBackups:
     def _has(self, backup: Archive, disk: str) -> bool | None:
         """Return whether a backup of this replica has a disk, None if it is not read."""
         content = self._observed.backup_contents.get(backup.volume)
-        if not isinstance(content, Known):
+        if not isinstance(content, Known) or backup.lacks_key:
             return None
         saved = content.value.config
         owner = self._builder.catalogue.owner(backup.volume, backup.vmid, backup.notes)
@@ -187,11 +187,18 @@ class DiskBackups:
         return {name for name in places if not isinstance(lists.get(StorageId(name)), Known)}
 
     def _listed(self, vmids: set[VmId], places: set[str]) -> list[Archive]:
-        """Return the usable backups of some VMIDs, the newest first. Also ask ``_unlisted``."""
+        """Return the usable backups of some VMIDs, the newest first. Also ask ``_unlisted``.
+
+        Those without a key are included: it may come back, so they count as unreadable.
+        """
         archives, found = self._observed.archives, list[Archive]()
         for vmid, place in product(sorted(vmids), sorted(places)):
             listed = archives and archives.of(vmid, self._guest.kind, StorageId(place))
             found += listed.value if isinstance(listed, Known) else ()
         names = {None, *self._builder.cluster_names}
-        usable = (one for one in found if one.is_usable and cluster_in(one.notes) in names)
+        usable = (
+            one
+            for one in found
+            if (one.is_usable or one.lacks_key) and cluster_in(one.notes) in names
+        )
         return sorted(usable, key=lambda one: one.taken_at, reverse=True)

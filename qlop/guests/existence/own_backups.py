@@ -6,7 +6,7 @@ newest one is read.
 """
 
 from collections.abc import Iterable, Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from typing import Generic, Self, TypeVar
 
@@ -15,10 +15,10 @@ from qlop.guests.data.disk_data import DiskData
 from qlop.guests.existence import last_seen
 from qlop.guests.ownership.catalogue import NOT_READ, Ours, SomebodyElses, Unreadable, doubt_text
 from qlop.guests.ownership.marks import config_of
-from qlop.model.archives import Archive, Verification, cluster_in
+from qlop.model.archives import Archive, Verification, cluster_in, no_key_text
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.lineage import Lineage, Turn, in_use_at
-from qlop.model.ids import VmId
+from qlop.model.ids import StorageId, VmId
 from qlop.model.local_time import utc_text
 from qlop.model.observed.state import ObservedBackup
 from qlop.model.plan.questions import Questions
@@ -79,10 +79,15 @@ class Choice:
 
 
 class OwnBackups:
-    """The backups of all guests that a replica has had. Its guest in use may be missing."""
+    """The backups of all guests that a replica has had. Its guest in use may be missing.
 
-    def __init__(self, builder: PlanBuilder, want: DesiredGuest) -> None:
-        self._builder, self._want, self._replica = builder, want, want.replica
+    With ``only``, a restore takes no backup from another storage.
+    """
+
+    def __init__(self, builder: PlanBuilder, want: DesiredGuest, only: str = "") -> None:
+        self._builder, self._want, self._replica, self._only = builder, want, want.replica, only
+        service = builder.source.desired.services.get(want.service)
+        self._declared = service.backup.storage if service and service.backup else None
         owners = builder.ownership
         guest, found = owners.owned.get(self._replica), owners.generations.get(self._replica)
         gone = None if guest is not None else last_seen.vanished(builder).get(self._replica)
@@ -153,13 +158,16 @@ class OwnBackups:
 
     def _listed(self, at: datetime | None) -> list[Judged[ObservedBackup]]:
         """Ask for the backups, and for the contents of as many as it takes to find one that counts."""
+        found = [one for one in self._everywhere(at) if self._only in {"", one.backup.storage}]
+        self._builder.ask(Questions(backup_contents=frozenset(self._to_read(found))))
+        return found
+
+    def _everywhere(self, at: datetime | None) -> list[Judged[ObservedBackup]]:
         self._builder.ask(Questions(missing=self.vmids))
         readings = self._builder.source.observed.backups
-        found = self.preferred(
+        return self.preferred(
             (
-                Judged(backup=backup, vmid=vmid, refusal=DAMAGED)
-                if backup.verification is Verification.FAILED
-                else self._judge(vmid, backup, at)
+                self._judge_for_restore(vmid, backup, at)
                 for vmid in sorted(self.vmids)
                 if isinstance(listed := readings.get(vmid), Known)
                 for backup in listed.value
@@ -167,7 +175,16 @@ class OwnBackups:
             ),
             at,
         )
-        self._builder.ask(Questions(backup_contents=frozenset(self._to_read(found))))
+
+    def _judge_for_restore(
+        self, vmid: VmId, backup: ObservedBackup, at: datetime | None
+    ) -> Judged[ObservedBackup]:
+        """Judge a backup. A missing key is a doubt, because somebody may still have that key."""
+        if backup.verification is Verification.FAILED:
+            return Judged(backup=backup, vmid=vmid, refusal=DAMAGED)
+        found = self._judge(vmid, backup, at)
+        if backup.verification is Verification.KEY_MISSING and not found.refusal:
+            return replace(found, doubt=no_key_text(backup.storage, backup.key))
         return found
 
     def choice(self, at: datetime | None = None) -> Choice:
@@ -180,28 +197,66 @@ class OwnBackups:
             doubt_text(one.backup.volume, one.backup.taken_at, one.doubt or FUTURE)
             for one in better
             if one.doubt or one.refusal == FUTURE
+            if one.doubt == NOT_READ or not _is_copy(one, found)
         )
         is_waiting = any(one.doubt == NOT_READ for one in better) or NOT_LISTED in gaps
         elsewhere = () if is_waiting else self._unseen_elsewhere(found, at)
-        passed = next((one for one in better if one.refusal), None)
+        passed = next((one for one in better if one.refusal and not _is_copy(one, found)), None)
         return Choice(
             found=found,
             unseen=tuple(dict.fromkeys((*gaps, *doubts, *elsewhere))),
-            notes=(*self._notes(found, passed, listed), *self._with_more_disks(found, listed)),
+            notes=(
+                *self._notes(found, passed, listed),
+                *self._storage_notes(found, at),
+                *self._with_more_disks(found, listed),
+            ),
             future=max(
                 (one.backup.taken_at for one in better if one.refusal == FUTURE), default=None
             ),
         )
 
-    def before(self, volume: str) -> ObservedBackup | None:
-        """Return the backup that counts, and is the last one before a damaged one."""
+    def instead_of(self, volume: str) -> ObservedBackup | None:
+        """Return the next best backup after a damaged one: its copy, or the last one before it."""
         self.with_other_guests()
-        at = next(
-            (one.backup.taken_at for one in self._listed(None) if one.backup.volume == volume),
-            None,
-        )
-        earlier = self._listed(at - timedelta(seconds=1)) if at is not None else []
-        return next((one.backup for one in earlier if one.counts), None)
+        damaged = next((one for one in self._listed(None) if one.backup.volume == volume), None)
+        if damaged is None:
+            return None
+        listed = self._everywhere(damaged.backup.taken_at)
+        volumes = [one.backup.volume for one in listed]
+        # Copies that a restore prefers have failed before this one.
+        rest = [
+            one
+            for index, one in enumerate(listed)
+            if index > volumes.index(volume) or not _is_copy(one, damaged)
+        ]
+        self._builder.ask(Questions(backup_contents=frozenset(self._to_read(rest))))
+        return next((one.backup for one in rest if one.counts), None)
+
+    def _storage_notes(
+        self, found: Judged[ObservedBackup] | None, at: datetime | None
+    ) -> Iterator[str]:
+        """Yield why a backup is from another storage than usual, or what other storages have."""
+        everything = self._everywhere(at)
+        if self._only:
+            other = best(everything)
+            if other is not None and other != found and not _is_copy(other, found):
+                which = "a backup" if found is None else "a newer backup"
+                taken = utc_text(other.backup.taken_at)
+                yield f"Storage {other.backup.storage} has {which}, from {taken}."
+            return
+        for one in everything:
+            why = one.refusal or (one.doubt if one.doubt != NOT_READ else "")
+            if why and one.backup.storage == self._declared and _is_copy(one, found):
+                yield f"This is a copy of the backup on {self._declared}, which is not used: {why}."
+        if at is None and not everything and self._is_server(self._declared):
+            yield (
+                f"Storage {self._declared} may show only the backups that belong to its user on the"
+                " backup server. Check their owner there."
+            )
+
+    def _is_server(self, name: StorageId | None) -> bool:
+        stores = self._builder.source.observed.storages.values()
+        return any(one.storage == name and one.plugin == "pbs" and one.active for one in stores)
 
     def _unseen_elsewhere(
         self, found: Judged[ObservedBackup] | None, at: datetime | None
@@ -273,20 +328,31 @@ class OwnBackups:
     def command(self, backup: ObservedBackup) -> str:
         """Return the command that restores a backup."""
         swap = " --swap" if self._gone is None else ""
-        return f"`qlop restore {self._want.name}{swap} --at {backup.taken_at.isoformat()}`"
+        first = best(self._everywhere(backup.taken_at))
+        source = (
+            f" --from {backup.storage}" if first and first.backup.storage != backup.storage else ""
+        )
+        return f"`qlop restore {self._want.name}{swap} --at {backup.taken_at.isoformat()}{source}`"
 
     def preferred(
         self, backups: Iterable[Judged[Backup]], at: datetime | None = None
     ) -> list[Judged[Backup]]:
         """Return first the backups of the guest that was in use at a time, the newest first.
 
-        After an undo, the newest backup of the line has the data that a person has given up.
+        After an undo, the newest backup of the line has the data that a person has given up. Of a
+        backup and its synced copies, those with a key come first, and then the manifest's storage.
         """
         wanted = {turn.vmid for turn in self.line[-1:]} if at is None else in_use_at(self.line, at)
         wanted = wanted | self._others
         return sorted(
             backups,
-            key=lambda one: (one.vmid in wanted, one.backup.taken_at, one.backup.volume),
+            key=lambda one: (
+                one.vmid in wanted,
+                one.backup.taken_at,
+                one.backup.verification is not Verification.KEY_MISSING,
+                one.backup.storage == self._declared,
+                one.backup.volume,
+            ),
             reverse=True,
         )
 
@@ -300,6 +366,8 @@ class OwnBackups:
         """Yield the backups that were read, or have to be, up to the first one that counts."""
         contents, unread = self._builder.source.observed.backup_contents, 1
         for one in backups:
+            if one.backup.verification is Verification.KEY_MISSING:
+                continue
             was_read = one.backup.volume in contents
             if was_read or one.doubt or (one.counts and self._builder.has_journal):
                 yield one.backup.volume
@@ -341,6 +409,13 @@ class OwnBackups:
         last = mark.line[-1]
         has_later = any(one.vmid == vmid and one.generation > last.generation for one in self.line)
         return "" if has_later and in_use == {vmid} else NOT_IN_USE
+
+
+def _is_copy(one: Judged[ObservedBackup], other: Judged[ObservedBackup] | None) -> bool:
+    """Return whether two backups have the same guest and time, as after a sync of backup servers."""
+    if other is None:
+        return False
+    return (one.vmid, one.backup.taken_at) == (other.vmid, other.backup.taken_at)
 
 
 def best(backups: Iterable[Judged[Backup]]) -> Judged[Backup] | None:

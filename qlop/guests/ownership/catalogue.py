@@ -24,7 +24,7 @@ from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Known, Reading, Unknown
 
 NOT_READ = "it has not been read yet"
-REPAIR = "Repair the storage, or add the encryption key of a Proxmox Backup Server."
+REPAIR = "Repair the storage. For an encryption key, see docs/backups.md#a-missing-encryption-key."
 ADD_STORAGE = "Add or enable the storage in PVE, or correct backup.storage in the manifest."
 NOT_SEARCHED = "the backups of deleted guests have not been read yet"
 

@@ -6,7 +6,7 @@ from datetime import datetime, timedelta
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.lost_answers import SKEW
 from qlop.guests.ownership.marks import config_of
-from qlop.model.archives import Verification, cluster_in
+from qlop.model.archives import Verification, cluster_in, no_key_text
 from qlop.model.desired.site_policy import BackupNeed, Prune, Pruning
 from qlop.model.guest.guest import Disk, GuestKind
 from qlop.model.history.records import Tombstone
@@ -73,6 +73,8 @@ def judge(
     ]
     recent = [backup for backup in listed if backup.taken_at > tombstone.at + SKEW]
     recent = [backup for backup in recent if not builder.source.is_future(backup.taken_at)]
+    locked = [one for one in recent if one.verification is Verification.KEY_MISSING]
+    recent = [backup for backup in recent if backup not in locked]
     builder.ask(Questions(backup_contents=frozenset(backup.volume for backup in recent)))
     contents = {backup: observed.backup_contents.get(backup.volume) for backup in recent}
     unread = [backup for backup, found in contents.items() if not isinstance(found, Known)]
@@ -87,6 +89,10 @@ def judge(
         return max(good, key=lambda backup: (backup.taken_at, backup.volume, backup.node))
     if recent:
         return _unusable(recent)
+    if locked:
+        why = no_key_text(locked[-1].storage, locked[-1].key)
+        message = f"Backup {locked[-1].volume} can't be restored: {why}."
+        return Held(reason=Hold.BACKUP_NEEDED, message=message, remedy=_REMEDY)
     if unread:
         return Held(
             reason=Hold.BACKUP_NEEDED,

@@ -70,13 +70,17 @@ def after_failure(builder: PlanBuilder, want: DesiredGuest, order: Restore) -> s
     ):
         return ""
     own = own_backups.OwnBackups(builder, want)
-    before = own.before(order.volume)
+    before = own.instead_of(order.volume)
     if before is None:
         give_up = f" To give it up: `qlop revoke {order.id}`." if order.replaces else ""
         return f"The restore has failed. {_ELSEWHERE}{give_up}"
+    is_copy = before.volume.partition(":")[2] == order.volume.partition(":")[2]
+    which = (
+        f"its copy on {before.storage}" if is_copy else f"the one from {utc_text(before.taken_at)}"
+    )
     return (
-        f"The restore has failed. If the backup is damaged, take the one from"
-        f" {utc_text(before.taken_at)}: {own.command(before)}. {_ELSEWHERE}"
+        f"The restore has failed. If the backup is damaged, take {which}:"
+        f" {own.command(before)}. {_ELSEWHERE}"
     )
 
 

@@ -1,9 +1,11 @@
 """The values of backups and scheduled snapshots: their policy and their status."""
 
+from collections.abc import Iterable
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from enum import Enum
 
+from qlop.model.archives import key_text
 from qlop.model.features.restore_tests import RestoreTested
 from qlop.model.ids import GuestName, StorageId, VmId
 from qlop.model.retention import Retention, RetentionPolicy
@@ -69,7 +71,7 @@ class BackupState(Enum):
     MISSING = "missing"
     """The guest has no usable backup."""
     DAMAGED = "damaged"
-    """The newest backup is empty, or its verification or its restore test has failed."""
+    """The newest backup is empty, has no key, or its verification or its restore test has failed."""
     SMALL = "small"
     """The newest backup is much smaller than the ones before."""
     UNKNOWN = "unknown"
@@ -77,9 +79,33 @@ class BackupState(Enum):
     HELD = "held"
     """The newest backup is good, but the job for the next ones is held."""
     AT_RISK = "at-risk"
-    """The newest backup is good, but something else in PVE deletes backups that ``keep`` keeps."""
+    """The newest backup is good, but something in PVE deletes backups that ``keep`` keeps, or older
+    ones have no key."""
     UNDECLARED = "undeclared"
     """The manifest declares no backups for the guest."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True, order=True)
+class MissingKey:
+    """An encryption key that backups on a storage need, and that the storage does not have."""
+
+    storage: StorageId
+    fingerprint: str
+
+    @property
+    def text(self) -> str:
+        """Return what is missing."""
+        return f"{key_text(self.fingerprint)}, which storage {self.storage} does not have"
+
+    @property
+    def remedy(self) -> str:
+        """Return how to get the backups back. To enter the key would overwrite the present one."""
+        return (
+            "Find that key now: in your safe, or on a node in"
+            f" /etc/pve/priv/storage/{self.storage}.enc.old. Add the datastore to PVE once more,"
+            " under another name and with that key. If the key is lost for ever, delete these"
+            " backups. See docs/backups.md#a-missing-encryption-key."
+        )
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -108,13 +134,22 @@ class BackupStatus:
     """The replaced guest that has a backup, while the guest in use has none."""
     shared_storage: str = field(default="", repr=False)
     """The storage of the declared backups, if it has a disk that they save."""
+    missing_keys: tuple[MissingKey, ...] = field(default=(), repr=False)
+    """The keys of the backups that no storage can decrypt."""
 
     @property
     def is_unread(self) -> bool:
         """Return whether no backup is known, although one may exist."""
-        return (
-            self.newest_at is None and self.state is not BackupState.MISSING and bool(self.message)
+        is_certain = self.state in {BackupState.MISSING, BackupState.DAMAGED} or (
+            self.state is BackupState.UNDECLARED
+            and self.message == missing_keys_text(self.missing_keys)
         )
+        return self.newest_at is None and not is_certain and bool(self.message)
+
+
+def missing_keys_text(keys: Iterable[MissingKey], which: str = "backups need") -> str:
+    """Return which keys the backups of a guest need, empty if none is missing."""
+    return "; ".join(f"{which} {one.text}" for one in keys)
 
 
 def only_of(predecessor: VmId) -> str:

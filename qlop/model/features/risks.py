@@ -15,6 +15,7 @@ class RiskKind(Enum):
     """What is at risk, in the order of the report. The values are in the JSON output."""
 
     NO_RECENT_BACKUP = "no-recent-backup"
+    KEY_MISSING = "backup-key-missing"
     BACKUP_UNKNOWN = "backup-unknown"
     NO_JOB = "no-job"
     JOB_UNKNOWN = "job-unknown"

@@ -173,6 +173,8 @@ class ObservedBackup:
     notes: str = field(default="", compare=False)
     """The first line of its notes."""
     is_protected: bool = field(default=False, compare=False, repr=False)
+    key: str = field(default="", compare=False, repr=False)
+    """The fingerprint of its encryption key, empty if it is not encrypted."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -12,7 +12,7 @@ from qlop.model.ids import NodeName, StorageId, Upid, VmId
 from qlop.model.observed.account import Account
 from qlop.model.observed.state import LoggedEdit, ObservedBackup, ObservedTask
 from qlop.ports import Json
-from qlop.pve.parsers.parse_archives import SUBTYPES, is_unfinished, verification_of
+from qlop.pve.parsers.parse_archives import SUBTYPES, is_unfinished, key_in, verification_of
 from qlop.pve.parsers.payload import (
     FormatError,
     Row,
@@ -203,6 +203,7 @@ def _backup(
         verification=verification_of(row, verifies=verifies),
         notes=text(row, "notes").partition("\n")[0].strip(),
         is_protected=flag(row, "protected"),
+        key=key_in(row, "encrypted"),
     )
 
 

@@ -1,6 +1,7 @@
 """Read the archives of guests: their lists, and the configurations in them."""
 
 import re
+from collections.abc import Mapping
 from urllib.parse import unquote
 
 from qlop.model.archives import Archive, Verification
@@ -62,6 +63,11 @@ def verification_of(row: Row, *, verifies: bool) -> Verification:
     return Verification.GOOD if state == "ok" else Verification.FAILED
 
 
+def key_in(row: Row, name: str) -> str:
+    """Return the fingerprint of an encryption key, empty if there is none. It may be the number 1."""
+    return str(row.get(name) or "").lower()
+
+
 def _archive(row: Row, node: NodeName, storage: StorageId, *, verifies: bool) -> Archive | None:
     kind, begun = SUBTYPES.get(text(row, "subtype")), instant(row, "ctime")
     if kind is None or begun is None or not row.get("vmid") or is_unfinished(row):
@@ -77,6 +83,7 @@ def _archive(row: Row, node: NodeName, storage: StorageId, *, verifies: bool) ->
         verification=verification_of(row, verifies=verifies),
         is_protected=flag(row, "protected"),
         notes=text(row, "notes").partition("\n")[0],
+        key=key_in(row, "encrypted"),
     )
 
 
@@ -87,14 +94,14 @@ def parse_pruned(payload: Json) -> tuple[str, ...]:
 
 
 @reading_of("storages")
-def parse_encrypting(payload: Json) -> frozenset[StorageId]:
-    """Return the storages that encrypt backups, from ``GET /storage``."""
+def parse_keys(payload: Json) -> Mapping[StorageId, str]:
+    """Return the encryption key of each backup server, or an empty text, from ``GET /storage``."""
     rows, _ = objects_of(payload)
-    return frozenset(
-        StorageId(name_in(row, "storage"))
+    return {
+        StorageId(name_in(row, "storage")): key_in(row, "encryption-key")
         for row in rows
-        if row.get("type") == "pbs" and row.get("encryption-key")
-    )
+        if row.get("type") == "pbs"
+    }
 
 
 @reading_of("time of a node")

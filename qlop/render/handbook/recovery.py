@@ -179,6 +179,8 @@ def _problems(facts: Facts, want: DesiredGuest) -> str:
     elif (status := facts.backups.get(want.name)) is not None:
         if status.state in {BackupState.LATE, BackupState.DAMAGED, BackupState.SMALL}:
             found.append(f"**backup is {status.state.value}**")
+        if status.missing_keys:
+            found.append("**the encryption key of backups is missing**")
         if status.left_out:
             found.append(f"**in no backup: {', '.join(status.left_out)}**")
     return "; ".join(found)

@@ -105,7 +105,7 @@ def restore(
         _confirm(name, confirmed=confirmed)
         return follow_order.give([replace(back, name=guest)], given, wait=wait, as_json=as_json)
     ignores = Ignored.ALL if site.ignores_unreadable else Ignored.NOTHING
-    seen, backup = chosen_backup.read(settings, guest, at, ignores, is_swap=swap)
+    seen, backup = chosen_backup.read(settings, guest, at, ignores, is_swap=swap, only=site.only)
     want = restore_orders.wanted_guest(seen, guest)
     assert seen.source is not None, "the cluster was read"
     if restore_orders.is_missing(seen, guest):
@@ -115,7 +115,7 @@ def restore(
         _confirm(name, confirmed=confirmed or site.dry_run)
         order = restore_orders.replace_by_backup(head, seen, want, backup.volume, storage)
     else:
-        to_swap = _swap_text(name, backup if at is not None else None, storage)
+        to_swap = _swap_text(name, backup if at is not None else None, storage, site.only)
         order = _copy(head, seen, want, backup, to_swap)
     if site.dry_run:
         return options.CHANGES
@@ -145,6 +145,8 @@ def _check_options(site: SiteOptions, *, swap: bool, undo: bool, as_json: bool) 
         )
     if swap and undo:
         raise typer.BadParameter("use --swap or --undo, not both")
+    if site.only and undo:
+        raise typer.BadParameter("--undo takes no backup, so it can't have --from")
 
 
 def _with_risks(order: Restore, site: SiteOptions) -> Restore:
@@ -178,9 +180,10 @@ def _copy(
     return order
 
 
-def _swap_text(name: str, chosen: ObservedBackup | None, storage: str) -> str:
+def _swap_text(name: str, chosen: ObservedBackup | None, storage: str, only: str) -> str:
     """Return the command for a swap. It has the exact time, because "yesterday" changes."""
     at = f" --at {chosen.taken_at.isoformat()}" if chosen is not None else ""
+    at += f" --from {only}" if only else ""
     to = f" --storage {storage}" if storage else ""
     return f"To replace {name} by this backup: `qlop restore {name}{at}{to} --swap`."
 

@@ -66,6 +66,15 @@ class SiteOptions:
             "--dumps", help="With --all or --node: also restore verified dumps that are newer."
         ),
     ] = False
+    only: Annotated[
+        str,
+        typer.Option(
+            "--from",
+            metavar="STORAGE",
+            help="Take the backup from this storage. By default the newest backup is taken, and"
+            " that on `backup.storage` comes before its synced copies.",
+        ),
+    ] = ""
     ignores_unreadable: Annotated[
         bool,
         typer.Option(
@@ -112,6 +121,7 @@ def restore_site(
         node=NodeName(site.node) if site.node else None,
         at=None if at is None else arguments.parse_time("--at", at),
         storage=storage,
+        only=site.only,
         with_dumps=site.dumps,
         ignores_unreadable=site.ignores_unreadable,
         ignores_disk_size=site.ignores_disk_size,

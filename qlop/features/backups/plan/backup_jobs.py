@@ -16,7 +16,7 @@ from qlop.guests.builder.plan_facts import PlanFacts, once_per_plan
 from qlop.guests.data.backup_jobs import jobs_by_guest, known_jobs, own_jobs
 from qlop.guests.data.disk_data import DiskData
 from qlop.model import backup_job
-from qlop.model.archives import Archives, PruneRequest, is_made_by_qlop
+from qlop.model.archives import Archives, PruneRequest, is_made_by_qlop, is_prune_refusal
 from qlop.model.cluster_object import DesiredObject, ObservedObject, ObservedObjects, is_ours
 from qlop.model.desired.state import DesiredService, declared_job
 from qlop.model.features.backups import BackupPolicy
@@ -321,8 +321,6 @@ def _options_note(job: ObservedObject | None) -> str:
 # Its manual recommends to deny that. Only a preview of the pruning shows it, and only for a guest
 # with a backup (``prune_backups`` in PVE/Storage/PBSPlugin.pm).
 
-_REFUSED = "error pruning backups"
-
 
 @once_per_plan
 def prune_previews(facts: PlanFacts) -> Mapping[StorageId, PruneRequest]:
@@ -348,7 +346,7 @@ def prune_previews(facts: PlanFacts) -> Mapping[StorageId, PruneRequest]:
 
 def refusal_to_prune(storage: StorageId, answer: Reading[tuple[str, ...]] | None) -> Held | None:
     """Return the hold if the answer to a preview is a refusal."""
-    if not isinstance(answer, Unknown) or _REFUSED not in answer.reason:
+    if not is_prune_refusal(answer):
         return None
     return Held(
         reason=Hold.DENIED,

@@ -10,7 +10,13 @@ from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from datetime import datetime
 
-from qlop.features.backups.plan import backup_jobs, backup_mode, job_retention, missed_job
+from qlop.features.backups.plan import (
+    backup_jobs,
+    backup_mode,
+    job_retention,
+    missed_job,
+    refusals,
+)
 from qlop.guests.builder import schedule_times
 from qlop.guests.builder.capacity import storage_on
 from qlop.guests.builder.plan_builder import PlanBuilder
@@ -74,13 +80,24 @@ def plan_backups(
     ):
         if is_node_busy(builder, guest):
             return Proposal()
-        if mode is BackupMode.STOP and backup_mode.stop_warnings(guest, builder.capacity):
+        is_again = _without_key(builder, guest, policy, due) is not None
+        if mode is BackupMode.STOP and (
+            is_again or backup_mode.stop_warnings(guest, builder.capacity)
+        ):
             policy = replace(policy, mode=BackupMode.SNAPSHOT)
         return _backup(builder, want, guest, have, policy, due)
     if refusal := backup_jobs.prune_hold(builder, policy):
         is_refused = refusal.reason is Hold.DENIED
         return Proposal(warnings=(f"{refusal.message} {refusal.remedy}",) if is_refused else ())
-    return Proposal(steps=_deletions(builder, want, guest, have, policy, approved.keep))
+    steps = _deletions(builder, want, guest, have, policy, approved.keep)
+    # A lock of the backup server ends by itself, and is no reason to hold the guest.
+    locked = [one for one in steps if refusals.LOCKED in refusals.last_error(builder, one)]
+    paused = [one for one in locked if refusals.is_paused(builder, one)]
+    why = refusals.remedy(refusals.LOCKED, policy.storage, "")
+    return Proposal(
+        steps=tuple(one for one in steps if one not in paused),
+        warnings=(f"An old backup is not deleted yet. {why}",) if locked else (),
+    )
 
 
 def _has_one(builder: PlanBuilder, backups: Iterable[Archive], due: datetime) -> bool:
@@ -90,6 +107,15 @@ def _has_one(builder: PlanBuilder, backups: Iterable[Archive], due: datetime) ->
         for backup in backups
         if not builder.source.is_future(backup.taken_at)
     )
+
+
+def _without_key(
+    builder: PlanBuilder, guest: ObservedGuest, policy: BackupPolicy, due: datetime
+) -> Archive | None:
+    """Return the last backup since a scheduled time that its storage can't decrypt."""
+    listed = job_retention.archives_of(builder.source.observed, guest.vmid, policy.storage)
+    found = reversed(listed.value) if isinstance(listed, Known) else ()
+    return next((one for one in found if one.lacks_key and one.taken_at >= due - SKEW), None)
 
 
 def _missed_backup(
@@ -162,20 +188,24 @@ def _backup(  # noqa: PLR0917 - the parameters of every rule, and two more
     *,
     is_missed: bool = False,
 ) -> Proposal:
+    at, run = local_text(due, policy.schedule.zone), f"{due:%Y-%m-%dT%H:%MZ}"
+    reason = f"there is no backup since {at} ({policy.schedule.text})"
+    if lost := _without_key(builder, guest, policy, due):
+        run += f"+{lost.taken_at:%H:%M:%S}"  # The journal has the first backup as made.
+        reason = f"its backup can't be restored: {archives.no_key_text(lost.storage, lost.key)}"
+    elif is_missed:
+        reason = f"the backup job of PVE has missed the guest at {at}"
     action = BackUpGuest(
         **on_guest(want.name, guest),
         storage=policy.storage,
         mode=policy.mode,
         notes=archives.notes_template(builder.source.desired.cluster.name),
-        due=f"{due:%Y-%m-%dT%H:%MZ}",
+        due=run,
         older=keeping_older(builder) if is_missed else OlderBackups.BY_STORAGE,
     )
-    at = local_text(due, policy.schedule.zone)
     step = ProposedAction(
         action=action,
-        reason=f"the backup job of PVE has missed the guest at {at}"
-        if is_missed
-        else f"there is no backup since {at} ({policy.schedule.text})",
+        reason=reason,
         impact=Impact.DOWNTIME if policy.mode is BackupMode.STOP else Impact.HOT,
         precondition=precondition_of(have),
     )
@@ -189,10 +219,14 @@ def attempt(builder: PlanBuilder, backup: ProposedAction) -> Proposal:
         return Proposal()  # It was made. If somebody has deleted it, the next one follows on time.
     failure = history.failures.get(name)
     if failure is not None and failure.count >= ATTEMPTS_MAX:
+        assert isinstance(backup.action, BackUpGuest), "the step makes a backup"
+        remedy = refusals.remedy(
+            failure.message, backup.action.storage, "Look at the task in PVE."
+        )
         return Proposal.hold(
             Hold.BACKOFF,
             message=f"The backup failed {failure.count} times. Last error: {failure.message}",
-            remedy="Look at the task in PVE. The next attempt is at the next scheduled time.",
+            remedy=f"{remedy} The next attempt is at the next scheduled time.",
         )
     return Proposal(steps=(backup,))
 

@@ -6,12 +6,12 @@ deletes a protected backup.
 
 from dataclasses import replace
 
+from qlop.features.backups.plan import refusals
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal, on_guest, precondition_of
 from qlop.guests.data.disk_data import DiskData
 from qlop.model.action import expect
 from qlop.model.action.action import ProtectBackup
-from qlop.model.action.action_id import action_id
 from qlop.model.archives import Archive
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.features.restore_tests import TestResult
@@ -40,47 +40,67 @@ def plan_last_backups(
 ) -> Proposal:
     """Return the protection of backups with data that newer ones lack. Only a person ends it."""
     found = DiskData(builder, want).last_backups(guest)
-    steps, doubts = [], [*found.unreadable]
+    steps, warnings = (
+        [],
+        [
+            f"The last backup of a disk may not be protected, because {doubt}."
+            " Repair the storage, or protect that backup in PVE."
+            for doubt in found.unreadable
+        ],
+    )
     for backup, slot in found.unprotected:
         step = replace(
             protection_step(want, guest, have, backup, protected=True),
             reason=f"newer backups lack the data of {_DISKS.get(slot, slot)}",
             expects=expect.PROTECTED.of("lasting"),
         )
-        if held := builder.backoff_hold(action_id(step.action)):
-            doubts.append(f"{backup.volume} could not be protected. {held.message.rstrip('.')}")
-        else:
+        if refusals.last_error(builder, step):
+            warnings.append(_unprotected(builder, step, backup, "The last backup of a disk"))
+        if not refusals.is_paused(builder, step):
             steps.append(step)
-    warnings = (
-        f"The last backup of a disk may not be protected, because {doubt}."
-        " Repair the storage, or protect or delete that backup in PVE."
-        for doubt in doubts[:1]
+    return Proposal(steps=tuple(steps), warnings=tuple(warnings[:1]))
+
+
+def _unprotected(builder: PlanBuilder, step: ProposedAction, backup: Archive, which: str) -> str:
+    """Return the warning for a backup whose protection has failed."""
+    error = refusals.last_error(builder, step)
+    remedy = refusals.remedy(error, backup.storage, "Protect this backup in PVE.")
+    return (
+        f"{which}, {backup.volume}, is not protected, so a retention may delete it."
+        f" PVE says: {error}. {remedy}"
     )
-    return Proposal(steps=tuple(steps), warnings=tuple(warnings))
 
 
 def plan_protection(
     builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, have: GuestConfig
-) -> tuple[ProposedAction, ...]:
+) -> Proposal:
     """Return the protection of the proven backup, and then the end of earlier protections.
 
-    Backups that a person has protected stay protected.
+    Backups that a person has protected stay protected. If the new protection fails, the earlier
+    ones stay, unless they are in its way: PVE limits their number.
     """
     replica, history = want.replica, builder.source.history
     volume = proven_archive(history, replica)
     if volume:
         builder.ask(Questions(archives=True))
     proven = _find(builder, guest, volume)
-    if proven is None:
-        return ()
-    steps, is_at_risk = [], DiskData(builder, want).last_backups(guest).until is not None
+    if proven is None or not proven.is_usable:
+        return Proposal()
+    steps, warnings = [], []
+    must_stay = DiskData(builder, want).last_backups(guest).until is not None
     if not proven.is_protected:
-        steps.append(protection_step(want, guest, have, proven, protected=True))
+        step = protection_step(want, guest, have, proven, protected=True)
+        steps.append(step)
+        if error := refusals.last_error(builder, step):
+            warnings.append(_unprotected(builder, step, proven, "The tested backup"))
+            must_stay |= refusals.LIMIT.search(error) is None
     for other in sorted(history.protected_backups.get(replica, frozenset()) - {proven.volume}):
         earlier = _find(builder, guest, other)
-        if earlier is not None and earlier.is_protected and not is_at_risk:
+        if earlier is not None and earlier.is_protected and not must_stay:
             steps.append(protection_step(want, guest, have, earlier, protected=False))
-    return tuple(steps)
+    # A failed change of a protection is no reason to hold the guest.
+    ready = tuple(one for one in steps if not refusals.is_paused(builder, one))
+    return Proposal(steps=ready, warnings=tuple(warnings))
 
 
 def _find(builder: PlanBuilder, guest: ObservedGuest, volume: str) -> Archive | None:

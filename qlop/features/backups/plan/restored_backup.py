@@ -7,7 +7,7 @@ protected the backup too.
 
 from dataclasses import replace
 
-from qlop.features.backups.plan import proven_backup
+from qlop.features.backups.plan import proven_backup, refusals
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal, in_sequence
 from qlop.guests.new_vmid import left_behind
@@ -75,10 +75,11 @@ def plan_protection(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGue
         if builder.backoff_hold(action_id(step.action)) is None:
             steps.append(step)
         if (failure := history.failures.get(action_id(step.action))) and not backup.is_protected:
+            other = f"Take guest {backup.vmid} out of the job, or protect this backup in PVE."
             warnings.append(
                 f"The restored backup {backup.volume} is not protected, so a job may delete it."
-                f" PVE says: {failure.message.rstrip('.')}. Take guest {backup.vmid} out of the job, or protect this backup"
-                " in PVE."
+                f" PVE says: {failure.message.rstrip('.')}."
+                f" {refusals.remedy(failure.message, backup.storage, other)}"
             )
     return Proposal(steps=tuple(steps), warnings=tuple(warnings))
 

@@ -13,7 +13,6 @@ from qlop.features.backups.plan import (
     scheduled_snapshots,
 )
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.builder.proposal import Proposal
 from qlop.guests.gates import late_order
 from qlop.guests.ownership.marks import config_of
 from qlop.guests.preconditions import suspend
@@ -96,7 +95,7 @@ def _due(
         proven_backup.plan_last_backups(builder, want, guest, have),
         restored_backup.plan_protection(builder, want, guest),
         scheduled_snapshots.plan_scheduled(builder, want, guest, have),
-        Proposal(steps=proven_backup.plan_protection(builder, want, guest, have)),
+        proven_backup.plan_protection(builder, want, guest, have),
         backups.plan_backups(builder, want, guest, have),
     )
     is_held = held_in(builder.verdicts[want.name].verdict) is not None

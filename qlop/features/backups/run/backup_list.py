@@ -5,7 +5,7 @@ from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.existence import deleted_guests
 from qlop.guests.existence.own_backups import FUTURE, Judged, OwnBackups
 from qlop.guests.ownership.catalogue import summary
-from qlop.model.archives import Archive, Verification
+from qlop.model.archives import Archive, Verification, no_key_text
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.features.backups import GuestBackups, ListedBackup
 from qlop.model.ids import StorageId
@@ -92,7 +92,7 @@ def questions(source: PlanInput, plan: Plan, want: DesiredGuest) -> Questions:
 def backups_of(source: PlanInput, plan: Plan, want: DesiredGuest) -> GuestBackups:
     """Return all backups of the guests that a replica has had, the newest first."""
     found = _with_other_guests(source, plan, want)
-    usable = (one for one in found if one.backup.is_usable)
+    usable = (one for one in found if one.backup.is_usable or one.backup.lacks_key)
     best = next((one for one in usable if not one.refusal or one.refusal == FUTURE), None)
     tests = source.history.restore_tests.get(want.replica, ())
     results = {test.backup: test for test in tests}
@@ -106,7 +106,7 @@ def backups_of(source: PlanInput, plan: Plan, want: DesiredGuest) -> GuestBackup
             counts=one.counts and one.backup.is_usable,
             reason=one.refusal or _damage(one.backup) or one.doubt,
             is_in_doubt=not one.refusal and one.backup.is_usable and bool(one.doubt),
-            is_default=one is best and one.counts,
+            is_default=one is best and one.counts and one.backup.is_usable,
             restore_test=results.get(one.backup.volume),
         )
         for one in found
@@ -130,4 +130,6 @@ def _hint(builder: PlanBuilder, want: DesiredGuest, *, has_backups: bool) -> str
 def _damage(backup: Archive) -> str:
     if backup.verification is Verification.FAILED:
         return "it failed its verification"
+    if backup.lacks_key:
+        return no_key_text(backup.storage, backup.key)
     return "" if backup.is_usable else "it is empty"

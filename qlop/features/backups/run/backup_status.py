@@ -16,10 +16,17 @@ from qlop.guests.creation import root_restore
 from qlop.guests.existence.own_backups import Judged
 from qlop.guests.lost_answers import SKEW
 from qlop.guests.removal.backup_check import is_in_backups
-from qlop.model.archives import Archive
+from qlop.model.archives import Archive, locked_out, no_key_text
 from qlop.model.backup_job import job_of
 from qlop.model.desired.state import DesiredGuest
-from qlop.model.features.backups import BackupPolicy, BackupState, BackupStatus, only_of
+from qlop.model.features.backups import (
+    BackupPolicy,
+    BackupState,
+    BackupStatus,
+    MissingKey,
+    missing_keys_text,
+    only_of,
+)
 from qlop.model.features.restore_tests import TestResult
 from qlop.model.guest.guest import Power
 from qlop.model.ids import VmId
@@ -104,6 +111,9 @@ def _status(
     policy, found = service.backup, _find(builder, want, judged)
     is_own = guest is not None and backup_jobs.is_made_by_qlop_itself(builder, service, guest.vmid)
     former = next((one.vmid for one in found.usable[-1:] if guest and one.vmid != vmid), None)
+    keys = sorted(
+        {MissingKey(storage=one.storage, fingerprint=one.key) for one in locked_out(found.backups)}
+    )
     if former is not None:  # Its backups lack all that users have written since.
         found = replace(found, backups=(), predecessor=former)
     if not found.backups and (hidden := backup_list.hidden_by_pve(source, plan, want)):
@@ -116,6 +126,7 @@ def _status(
     newest = found.usable[-1] if found.usable else None
     if state is BackupState.GOOD and newest is not None:
         state, message = _objection(source, plan, want, newest) or (state, message)
+    state, message = _with_keys(state, message, keys)
     if others is not None:
         state, message = _with_other_jobs(state, message, others)
     if is_missing and (lost := lost_mark.hold(builder, want)):
@@ -136,7 +147,20 @@ def _status(
         is_running=guest is not None and guest.power is Power.RUNNING,
         predecessor=former,
         shared_storage=policy.storage if policy and policy.storage in _saved_on(guest) else "",
+        missing_keys=tuple(keys),
     )
+
+
+def _with_keys(
+    state: BackupState, message: str, keys: Sequence[MissingKey]
+) -> tuple[BackupState, str]:
+    """Return the state and the message with the keys that it does not name yet."""
+    others = [one for one in keys if no_key_text(one.storage, one.fingerprint) not in message]
+    if state is BackupState.GOOD and others:
+        state, text = BackupState.AT_RISK, missing_keys_text(others, "older backups need")
+    else:
+        text = missing_keys_text(others)
+    return state, "; ".join(filter(None, (message, text)))
 
 
 def _with_other_jobs(
@@ -213,6 +237,9 @@ def _judge(
     """Return the state of a guest's backups, and what is wrong."""
     newest = found.usable[-1] if found.usable else None
     is_late = newest is None or newest.taken_at + SKEW < _needed_since(policy, now)
+    if found.backups and (last := found.backups[-1]).lacks_key:
+        why = no_key_text(last.storage, last.key)
+        return BackupState.DAMAGED, f"the newest backup can't be restored: {why}"
     if is_late and found.doubt:
         return BackupState.UNKNOWN, found.doubt
     if newest is None:

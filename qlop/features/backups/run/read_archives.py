@@ -12,7 +12,7 @@ from functools import partial
 from itertools import chain
 
 from qlop.features.backups.run.idle_nodes import IdleNodes
-from qlop.model.archives import Archive, Archives, PruneRequest, by_guest
+from qlop.model.archives import Archive, Archives, PruneRequest, by_guest, is_prune_refusal
 from qlop.model.evidence import Fact, ReadTimes
 from qlop.model.ids import StorageId, VmId
 from qlop.model.observed.node import ObservedStorage
@@ -21,7 +21,7 @@ from qlop.model.reading import Known, Reading, Unknown
 from qlop.ports import PveApi
 from qlop.pve.calls import read_calls
 from qlop.pve.parsers import parse_archives
-from qlop.pve.reads import api_reads, single_vmids
+from qlop.pve.reads import api_reads, backup_keys, single_vmids
 from qlop.pve.reads.archives import VERIFYING
 from qlop.pve.reads.assemble import Overview
 
@@ -32,6 +32,9 @@ WAIT_S = 5.0
 """How long an observation waits for the lists."""
 
 PREVIEW_TIMEOUT_S = 10.0
+
+SECOND_PREVIEW_S = 2.0
+"""After this pause, a preview that a backup server has refused for the first time is repeated."""
 
 PERIOD = timedelta(minutes=10)
 """How old the lists may be. After the end of a backup they are read again at once."""
@@ -44,6 +47,7 @@ _CHANGING = frozenset({"vzdump", "prunebackups", "imgdel"})
 """Tasks that add or delete backups."""
 
 Pruned = Reading[tuple[str, ...]]
+Listed = Known[tuple[Archive, ...]] | Unknown
 
 
 class ArchiveReader:
@@ -64,6 +68,8 @@ class ArchiveReader:
         self._reading: asyncio.Task[Archives] | None = None
         """The current read. It may take longer than an observation."""
         self._ended: frozenset[str] = frozenset()
+        self._refusing: set[StorageId] = set()
+        """The backup servers that have refused the last two previews."""
         self._is_outdated = True
         """Whether backups have changed since the beginning of the last read."""
 
@@ -158,10 +164,8 @@ class ArchiveReader:
     ) -> Archives:
         stores = list(overview.stores(BACKUP))
         nodes = sorted(overview.online)
-        encrypting, lists, zones = await asyncio.gather(
-            api_reads.ask(
-                self._api, read_calls.storages(), parse_archives.parse_encrypting, TIMEOUT_S
-            ),
+        keys, lists, zones = await asyncio.gather(
+            backup_keys.read(self._api),
             asyncio.gather(*(self._archives(store) for store in stores)),
             asyncio.gather(
                 *(
@@ -177,18 +181,21 @@ class ArchiveReader:
         )
         single = {
             store.storage: await single_vmids.read(
-                partial(self._archives, store), own_vmids, guests
+                partial(self._of_vmid, store, keys), own_vmids, guests
             )
             for store, listed in zip(stores, lists, strict=True)
             if isinstance(listed, Unknown) and store.plugin in single_vmids.PLUGINS
         }
+        lists = [_with_keys(one, keys) for one in lists]
         return Archives(
             single={
                 name: {**found, **by_guest(chain(*found.values()))}
                 for name, found in single.items()
             },
             on_storage=_joined(zip(stores, lists, strict=True)),
-            encrypting=encrypting,
+            encrypting=keys
+            if isinstance(keys, Unknown)
+            else Known(frozenset(name for name, key in keys.value.items() if key)),
             zones={
                 node: zone.value
                 for node, zone in zip(nodes, zones, strict=True)
@@ -196,9 +203,10 @@ class ArchiveReader:
             },
         )
 
-    async def _archives(
-        self, store: ObservedStorage, vmid: VmId | None = None
-    ) -> Known[tuple[Archive, ...]] | Unknown:
+    async def _of_vmid(self, store: ObservedStorage, keys: backup_keys.Keys, vmid: VmId) -> Listed:
+        return _with_keys(await self._archives(store, vmid), keys)
+
+    async def _archives(self, store: ObservedStorage, vmid: VmId | None = None) -> Listed:
         parse_answer = partial(
             parse_archives.parse_archives,
             node=store.node,
@@ -211,6 +219,18 @@ class ArchiveReader:
         return await api_reads.ask(self._api, call, parse_answer, TIMEOUT_S)
 
     async def _pruned(self, asked: PruneRequest, overview: Overview) -> Pruned:
+        """Return a preview. PVE has one text for a missing privilege and for a passing failure."""
+        answer = await self._preview(asked, overview)
+        if is_prune_refusal(answer) and asked.storage not in self._refusing:
+            await asyncio.sleep(SECOND_PREVIEW_S)
+            answer = await self._preview(asked, overview)
+        if is_prune_refusal(answer):
+            self._refusing.add(asked.storage)
+        else:
+            self._refusing.discard(asked.storage)
+        return answer
+
+    async def _preview(self, asked: PruneRequest, overview: Overview) -> Pruned:
         """Return what PVE would delete. A local storage has other backups on each node."""
         stores = [store for store in overview.stores(BACKUP) if store.storage == asked.storage]
         answers = await asyncio.gather(
@@ -237,11 +257,15 @@ class ArchiveReader:
         )
 
 
+def _with_keys(listed: Listed, keys: backup_keys.Keys) -> Listed:
+    return listed if isinstance(listed, Unknown) else backup_keys.compared(listed.value, keys)
+
+
 def _joined(
-    lists: Iterable[tuple[ObservedStorage, Known[tuple[Archive, ...]] | Unknown]],
+    lists: Iterable[tuple[ObservedStorage, Listed]],
 ) -> Mapping[StorageId, Reading[Mapping[VmId, tuple[Archive, ...]]]]:
     """Return the backups by storage and guest. If one node does not answer, all are unknown."""
-    answers: dict[StorageId, list[Known[tuple[Archive, ...]] | Unknown]] = {}
+    answers: dict[StorageId, list[Listed]] = {}
     for store, answer in lists:
         answers.setdefault(store.storage, []).append(answer)
     found: dict[StorageId, Reading[Mapping[VmId, tuple[Archive, ...]]]] = {}

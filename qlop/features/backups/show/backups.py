@@ -1,6 +1,6 @@
 """Show how well each guest is backed up."""
 
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from datetime import datetime
 
 from qlop.model.event import Event, EventKind
@@ -10,6 +10,7 @@ from qlop.model.features.backups import (
     BackupStatus,
     GuestBackups,
     ListedBackup,
+    MissingKey,
     only_of,
     shared_storage_warning,
 )
@@ -53,12 +54,30 @@ def backup_lines(status: Status, *, now: datetime) -> list[Line]:
         if found.is_running and found.newest_at is None and not found.is_unread
     ]:
         notes.insert(0, line(Span(f"Running without a backup: {', '.join(without)}.", Tone.BAD)))
+    notes += [
+        line(Span(f"{key_problem(key, guests)} {key.remedy}", Tone.BAD))
+        for key, guests in missing_keys(status).items()
+    ]
     if all(found.state is BackupState.UNDECLARED for found in status.backups):
         notes.append(line(NONE_DECLARED))
     return [
         *table([backup_row(found, now + status.cluster_ahead) for found in status.backups]),
         *notes,
     ]
+
+
+def missing_keys(status: Status) -> dict[MissingKey, list[str]]:
+    """Return each missing encryption key, with the guests whose backups need it."""
+    guests: dict[MissingKey, list[str]] = {}
+    for found in status.backups:
+        for key in found.missing_keys:
+            guests.setdefault(key, []).append(found.guest)
+    return guests
+
+
+def key_problem(key: MissingKey, guests: Sequence[str]) -> str:
+    """Return which backups need a key."""
+    return f"Backups of {names_text(guests)} need {key.text}."
 
 
 def dependent_rows(status: Status) -> list[tuple[str, str]]:

@@ -18,10 +18,23 @@ FIRST_BACKUP: Final = timedelta(days=1)
 
 
 def problems(status: Status, delay: timedelta) -> Problems:
-    """Yield the backups that are missing, late or damaged."""
+    """Yield the backups that are missing, late or damaged.
+
+    A missing key is reported at once, while somebody may still have it.
+    """
+    for key, guests in backups.missing_keys(status).items():
+        problem = Problem(
+            key=f"backup-key/{key.storage}/{key.fingerprint}",
+            topic=Topic.BACKUPS,
+            title=f"Backups on storage {key.storage} can't be decrypted.",
+            details=(backups.key_problem(key, guests), key.remedy),
+            subject=guests[0],
+            proof=Proof.BACKUP,
+        )
+        yield problem, timedelta()
     yield from of_findings(BACKUPS_LEFT_BEHIND, Topic.BACKUPS, status, delay)
     for found in status.backups:
-        # The hold of a job that deletes backups is one problem for all its guests.
+        # A missing key, or the hold of a job that deletes backups, is one problem for all its guests.
         if found.state not in backups.HARMLESS and found.state is not BackupState.AT_RISK:
             problem = Problem(
                 key=f"backup/{found.guest}/{found.state.value}",
@@ -54,6 +67,11 @@ def _oldest_backup(status: Status) -> float:
 
 
 GAUGES = (
+    single(
+        "backup_keys_missing",
+        "Encryption keys that backups of managed guests need, and that no storage has.",
+        lambda status: len(backups.missing_keys(status)),
+    ),
     counting(
         "guests_backup",
         "Guests, by the state of their newest backup.",

@@ -70,8 +70,12 @@ def _is_exempt(builder: PlanBuilder, planned: PlannedAction) -> bool:
 def _missing_proof(builder: PlanBuilder, planned: PlannedAction) -> str:
     """Return why there is no proof that the guest can be restored, empty text if there is one."""
     results = builder.source.history.restore_tests.get((planned.service, planned.index), ())
-    passed = [result.at for result in results if result.result is TestResult.PASSED]
+    tests = [result for result in results if result.result is TestResult.PASSED]
+    listed, vmid = builder.source.observed.archives, planned.action.vmid
+    passed = [one.at for one in tests if listed is None or not listed.lacks_key(one.backup, vmid)]
     within = builder.source.desired.cluster.policy.restore_proof.within
+    if tests and not passed:
+        return "the storage no longer has the encryption key of its tested backup"
     if not passed:
         return "no restore test of this guest has passed yet"
     if builder.source.now - passed[-1] <= within:

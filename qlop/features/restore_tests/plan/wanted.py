@@ -7,6 +7,7 @@ from datetime import datetime, timedelta
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.schedule_times import last_due, next_due
 from qlop.guests.existence import own_backups
+from qlop.model.archives import Verification
 from qlop.model.desired.state import DesiredGuest, TriedCommit
 from qlop.model.features.restore_tests import DesiredRestoreTest, TestResult
 from qlop.model.guest.purpose import Purpose, Recovery, service_of_copy
@@ -182,4 +183,6 @@ def newest_backup(
     newest = own_backups.best(listed)
     if newest is None:
         return None, (TestResult.FAILED, "no storage has a usable backup of it")
+    if newest.backup.verification is Verification.KEY_MISSING:
+        return None, (TestResult.FAILED, f"its newest backup can't be restored: {newest.doubt}")
     return newest.backup, None

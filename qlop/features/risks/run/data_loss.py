@@ -9,8 +9,9 @@ from qlop.guests.builder import schedule_times
 from qlop.guests.lost_answers import SKEW
 from qlop.guests.removal.backup_check import is_in_backups
 from qlop.model import backup_job
+from qlop.model.archives import locked_out
 from qlop.model.evidence import Facts, Word, first_doubt
-from qlop.model.features.backups import BackupState
+from qlop.model.features.backups import BackupState, MissingKey
 from qlop.model.features.risks import RECENT, HiddenBackups, RiskKind
 from qlop.model.guest.guest import Disk, GuestKind
 from qlop.model.ids import NodeName, StorageId, VmId
@@ -73,6 +74,7 @@ class DataCheck:
             self._found.add(guest, RiskKind.NO_RECENT_BACKUP, "No recent backup", remedy)
         elif self._outdated or not is_saved:
             self._add_missing(guest, jobs, max(newest.values(), default=None), since)
+        self._add_missing_keys(guest)
         if not jobs and guest.vmid not in self._declared:
             self._add_without_job(guest)
         if jobs or newest or guest.vmid in self._declared:
@@ -82,8 +84,24 @@ class DataCheck:
     def add_stopped(self, guest: ObservedGuest) -> None:
         """Add a stopped guest without any backup. Its data does not change, so any age will do."""
         is_certain = not self._doubt(guest, self._covering(guest), self._now - 2 * RECENT)
+        self._add_missing_keys(guest)
         if is_certain and not self._newest(guest):
             self._add_backup_now(guest, RiskKind.STOPPED_WITHOUT_BACKUP, "Stopped, and no backup")
+
+    def _add_missing_keys(self, guest: ObservedGuest) -> None:
+        archives, deleted_at = self._observed.listed_backups, self._reused.get(guest.vmid)
+        lists = (
+            [archives.of(guest.vmid, guest.kind, one) for one in self._active] if archives else []
+        )
+        keys = {
+            MissingKey(storage=one.storage, fingerprint=one.key)
+            for one in locked_out(
+                [one for got in lists if isinstance(got, Known) for one in got.value]
+            )
+            if deleted_at is None or one.taken_at > deleted_at
+        }
+        for key in sorted(keys):
+            self._found.add(guest, RiskKind.KEY_MISSING, f"Backups need {key.text}", key.remedy)
 
     def _covering(self, guest: ObservedGuest) -> tuple[Coverage, ...]:
         if not isinstance(self._jobs, Known):

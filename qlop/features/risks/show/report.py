@@ -18,6 +18,7 @@ _ALL = "`qlop status --all`"
 _OF_FAILURES = frozenset({RiskKind.STAYS_DOWN, RiskKind.FAILOVER_UNKNOWN})
 _TONES = {
     RiskKind.NO_RECENT_BACKUP: Tone.BAD,
+    RiskKind.KEY_MISSING: Tone.BAD,
     RiskKind.STAYS_DOWN: Tone.PLAIN,
     RiskKind.STOPPED_WITHOUT_BACKUP: Tone.PLAIN,
 }
@@ -29,6 +30,8 @@ def objection(report: RiskReport | None) -> str:
         return ""
     if without := report.guests_with(RiskKind.NO_RECENT_BACKUP):
         return f"No recent backup: {counted(len(without), 'guest')}."
+    if locked := report.guests_with(RiskKind.KEY_MISSING):
+        return f"Backups without their key: {counted(len(locked), 'guest')}."
     if unknown := report.guests_with(RiskKind.BACKUP_UNKNOWN):
         return f"Backups unknown: {counted(len(unknown), 'guest')}."
     return "Backups unknown." if report.unread else ""

@@ -1,0 +1,52 @@
+"""Give the remedy for a refusal of PVE or of a Proxmox Backup Server that concerns a backup."""
+
+import re
+
+from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.model.action.action_id import action_id
+from qlop.model.plan.plan import ProposedAction
+
+LOCKED = "possibly running or in use"
+"""A verification or a restore has locked the backup (``backup_info.rs`` in proxmox-backup)."""
+
+LIMIT = re.compile(r"protected backups per guest is limited to (\d+)")
+"""``update_volume_attribute`` in ``PVE/Storage.pm``."""
+
+
+def last_error(builder: PlanBuilder, step: ProposedAction) -> str:
+    """Return the error of the last attempt of a step, empty if that has not failed."""
+    failure = builder.source.history.failures.get(action_id(step.action))
+    return failure.message.rstrip(".") if failure is not None else ""
+
+
+def is_paused(builder: PlanBuilder, step: ProposedAction) -> bool:
+    """Return whether a step has to wait after a failure."""
+    return builder.backoff_hold(action_id(step.action)) is not None
+
+
+def remedy(error: str, storage: str, other: str) -> str:
+    """Return what a person can do about an error, or ``other`` if qlop does not know it."""
+    if limit := LIMIT.search(error):
+        return (
+            "In PVE, end the protection of an older backup of this guest. Or raise the limit on a"
+            f" node: `pvesm set {storage} --max-protected-backups {int(limit[1]) + 5}`."
+        )
+    if LOCKED in error:
+        return "The backup server verifies or reads this backup. qlop tries again later."
+    if "backup owner check failed" in error:
+        return (
+            "The backups of this VMID belong to another user of the backup server, so PVE can"
+            " neither see them nor add one. If they are of this guest, use Change Owner in the"
+            f" content of the datastore there. Otherwise give storage {storage} its own namespace."
+        )
+    if "missing permissions 'Datastore.Backup'" in error:
+        return (
+            f"The user of storage {storage} may not make backups. Give it the role DatastoreBackup"
+            " on the backup server, or write another storage in backup.storage."
+        )
+    if "missing Datastore.Modify|Datastore.Backup" in error:
+        return (
+            f"The user of storage {storage} may not change this backup. Protect it in the"
+            " interface of the backup server."
+        )
+    return other

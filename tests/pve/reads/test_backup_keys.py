@@ -1,0 +1,39 @@
+"""A backup is usable only if its storage has its encryption key now."""
+
+import pytest
+
+from qlop.model.archives import Archive, Verification
+from qlop.model.ids import NodeName, StorageId
+from qlop.model.reading import Known, Unknown
+from qlop.ports import Json
+from qlop.pve.parsers.parse_archives import parse_archives, parse_keys
+from qlop.pve.reads import backup_keys
+
+
+def _backups(encrypted: Json) -> tuple[Archive, ...]:
+    row = {"volid": "pbs:backup/x", "subtype": "qemu", "vmid": 110, "ctime": 1795496400, "size": 9}
+    row |= {"encrypted": encrypted, "verification": {"state": "ok"}}
+    return parse_archives([row], NodeName("pve1"), StorageId("pbs"), verifies=True).value
+
+
+@pytest.mark.parametrize(
+    ("needed", "given", "fits"),
+    [
+        *((None, None, True), (None, "ab:cd", True), ("ab:cd", "AB:CD", True)),
+        *(("ab:cd", "ab:ef", False), ("ab:cd", None, False), ("1", None, False)),
+        *(("1", "ab:cd", True), ("ab:cd", 1, True)),  # Keys from before fingerprints.
+    ],
+)
+def test_backup_needs_the_key_of_its_storage(needed: Json, given: Json, *, fits: bool) -> None:
+    keys = parse_keys([{"storage": "pbs", "type": "pbs", "encryption-key": given}])
+
+    (found,) = backup_keys.compared(_backups(needed), keys).value
+
+    expected = Verification.GOOD if fits else Verification.KEY_MISSING
+    assert (found.verification, found.is_usable) == (expected, fits)
+
+
+@pytest.mark.parametrize("keys", [Unknown("no answer"), Known({})])
+def test_unread_keys_make_only_encrypted_backups_unknown(keys: backup_keys.Keys) -> None:
+    assert isinstance(backup_keys.compared(_backups("ab:cd"), keys), Unknown)
+    assert backup_keys.compared(_backups(None), keys) == Known(_backups(None))
