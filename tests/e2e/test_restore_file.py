@@ -75,7 +75,7 @@ def desk(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> Iterator[Desk]:
     cluster = spec(
-        managed_vm("app", 10000),
+        replace(managed_vm("app", 10000), node="pve3"),
         GuestSpec(vmid=101, node="pve2", config=VM),
         GuestSpec(vmid=201, node="pve2", kind="lxc", config=CONTAINER),
         timing=Timing(helper_vm_s=0),
@@ -133,9 +133,30 @@ def test_deleted_guests_are_found_by_name_or_vmid(desk: Desk) -> None:
     assert "finds no backup" in desk.restore("202 --file /e", 1)
 
 
+def test_backup_server_can_be_chosen_if_the_newest_backup_is_elsewhere(desk: Desk) -> None:
+    desk.back_up(10000, "write /a old", "write /b old", to="pbs age=1")
+    desk.back_up(10000, "write /a new", to="nas")
+
+    assert "`--from STORAGE`" in desk.restore("10000 --file /a", 1)
+    desk.restore("10000 --file /a --from pbs")
+    desk.restore("app --file /b --from pbs")
+
+    assert desk.files() == {"a": "old", "b": "old"}
+
+
+def test_backup_without_its_key_is_passed_over_with_a_warning(desk: Desk) -> None:
+    desk.back_up(201, "write /a plain", to="pbs age=1")
+    desk.server.do("pbs pbs key new")
+    desk.back_up(201, "write /a encrypted")
+    desk.server.do("pbs pbs key lose")
+
+    assert "does not have its encryption key" in desk.restore("201 --file /a")
+    assert desk.files() == {"a": "plain"}
+
+
 def test_vmid_works_while_the_node_of_the_guest_is_dead(desk: Desk) -> None:
     desk.back_up(10000, "write /a old")
-    for accident in ("node pve1 down", "wait 30"):
+    for accident in ("node pve3 down", "wait 30"):
         desk.server.do(accident)
 
     assert "write the VMID instead of app" in desk.restore("app --file /a", 1)
@@ -162,7 +183,7 @@ def test_path_is_found_on_the_file_system_that_fstab_names(desk: Desk) -> None:
     assert "file system scsi2/part/1" in desk.restore("101 --file /home/b")
     assert desk.files() == {"srv/a": "lvm", "b": "part"}
     root = desk.restore("101 --file / --list", 1)
-    assert "etc/" in desk.follow(root.replace(" --file /`", " --file / --list`"), "scsi0/part/1 ")
+    assert "etc/" in desk.follow(root, "scsi0/part/1 ")
 
 
 def test_person_chooses_among_file_systems_with_the_same_path(desk: Desk) -> None:

@@ -117,11 +117,14 @@ def _volid(call: Call) -> str:
 
 
 def _readable(call: Call, volid: str) -> Volume:
+    storage = volumes.config_of(call.world, volid.partition(":")[0])
+    if storage.server.is_down:
+        raise ApiError(volumes.no_connection(storage))
     backup = volumes.find(call.world, volid, call.node)
     if backup is None:
         raise ApiError(f"snapshot {volid.partition(':backup/')[2]} does not exist.")
     pbs.check_finished(backup)
-    pbs.check_key(volumes.config_of(call.world, backup.storage), backup)
+    pbs.check_key(storage, backup)
     return backup
 
 

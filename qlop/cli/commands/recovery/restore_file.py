@@ -78,7 +78,11 @@ def guest_for_files(name: str | None, site: SiteOptions, *, has_others: bool) ->
     Raises:
         typer.BadParameter: if there is none, or an option asks for the restore of a guest.
     """
-    if name is None or has_others or replace(site, ignores_unreadable=False) != SiteOptions():
+    if (
+        name is None
+        or has_others
+        or replace(site, ignores_unreadable=False, only="") != SiteOptions()
+    ):
         raise typer.BadParameter("--file needs a guest, and no option that restores guests")
     return name
 
@@ -104,22 +108,22 @@ def restore_file(
     settings = options.settings_of(given.config, given.overrides)
     ignores = Ignored.ALL if site.ignores_unreadable else Ignored.STORAGES
     with open_api(settings, None) as api:
-        backup = source.find(settings, api, name, at, ignores)
+        backup = source.find(settings, api, name, at, ignores, only=site.only)
         if not source.is_on_server(backup.volume):
             raise other_storage.refusal(backup, path)
         # The exact time keeps the backup in the next command, because "yesterday" changes.
         same = (
             *(("--at", backup.taken_at.isoformat()) if at is not None else ()),
             *(("--ignore-unreadable",) if site.ignores_unreadable else ()),
+            *(("--from", site.only) if site.only else ()),
+            *(("--list",) if wanted.only_lists else ()),
             *(("--to", str(wanted.folder)) if wanted.folder else ()),
         )
         request = Request(
             name=name, path=path, file_system=wanted.file_system, options=same, config=given.config
         )
-        files, kind = (
-            SavedTree(api, backup.volume, settings.api.token_id),
-            kind_of(backup.volume),
-        )
+        files = SavedTree(api, backup.volume, settings.api.token_id)
+        kind = kind_of(backup.volume)
         try:
             if kind is GuestKind.VM:
                 place = locate.in_vm(files, request)

@@ -33,5 +33,5 @@ def refusal(source: Source, path: PurePosixPath) -> CommandError:
     return CommandError(
         "PVE reads single files only from a Proxmox Backup Server, but this backup is on the"
         f" storage {source.volume.partition(':')[0]}.",
-        "\n".join(steps),
+        "\n".join([*steps, "If a backup server has older backups, add `--from STORAGE` instead."]),
     )

@@ -23,7 +23,8 @@ class Request:
     def command(self, path: PurePosixPath, file_system: str | None, *more: str) -> str:
         """Return the command for another path in the same backup."""
         chosen = ("--file-system", file_system) if file_system else ()
-        words = ("restore", self.name, *self.options, *chosen, "--file", str(path), *more)
+        options = (word for word in self.options if word not in more)
+        words = ("restore", self.name, *options, *chosen, "--file", str(path), *more)
         return f"`{command_text(' '.join(map(quoted, words)), self.config)}`"
 
 

@@ -4,6 +4,7 @@ A guest of the manifests gets the backup that a restore would take. Other guests
 and no history, so their backups are found by VMID, or by the name in PVE or in their notes.
 """
 
+import asyncio
 from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
@@ -15,7 +16,7 @@ from qlop.cli.recovery.single_files.saved_tree import ask
 from qlop.cli.terminal import CommandError
 from qlop.controller.prediction.preview import problem_of
 from qlop.controller.restore_orders import LISTED_MAX, Ignored
-from qlop.model.archives import Archive, guest_name_in
+from qlop.model.archives import Archive, guest_name_in, no_key_text
 from qlop.model.ids import GuestName, NodeName, VmId
 from qlop.model.local_time import utc_text
 from qlop.model.observed.state import name_in
@@ -26,7 +27,7 @@ from qlop.pve.http.client import ProxmoxerApi
 from qlop.pve.parsers import parse_archives, parse_resources
 from qlop.pve.parsers.payload import objects_of, reading_of
 from qlop.pve.parsers.upid import vmid_of
-from qlop.pve.reads import assemble
+from qlop.pve.reads import assemble, backup_keys
 from qlop.pve.reads.archives import VERIFYING
 from qlop.settings.settings import Settings
 from qlop.text.duration import age_text
@@ -49,28 +50,35 @@ class Source:
 
 
 def find(
-    settings: Settings, api: ProxmoxerApi, typed: str, at: str | None, ignores: Ignored
+    settings: Settings,
+    api: ProxmoxerApi,
+    typed: str,
+    at: str | None,
+    ignores: Ignored,
+    *,
+    only: str,
 ) -> Source:
     """Return the newest backup from ``at`` or before, and show its age.
 
-    A VMID needs neither manifests nor a complete cluster.
+    ``only`` is the storage that a person has chosen. A VMID needs neither manifests nor a
+    complete cluster.
 
     Raises:
         CommandError: if there is none.
     """
     if vmid_of(typed) is not None:
-        return _without_manifest(api, typed, at)
+        return _without_manifest(api, typed, at, only)
     seen, _ = read_cluster.read(settings)
     if seen.source is None:
         terminal.show_note(f"The manifests are not used: {problem_of(seen)}")
-        return _without_manifest(api, typed, at)
+        return _without_manifest(api, typed, at, only)
     named, desired = arguments.found_in(seen, typed), seen.source.desired
     guests = [want.name for want in desired.guests.values() if want.service == named.name]
     if named.name not in desired.guests and not guests:
-        return _without_manifest(api, str(named.vmid or typed), at)
+        return _without_manifest(api, str(named.vmid or typed), at, only)
     name = named.name if named.name in desired.guests else arguments.only_guest(named.name, guests)
     try:
-        _, backup = chosen_backup.read(settings, GuestName(name), at, ignores)
+        _, backup = chosen_backup.read(settings, GuestName(name), at, ignores, only=only)
     except CommandError as error:
         other = (
             f"To take any backup of its VMID, write {named.vmid or 'the VMID'} instead of {typed}."
@@ -79,15 +87,15 @@ def find(
     return Source(volume=backup.volume, node=backup.node, taken_at=backup.taken_at)
 
 
-def _without_manifest(api: ProxmoxerApi, typed: str, at: str | None) -> Source:
+def _without_manifest(api: ProxmoxerApi, typed: str, at: str | None, only: str) -> Source:
     until = None if at is None else arguments.parse_time("--at", at)
-    backups, gaps = _backups_of(api, typed)
+    backups, gaps = _backups_of(api, typed, only)
     terminal.show_on_stderr(
         line(Span(f"Backups may be missing: {why}", Tone.WARN)) for why in gaps
     )
     if not backups:
         raise CommandError(
-            f"qlop finds no backup of a guest {typed}.",
+            f"qlop finds no backup of a guest {typed}{only and f' on the storage {only}'}.",
             f"If the guest was deleted, write its VMID. {_HIDDEN}",
         )
     if len(vmids := sorted({backup.vmid for backup in backups})) > 1:
@@ -100,12 +108,20 @@ def _without_manifest(api: ProxmoxerApi, typed: str, at: str | None) -> Source:
         reverse=True,
     )
     found = next((one for one in usable if until is None or one.taken_at <= until), None)
+    passed = (
+        one
+        for one in backups
+        if not one.is_usable and (until is None or one.taken_at <= until)
+        if found is None or one.taken_at > found.taken_at
+    )
+    if (bad := max(passed, key=lambda one: one.taken_at, default=None)) is not None:
+        why = no_key_text(bad.storage, bad.key) if bad.lacks_key else "it is damaged"
+        text = f"The backup from {utc_text(bad.taken_at)} can't be used: {why}."
+        terminal.show_on_stderr([line(Span(text, Tone.WARN))])
     if found is None:
         times = ", ".join(utc_text(one.taken_at) for one in usable[:LISTED_MAX])
-        raise CommandError(
-            "There is no backup from this time or before.",
-            f"backups: {times or 'all have failed their verification'}",
-        )
+        when = " from this time or before" if until is not None else ""
+        raise CommandError(f"There is no usable backup{when}.", times and f"backups: {times}")
     age = age_text(datetime.now(UTC) - found.taken_at)
     shown = f"Backup: {utc_text(found.taken_at)} ({age} old), {found.volume}"
     terminal.show_on_stderr([line(shown)])
@@ -118,7 +134,9 @@ def _without_manifest(api: ProxmoxerApi, typed: str, at: str | None) -> Source:
     return Source(volume=found.volume, node=found.node, taken_at=found.taken_at)
 
 
-def _backups_of(api: ProxmoxerApi, typed: str) -> tuple[Sequence[Archive], Sequence[str]]:
+def _backups_of(
+    api: ProxmoxerApi, typed: str, only: str
+) -> tuple[Sequence[Archive], Sequence[str]]:
     """Return the backups of a VMID or name, and why some may be missing."""
     rows, _ = ask(api, read_calls.resources(), reading_of("resources")(objects_of))
     status = ask(api, read_calls.cluster_status(), parse_resources.parse_cluster_status)
@@ -126,7 +144,7 @@ def _backups_of(api: ProxmoxerApi, typed: str) -> tuple[Sequence[Archive], Seque
     called = (row for row in rows if str(row.get("name")).casefold() == name)
     vmids: set[VmId | None] = {vmid_of(typed)} - {None} or {*map(parse_resources.vmid_in, called)}
     backups, gaps = list[Archive](), [why.reason for _, why in overview.unavailable(_BACKUP)]
-    for store in overview.stores(_BACKUP):
+    for store in (one for one in overview.stores(_BACKUP) if only in {"", one.storage}):
         parser = partial(
             parse_archives.parse_archives,
             node=store.node,
@@ -144,7 +162,9 @@ def _backups_of(api: ProxmoxerApi, typed: str) -> tuple[Sequence[Archive], Seque
                 backups += (one for one in every if guest_name_in(one.notes).casefold() == name)
         except PortError as error:
             gaps.append(f"storage {store.storage}: {error}")
-    return backups, gaps
+    checked = asyncio.run(backup_keys.checked(api, tuple(backups)))
+    # Without the keys, PVE still refuses a backup that it can't decrypt.
+    return checked.value if isinstance(checked, Known) else backups, gaps
 
 
 def is_on_server(volume: str) -> bool:
