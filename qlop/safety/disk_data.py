@@ -90,9 +90,11 @@ def _write(
         if slot in gone and NEW_VOLUME.match(value):
             why = f"creates an empty {slot} in place of one that had data"
         elif known and slot in (known.disks.saved or ()) and slot in config.disks:
-            old = config.disks[slot].properties.get("backup")
+            # A pending `backup=1` has saved nothing yet, so it may be discarded.
+            disks = (config.disks[slot], (config.running or config).disks.get(slot))
+            olds = {disk.properties.get("backup") for disk in disks if disk is not None}
             is_vm = action.kind is GuestKind.VM
-            leaves = old != "0" and "backup=0" in parts if is_vm else old == "1"
+            leaves = "0" not in olds and "backup=0" in parts if is_vm else olds == {"1"}
             is_in_use = turns[0] in ([], [action.vmid])
             if leaves and "backup=1" not in parts and is_in_use and is_data(want, slot):
                 why = f"takes {slot} out of the backups"

@@ -18,6 +18,12 @@ CASES = CaseCounter()
 
 _NEW_MOUNT = "insert mountPoints.0 {path: /srv/new, storage: nas, size: 5GiB}"
 PINNED = {
+    "pending backup of a mount point refused": "imported-container; kill 12; crash;"
+    " set mountPoints.1.backup true; approve 1; refuse",
+    "first NIC gets its network back": "container; remove networks.0; by-hand delete=net2;"
+    " swap networks.1 0; approve; revert; revert",
+    "change by hand before a late replacement": "vm-with-devices; set bios ovmf & set efiDisk.type 4m"
+    " & set efiDisk.storage nas; remove efiDisk.storage; approve; revert; by-hand cores=6",
     "ordered restart that only a lost journal lets happen": "container; set mountPoints.2.acl false;"
     " kill 4; restart 1; by-hand scsi1.cache=writethrough; lose-journal",
     "pending value discarded after a failed reboot": "vm keep; set bootOrder [scsi0, net0];"

@@ -380,7 +380,17 @@ class Identity(Oracle):
         found = manifests.entries(self.scene.spec, bond.key)
         same = [one for one in found if _name(bond.key, one) == _name(bond.key, bond.entry)]
         same = [one for one in same if not self._has_other_address(bond, one)]
+        if any(self._has_kept_address(bond, one) for one in found if one not in same):
+            return {}
         return same[0] if len(same) == 1 and same[0].get("slot", bond.slot) == bond.slot else {}
+
+    def _has_kept_address(self, bond: _Bond, entry: Spec) -> bool:
+        """Return whether an entry has the address that the NIC kept from it. It then means the NIC."""
+        return "address" not in bond.entry and any(
+            guest.now.get(fact) == entry.get("address", "-").replace("{index}", str(guest.index))
+            for guest in facts.guests(self.scene.world).values()
+            for fact in (f"{bond.slot}.ip", f"{bond.slot}.ip".replace("net", "ipconfig"))
+        )
 
     def _has_other_address(self, bond: _Bond, entry: Spec) -> bool:
         """Return whether an entry was given the address that another NIC has. It then means that NIC."""

@@ -19,7 +19,8 @@ class Difference:
     past: list[Seen]
     """The states of the replica since it first ran."""
     by_hand: set[str]
-    """The options that people changed in PVE while a reverted commit was in force, or left pending."""
+    """The options that people changed in PVE while a reverted commit was in force, left pending,
+    or made on a guest that was replaced afterwards."""
     ever_by_hand: set[str]
     was_handed_over: bool
     overtaken: set[str]
@@ -120,13 +121,15 @@ def compare(site: Site, twin: Site, by_hand: set[str]) -> None:
         wanted = (manifests.wanted(one.spec, guest.index) for one in (site, twin))
         amended = {option_of(fact) for fact in facts.differing(*wanted) if ".size" not in fact}
         site.reached["twins"] += 1
+        replaced = {one.vmid for one in past} - {guest.vmid}
+        left_behind = {option for vmid, option in site.scene.by_hand if vmid in replaced}
         for fact in facts.differing(guest.later, same.later):
             one = Difference(
                 fact,
                 guest,
                 same,
                 past,
-                by_hand,
+                by_hand | left_behind,
                 {option for vmid, option in site.scene.by_hand if vmid == guest.vmid},
                 guest.index in site.handed_over,
                 overtaken,
