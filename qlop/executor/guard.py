@@ -36,7 +36,7 @@ from qlop.ports import Clock, ErrorKind, PortError, PveApi
 from qlop.pve.calls import objects, read_calls
 from qlop.pve.parsers import parse, parse_objects, parse_resources
 from qlop.pve.parsers.parse_resources import ClusterStatus
-from qlop.pve.reads import backup_keys, live_guest
+from qlop.pve.reads import encryption_keys, live_guest
 
 PRESSURE_MAX = 50
 """If an unhealthy guest has to wait for its node half of the time, it is not healed."""
@@ -195,7 +195,7 @@ async def _backup_change(api: PveApi, backup: ObservedBackup, vmid: VmId) -> str
     verifies = backup.verification is not Verification.NOT_OFFERED
     found = parse.parse_backups(answer, backup.node, backup.storage, verifies=verifies)
     is_same = backup in live_guest.value_of(
-        await backup_keys.checked(api, live_guest.value_of(found))
+        await encryption_keys.checked(api, live_guest.value_of(found))
     )
     return "" if is_same else f"backup {backup.volume} no longer exists, or has changed"
 

@@ -168,10 +168,10 @@ class FakeCluster:
             case "snapshot":
                 names = [*sorted(self._guest(call).snapshots), "current"]
                 return [{"name": name} for name in names]
-            case "storage":
-                return [{"storage": "nas", "type": "pbs", "encryption-key": "ab:cd"}]
-            case "pools" | "content":
-                return list(self.pools if call.route == "/pools" else self.backups)
+            case "pools" | "storage" | "content":
+                storages = [{"storage": "nas", "type": "pbs", "encryption-key": "ab:cd"}]
+                lists = {"/pools": self.pools, "/storage": storages}
+                return list(lists.get(call.route, self.backups))
             case other:
                 raise AssertionError(f"the fake cluster does not support {other}")
 

@@ -3,12 +3,12 @@
 from qlop.model.check_result import CheckResult, skipped
 from qlop.model.reading import Unknown
 from qlop.ports import PveApi
-from qlop.pve.reads import backup_keys
+from qlop.pve.reads import encryption_keys
 
 
 async def check(api: PveApi) -> list[CheckResult]:
     """Return a result for each storage that encrypts. qlop can't see a copy of a key."""
-    found = await backup_keys.read(api)
+    found = await encryption_keys.read(api)
     if isinstance(found, Unknown):
         return [skipped(f"It is unknown whether a storage encrypts backups: {found.reason}")]
     return [

@@ -13,7 +13,7 @@ from qlop.model.reading import Known, Reading, Unknown
 from qlop.ports import PveApi
 from qlop.pve.calls import read_calls
 from qlop.pve.parsers import parse
-from qlop.pve.reads import api_reads, backup_keys
+from qlop.pve.reads import api_reads, encryption_keys
 from qlop.pve.reads.assemble import Overview
 from qlop.pve.reads.limits import ObserverLimits
 
@@ -104,7 +104,7 @@ class BackupReader:
             else:
                 found += reading.value
         listed = tuple(sorted(found, key=lambda one: (one.taken_at, one.volume, one.node)))
-        checked = await backup_keys.checked(self._api, listed)
+        checked = await encryption_keys.checked(self._api, listed)
         if isinstance(checked, Unknown):
             return listed, [*gaps, checked.reason]
         return checked.value, gaps

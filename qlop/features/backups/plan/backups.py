@@ -191,7 +191,7 @@ def _backup(  # noqa: PLR0917 - the parameters of every rule, and two more
     at, run = local_text(due, policy.schedule.zone), f"{due:%Y-%m-%dT%H:%MZ}"
     reason = f"there is no backup since {at} ({policy.schedule.text})"
     if lost := _without_key(builder, guest, policy, due):
-        run += f"+{lost.taken_at:%H:%M:%S}"  # The journal has the first backup as made.
+        run += f"+{lost.taken_at.timestamp():.0f}"  # The journal has the first backup as made.
         reason = f"its backup can't be restored: {archives.no_key_text(lost.storage, lost.key)}"
     elif is_missed:
         reason = f"the backup job of PVE has missed the guest at {at}"

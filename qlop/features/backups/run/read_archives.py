@@ -21,7 +21,7 @@ from qlop.model.reading import Known, Reading, Unknown
 from qlop.ports import PveApi
 from qlop.pve.calls import read_calls
 from qlop.pve.parsers import parse_archives
-from qlop.pve.reads import api_reads, backup_keys, single_vmids
+from qlop.pve.reads import api_reads, encryption_keys, single_vmids
 from qlop.pve.reads.archives import VERIFYING
 from qlop.pve.reads.assemble import Overview
 
@@ -165,7 +165,7 @@ class ArchiveReader:
         stores = list(overview.stores(BACKUP))
         nodes = sorted(overview.online)
         keys, lists, zones = await asyncio.gather(
-            backup_keys.read(self._api),
+            encryption_keys.read(self._api),
             asyncio.gather(*(self._archives(store) for store in stores)),
             asyncio.gather(
                 *(
@@ -203,7 +203,9 @@ class ArchiveReader:
             },
         )
 
-    async def _of_vmid(self, store: ObservedStorage, keys: backup_keys.Keys, vmid: VmId) -> Listed:
+    async def _of_vmid(
+        self, store: ObservedStorage, keys: encryption_keys.Keys, vmid: VmId
+    ) -> Listed:
         return _with_keys(await self._archives(store, vmid), keys)
 
     async def _archives(self, store: ObservedStorage, vmid: VmId | None = None) -> Listed:
@@ -257,8 +259,8 @@ class ArchiveReader:
         )
 
 
-def _with_keys(listed: Listed, keys: backup_keys.Keys) -> Listed:
-    return listed if isinstance(listed, Unknown) else backup_keys.compared(listed.value, keys)
+def _with_keys(listed: Listed, keys: encryption_keys.Keys) -> Listed:
+    return listed if isinstance(listed, Unknown) else encryption_keys.compared(listed.value, keys)
 
 
 def _joined(

@@ -7,7 +7,7 @@ from qlop.model.ids import NodeName, StorageId
 from qlop.model.reading import Known, Unknown
 from qlop.ports import Json
 from qlop.pve.parsers.parse_archives import parse_archives, parse_keys
-from qlop.pve.reads import backup_keys
+from qlop.pve.reads import encryption_keys
 
 
 def _backups(encrypted: Json) -> tuple[Archive, ...]:
@@ -27,13 +27,13 @@ def _backups(encrypted: Json) -> tuple[Archive, ...]:
 def test_backup_needs_the_key_of_its_storage(needed: Json, given: Json, *, fits: bool) -> None:
     keys = parse_keys([{"storage": "pbs", "type": "pbs", "encryption-key": given}])
 
-    (found,) = backup_keys.compared(_backups(needed), keys).value
+    (found,) = encryption_keys.compared(_backups(needed), keys).value
 
     expected = Verification.GOOD if fits else Verification.KEY_MISSING
     assert (found.verification, found.is_usable) == (expected, fits)
 
 
 @pytest.mark.parametrize("keys", [Unknown("no answer"), Known({})])
-def test_unread_keys_make_only_encrypted_backups_unknown(keys: backup_keys.Keys) -> None:
-    assert isinstance(backup_keys.compared(_backups("ab:cd"), keys), Unknown)
-    assert backup_keys.compared(_backups(None), keys) == Known(_backups(None))
+def test_unread_keys_make_only_encrypted_backups_unknown(keys: encryption_keys.Keys) -> None:
+    assert isinstance(encryption_keys.compared(_backups("ab:cd"), keys), Unknown)
+    assert encryption_keys.compared(_backups(None), keys) == Known(_backups(None))
