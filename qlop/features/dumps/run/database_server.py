@@ -11,7 +11,7 @@ from typing import Any, Final, Protocol, TypeVar
 from qlop.features.dumps.run import failure
 from qlop.features.dumps.run.encrypted_stream import Write
 from qlop.features.dumps.run.failure import DumpError, failed_command
-from qlop.features.dumps.run.sql_session import Contents
+from qlop.features.dumps.run.sql_session import Contents, SqlSession
 from qlop.features.dumps.run.swap import Gate
 from qlop.model.features.dumps import StoredDatabase
 from qlop.ports import CommandResult, GuestProcess, GuestShell
@@ -205,6 +205,9 @@ class DatabaseServer(Protocol):
 
     async def drop_test_accounts(self) -> None:
         """Delete the accounts that a test has created."""
+
+    def connect(self, database: str) -> contextlib.AbstractAsyncContextManager[SqlSession]:
+        """Open a connection to ``database``."""
 
     async def comments(self) -> Mapping[str, str]:
         """Return all databases, with their comments."""

@@ -3,7 +3,7 @@
 import contextlib
 import re
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
-from contextlib import asynccontextmanager
+from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from dataclasses import dataclass
 from typing import Final
 
@@ -205,6 +205,10 @@ class Mariadb(DatabaseServer):
                 " there, try again, and then set it to ON: SET GLOBAL strict_password_validation = OFF;"
             )
         check_output(result, ignored=MISSING_OBJECT)
+
+    @override
+    def connect(self, database: str) -> AbstractAsyncContextManager[SqlSession]:
+        return self._connected(database)
 
     @override
     async def comments(self) -> Mapping[str, str]:

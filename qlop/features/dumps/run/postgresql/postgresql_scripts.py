@@ -45,7 +45,7 @@ class Server:
 def accounts(script: str, server: Server, purpose: Purpose) -> list[str]:
     """Return the statements of a script of pg_dumpall that ``server`` needs. None may fail."""
     chosen, created = [], []
-    for statement in _statements(script):
+    for statement in statements_of(script):
         role, tablespace = _ROLE.match(statement), _TABLESPACE.match(statement)
         creates = statement.startswith("CREATE ROLE")
         if role is None:
@@ -68,7 +68,7 @@ def missing_accounts(script: str, roles: frozenset[str]) -> str:
     """Return the memberships in ``script``, and all about roles that are not among ``roles``."""
     return "\n".join(
         statement
-        for statement in _statements(script)
+        for statement in statements_of(script)
         if statement.startswith(_SESSION)
         or ((found := _ROLE.match(statement)) and found[1] not in roles)
         or _MEMBER.match(statement)
@@ -78,7 +78,7 @@ def missing_accounts(script: str, roles: frozenset[str]) -> str:
 def needed_roles(script: str, definitions: str, roles: frozenset[str]) -> list[str]:
     """Return the roles of ``script`` that ``definitions`` name, and that are not among ``roles``."""
     named = set(re.findall(r'"(?:[^"\n]|"")*"|\w+', definitions)) - roles
-    found = (_ROLE.match(one) for one in _statements(script) if one.startswith("CREATE ROLE"))
+    found = (_ROLE.match(one) for one in statements_of(script) if one.startswith("CREATE ROLE"))
     return [one[1] for one in found if one and one[1] in named]
 
 
@@ -100,7 +100,7 @@ def database(script: str, purpose: Purpose) -> list[str]:
     ``script`` is from ``pg_restore --create``. A test keeps the comment that marks its database.
     """
     chosen = []
-    for statement in _statements(script):
+    for statement in statements_of(script):
         found = _DATABASE.match(statement)
         if statement.startswith(_SESSION):
             chosen.append(statement)
@@ -134,5 +134,6 @@ def _for_version(statement: str, version: int) -> str:
     return statement
 
 
-def _statements(script: str) -> list[str]:
+def statements_of(script: str) -> list[str]:
+    """Return the statements of a script, without its comments and commands of psql."""
     return [found for found in _PART.findall(script) if found]

@@ -108,14 +108,16 @@ async def objects(session: SqlSession) -> frozenset[str]:
     return frozenset(f"{kind} {unhex(name)}" for kind, name in await session.rows(_OBJECTS))
 
 
-async def measure(session: SqlSession, wanted: Tables, *, like: Mapping[str, str]) -> Contents:
+async def measure(
+    session: SqlSession, wanted: Tables, *, like: Mapping[str, str], large_objects: bool = True
+) -> Contents:
     """Return the contents of the tables, and of the large objects.
 
     Each checksum is of the same kind as the one in ``like``.
     """
     is_new = int(await session.value("SHOW server_version_num")) >= _FIRST_WITH_ROW_HASH
     found, roots = {}, await hash_partitions(session)
-    for table, columns in {**wanted, **_LARGE_OBJECTS}.items():
+    for table, columns in {**wanted, **(_LARGE_OBJECTS if large_objects else {})}.items():
         if is_new and like.get(table, _BY_COLUMN).startswith(_BY_COLUMN):
             kind, hashed = _BY_COLUMN, _by_column(columns)
         else:

@@ -2,7 +2,7 @@
 
 import json
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
-from contextlib import asynccontextmanager
+from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from dataclasses import dataclass, replace
 from typing import Final
 
@@ -183,6 +183,10 @@ class Postgresql(DatabaseServer):
             if TEST_ROLE in await _names(session, "rolname", "pg_roles"):
                 roles = {unhex(row[0]) for row in await session.rows(_TEST_ACCOUNTS)}
                 await session.rows(f"DROP ROLE {', '.join([*roles, TEST_ROLE])}")
+
+    @override
+    def connect(self, database: str) -> AbstractAsyncContextManager[SqlSession]:
+        return self._connected(database)
 
     @override
     async def comments(self) -> Mapping[str, str]:
