@@ -318,6 +318,18 @@ class RestoreRequest:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class TableRequest:
+    """Restore one table beside the existing one. Without ``into``, in the guest that is dumped."""
+
+    dump: str
+    began_at: datetime
+    database: str
+    table: str
+    """The name as a person has typed it."""
+    into: GuestName | None = None
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class CheckRequest:
     """Check the key, the server and its account for a restore, and change nothing."""
 
@@ -335,7 +347,9 @@ class AcceptRequest:
     databases: tuple[str, ...]
 
 
-DumpRequest = TakeRequest | VerifyRequest | RestoreRequest | CheckRequest | AcceptRequest
+DumpRequest = (
+    TakeRequest | VerifyRequest | RestoreRequest | TableRequest | CheckRequest | AcceptRequest
+)
 
 
 def part_name(dump: str, database: str) -> str:

@@ -5,6 +5,7 @@ from dataclasses import replace
 from datetime import timedelta
 from typing import Final
 
+from qlop.features.dumps.plan import table_names
 from qlop.model.features.dumps import StoredDatabase, StoredDump
 from qlop.model.units import rounded_size
 
@@ -58,12 +59,13 @@ def _shrinkage(name: str, dump: StoredDump, earlier: Sequence[StoredDump]) -> st
     if name in earlier[-1].shrunk and dump.began_at - before.began_at > USUAL_AFTER:
         return ""
     unchecked = new.unchecked if new is not None else ()
-    had = sum(low for table, (low, _) in old.rows.items() if table not in unchecked)
+    had = sum(low for table, (low, _) in _own(old).items() if table not in unchecked)
     has = _rows(new) if new is not None else 0
     if had >= _FEW_ROWS and 2 * has <= had:
         return f"Database {name} has {has:,} rows in the dump instead of {had:,}."
     size = new.file.size if new is not None else 0
-    if old.file.size >= _FEW_BYTES and 2 * size <= old.file.size:
+    had_copies = any(map(table_names.is_copy, old.rows))  # Their share of the file is unknown.
+    if not had_copies and old.file.size >= _FEW_BYTES and 2 * size <= old.file.size:
         sizes = f"{rounded_size(size)} in the dump instead of {rounded_size(old.file.size)}"
         return f"Database {name} has {sizes}."
     return ""
@@ -90,4 +92,9 @@ def _has_table(original: StoredDatabase, copy: StoredDatabase, table: str) -> bo
 
 
 def _rows(database: StoredDatabase) -> int:
-    return sum(high for _, high in database.rows.values())
+    return sum(high for _, high in _own(database).values())
+
+
+def _own(database: StoredDatabase) -> dict[str, tuple[int, int]]:
+    """Return the rows of each table, without the copies of ``restore-dump --table``."""
+    return {name: rows for name, rows in database.rows.items() if not table_names.is_copy(name)}

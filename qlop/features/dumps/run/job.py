@@ -7,7 +7,13 @@ from pathlib import Path
 
 from qlop.features.dumps.run.archive import Archive
 from qlop.features.dumps.run.load_record import LoadRecord
-from qlop.model.features.dumps import AcceptRequest, CheckRequest, DesiredDump, RestoreRequest
+from qlop.model.features.dumps import (
+    AcceptRequest,
+    CheckRequest,
+    DesiredDump,
+    RestoreRequest,
+    TableRequest,
+)
 from qlop.remote.login import Login
 from qlop.settings.connections import DumpSettings, GuestSshSettings
 
@@ -90,6 +96,14 @@ class Restore:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class RestoreTable:
+    """Restore one table beside the existing one."""
+
+    request: TableRequest
+    guest: ReachableGuest
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class CheckRestore:
     """Check that a restore into a guest can begin."""
 
@@ -97,7 +111,9 @@ class CheckRestore:
     guest: ReachableGuest
 
 
-Step = TakeDump | VerifyDump | RemoveExpired | Restore | CheckRestore | AcceptRequest
+Step = (
+    TakeDump | VerifyDump | RemoveExpired | Restore | RestoreTable | CheckRestore | AcceptRequest
+)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

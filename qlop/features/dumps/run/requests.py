@@ -8,6 +8,7 @@ from qlop.model.features.dumps import (
     CheckRequest,
     DumpRequest,
     RestoreRequest,
+    TableRequest,
     TakeRequest,
     VerifyRequest,
 )
@@ -27,6 +28,8 @@ def document(request: DumpRequest) -> Document:
             return {"verify": dump}
         case RestoreRequest():
             return {"restore": json_value(request)}
+        case TableRequest():
+            return {"table": json_value(request)}
         case CheckRequest():
             return {"check": json_value(request)}
         case AcceptRequest():
@@ -62,6 +65,22 @@ def parse(sent: object) -> DumpRequest:
                 replace=replace,
                 accounts=accounts,
             )
+        case {
+            "table": {
+                "dump": str() as dump,
+                "began_at": str() as at,
+                "database": str() as database,
+                "table": str() as table,
+                "into": str() | None as guest,
+            }
+        }:
+            return TableRequest(
+                dump=dump,
+                began_at=datetime.fromisoformat(at),
+                database=database,
+                table=table,
+                into=GuestName(guest) if guest else None,
+            )
         case {"check": {"dump": str() as dump, "began_at": str() as at, "into": str() as into}}:
             began = datetime.fromisoformat(at)
             return CheckRequest(dump=dump, began_at=began, into=GuestName(into))
@@ -69,7 +88,7 @@ def parse(sent: object) -> DumpRequest:
             began = datetime.fromisoformat(at)
             return AcceptRequest(dump=dump, began_at=began, databases=tuple(map(str, names)))
         case _:
-            raise ValueError("expected `take`, `verify`, `restore`, `check` or `accept`")
+            raise ValueError("expected `take`, `verify`, `restore`, `table`, `check` or `accept`")
 
 
 def start(view: View, sent: object, by: str) -> Answer:
@@ -78,7 +97,7 @@ def start(view: View, sent: object, by: str) -> Answer:
         asked = parse(sent)
     except ValueError as error:
         raise NoAnswerError(400, f"This request is not valid: {error}\n") from error
-    if isinstance(asked, RestoreRequest | CheckRequest):
+    if isinstance(asked, RestoreRequest | TableRequest | CheckRequest) and asked.into:
         asked = replace(asked, into=GuestName(view.named(asked.into).name))
     if view.dump_work is None:
         raise NoAnswerError(409, "This daemon only observes, so it takes no dumps.\n")

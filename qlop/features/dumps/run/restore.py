@@ -9,7 +9,7 @@ import contextlib
 import itertools
 import re
 from collections import Counter
-from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from collections.abc import AsyncIterator, Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from dataclasses import replace as changed
 from datetime import datetime
@@ -183,6 +183,36 @@ class Restorer:
         if end.problem:
             raise DumpError(f"{end.problem} {note}".strip())
         return note
+
+    @contextlib.asynccontextmanager
+    async def beside(self, database: StoredDatabase) -> AsyncIterator[Load]:
+        """Yield an empty database for a part of ``database``, and delete it afterwards.
+
+        Raises:
+            DumpError: if the guest lacks ``database``, or the context has failed.
+        """
+        existing = await self._remove_test(accounts=False)
+        if database.name not in existing:
+            raise DumpError(
+                f"Database {database.name} does not exist in guest {self.guest}. Create it there,"
+                " or restore all of it: use --into and --database instead of --table."
+            )
+        name, _ = swap.side_names(database.name, self.folder.now(), existing)
+        feed = partial(self._read, self.dump, database.file)
+        try:
+            await self.server.create(name, properties=database.properties, comment="")
+            yield Load(
+                original=database.name, name=name, feed=feed, purpose=Purpose.USE, is_beside=True
+            )
+        except DumpError as error:
+            raise DumpError(f"{LOAD_FAILED}: {error}{await self._grant(error)}") from None
+        except PortError as error:
+            raise DumpError(
+                "The restore was interrupted, and no existing table was changed. If the copy"
+                f" exists, it is complete. The cause: {error}"
+            ) from None
+        finally:
+            await self._remove_loaded()
 
     async def _swaps(
         self, wanted: Wanted, existing: Collection[str], at: datetime | None, *, replace: bool
@@ -445,13 +475,15 @@ async def compare_rows(
     for table, checksum in database.checksums.items() if checksums else ():
         one = found[table]
         gaps[whole[table]] += (
-            _sum(one.checksum) - _sum(checksum) if one.part_of else one.checksum != checksum
+            checksum_sum(one.checksum) - checksum_sum(checksum)
+            if one.part_of
+            else one.checksum != checksum
         )
     for table in filter(gaps.get, gaps):
         raise DumpError(f"table {table} has other values than the dumped server had.")
 
 
-def _sum(checksum: str) -> int:
+def checksum_sum(checksum: str) -> int:
     """Return the sum of the hashes of the rows in a partition."""
     return int(checksum.rpartition(":")[2] or 0)
 

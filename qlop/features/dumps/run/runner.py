@@ -29,6 +29,7 @@ from qlop.features.dumps.run.job import (
     RemoveExpired,
     Report,
     Restore,
+    RestoreTable,
     Step,
     TakeDump,
     VerifyDump,
@@ -45,6 +46,7 @@ from qlop.model.features.dumps import (
     DumpStatus,
     DumpTask,
     RestoreRequest,
+    TableRequest,
     TakeRequest,
     VerifyRequest,
 )
@@ -272,6 +274,8 @@ class DumpRunner:
                     problem = await self._test(state, report)
                 case RestoreRequest():
                     problem, note = await self._restore(state, request, report)
+                case TableRequest():
+                    problem, note = await self._restore_table(state, request, report)
                 case CheckRequest():
                     problem = await self._check(state, request)
                 case AcceptRequest():
@@ -387,6 +391,20 @@ class DumpRunner:
             self._emit(
                 state, EventKind.DATABASE_RESTORED, ". ".join(filter(None, [text, result.note]))
             )
+        return result.problem, result.note
+
+    async def _restore_table(
+        self, state: DumpState, request: TableRequest, report: Report
+    ) -> tuple[str, str]:
+        """Restore a copy of one table. Return the reason if this failed, and the note for the user."""
+        async with self._occupied(request.into or state.dump.guest) as guest:
+            if isinstance(guest, str):
+                return guest, ""
+            result = await self._job(state, (RestoreTable(request=request, guest=guest),), report)
+        if not result.problem:
+            copy, _, _ = result.note.partition("\n")
+            at = local_text(request.began_at, state.dump.schedule.zone)
+            self._emit(state, EventKind.DATABASE_RESTORED, f"table {copy}, as of {at}")
         return result.problem, result.note
 
     async def _job(

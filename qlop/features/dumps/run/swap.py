@@ -13,6 +13,7 @@ from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from typing import Final
 
+from qlop.features.dumps.plan.table_names import COPY_MARK
 from qlop.features.dumps.run.sql_session import SqlSession, unhex
 
 LOADED: Final = re.compile(r"qlop_new_\d{8}_\d{6}_\w+")
@@ -21,6 +22,8 @@ KEPT: Final = re.compile(r"qlop_old_\d{8}_\d{6}_\w+")
 SILENCE_S: Final = 120
 """The server frees the locks if qlop is silent for this time."""
 _WATCH_S: Final = 0.2
+_NAME_BYTES: Final = 63
+"""The limit of PostgreSQL. That of MariaDB is 64 characters."""
 
 
 def side_names(name: str, now: datetime, taken: Collection[str]) -> tuple[str, str]:
@@ -29,6 +32,16 @@ def side_names(name: str, now: datetime, taken: Collection[str]) -> tuple[str, s
     ends = itertools.chain([plain], (f"{plain}_{number}" for number in itertools.count(2)))
     pairs = ((f"qlop_new_{end}", f"qlop_old_{end}") for end in ends)
     return next(pair for pair in pairs if not any(one in taken for one in pair))
+
+
+def copy_name(table: str, dumped_at: datetime, taken: Collection[str]) -> str:
+    """Return a free name for the copy of a table. A long name is shortened before the time."""
+    plain, used = f"{COPY_MARK}{dumped_at:%Y%m%d_%H%M}", {one.lower() for one in taken}
+    ends = itertools.chain([plain], (f"{plain}_{number}" for number in itertools.count(2)))
+    names = (
+        table.encode()[: _NAME_BYTES - len(end)].decode(errors="ignore") + end for end in ends
+    )
+    return next(name for name in names if name.lower() not in used)
 
 
 def is_side_name(name: str) -> bool:

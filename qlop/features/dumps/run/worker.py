@@ -34,6 +34,7 @@ from qlop.features.dumps.run.job import (
     RemoveExpired,
     Report,
     Restore,
+    RestoreTable,
     Step,
     TakeDump,
     VerifyDump,
@@ -41,6 +42,7 @@ from qlop.features.dumps.run.job import (
 from qlop.features.dumps.run.mariadb.server import Mariadb
 from qlop.features.dumps.run.postgresql.server import Postgresql
 from qlop.features.dumps.run.restore import Restorer
+from qlop.features.dumps.run.table_restore import restore_table
 from qlop.features.dumps.run.take import Request, missing_bytes, take
 from qlop.model.features.dumps import (
     AcceptRequest,
@@ -164,6 +166,8 @@ async def _do(step: Step, job: Job, folder: DumpFolder, report: Report) -> str:
             await _test(job, guest, folder, report)
         case Restore():
             return await _restore(job, step, folder, report)
+        case RestoreTable():
+            return await _restore_table(job, step, folder, report)
         case CheckRestore(request=request, guest=guest):
             found = _dump_at(job, (await folder.read()).dumps, request.began_at)
             async with database_server(dump, guest) as server:
@@ -268,6 +272,19 @@ async def _restore(job: Job, step: Restore, folder: DumpFolder, report: Report) 
         if step.ordered_at is None and request.into != job.dump.test_on:
             note = f"{note} {await restorer.revocation()}".strip()
         return note
+
+
+async def _restore_table(job: Job, step: RestoreTable, folder: DumpFolder, report: Report) -> str:
+    request, dumps = step.request, (await folder.read()).dumps
+    found, into = _dump_at(job, dumps, request.began_at), request.into or job.dump.guest
+    report(f"restoring a copy of {request.database}.{request.table} in {into}")
+    async with database_server(job.dump, step.guest) as server:
+        restorer = await _restorer(job, folder, found, server, into)
+        note = await restore_table(
+            restorer, request.database, request.table, zone=job.dump.schedule.zone, dumps=dumps
+        )
+        revocation = await restorer.revocation() if into != job.dump.test_on else ""
+        return f"{note}\n\n{revocation}".strip()
 
 
 def _record(step: Restore, end: DumpTask | None) -> None:

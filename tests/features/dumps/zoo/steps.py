@@ -32,7 +32,7 @@ DATABASES = {
 UNPAID = "SELECT count(*) > 0, count(*) - (SELECT count(*) FROM payments) FROM visits"
 
 
-def _printed(server: Server, command: list[str]) -> list[str]:
+def printed(server: Server, command: list[str]) -> list[str]:
     """Return the lines of a dump, without what differs between equal servers."""
     output = subprocess.run(
         command, env=os.environ | dict(server.environment), capture_output=True, check=True
@@ -48,14 +48,14 @@ def _printed(server: Server, command: list[str]) -> list[str]:
 
 def accounts(server: Server) -> set[str]:
     """Return the accounts and their privileges, but for those of qlop and on a dropped table."""
-    lines = _printed(server, ACCOUNTS[server.engine])
+    lines = printed(server, ACCOUNTS[server.engine])
     omitted = re.compile(f"`dropped`|GRANT pg_read_all_data TO {USER} ")
     return {re.sub(" LOCATION .*", "", line) for line in lines if not omitted.search(line)}
 
 
 def databases(server: Server) -> list[str]:
     """Return the definitions and rows of the databases."""
-    return _printed(server, DATABASES[server.engine])
+    return printed(server, DATABASES[server.engine])
 
 
 @contextlib.contextmanager

@@ -14,7 +14,7 @@ from qlop.cli.order_options import Confirm, OrderOptions
 from qlop.cli.recovery.dumps import dump_tasks
 from qlop.cli.terminal import CommandError
 from qlop.features.dumps.plan.choose import small_in
-from qlop.model.features.dumps import CheckRequest, RestoreRequest
+from qlop.model.features.dumps import CheckRequest, RestoreRequest, TableRequest
 from qlop.model.ids import GuestName
 from qlop.model.local_time import local_text, parse_typed
 from qlop.text.json_value import Plain, texts_in
@@ -32,7 +32,23 @@ At = Annotated[
     ),
 ]
 Into = Annotated[
-    str, typer.Option("--into", metavar="GUEST", help="Guest with the server, or its service.")
+    str | None,
+    typer.Option(
+        "--into",
+        metavar="GUEST",
+        help="Guest with the server, or its service. With --table, by default the dumped guest.",
+        show_default=False,
+    ),
+]
+Table = Annotated[
+    str | None,
+    typer.Option(
+        "--table",
+        metavar="DATABASE.TABLE",
+        help="Only restore this table, under a free name beside the existing one. For PostgreSQL"
+        " also DATABASE.SCHEMA.TABLE.",
+        show_default=False,
+    ),
 ]
 Database = Annotated[
     str | None,
@@ -67,9 +83,10 @@ Accounts = Annotated[
 
 def restore_dump(
     name: Name,
-    into: Into,
+    into: Into = None,
     *,
     at: At = None,
+    table: Table = None,
     database: Database = None,
     new_name: As = None,
     replace: Replace = False,
@@ -82,7 +99,19 @@ def restore_dump(
     """Restore databases from a dump into a guest.
 
     Existing databases are not changed without `--replace`.
+    `--table` adds a copy of one table, and prints the SQL that copies its rows back.
     """
+    if table is not None:
+        if new_name is not None or replace or accounts:
+            raise typer.BadParameter(
+                "--table chooses a free name and changes nothing else, so it can't be used with"
+                " --as, --replace or --accounts"
+            )
+        return _restore_table(
+            name, options.socket_of(config, overrides), table, database, into, at
+        )
+    if into is None:
+        raise typer.BadParameter("--into is required without --table")
     if new_name is not None and database is None:
         raise typer.BadParameter("--as needs --database")
     if yes and replace and database is None:
@@ -115,10 +144,53 @@ def restore_dump(
     terminal.say(Span("restored", Tone.GOOD), text)
     if note:
         dump_tasks.warn(note)
-    if newer and not is_asked:
+    return _exit_code("" if is_asked else newer)
+
+
+def _restore_table(  # noqa: PLR0917
+    name: str, socket: Path, typed: str, database: str | None, into: str | None, at: str | None
+) -> int:
+    """Restore a copy of one table. This changes no existing data, so nothing is asked."""
+    if database is None:
+        database, typed = _database_and_table(typed, dump_tasks.dumps_of(name, socket)[0])
+    chosen, zone, newer = chosen_dump(name, socket, at, database)
+    request = TableRequest(
+        dump=name,
+        began_at=_began_at(chosen),
+        database=database,
+        table=typed,
+        into=GuestName(into) if into else None,
+    )
+    when = Span(local_text(request.began_at, zone.key), Tone.STRONG)
+    terminal.show_on_stderr([line("Dump from ", when, f", table {database}.{typed}")])
+    _show_doubts(chosen, [database])
+    result, _, advice = dump_tasks.do(request, socket).partition("\n")
+    terminal.say(Span("restored", Tone.GOOD), f": {result}")
+    terminal.show_text(f"{advice}\n")  # Times in SQL must not be converted.
+    return _exit_code(newer)
+
+
+def _database_and_table(typed: str, dumps: Sequence[Mapping[str, Plain]]) -> tuple[str, str]:
+    """Split the value of --table. The name of a database may contain dots.
+
+    Raises:
+        CommandError: if it begins with no database of the dumps, or with several.
+    """
+    known = sorted({one for dump in dumps for one in texts_in(dump.get("databases"))})
+    found = [one for one in known if typed.startswith(f"{one}.")]
+    if len(found) != 1:
+        raise CommandError(
+            f"--table {typed} begins with {'several databases' if found else 'no database'} of the"
+            f" dumps: {', '.join(found or known)}.",
+            "write --table DATABASE.TABLE, or --database DATABASE --table TABLE",
+        )
+    return found[0], typed.removeprefix(f"{found[0]}.")
+
+
+def _exit_code(newer: str) -> int:
+    if newer:
         dump_tasks.warn(f"Newer rows were left out. {newer}")
-        return options.HELD
-    return options.CONVERGED
+    return options.HELD if newer else options.CONVERGED
 
 
 def chosen_dump(
@@ -190,9 +262,13 @@ def _show(request: RestoreRequest, zone: ZoneInfo, dump: Mapping[str, Plain]) ->
     terminal.show_on_stderr([line("Dump from ", when, f", into guest {request.into}:")])
     for old, new in request.databases:
         terminal.show_on_stderr([line(f"  {old}" if old == new else f"  {old} as {new}")])
+    _show_doubts(dump, [old for old, _ in request.databases])
+
+
+def _show_doubts(dump: Mapping[str, Plain], databases: Sequence[str]) -> None:
     if not dump.get("verified"):
         dump_tasks.warn("This dump is not verified. It may be incomplete.")
-    for small in dict.fromkeys(filter(None, (_small(dump, old) for old, _ in request.databases))):
+    for small in dict.fromkeys(filter(None, (_small(dump, one) for one in databases))):
         dump_tasks.warn(f"This dump is unusually small: {small}")
     for flaw in texts_in(dump.get("flaws")):
         dump_tasks.warn(flaw)
