@@ -119,6 +119,7 @@ class CycleRunner:
     """Returns qlop's own work in guests. The planner waits for it, like for tasks of PVE."""
     dumps: Callable[[], Mapping[tuple[str, str], tuple[datetime, ...]] | None] = lambda: None
     """Returns when the stored dumps were taken."""
+    verified_dumps: Callable[[], Mapping[str, datetime | None]] = dict
     checks_journal: bool = True
     """Whether it still has to be checked that the journal has all actions of qlop."""
     source_findings: Callable[[], tuple[Finding, ...]] = tuple
@@ -285,6 +286,7 @@ class CycleRunner:
             machine=self.machine,
             has_node_ssh=self.has_node_ssh,
             dumps=self.dumps(),
+            verified_dumps=self.verified_dumps(),
             placements=self.placements,
             checks_journal=self.checks_journal and executor is not None,
             runs_load_tests=self.features.load_tests is not None,

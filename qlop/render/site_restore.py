@@ -45,7 +45,7 @@ def plan_lines(guests: Sequence[Comeback], now: datetime) -> list[Line]:
                 Span(", ".join(row.storages) or "-"),
             )
         )
-    notes = [(row.name, text) for row in guests for text in (row.note, *_dump_texts(row)) if text]
+    notes = [(row.name, text) for row in guests for text in (row.note, *dump_texts(row)) if text]
     return [
         *table(rows),
         line(),
@@ -53,7 +53,8 @@ def plan_lines(guests: Sequence[Comeback], now: datetime) -> list[Line]:
     ]
 
 
-def _dump_texts(row: Comeback) -> list[str]:
+def dump_texts(row: Comeback) -> list[str]:
+    """Return which dumps follow the backup of a guest, and which do not."""
     use = (
         "replaces the databases of the backup."
         if row.restores_dump

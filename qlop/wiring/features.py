@@ -95,6 +95,7 @@ def _dumps(parts: Components) -> Iterator[Task]:
         request_cycle=parts.triggers.request_cycle,
     )
     parts.cycle_runner.guest_tasks, parts.cycle_runner.dumps = runner.guest_tasks, runner.stored
+    parts.cycle_runner.verified_dumps = runner.verified
     parts.additions.append(lambda status, _: replace(status, dumps=runner.statuses()))
     yield Silent(runner.run)
 

@@ -217,3 +217,33 @@ def test_each_printed_remedy_works(hospital: Hospital, tmp_path: Path) -> None:
         subprocess.run(["sh", "-c", append.replace("OFFLINE_KEY_FILE", str(offline))], check=True)
         assert place.qlop(*old).returncode == 0
         assert hospital.test.sql("SELECT count(*) FROM patients", "lis") == "40"
+
+
+@pytest.mark.guide("backups.md#database-dumps", "Restore one table")
+@pytest.mark.guide("emergencies.md#a-deleted-guest-with-newer-dumps")
+def test_one_table_and_one_guest_come_back(guide: Guide, hospital: Hospital) -> None:
+    place, source = hospital.place, hospital.source
+    names = {"simrs-db --table simrs.pasien": "lis --table lis.patients", "yesterday": "today"}
+    names |= {"restore simrs-db": "restore lis-db --wait"}
+    shell = Shell(directory=place.home, environment=place.environment, replace=names)
+    place.confirm_missing()
+    hospital.declare()
+    with served.run_daemon(place) as daemon:
+        wait_until(lambda: status_of(daemon).get("verified_at"))
+        shell.run("qlop backup lis-db --storage nas --wait")
+
+        source.sql("DROP TABLE patients", "lis")
+        command = guide.take("--table")
+        source.sql(shell.run(command, code=1).split("`")[1])
+        create, drop = re.findall(r"(?ms)^-- .*?(?=\n\n|\Z)", shell.run(command).replace("\r", ""))
+        source.sql(f"{create}\nINSERT INTO patients VALUES (3);", "lis")
+        shell.run("qlop dump lis")
+        source.sql(f"{drop}\nDELETE FROM patients WHERE id = 3", "lis")
+
+        place.delete(10_010)
+        wait_until(lambda: "has newer data" in daemon.get("/status")[1])
+        assert "`qlop restore lis-db --dumps`" in " ".join(
+            place.qlop("explain", "lis-db").stdout.split()
+        )
+        assert "The old database lis is kept" in " ".join(guide.run(shell, "--dumps").split())
+        assert source.sql("SELECT sum(id) FROM patients", "lis") == "6"

@@ -22,13 +22,14 @@ from qlop.model import backup_job
 from qlop.model.action.action import BackUpGuest, ProtectBackup
 from qlop.model.action.verb import Verb, verb_of
 from qlop.model.guest.purpose import Purpose, service_of_copy
-from qlop.model.ids import ObjectId, OrderId
+from qlop.model.ids import GuestName, ObjectId, OrderId
 from qlop.model.orders import BackUp, DeleteCopy, MakeCopy, Recreate, Restore, Revoke, UndoRestore
 from qlop.model.plan.plan import Plan, PlannedAction
-from qlop.render import order_progress, site_restore
+from qlop.render import order_progress, site_progress, site_restore
 from qlop.render.finding import findings_lines
 from qlop.render.order import order_document
 from qlop.render.order_progress import Followed, OrderProgress, Stage
+from qlop.render.site_progress import SiteProgress
 from qlop.text.line import Span, Tone, line
 from qlop.wiring import for_commands
 
@@ -56,9 +57,17 @@ def should_wait(*, wait: bool | None, as_json: bool) -> bool:
 
 
 def give(
-    orders: Sequence[Followed | Revoke], given: OrderOptions, *, wait: bool | None, as_json: bool
+    orders: Sequence[Followed | Revoke],
+    given: OrderOptions,
+    *,
+    wait: bool | None,
+    as_json: bool,
+    left_out: Sequence[str] = (),
 ) -> int:
-    """Give orders, wait for their results if that is wanted, and return the exit code."""
+    """Give orders, wait for their results if that is wanted, and return the exit code.
+
+    ``left_out`` names newer rows that the orders do not restore. Then no result is "done".
+    """
     if not should_wait(wait=wait, as_json=as_json):
         return order_options.give(orders, given, as_json=as_json)
     recorded = [one for one in order_options.deliver(orders, given) if isinstance(one, Followed)]
@@ -76,6 +85,10 @@ def give(
         revoke = "; ".join(f"qlop revoke {order.id}" for order in recorded)
         terminal.show_note(f"Stopped waiting. The order stays. {by} it. To end it: `{revoke}`.")
         return INTERRUPTED
+    for number, end in results.ends.items():
+        if left_out and end.stage is Stage.DONE:
+            more = (text for text in left_out if text not in end.message)
+            results.ends[number] = OrderProgress(Stage.HELD, " ".join([end.message, *more]))
     return _report(results, as_json=as_json)
 
 
@@ -122,12 +135,29 @@ def _await_daemon(results: _Results, given: OrderOptions) -> None:
     while results.open:
         time.sleep(POLL_S)
         for order in results.open:
-            reply = daemon_client.ask(socket, "orders", order.id)
-            if isinstance(reply, DaemonReply):
+            path = ("progress",) if _has_dumps(order) else ("orders", order.id)
+            reply = daemon_client.ask(socket, *path)
+            if isinstance(reply, DaemonReply) and _has_dumps(order):
+                site = TypeAdapter(SiteProgress).validate_python(reply.document)
+                results.note(order, _with_dumps(order, site))
+            elif isinstance(reply, DaemonReply):
                 results.note(order, adapter.validate_python(reply.document))
             else:  # It may be restarting.
                 problem = (reply or daemon_client.NO_DAEMON).message
                 results.note(order, OrderProgress(Stage.UNSURE, problem))
+
+
+def _has_dumps(order: Followed) -> bool:
+    """Return whether dumps follow a restore. Such an order is revoked when it is done."""
+    return isinstance(order, Restore) and bool(order.dumps)
+
+
+def _with_dumps(order: Followed, site: SiteProgress) -> OrderProgress:
+    """Return the progress of a restore and its dumps, as the restore of a site shows it."""
+    guest = site.guests.get(GuestName(order.name or ""))
+    if guest is None:
+        return OrderProgress(Stage.HELD, "The guest is not in the manifests that are in force.")
+    return OrderProgress(Stage.DONE if guest.is_back else guest.stage, guest.message)
 
 
 async def _carry_out(results: _Results, given: OrderOptions) -> None:
@@ -154,6 +184,10 @@ async def _carry_out(results: _Results, given: OrderOptions) -> None:
         def on_cycle(result: CycleResult, _: float) -> None:
             for order in results.open:
                 found = order_progress.progress(order, result.source, result.status, parts.records)
+                if _has_dumps(order) and result.source is not None:
+                    dumps = parts.dumps.statuses() if parts.dumps is not None else ()
+                    site = site_progress.progress(result.source, result.status, dumps)
+                    found = _with_dumps(order, site)
                 if found == OrderProgress(Stage.WORKING, "") and not result.started:
                     found = OrderProgress(
                         Stage.UNSURE, "", "Other changes must come first: run `qlop apply`."

@@ -130,6 +130,7 @@ async def planned(
         machine=source.machine,
         has_node_ssh=source.has_node_ssh,
         dumps=lambda: source.dumps,
+        verified_dumps=lambda: source.verified_dumps,
         placements=source.placements,
         features=features.CycleFeatures.continued(source, seen.status),
         last=replace(seen, source=source),

@@ -64,6 +64,14 @@ def orders(plan: SitePlan, sign: Sign, history: History | None = None) -> list[O
     return found
 
 
+def with_dumps(order: Restore, row: Comeback) -> Restore:
+    """Return the order with the dumps that follow its backup. It then lasts until it is revoked."""
+    if not (row.restores_dump and row.dumps):
+        return order
+    (name, at), *more = ((one.name, one.at) for one in row.dumps)
+    return replace(order, dump=name, dump_at=at, more_dumps=tuple(more) or None, until=NO_END)
+
+
 def _of(
     plan: SitePlan, want: DesiredGuest, row: Comeback, sign: Sign, history: History | None
 ) -> Iterator[Order]:
@@ -93,10 +101,7 @@ def _of(
                 lost_with=plan.wishes.node,
                 ignores_disk_size=plan.ignores_disk_size(want),
             )
-            if dumps:
-                (name, at), *more = dumps.items()
-                order = replace(order, dump=name, dump_at=at, more_dumps=tuple(more) or None)
-            yield replace(order, until=NO_END) if dumps else order
+            yield with_dumps(order, row)
     elif row.way in _NEW and gone is not None and not is_agreed:
         yield Recreate(
             **sign(),

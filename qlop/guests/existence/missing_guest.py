@@ -139,10 +139,12 @@ def _reported_missing(builder: PlanBuilder, want: DesiredGuest, gone: VanishedGu
             remedy="Check the clock and the time zone of the nodes. To restore that backup:"
             f" `qlop restore {want.name} --at {choice.future.isoformat()}`.",
         )
+    dumps, with_dumps = _dump_texts(builder, want, newest)
+    restore = _restore_text(observed, want, guest, newest) + with_dumps
     return Held(
         reason=Hold.MISSING,
-        message=f"{message} {_backup_text(data, newest)} {remains.lstrip()}".rstrip(),
-        remedy=f"{_restore_text(observed, want, guest, newest)} {'' if doubt else recreate}".rstrip(),
+        message=f"{message} {_backup_text(data, newest)}{dumps} {remains.lstrip()}".rstrip(),
+        remedy=f"{restore} {'' if doubt else recreate}".rstrip(),
     )
 
 
@@ -167,6 +169,20 @@ def _backup_text(data: DiskData, newest: ObservedBackup | None) -> str:
     lacking = ", ".join(data.missing_in(newest.volume))
     rest = f" It lacks {lacking}, which a restore leaves empty." if lacking else ""
     return f"Newest backup: {utc_text(newest.taken_at)} on storage {newest.storage}.{rest}"
+
+
+def _dump_texts(
+    builder: PlanBuilder, want: DesiredGuest, newest: ObservedBackup | None
+) -> tuple[str, str]:
+    """Return the sentences about dumps that are newer than the backup, and their remedy."""
+    known, texts = builder.source.verified_dumps, []
+    for name in (one.name for one in builder.source.desired.dumps if one.guest == want.name):
+        if name not in known:
+            texts.append(f" Its dumps {name} were not read, and may have newer data.")
+        elif (at := known[name]) and (newest is None or at > newest.taken_at):
+            texts.append(f" Its verified dump {name} from {utc_text(at)} has newer data.")
+    remedy = f" To also restore its dump: `qlop restore {want.name} --dumps`."
+    return "".join(texts), remedy if texts and newest is not None else ""
 
 
 def _restore_text(

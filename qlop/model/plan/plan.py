@@ -73,6 +73,8 @@ class PlanInput:
     """Whether qlop can switch the maintenance mode of PVE HA."""
     dumps: Mapping[tuple[str, str], tuple[datetime, ...]] | None = None
     """When the stored dumps were taken, by name and place. Only the daemon reads them."""
+    verified_dumps: Mapping[str, datetime | None] = field(default_factory=dict, repr=False)
+    """When the newest verified dump of each DatabaseDump was taken, as far as this is known."""
 
     @property
     def cluster_now(self) -> datetime:

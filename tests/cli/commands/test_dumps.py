@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from qlop.cli import main, options
-from qlop.model.features.dumps import DumpTask, RestoreRequest, TakeRequest
+from qlop.model.features.dumps import DumpTask, RestoreRequest, TableRequest, TakeRequest
 from qlop.model.ids import GuestName
 from qlop.ports import ErrorKind, PortError
 from tests.cli.daemon import served
@@ -166,3 +166,33 @@ def test_yes_replaces_only_a_database_that_the_command_names(tmp_path: Path) -> 
     assert restored(tmp_path, "lis", "--yes") is not None
     assert restored(tmp_path, "lis", "--replace", "--yes") is None
     assert restored(tmp_path, "lis", "--replace", "--yes", "--database", "lis").replace
+
+
+@pytest.mark.parametrize("words", ["--table lis.public.p", "--database lis --table public.p"])
+def test_table_needs_no_other_option(tmp_path: Path, words: str) -> None:
+    control = Obedient()
+
+    assert qlop(tmp_path, control, "restore-dump", "lis", *words.split()) == 0
+    assert [request for request, _ in control.dump_requests] == [
+        TableRequest(
+            dump="lis", began_at=NOW - timedelta(hours=5), database="lis", table="public.p"
+        )
+    ]
+
+
+@pytest.mark.parametrize(
+    ("words", "error"),
+    [
+        ("--table p", "begins with no database of the dumps: lis."),
+        ("--table lis.p --replace", "can't be used with"),
+        ("--yes", "--into is required"),
+    ],
+)
+def test_wrong_options_for_a_table_ask_the_daemon_for_nothing(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str], words: str, error: str
+) -> None:
+    control = Obedient()
+
+    assert qlop(tmp_path, control, "restore-dump", "lis", *words.split()) != 0
+    assert error in capsys.readouterr().err
+    assert not control.dump_requests

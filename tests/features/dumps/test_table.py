@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from qlop.features.dumps.run.database_server import DatabaseServer
 from qlop.features.dumps.run.failure import DumpError
 from qlop.features.dumps.run.table_restore import restore_table
 from qlop.model.features.dumps import StoredDump
@@ -16,6 +17,7 @@ from tests.features.dumps.servers import USER
 from tests.features.dumps.site import Guest, Pair
 from tests.features.dumps.zoo import steps
 from tests.remote import sshd
+from tests.upgrades import WRITTEN_BY
 
 pytestmark = [
     pytest.mark.real,
@@ -63,7 +65,7 @@ CREATE TABLE patients (
   born date DEFAULT '2001-02-03', weight float8 DEFAULT 1 / 3.0,
   initial text GENERATED ALWAYS AS (left(name, 1)) STORED, CHECK (length(name) < 9)
 );
-ALTER TABLE patients OWNER TO app;
+ALTER TABLE patients OWNER TO app; GRANT USAGE ON SCHEMA clinic TO app;
 CREATE FUNCTION noted() RETURNS trigger LANGUAGE plpgsql AS
 'BEGIN INSERT INTO clinic.audit VALUES (NEW.name); RETURN NEW; END';
 CREATE TRIGGER noted AFTER INSERT ON patients FOR EACH ROW EXECUTE FUNCTION noted();
@@ -243,3 +245,29 @@ def test_schemas_changed_types_and_publications_of_postgresql(hospital: Hospital
     hospital.sql(f"TRUNCATE patients RESTART IDENTITY;\n{insert}\n{drop}")
     assert hospital.rows() == rows
     assert hospital.sql("BEGIN; INSERT INTO patients DEFAULT VALUES RETURNING id; ROLLBACK") == "4"
+
+
+@pytest.mark.parametrize(
+    "folder",
+    [Path(__file__).parent / "written_by_0_2", WRITTEN_BY / "a71be8c5" / "dumps"],
+    ids=["0.2", "a71be8c5"],
+)
+def test_table_comes_from_the_dump_of_a_release(hospital: Hospital, folder: Path) -> None:
+    server = hospital.guest.server
+    root, key = folder / server.engine, (folder / "key").read_text()
+    [dump] = site.dumps_in(root)
+    [database] = dump.databases
+    table = min(database.rows.keys() - {"pg_catalog.pg_largeobject_metadata"})
+
+    async def restore(found: DatabaseServer) -> str:
+        same = replace(dump, server_version=await found.version())
+        return await restore_table(
+            site.restorer(root, same, found, key), database.name, table, zone="UTC"
+        )
+
+    with pytest.raises(DumpError, match=f"Database {database.name} does not exist in guest"):
+        hospital.guest.using(restore)
+    server.sql(f"CREATE DATABASE {database.name}")
+    copy = name_in(hospital.guest.using(restore))
+
+    assert server.sql(f"SELECT name FROM {copy} ORDER BY 1", database.name) == "Ani\nBudi"

@@ -63,7 +63,7 @@ class SiteOptions:
     dumps: Annotated[
         bool,
         typer.Option(
-            "--dumps", help="With --all or --node: also restore verified dumps that are newer."
+            "--dumps", help="For missing guests: also restore verified dumps that are newer."
         ),
     ] = False
     ignores_unreadable: Annotated[

@@ -20,20 +20,27 @@ from qlop.model.plan.site_restore import OfferedDump
 from qlop.settings.settings import Settings
 from qlop.text.json_value import Plain, documents_in
 
+PATIENCE_S = 20.0
+"""A dead network mount never answers. A restore without dumps does not wait for it."""
 _NO_SETTINGS = "The settings guest_ssh and dumps are missing."
 
 
 def read(
-    settings: Settings, socket: Path, source: PlanInput, *, are_needed: bool
+    settings: Settings,
+    socket: Path,
+    source: PlanInput,
+    *,
+    are_needed: bool,
+    guest: GuestName | None = None,
 ) -> dict[GuestName, dict[str, list[OfferedDump]]]:
-    """Return the dumps of each DatabaseDump of each server.
+    """Return the dumps of each DatabaseDump of each server, or only of ``guest``.
 
     Raises:
         CommandError: if some can't be read, and ``are_needed``.
     """
     found: dict[GuestName, dict[str, list[OfferedDump]]] = {}
-    for dump in source.desired.dumps:
-        dumps = _listed(settings, socket, source, dump)
+    for dump in (one for one in source.desired.dumps if guest in {None, one.guest}):
+        dumps = _listed(settings, socket, source, dump, None if are_needed else PATIENCE_S)
         if isinstance(dumps, str):
             message = f"The dumps of {dump.name} can't be read: {dumps}"
             if are_needed:
@@ -41,13 +48,13 @@ def read(
             terminal.show_note(message)
         else:
             found.setdefault(dump.guest, {})[dump.name], warnings = offered_dumps(dump, dumps)
-            for warning in warnings:
+            for warning in warnings if are_needed or guest is None else ():
                 dump_tasks.warn(warning)
     return found
 
 
 def _listed(
-    settings: Settings, socket: Path, source: PlanInput, dump: DesiredDump
+    settings: Settings, socket: Path, source: PlanInput, dump: DesiredDump, within_s: float | None
 ) -> list[Mapping[str, Plain]] | str:
     if settings.guest_ssh is None or settings.dumps is None:
         return _NO_SETTINGS
@@ -59,7 +66,7 @@ def _listed(
         )
     if answer is not None:
         return answer.message
-    archive = archive_of(settings, source, dump)
+    archive = archive_of(settings, source, dump, within_s=within_s)
     if isinstance(archive, str):
         return archive
     dumps: list[Plain] = [dump_document(dump.name, one) for one in archive.dumps]
@@ -67,7 +74,12 @@ def _listed(
 
 
 def archive_of(
-    settings: Settings, source: PlanInput, dump: DesiredDump, key_file: Path | None = None
+    settings: Settings,
+    source: PlanInput,
+    dump: DesiredDump,
+    key_file: Path | None = None,
+    *,
+    within_s: float | None = None,
 ) -> Archive | str:
     """Return the dumps in the folder, read without the daemon, or why they can't be read."""
     if settings.guest_ssh is None or settings.dumps is None:
@@ -80,5 +92,8 @@ def archive_of(
         access=replace(access, key_file=key_file or access.key_file),
         former_folders=former_folders(source, dump),
     )
-    result = asyncio.run(process.run(job, lambda _: None))
+    try:
+        result = asyncio.run(asyncio.wait_for(process.run(job, lambda _: None), within_s))
+    except TimeoutError:
+        return f"Their storage has not answered in {within_s:.0f} s."
     return result.archive or result.problem

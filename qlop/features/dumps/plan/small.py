@@ -64,8 +64,9 @@ def _shrinkage(name: str, dump: StoredDump, earlier: Sequence[StoredDump]) -> st
     if had >= _FEW_ROWS and 2 * has <= had:
         return f"Database {name} has {has:,} rows in the dump instead of {had:,}."
     size = new.file.size if new is not None else 0
-    had_copies = any(map(table_names.is_copy, old.rows))  # Their share of the file is unknown.
-    if not had_copies and old.file.size >= _FEW_BYTES and 2 * size <= old.file.size:
+    # The share of a dropped copy in the old file is unknown.
+    had_copy = new is not None and any(map(table_names.is_copy, old.rows.keys() - new.rows.keys()))
+    if not had_copy and old.file.size >= _FEW_BYTES and 2 * size <= old.file.size:
         sizes = f"{rounded_size(size)} in the dump instead of {rounded_size(old.file.size)}"
         return f"Database {name} has {sizes}."
     return ""

@@ -146,6 +146,16 @@ class DumpRunner:
             if state.archive is not None and not state.unread
         }
 
+    def verified(self) -> Mapping[str, datetime | None]:
+        """Return when the newest verified dump of each server was taken, if its dumps were read."""
+        return {
+            name: max(
+                (one.began_at for one in state.archive.dumps if one.is_verified), default=None
+            )
+            for name, state in self._states.items()
+            if state.archive is not None and not state.unread
+        }
+
     def _approved(self, dump: DesiredDump) -> DesiredDump:
         """Return a dump with the schedule and the retention that were approved last."""
         source = self.source()

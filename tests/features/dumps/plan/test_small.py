@@ -101,3 +101,13 @@ def test_small_dump_of_an_older_version_gets_its_small_databases() -> None:
 
     assert [*by_database([first, old])[-1].shrunk] == ["b"]
     assert [*by_database([old])[-1].shrunk] == ["a"]
+
+
+@pytest.mark.parametrize("copy", ["`p_qlop_20260301_0215`", "public.p_qlop_20260301_0215_2"])
+def test_copy_of_a_table_neither_causes_nor_hides_a_small_dump(copy: str) -> None:
+    def with_copy(found: StoredDump) -> StoredDump:
+        [one] = found.databases
+        return replace(found, databases=(replace(one, rows={**one.rows, copy: (2000, 2000)}),))
+
+    assert judged(sized(0, 2000, 2**20), [with_copy(sized(1, 2000, 2**21))]).small == ""
+    assert judged(with_copy(sized(0, 1000)), [sized(1, 2000)]).small == HALF

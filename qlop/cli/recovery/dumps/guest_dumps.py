@@ -1,0 +1,72 @@
+"""The dumps that are newer than the backup, for the restore of one guest."""
+
+import shlex
+from datetime import datetime
+from typing import Final
+
+from qlop.cli import arguments, options
+from qlop.cli.order_options import OrderOptions
+from qlop.cli.recovery.dumps import dump_tasks, verified_dumps
+from qlop.cli.terminal import CommandError
+from qlop.controller import restore_orders
+from qlop.controller.cycle import CycleResult
+from qlop.features.dumps.plan import choose
+from qlop.model.features.dumps import whole_dumps
+from qlop.model.ids import GuestName
+from qlop.model.local_time import utc_text
+from qlop.model.observed.state import ObservedBackup
+from qlop.model.plan.site_restore import Comeback, Way
+from qlop.render import site_restore
+
+_WHY_NO_SWAP: Final = (
+    "A newer dump may have the damage that the swap removes, so check the restored guest first."
+)
+
+
+def chosen(
+    seen: CycleResult,
+    guest: GuestName,
+    backup: ObservedBackup,
+    given: OrderOptions,
+    *,
+    at: str | None,
+    are_wanted: bool,
+    is_swap: bool,
+) -> Comeback:
+    """Show the dumps that are newer than the backup, and return them as a site restore does.
+
+    Raises:
+        CommandError: if they ``are_wanted``, but can't be read, or the guest exists.
+    """
+    assert seen.source is not None, "the cluster was read"
+    row = Comeback(name=guest, way=Way.RESTORE, taken_at=backup.taken_at)
+    is_missing = restore_orders.is_missing(seen, guest)
+    if are_wanted and all(one.guest != guest for one in seen.source.desired.dumps):
+        raise CommandError(f"No DatabaseDump has the guest {guest}.", "go on without --dumps")
+    if not (is_missing or is_swap or are_wanted):
+        return row
+    settings = options.settings_of(given.config, given.overrides)
+    socket = options.socket_of(given.config, given.overrides)
+    dumps = verified_dumps.read(settings, socket, seen.source, are_needed=are_wanted, guest=guest)
+    until = None if at is None else arguments.parse_time("--at", at)
+    row = choose.added(row, dumps.get(guest, {}), until=until, are_wanted=are_wanted, given=None)
+    whole = whole_dumps(one.name for one in row.dumps)
+    later = [_later(guest, one.name, one.at) for one in row.dumps if one.name in whole]
+    if are_wanted and not is_missing:
+        how = f"Run this command without --dumps. {_WHY_NO_SWAP}" if is_swap else ""
+        raise CommandError(
+            f"{guest} exists, and --dumps is only for a missing guest. Nothing was changed.",
+            "\n".join(filter(None, [how, *later])) or "It has no newer dump than its backup.",
+        )
+    for text in site_restore.dump_texts(row) if are_wanted else later:
+        dump_tasks.warn(text)
+    return row
+
+
+def _later(guest: GuestName, dump: str, at: datetime) -> str:
+    """Return how a person loads a dump by hand. The next dump will have the rows of the backup."""
+    words = shlex.join([dump, "--into", guest, "--at", at.isoformat(), "--replace"])
+    return (
+        f"The dump {dump} from {utc_text(at)} is newer than the backup. To replace the databases"
+        f" by it when {guest} runs: `qlop restore-dump {words}`."
+    )

@@ -1,0 +1,122 @@
+"""The restore of one guest names a dump that is newer than its backup, and can load it."""
+
+from dataclasses import dataclass, field, replace
+from datetime import timedelta
+
+import pytest
+
+from qlop.features.dumps.run import process, reachable_guest
+from qlop.features.dumps.run.archive import Archive
+from qlop.features.dumps.run.job import JobResult, Restore
+from qlop.features.dumps.run.runner import DumpRunner
+from qlop.model.verdict import held_in
+from tests.features.dumps.site import RECIPIENTS
+from tests.features.dumps.test_archive import BAD, dump
+from tests.laws.recovery.clinic import RESTORE, Clinic, vm
+
+DUMP = f"""---
+apiVersion: qlop/v1
+kind: DatabaseDump
+metadata: {{name: records}}
+spec: {{service: db, engine: mariadb, schedule: "02:15", testOn: spare, to: {{directory: /mnt/dumps}},
+  recipients: {{test: {RECIPIENTS[0]}, offline: {RECIPIENTS[1]}}}}}
+"""
+SETTINGS = "guest_ssh: {key_file: /key, known_hosts: /known}\ndumps: {key_file: /age}\n"
+
+
+@dataclass
+class Folder:
+    """Stands for the process that reads and loads dumps. tests/e2e has the real one."""
+
+    clinic: Clinic
+    dumps: list = field(default_factory=list)
+    loaded: list = field(default_factory=list)
+    problem: str = ""
+
+    def add(self, **changes):
+        self.clinic.wait(3600)
+        self.dumps.append(replace(dump(0), began_at=self.clinic.machine.now(), **changes))
+
+    async def do(self, job, _report):
+        if self.problem:
+            return JobResult(archive=None, problem=self.problem)
+        loads = [step.request.began_at for step in job.steps if isinstance(step, Restore)]
+        self.loaded += loads
+        return JobResult(archive=Archive(dumps=tuple(self.dumps)), note="It is kept." * len(loads))
+
+
+@pytest.fixture
+def folder(tmp_path, monkeypatch):
+    async def address(*_):
+        return "192.0.2.1"
+
+    found = Folder(Clinic(tmp_path, vm() + vm("spare", more="") + DUMP))
+    with (tmp_path / "qlop.yaml").open("a") as settings:
+        settings.write(SETTINGS)
+    monkeypatch.setattr(process, "run", found.do)
+    monkeypatch.setitem(DumpRunner.__init__.__kwdefaults__, "do", found.do)
+    monkeypatch.setattr(reachable_guest, "_own_address", address)
+    found.add()
+    found.clinic.days("monday")
+    return found
+
+
+def hold_in_the_daemon(clinic):
+    holds = []
+
+    async def course(cycles):
+        await clinic.machine.sleep(timedelta(minutes=2))
+        holds.append(held_in(cycles[-1].status.guest_named("db").verdict))
+
+    clinic.machine.serve(course)
+    return f"{holds[0].message} {holds[0].remedy}"
+
+
+def test_hold_names_only_a_newer_verified_dump_and_its_remedy_loads_it(folder):
+    clinic = folder.clinic
+    clinic.do("guest 10000 destroy")
+    assert "dumps records were not read" in clinic.qlop("explain db", None)
+    folder.add(test=BAD)
+    assert "dump" not in hold_in_the_daemon(clinic)
+    folder.add()
+    hold = hold_in_the_daemon(clinic)
+    assert f"verified dump records from {folder.dumps[-1].began_at:%F %R} UTC" in hold
+
+    done = clinic.follow(hold, "restore db --dumps", "--wait")
+
+    assert "It is kept." in done
+    assert (folder.loaded, clinic.in_use()[0]) == ([folder.dumps[-1].began_at], "monday")
+    assert "restore db" not in clinic.qlop("status", None)
+
+
+def test_newer_rows_that_stay_out_end_the_restore_with_3(folder):
+    folder.add()
+    folder.add(test=BAD)
+    folder.clinic.do("guest 10000 destroy")
+
+    held = folder.clinic.qlop(f"{RESTORE} --dumps", 3)
+
+    assert "are left out" in held.partition("held:")[2]
+    assert folder.loaded == [folder.dumps[-2].began_at]
+
+
+def test_dump_is_only_named_for_an_existing_guest_or_without_the_option(folder):
+    clinic = folder.clinic
+    folder.add()
+    at = folder.dumps[-1].began_at.isoformat()
+    command = f"`qlop restore-dump records --into db --at {at} --replace`"
+
+    assert command in clinic.qlop("restore db --dumps", 1)
+    assert command in clinic.qlop("restore db --dumps --swap --yes", 1)
+    assert command in clinic.qlop("restore db --swap --dry-run", 2)
+    clinic.do("guest 10000 destroy")
+    assert command in clinic.qlop(RESTORE)
+    assert folder.loaded == []
+
+
+def test_unreadable_dumps_stop_only_a_restore_that_wants_them(folder):
+    folder.problem = "The NAS is not mounted."
+    folder.clinic.do("guest 10000 destroy")
+
+    assert "go on without --dumps" in folder.clinic.qlop(f"{RESTORE} --dumps", 1)
+    assert folder.problem in folder.clinic.qlop(RESTORE)
