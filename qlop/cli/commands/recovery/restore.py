@@ -10,10 +10,12 @@ from qlop.cli import options, order_options, read_cluster, terminal
 from qlop.cli.commands.recovery.restore_site import SiteOptions, restore_site
 from qlop.cli.order_options import OrderOptions
 from qlop.cli.recovery import chosen_backup, follow_order, other_vmid
+from qlop.cli.recovery.dumps import guest_dumps
 from qlop.cli.terminal import CommandError
 from qlop.controller import guest_in_use, restore_orders
 from qlop.controller.cycle import CycleResult
 from qlop.controller.restore_orders import Ignored
+from qlop.controller.site_restore.site_orders import with_dumps
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.new_vmid import references
 from qlop.guests.preconditions import suspend
@@ -108,6 +110,9 @@ def restore(
     seen, backup = chosen_backup.read(settings, guest, at, ignores, is_swap=swap)
     want = restore_orders.wanted_guest(seen, guest)
     assert seen.source is not None, "the cluster was read"
+    dumps = guest_dumps.chosen(
+        seen, guest, backup, given, at=at, are_wanted=site.dumps, is_swap=swap
+    )
     if restore_orders.is_missing(seen, guest):
         order: Followed = restore_orders.restore_missing(head, seen, want, backup.volume, storage)
     elif swap:
@@ -119,13 +124,17 @@ def restore(
         order = _copy(head, seen, want, backup, to_swap)
     if site.dry_run:
         return options.CHANGES
-    order = _with_risks(order, site) if isinstance(order, Restore) else order
+    order = with_dumps(_with_risks(order, site), dumps) if isinstance(order, Restore) else order
     orders = PlanBuilder(seen.source).orders
     ends = suspend.revocations(orders, want, order_options.head(given, default=ORDERED_FOR))
     if not ends and (held := suspend.hold_of_guest(orders, want, ())):
         terminal.show_note(f"The restore has to wait. {held.message} {held.remedy}")
     return follow_order.give(
-        [replace(order, name=guest), *ends], given, wait=wait, as_json=as_json
+        [replace(order, name=guest), *ends],
+        given,
+        wait=wait,
+        as_json=as_json,
+        left_out=dumps.newer_rows,
     )
 
 
@@ -135,14 +144,14 @@ def _check_options(site: SiteOptions, *, swap: bool, undo: bool, as_json: bool) 
     Raises:
         typer.BadParameter: if they do not fit.
     """
-    if site.empty or site.skip or site.dumps or site.is_off:
-        raise typer.BadParameter(
-            "--empty, --skip, --dumps and --old-servers-off need --all or --node"
-        )
+    if site.empty or site.skip or site.is_off:
+        raise typer.BadParameter("--empty, --skip and --old-servers-off need --all or --node")
     if site.dry_run and (as_json or not (swap or undo)):
         raise typer.BadParameter(
             "--dry-run needs --all or --node, or --swap or --undo without --json"
         )
+    if site.dumps and undo:
+        raise typer.BadParameter("use --dumps or --undo, not both")
     if swap and undo:
         raise typer.BadParameter("use --swap or --undo, not both")
 
