@@ -240,6 +240,7 @@ def test_one_table_and_one_guest_come_back(guide: Guide, hospital: Hospital) -> 
         shell.run("qlop dump lis")
         source.sql(f"{drop}\nDELETE FROM patients WHERE id = 3", "lis")
 
+        place.delete(10_011)  # It has the same MAC address, so the other guest could not start.
         place.delete(10_010)
         wait_until(lambda: "has newer data" in daemon.get("/status")[1])
         assert "`qlop restore lis-db --dumps`" in " ".join(

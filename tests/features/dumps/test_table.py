@@ -141,6 +141,11 @@ def hospital(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFa
         yield Hospital(guest, root, Pair(source=guest, test=guest).take(root, "his"))
 
 
+def without_numbers(dump: list[str]) -> list[str]:
+    """Return the lines in any order. A sequence continues after the highest value in its table."""
+    return sorted(one for one in dump if "setval(" not in one)
+
+
 def name_in(drop: str) -> str:
     return drop.partition("DROP TABLE ")[2].removesuffix(";")
 
@@ -175,7 +180,7 @@ def test_dropped_table_is_created_again_as_it_was(hospital: Hospital) -> None:
     _, (create, drop) = hospital.restore("patients")
 
     hospital.sql(create + "\n" + drop)
-    assert hospital.everything(only) == before
+    assert without_numbers(hospital.everything(only)) == without_numbers(before)
     assert hospital.sql("SELECT * FROM audit") == audit
 
 
@@ -198,7 +203,7 @@ def test_table_that_differs_from_the_record_leaves_nothing(
     database = replace(database, **{record: dict.fromkeys(database.rows, wrong)})
 
     with pytest.raises(DumpError, match=r"no database was changed.*(3 rows instead of 4|other values)"):  # fmt: skip
-        hospital.restore("patients", replace(hospital.dump, databases=(database,)))
+        hospital.restore("audit", replace(hospital.dump, databases=(database,)))
 
     assert hospital.everything() == before
 
@@ -257,7 +262,7 @@ def test_table_comes_from_the_dump_of_a_release(hospital: Hospital, folder: Path
     root, key = folder / server.engine, (folder / "key").read_text()
     [dump] = site.dumps_in(root)
     [database] = dump.databases
-    table = min(database.rows.keys() - {"pg_catalog.pg_largeobject_metadata"})
+    table = max(database.rows.keys() - {"pg_catalog.pg_largeobject_metadata"})
 
     async def restore(found: DatabaseServer) -> str:
         same = replace(dump, server_version=await found.version())

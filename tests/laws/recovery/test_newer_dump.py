@@ -35,7 +35,8 @@ class Folder:
 
     def add(self, **changes):
         self.clinic.wait(3600)
-        self.dumps.append(replace(dump(0), began_at=self.clinic.machine.now(), **changes))
+        now = self.clinic.machine.now().replace(microsecond=0)
+        self.dumps.append(replace(dump(0), began_at=now, **changes))
 
     async def do(self, job, _report):
         if self.problem:
@@ -65,7 +66,7 @@ def hold_in_the_daemon(clinic):
     holds = []
 
     async def course(cycles):
-        await clinic.machine.sleep(timedelta(minutes=2))
+        await clinic.machine.sleep(timedelta(seconds=40))
         holds.append(held_in(cycles[-1].status.guest_named("db").verdict))
 
     clinic.machine.serve(course)

@@ -49,18 +49,19 @@ def chosen(
     socket = options.socket_of(given.config, given.overrides)
     dumps = verified_dumps.read(settings, socket, seen.source, are_needed=are_wanted, guest=guest)
     until = None if at is None else arguments.parse_time("--at", at)
-    row = choose.added(row, dumps.get(guest, {}), until=until, are_wanted=are_wanted, given=None)
-    whole = whole_dumps(one.name for one in row.dumps)
-    later = [_later(guest, one.name, one.at) for one in row.dumps if one.name in whole]
+    full = choose.added(row, dumps.get(guest, {}), until=until, are_wanted=True, given=None)
+    whole = whole_dumps(one.name for one in full.dumps)
+    later = [_later(guest, one.name, one.at) for one in full.dumps if one.name in whole]
+    later += full.newer_rows
     if are_wanted and not is_missing:
         how = f"Run this command without --dumps. {_WHY_NO_SWAP}" if is_swap else ""
         raise CommandError(
             f"{guest} exists, and --dumps is only for a missing guest. Nothing was changed.",
             "\n".join(filter(None, [how, *later])) or "It has no newer dump than its backup.",
         )
-    for text in site_restore.dump_texts(row) if are_wanted else later:
+    for text in site_restore.dump_texts(full) if are_wanted else later:
         dump_tasks.warn(text)
-    return row
+    return full if are_wanted else row
 
 
 def _later(guest: GuestName, dump: str, at: datetime) -> str:
