@@ -276,3 +276,17 @@ def test_table_comes_from_the_dump_of_a_release(hospital: Hospital, folder: Path
     copy = name_in(hospital.guest.using(restore))
 
     assert server.sql(f"SELECT name FROM {copy} ORDER BY 1", database.name) == "Ani\nBudi"
+
+
+@pytest.mark.parametrize("hospital", ["postgresql"], indirect=True)
+def test_one_partition_and_a_dropped_partitioned_table_come_back(hospital: Hospital) -> None:
+    before, part = hospital.everything("--table=*.days*"), "SELECT day FROM {} ORDER BY 1"
+    full = hospital.sql("SELECT tableoid::regclass FROM days WHERE day = 3")
+
+    _, (_, drop) = hospital.restore(full)
+    assert hospital.sql(part.format(name_in(drop))) == hospital.sql(part.format(full))
+    hospital.sql(f"{drop}\nDROP TABLE days")
+    _, scripts = hospital.restore("days")
+    hospital.sql("\n".join(scripts))
+
+    assert sorted(hospital.everything("--table=*.days*")) == sorted(before)

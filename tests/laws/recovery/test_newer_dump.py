@@ -39,6 +39,8 @@ class Folder:
         self.dumps.append(replace(dump(0), began_at=now, **changes))
 
     async def do(self, job, _report):
+        if self.problem.startswith("Their storage has not answered"):
+            await self.clinic.machine.sleep(timedelta(days=1))
         if self.problem:
             return JobResult(archive=None, problem=self.problem)
         loads = [step.request.began_at for step in job.steps if isinstance(step, Restore)]
@@ -113,6 +115,13 @@ def test_dump_is_only_named_for_an_existing_guest_or_without_the_option(folder):
     clinic.do("guest 10000 destroy")
     assert command in clinic.qlop(RESTORE)
     assert folder.loaded == []
+
+
+def test_restore_without_dumps_does_not_wait_for_a_dead_mount(folder):
+    folder.clinic.do("guest 10000 destroy")
+    folder.problem = "Their storage has not answered in 20 s."
+
+    assert folder.problem in folder.clinic.qlop("restore db --no-wait")
 
 
 def test_unreadable_dumps_stop_only_a_restore_that_wants_them(folder):

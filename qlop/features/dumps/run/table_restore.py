@@ -6,10 +6,9 @@ from zoneinfo import ZoneInfo
 
 from qlop.features.dumps.plan import table_names
 from qlop.features.dumps.run.failure import DumpError
-from qlop.features.dumps.run.mariadb import mariadb_table_copy
-from qlop.features.dumps.run.postgresql import postgresql_table_copy
+from qlop.features.dumps.run.one_table import mariadb_table_copy, postgresql_table_copy
+from qlop.features.dumps.run.one_table.table_copy import TableJob
 from qlop.features.dumps.run.restore import Restorer, major_version
-from qlop.features.dumps.run.table_copy import TableJob
 from qlop.model.features.dumps import DatabaseEngine, StoredDump
 from qlop.model.local_time import local_text
 from qlop.text.line import printable

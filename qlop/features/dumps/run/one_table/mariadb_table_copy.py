@@ -18,8 +18,8 @@ from qlop.features.dumps.run.database_server import (
 from qlop.features.dumps.run.encrypted_stream import Write
 from qlop.features.dumps.run.failure import DumpError
 from qlop.features.dumps.run.mariadb.mariadb_tables import quoted
+from qlop.features.dumps.run.one_table.table_copy import TableCopy, TableJob
 from qlop.features.dumps.run.sql_session import SqlSession, unhex
-from qlop.features.dumps.run.table_copy import TableCopy, TableJob
 
 _CUT: Final = f'{{ {EXPAND} || true; }} | LC_ALL=C sed -E "$1"'
 """sed ends after the table."""

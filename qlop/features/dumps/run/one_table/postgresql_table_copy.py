@@ -14,12 +14,12 @@ from qlop.features.dumps.plan import table_names
 from qlop.features.dumps.run import swap
 from qlop.features.dumps.run.database_server import EXPAND, checked, exchange, feed_of
 from qlop.features.dumps.run.failure import DumpError, failed_command
+from qlop.features.dumps.run.one_table.table_copy import TableCopy, TableJob
 from qlop.features.dumps.run.postgresql import postgresql_tables
 from qlop.features.dumps.run.postgresql.postgresql_dump import connection
 from qlop.features.dumps.run.postgresql.postgresql_scripts import literal, quoted, statements_of
 from qlop.features.dumps.run.postgresql.postgresql_tables import NAME, OF_USERS
 from qlop.features.dumps.run.sql_session import SqlSession, unhex
-from qlop.features.dumps.run.table_copy import TableCopy, TableJob
 from qlop.ports import CommandResult
 
 
