@@ -4,6 +4,7 @@ import asyncio
 import socket
 from dataclasses import replace
 from datetime import timedelta
+from pathlib import Path
 
 import pytest
 
@@ -38,7 +39,7 @@ def guest(request, tmp_path):
         yield Guest(node=node, server=server)
 
 
-def ask(guest, check="SELECT 1", seconds=30, macs=MACS):
+def ask(guest, check="SELECT 1", seconds=30, macs=MACS, engine=None):
     check = QueryCheck(sql=check) if isinstance(check, str) else check
     checked = CheckedGuest(
         vmid=100,
@@ -48,7 +49,7 @@ def ask(guest, check="SELECT 1", seconds=30, macs=MACS):
         address="",
         power=Power.RUNNING,
         macs=macs,
-        engine=guest.server.engine,
+        engine=guest.server.engine if engine is None else engine,
     )
     programs = Programs(SystemClock(), logins_for_checks(guest.node.login("db")))
     limited = replace(check, timeout=timedelta(seconds=seconds))
@@ -86,6 +87,20 @@ def test_query_tells_a_broken_server_from_a_broken_login(guest):
     server.process.terminate()
     server.process.wait()
     assert ask(guest).text == "the database server accepts no connection"
+
+
+def test_query_without_a_dump_uses_the_only_client(guest, tmp_path):
+    unclear = ask(guest, engine="")
+    assert unclear.reply is Reply.NOT_SENT
+    assert unclear.text.startswith("the guest has both psql and a client of MariaDB or MySQL")
+
+    programs, other = tmp_path / "bin", "psql" if guest.server.engine == "mariadb" else "m"
+    programs.mkdir()
+    for one in Path("/usr/bin").iterdir():
+        if not one.name.startswith(other):
+            (programs / one.name).symlink_to(one)
+    with sshd.guest(tmp_path, {"PATH": str(programs), **guest.server.environment}) as node:
+        assert ask(replace(guest, node=node), engine="").reply is Reply.GOOD
 
 
 def test_daemon_heals_a_lone_frozen_server_once(guest, tmp_path):

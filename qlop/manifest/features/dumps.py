@@ -47,7 +47,7 @@ def convert_dumps(
     found = [entry for entry in entries if entry.kind == "DatabaseDump"]
     for entry in sorted((one for one in found if one.valid), key=lambda one: one.name):
         spec = DatabaseDump.model_validate(entry.document.data).spec
-        engines.setdefault(spec.service, set()).add(spec.engine)
+        engines.setdefault(spec.service, set()).add(spec.engine.replace("mysql", "mariadb"))
         problems = [*_check(entry, spec, services, known)]
         findings += problems
         if not problems and spec.service in services and spec.test_on in services:
@@ -65,14 +65,8 @@ def _check_queries(
 ) -> Iterator[Finding]:
     for name, converted in services.items():
         for position, check in enumerate(converted.service.checks):
-            if not isinstance(check, QueryCheck):
-                continue
-            path = ("health", position, "query")
-            if name not in engines:
-                message = f"a query uses the login of a DatabaseDump, and {name} has none"
-                hint = f"add a DatabaseDump with service: {name}, or use command"
-                yield converted.origins.error(path, "missing", message, hint)
-            elif len(engines[name]) > 1:
+            if isinstance(check, QueryCheck) and len(engines.get(name, ())) > 1:
+                path = ("health", position, "query")
                 message = f"{name} has dumps of two engines, so the server of the query is unclear"
                 yield converted.origins.error(path, "contradiction", message, "use command")
 

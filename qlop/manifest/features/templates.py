@@ -190,7 +190,9 @@ def _check(entry: Entry, spec: TemplateSpec, site: Site) -> Iterator[Finding]:
             path = ("health", position, "heal")
             yield origins.error(path, "contradiction", message, "remove heal")
         if check.query is not None:
-            message = "a query uses the login of a DatabaseDump, and a Template has none"
+            message = (
+                "a query needs a login over SSH, and the clones that test a Template have none"
+            )
             yield origins.error(("health", position, "query"), "missing", message, "use command")
 
 

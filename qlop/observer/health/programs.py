@@ -6,6 +6,7 @@ or patient data.
 """
 
 import re
+import shlex
 from dataclasses import dataclass
 from datetime import timedelta
 from math import ceil
@@ -23,9 +24,11 @@ _FIRST_POLL = timedelta(milliseconds=250)
 _TOO_LATE = frozenset({124, 137, 143, -1})
 _NOT_STARTED = frozenset({125, 126, 127})
 """Exit statuses of ``timeout``, also that of BusyBox."""
+_TWO_CLIENTS = 90
+"""The exit status of a query in a guest with clients for both families of servers."""
 
 _SQL_ERROR = re.compile(r"^(?:ERROR (\d+)|\w+:  ([0-9A-Z]{5})$)", re.MULTILINE)
-"""The number of an error of MariaDB, or the SQLSTATE of PostgreSQL."""
+"""The number of an error of MariaDB or MySQL, or the SQLSTATE of PostgreSQL."""
 _NO_CONNECTION = re.compile(
     r"^ERROR (2002|2003|2006|2013) |Is the server running|server closed the connection",
     re.MULTILINE,
@@ -33,10 +36,10 @@ _NO_CONNECTION = re.compile(
 _BUSY = re.compile(
     r"Too many connections|too many clients|remaining connection slots|the database system is"
 )
-_SLOW_QUERY = frozenset({"1969", "57014"})
+_SLOW_QUERY = frozenset({"1969", "3024", "57014"})
 _REFUSED = frozenset(
     {"1044", "1045", "1130", "1142", "1143", "1203", "1226", "1227", "1370", "1698", "1820"}
-    | {"1862", "4150", "4151", "42501"}
+    | {"1524", "1862", "2059", "2061", "3118", "4150", "4151", "42501"}
 )
 """Errors about qlop's account. Other users are not affected, and a restart would not help."""
 
@@ -97,23 +100,45 @@ def _command(checked: CheckedGuest, check: ProgramCheck) -> tuple[str, ...]:
     if isinstance(check, CommandCheck):
         return ("sh", "-c", f"{script} 2>&1", "sh", str(_limit_s(check)), *check.words)
     limit = str(_limit_s(check) + 2)  # A working server ends a slow query first.
-    return ("sh", "-c", script, "sh", limit, "env", "LC_ALL=C", *_client(checked.engine, check))
-
-
-def _client(engine: str, check: QueryCheck) -> tuple[str, ...]:
-    """Return the client for a query. The server would not end a query whose client was killed."""
-    limit_s = _limit_s(check)
-    if engine == "postgresql":
-        return (
-            f"PGOPTIONS=-c statement_timeout={limit_s}s -c default_transaction_read_only=on",
-            *("PGCLIENTENCODING=UTF8", "psql", "--no-psqlrc", "--no-password"),
-            *("--set=VERBOSITY=sqlstate", "--dbname=postgres", f"--command={check.sql}"),
-        )
-    session = f"SET max_statement_time={limit_s}; SET SESSION TRANSACTION READ ONLY;"
     return (
-        *("mariadb", "--batch", "--skip-force", "--default-character-set=utf8mb4"),
-        f"--execute={session} {check.sql}",
+        "sh",
+        "-c",
+        script,
+        "sh",
+        limit,
+        "sh",
+        "-c",
+        _query(checked.engine, check),
+        "sh",
+        check.sql,
     )
+
+
+def _query(engine: str, check: QueryCheck) -> str:
+    """Return the script that runs its argument. Without ``engine``, the guest's client decides.
+
+    The server gets a time limit, because it would not end a query whose client was killed.
+    """
+    limit_s = _limit_s(check)
+    postgresql = (
+        f"PGOPTIONS='-c statement_timeout={limit_s}s -c default_transaction_read_only=on'"
+        " PGCLIENTENCODING=UTF8 psql --no-psqlrc --no-password --set=VERBOSITY=sqlstate"
+        ' --dbname=postgres --command="$1"'
+    )
+    session = (  # Each product reads only its own comment.
+        f"SET @qlop=0 /*M!100101 , max_statement_time={limit_s} */"
+        f" /*!50708 , max_execution_time={limit_s}000 */; SET SESSION TRANSACTION READ ONLY; "
+    )
+    mysql = (
+        '"${my:-mariadb}" --batch --comments --skip-force --default-character-set=utf8mb4'
+        f' --execute={shlex.quote(session)}"$1"'
+    )
+    either = (  # The wrong client would find no server, and a working one would be restarted.
+        f'if ! command -v psql; then exec {mysql}; elif [ -n "$my" ]; then exit {_TWO_CLIENTS};'
+        f" else exec env {postgresql}; fi"
+    )
+    run = {"": either, "postgresql": f"exec env {postgresql}"}.get(engine, f"exec {mysql}")
+    return f"export LC_ALL=C; my=$(command -v mariadb || command -v mysql); {run}"
 
 
 def _answer_of(check: ProgramCheck, result: CommandResult) -> Answer:
@@ -123,6 +148,11 @@ def _answer_of(check: ProgramCheck, result: CommandResult) -> Answer:
         return _too_late(check)
     if result.status in _NOT_STARTED:
         return _unknown("its program, or `timeout`, is missing in the guest or is not executable")
+    if isinstance(check, QueryCheck) and result.status == _TWO_CLIENTS:
+        return _unknown(
+            "the guest has both psql and a client of MariaDB or MySQL, so the server of the query"
+            " is unclear; add a DatabaseDump, which names the engine, or use a command"
+        )
     if isinstance(check, QueryCheck):
         return _failed_query(check, result.errors)
     return Answer(reply=Reply.WRONG, text=f"it ends with the status {result.status}")
@@ -141,7 +171,9 @@ def _failed_query(check: QueryCheck, errors: str) -> Answer:
         return Answer(reply=Reply.DECLINED, text=_too_late(check).text)
     if code and code not in _REFUSED and not is_forbidden:
         return Answer(reply=Reply.DECLINED, text=f"the database server answers with error {code}")
-    return _unknown("qlop's account can't log in or run the query; `qlop doctor` checks it")
+    return _unknown(
+        "qlop's account can't log in or run the query; see docs/health.md#commands-and-queries"
+    )
 
 
 def _too_late(check: ProgramCheck) -> Answer:

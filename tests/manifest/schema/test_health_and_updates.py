@@ -112,7 +112,7 @@ def test_update_and_rollback_are_read() -> None:
         ),
         pytest.param(
             "health: [{query: SELECT 1}]\nagent: true\n",
-            [("missing", "spec.health[0].query")],
+            [],
             id="query-without-dump",
         ),
         pytest.param(

@@ -127,8 +127,8 @@ class Check(ManifestModel):
     )
     query: _Text | None = Field(
         None,
-        description="The database server runs this SQL without an error: `SELECT 1`. It uses the"
-        " login of the service's DatabaseDump.",
+        description="The database server runs this SQL without an error: `SELECT 1`. It runs over"
+        " SSH, with the client that the guest has, or that of the service's DatabaseDump.",
     )
     interval: field_types.Seconds | None = Field(
         None, description="How often; 10s by default, 30s for `command` and `query`."
