@@ -96,3 +96,13 @@ def test_all_missing_packages_are_in_one_command(machine: Path) -> None:
         " man-db procps openssl rsync iputils-arping systemd postgresql bzip2 xz-utils mariadb-client zstd"
         " age fakeroot\n"
     )
+
+
+def test_tests_without_mysql_are_announced(machine: Path) -> None:
+    script = shutil.copy(SETUP.with_name("install-mysql"), machine / "scripts")
+
+    done = subprocess.run(
+        [script], env={"PATH": str(machine / "bin")}, capture_output=True, text=True, check=True
+    )
+
+    assert done.stdout.endswith("so the tests of plain dumps use MariaDB instead of MySQL\n")
