@@ -72,7 +72,8 @@ class Hospital:
 
 
 @pytest.fixture
-def hospital(tmp_path: Path) -> Iterator[Hospital]:
+def hospital(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Hospital]:
+    start = getattr(request, "param", servers.postgresql)
     guests = [
         replace(
             managed_vm(
@@ -96,7 +97,7 @@ def hospital(tmp_path: Path) -> Iterator[Hospital]:
         for privileges, address in zip(
             (servers.READ_ONLY, servers.ALL), ADDRESSES.values(), strict=True
         ):
-            server = stack.enter_context(servers.postgresql(privileges))
+            server = stack.enter_context(start(privileges))
             home = tmp_path / address
             home.mkdir()
             found.append(
@@ -164,6 +165,33 @@ def test_dumps_are_taken_verified_shown_and_restored(guide: Guide, hospital: Hos
         again = ("restore-dump", "lis", "--into=lis-test", "--database=lis", "--as=lis_restored")
         assert "already exists" in place.qlop(*again, "--confirm", "lis-test").stderr
     assert place.cluster.changes == []
+
+
+@pytest.mark.parametrize("hospital", [servers.mariadb], indirect=True)
+def test_plain_level_is_named_and_its_way_around_replace_works(hospital: Hospital) -> None:
+    place, source = hospital.place, hospital.source
+    shell = Shell(directory=place.home, environment=place.environment)
+    place.confirm_missing()
+    hospital.declare(engine="mysql")
+    with served.run_daemon(place) as daemon:
+        wait_until(lambda: status_of(daemon).get("verified_at"), why=lambda: status_of(daemon))
+
+        status = status_of(daemon)
+        assert (status["level"], status["dumps"][0]["level"]) == ("plain", "plain")
+        assert "values" in status["dumps"][0]["kinds_not_compared"]
+        shown = " ".join(shell.run("qlop dumps").split())
+        assert " ago, rows only counted Newest dump: Plain level (MariaDB " in shown
+        assert "Not compared: values, definitions, triggers" in shown
+        assert "Write `engine: mariadb`." in " ".join(place.qlop("doctor").stdout.split())
+
+        source.sql(f"{servers.ALL['mariadb']}; DELETE FROM lis.patients")
+        restore = "qlop restore-dump lis --into lis-db --yes"
+        refusal = " ".join(shell.run(f"{restore} --database lis --replace", code=1).split())
+        shell.run(f"{restore} {refusal.split('`')[1]}")
+        assert source.sql("SELECT count(*) FROM lis_restored.patients") == "2"
+        source.sql(refusal[refusal.index("DROP DATABASE") :])
+        shell.run(restore)
+        assert source.sql("SELECT count(*) FROM lis.patients") == "2"
 
 
 def test_each_printed_remedy_works(hospital: Hospital, tmp_path: Path) -> None:

@@ -6,13 +6,14 @@ from pathlib import Path
 from qlop.features.dumps.run import keys, reachable_guest
 from qlop.features.dumps.run.database_server import DatabaseServer
 from qlop.features.dumps.run.failure import NEW_KEY, DumpError
+from qlop.features.dumps.run.mariadb.server import has_full_level
 from qlop.features.dumps.run.restore import check_test_privileges, major_version
 from qlop.features.dumps.run.take import Request, readable_databases
 from qlop.features.dumps.run.worker import database_server
 from qlop.guests.ownership import ownership
-from qlop.model.check_result import CheckResult, failure, passed, skipped
+from qlop.model.check_result import CheckResult, failure, passed, skipped, warning
 from qlop.model.desired.state import Desired
-from qlop.model.features.dumps import DesiredDump
+from qlop.model.features.dumps import DatabaseEngine, DesiredDump
 from qlop.model.guest.guest import Power
 from qlop.model.history.records import History
 from qlop.model.ids import GuestName
@@ -73,8 +74,10 @@ def _key(dump: DesiredDump, file: Path) -> CheckResult | None:
 
 
 async def _version(dump: DesiredDump, name: GuestName, server: DatabaseServer) -> str:
-    """Return the version of a server. The dumped one gets the same checks as before a dump."""
+    """Return the product and version of a server. The dumped one is checked as before a dump."""
     version = await server.version()
+    if server.engine is not DatabaseEngine.MYSQL:
+        version = f"{server.engine.value} {version}"
     if name == dump.test_on:
         await check_test_privileges(server, name)
     if name != dump.guest:
@@ -84,10 +87,18 @@ async def _version(dump: DesiredDump, name: GuestName, server: DatabaseServer) -
 
 
 def _compared(dump: DesiredDump, source: str, test: str) -> CheckResult:
+    own = f"{dump.engine.value} "
+    is_plain = not source.startswith(own)
     text = (
-        f"Dump {dump.name}: {dump.guest} has {dump.engine.value} {source},"
-        f" and {dump.test_on} has {test}."
+        f"Dump {dump.name}: {dump.guest} has {source},"
+        f" and {dump.test_on} has {test if is_plain else test.removeprefix(own)}."
     )
+    text += " Dumps have the plain level: rows are only counted." if is_plain else ""
+    if has_full_level(source):
+        return warning(text, "Write `engine: mariadb`. Then values are compared too.")
     if major_version(dump.engine, source) == major_version(dump.engine, test):
         return passed(text)
-    return failure(text, f"Install the same major version in {dump.test_on}.")
+    remedy = f"Install the same major version in {dump.test_on}."
+    if is_plain:
+        return warning(text, f"A test on another server proves less, and can fail. {remedy}")
+    return failure(text, remedy)

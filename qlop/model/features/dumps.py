@@ -20,6 +20,8 @@ class DatabaseEngine(Enum):
 
     POSTGRESQL = "postgresql"
     MARIADB = "mariadb"
+    MYSQL = "mysql"
+    """Any server of this family, at the plain level: rows are only counted, and nothing is replaced."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -127,6 +129,8 @@ class RestoreTest:
     """How long a successful test took. None in the dumps of older versions."""
     only_flaws: bool = False
     """Whether all databases were restored, and ``problem`` only names the flaws of the dump."""
+    other_server: str = ""
+    """The server of the test guest, if it has another product or major version than the dumped one."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -162,6 +166,11 @@ class StoredDump:
     def database(self, name: str) -> StoredDatabase | None:
         """Return a database of the dump, None if it has none of this name."""
         return next((one for one in self.databases if one.name == name), None)
+
+    @property
+    def is_plain(self) -> bool:
+        """Return whether the dump has the plain level. ``server_version`` then names the product."""
+        return self.engine is DatabaseEngine.MYSQL
 
     @property
     def shrunk(self) -> Mapping[str, str]:

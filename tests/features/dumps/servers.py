@@ -1,4 +1,4 @@
-"""Real PostgreSQL and MariaDB servers of an unprivileged user, in folders that are removed.
+"""Real PostgreSQL, MariaDB and MySQL servers of an unprivileged user, in folders that are removed.
 
 The user of the tests logs in as the page on dumps says: by the name of the user, with the same
 privileges.
@@ -11,9 +11,10 @@ import pwd
 import shutil
 import signal
 import subprocess
+import sys
 import tempfile
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 from tests.e2e.served import wait_until
@@ -44,6 +45,8 @@ class Server:
     folder: Path
     environment: Mapping[str, str]
     process: subprocess.Popen[bytes]
+    path: str = "/usr/bin:/bin"
+    """The programs of its guest."""
 
     def sql(self, script: str, database: str = "") -> str:
         """Run a script as the administrator, and return what it prints."""
@@ -58,7 +61,8 @@ class Server:
                 database or "postgres",
             ]
         else:
-            command = ["mariadb", "-BN", "-u", ADMIN, *([database] if database else [])]
+            client = f"{self.path}/mysql" if self.engine == "mysql" else "mariadb"
+            command = [client, "-BN", "-u", ADMIN, *([database] if database else [])]
         done = subprocess.run(
             command, input=script, env=os.environ | dict(self.environment),
             capture_output=True, text=True, check=False,
@@ -129,17 +133,19 @@ def _folder() -> Iterator[Path]:
 
 
 @contextlib.contextmanager
-def _running(command: list[str], log: Path) -> Iterator[subprocess.Popen[bytes]]:
+def _running(
+    command: list[str], log: Path, user: str = _OWNER, end: int = signal.SIGQUIT
+) -> Iterator[subprocess.Popen[bytes]]:
     with (
         log.open("wb") as said,
         subprocess.Popen(
-            command, user=_OWNER, stdin=subprocess.DEVNULL, stdout=said, stderr=said, cwd="/"
+            command, user=user, stdin=subprocess.DEVNULL, stdout=said, stderr=said, cwd="/"
         ) as process,
     ):
         try:
             yield process
         finally:
-            process.send_signal(signal.SIGQUIT)  # At once, but without leaving shared memory.
+            process.send_signal(end)  # At once, but without leaving shared memory.
 
 
 @contextlib.contextmanager
@@ -204,6 +210,67 @@ def mariadb(privileges: Mapping[str, str], *options: str) -> Iterator[Server]:
             environment = {"MYSQL_HOME": str(folder)}
             wait_until(lambda: _succeeds(ready, environment), why=lambda: _end_of(folder / "log"))
             yield Server(engine="mariadb", folder=folder, environment=environment, process=process)
+
+
+def mysql_prefix() -> Path | None:
+    """Return where MySQL is installed, None if ``scripts/install-mysql`` has found no way."""
+    own = Path(sys.prefix, "mysql")
+    given = os.environ.get("QLOP_TEST_MYSQL")
+    if given == "mariadb":
+        return None
+    return Path(given) if given else own if (own / ".setup").exists() else None
+
+
+@contextlib.contextmanager
+def mysql(privileges: Mapping[str, str], prefix: Path | None) -> Iterator[Server]:
+    """Run the MySQL in ``prefix``, or else MariaDB. The guest has only `mysql` and `mysqldump`."""
+    with _mysqld(privileges, prefix) if prefix else mariadb(privileges) as server:
+        programs = server.folder / "bin"
+        programs.mkdir()
+        for one in Path("/usr/bin").iterdir():
+            if not one.name.startswith(("maria", "mysql", "psql")):
+                (programs / one.name).symlink_to(one)
+        for name, other in (("mysql", "mariadb"), ("mysqldump", "mariadb-dump")):
+            (programs / name).symlink_to(prefix / "bin" / name if prefix else f"/usr/bin/{other}")
+        yield replace(server, engine="mysql", path=str(programs))
+
+
+@contextlib.contextmanager
+def _mysqld(privileges: Mapping[str, str], prefix: Path) -> Iterator[Server]:
+    """Run MySQL with a binary log and GTIDs.
+
+    It stays with the user of the tests, because no other user may be able to reach its prefix.
+    """
+    with _folder() as folder:
+        socket, log = folder / "socket", folder / "log"
+        command = [
+            shutil.which("mysqld", path=f"{prefix}/bin:{prefix}/sbin") or "mysqld", "--no-defaults",
+            f"--user={USER}", f"--datadir={folder}/data", f"--tmpdir={folder}", LOG_SIZE,
+            "--innodb-flush-log-at-trx-commit=0", "--performance-schema=OFF", "--loose-mysqlx=OFF",
+            "--loose-auto-generate-certs=OFF", "--loose-sha256-password-auto-generate-rsa-keys=OFF",
+            "--loose-caching-sha2-password-auto-generate-rsa-keys=OFF", "--secure-file-priv=NULL",
+        ]  # fmt: skip
+        made = subprocess.run(
+            [*command, "--initialize-insecure"], capture_output=True, check=False
+        )
+        assert made.returncode == 0, made.stderr
+        (folder / "my.cnf").write_text(f"[client]\nsocket={socket}\n")
+        (folder / "start.sql").write_text(
+            f"CREATE USER {ADMIN}@localhost;\n"
+            f"GRANT ALL ON *.* TO {ADMIN}@localhost WITH GRANT OPTION;\n"
+            f"DROP USER IF EXISTS '{USER}'@localhost;\nCREATE USER '{USER}'@localhost;\n"
+            f"{privileges['mariadb']};\n"
+        )
+        command += [
+            f"--socket={socket}", "--skip-networking", f"--pid-file={folder}/pid", "--server-id=1",
+            f"--init-file={folder}/start.sql", "--log-bin=binlog", "--gtid-mode=ON",
+            "--enforce-gtid-consistency",
+        ]  # fmt: skip
+        with _running(command, log, USER, signal.SIGKILL) as process:
+            ready = [f"{prefix}/bin/mysql", "-e", "SELECT 1"]
+            environment = {"MYSQL_HOME": str(folder)}
+            wait_until(lambda: _succeeds(ready, environment), why=lambda: _end_of(log))
+            yield Server(engine="mysql", folder=folder, environment=environment, process=process)
 
 
 def _end_of(log: Path) -> str:

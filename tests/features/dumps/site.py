@@ -13,6 +13,7 @@ import pyrage
 from qlop.features.dumps.run.archive import DumpFolder
 from qlop.features.dumps.run.database_server import DatabaseServer
 from qlop.features.dumps.run.directory import Directory
+from qlop.features.dumps.run.mariadb.plain import Mysql
 from qlop.features.dumps.run.mariadb.server import Mariadb
 from qlop.features.dumps.run.postgresql.server import Postgresql
 from qlop.features.dumps.run.restore import Restorer
@@ -53,7 +54,8 @@ class Guest:
             try:
                 if self.server.engine == "postgresql":
                     return await work(Postgresql(shell, idle_timeout_s))
-                return await work(Mariadb(shell, idle_timeout_s))
+                kind = Mysql if self.server.engine == "mysql" else Mariadb
+                return await work(kind(shell, idle_timeout_s))
             finally:
                 await shell.close()
 
@@ -121,13 +123,15 @@ def pair(
     """Run two guests with a server of one kind. Each prefers programs in its ``~/bin``."""
     for name in ("source", "test"):
         (home / name).mkdir()
-    path = "home/bin:/usr/bin:/bin"
     with (
         start(servers.READ_ONLY) as source,
         start(servers.ALL) as test,
         sshd.guest(
-            home / "source", {"PATH": f"{home}/source/{path}", **source.environment}
+            home / "source",
+            {"PATH": f"{home}/source/home/bin:{source.path}", **source.environment},
         ) as first,
-        sshd.guest(home / "test", {"PATH": f"{home}/test/{path}", **test.environment}) as second,
+        sshd.guest(
+            home / "test", {"PATH": f"{home}/test/home/bin:{test.path}", **test.environment}
+        ) as second,
     ):
         yield Pair(source=Guest(node=first, server=source), test=Guest(node=second, server=test))

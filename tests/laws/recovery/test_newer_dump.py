@@ -9,6 +9,7 @@ from qlop.features.dumps.run import process, reachable_guest
 from qlop.features.dumps.run.archive import Archive
 from qlop.features.dumps.run.job import JobResult, Restore
 from qlop.features.dumps.run.runner import DumpRunner
+from qlop.model.features.dumps import DatabaseEngine, StoredDatabase
 from qlop.model.verdict import held_in
 from tests.features.dumps.site import RECIPIENTS
 from tests.features.dumps.test_archive import BAD, dump
@@ -99,6 +100,27 @@ def test_newer_rows_that_stay_out_end_the_restore_with_3(folder):
 
     assert "are left out" in held.partition("held:")[2]
     assert folder.loaded == [folder.dumps[-2].began_at]
+
+
+@pytest.mark.parametrize(
+    ("command", "code"),
+    [
+        (RESTORE, 0),
+        (f"{RESTORE} --dumps", 3),
+        ("restore --all --dumps --yes --old-servers-off --wait", 3),
+    ],
+)
+def test_plain_dump_is_never_loaded_but_named_with_its_command(folder, command, code):
+    database = StoredDatabase(name="lis", file=dump(0).accounts, rows={}, properties="")
+    folder.add(engine=DatabaseEngine.MYSQL, databases=(database,))
+    folder.clinic.do("guest 10000 destroy")
+
+    said = folder.clinic.qlop(command, code)
+
+    at = folder.dumps[-1].began_at.isoformat()
+    assert "are left out. A dump at the plain level never replaces a database." in said
+    assert f"`qlop restore-dump records --into db --at {at} --database lis --as lis_newer`" in said
+    assert (folder.loaded, folder.clinic.in_use()[0]) == ([], "monday")
 
 
 def test_dump_is_only_named_for_an_existing_guest_or_without_the_option(folder):

@@ -4,6 +4,7 @@ import shlex
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from datetime import datetime
+from typing import Final
 
 from qlop.model.features.dumps import DesiredDump, part_name
 from qlop.model.local_time import local_text, utc_text
@@ -13,6 +14,8 @@ from qlop.model.plan.site_restore import Comeback, OfferedDump, Restorable
 from qlop.model.renames import cluster_names, former_names
 from qlop.model.retention import Kept
 from qlop.text.json_value import Plain, documents_in, texts_in
+
+_NEVER_REPLACES: Final = "A dump at the plain level never replaces a database."
 
 # Choose the dumps that follow the backup of a guest: one of each of its DatabaseDumps.
 
@@ -123,9 +126,16 @@ def offered_dumps(
 ) -> tuple[list[OfferedDump], list[str]]:
     """Return the dumps, and a warning for each one that may not replace databases."""
     offered, warnings = [], []
+    if any(map(is_plain, listed)):
+        warnings.append(
+            f"--dumps loads no plain dump of {dump.name}, so its databases come from the backup."
+            f" {_NEVER_REPLACES} `qlop restore-dump` restores it under a free name."
+        )
     for one in listed:
         at = datetime.fromisoformat(str(one["began_at"]))
         problem = "" if one["restorable"] else str(one.get("damage") or "It is not verified.")
+        if is_plain(one):
+            problem = f"{problem} {_NEVER_REPLACES}".strip()
         offered.append(
             OfferedDump(
                 name=dump.name,
@@ -136,10 +146,27 @@ def offered_dumps(
                 small=small_in(one),
             )
         )
-        if problem:
+        if problem and not is_plain(one):
             when = local_text(at, dump.schedule.zone)
             warnings.append(f"--dumps leaves out the dump {dump.name} from {when}: {problem}")
     return offered, warnings
+
+
+def is_plain(dump: Mapping[str, Plain]) -> bool:
+    """Return whether a listed dump has the plain level."""
+    return dump.get("level") == "plain"
+
+
+def instead_of_replacing(database: str) -> str:
+    """Return how a person restores a database of a plain dump whose name is taken."""
+    copy = shlex.join(["--database", database, "--as", f"{database}_restored"])
+    name = database.replace("`", "``")
+    return (
+        f"{_NEVER_REPLACES} Restore it beside the existing one, without --replace: `{copy}`."
+        " To get it back under its own name, check that copy and stop the application. Then delete"
+        " the existing database with its newer rows, and restore the same dump without --as:"
+        f" DROP DATABASE `{name}`;"
+    )
 
 
 def small_in(dump: Mapping[str, Plain]) -> dict[str, str]:

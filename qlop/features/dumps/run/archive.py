@@ -21,7 +21,7 @@ from qlop.features.dumps.plan.small import by_database
 from qlop.features.dumps.run import encrypted_stream, failure
 from qlop.features.dumps.run.encrypted_stream import Write
 from qlop.features.dumps.run.failure import DumpError
-from qlop.features.dumps.run.mariadb import mariadb_scripts
+from qlop.features.dumps.run.mariadb import mariadb_scripts, plain
 from qlop.features.dumps.run.mariadb.mariadb_swap import FOR_LOAD
 from qlop.features.dumps.run.mariadb.mariadb_tables import quoted
 from qlop.model import retention
@@ -348,12 +348,35 @@ views() {{ decrypt "$1" | LC_ALL=C sed -E {shlex.quote(mariadb_scripts.VIEWS)} |
 grant() {{ sed '/^GRANT PROXY ON ..@/d' | {{ sql --force 2>&1 || true; }} | sed -nE '/^ERROR (1054|1146|1305) /d; /^ERROR/p'; }}
 own=$(sql -Ne 'SELECT current_user()' | sed 's/@/`@`/; s/.*/`&`.* IDENTIFIED /')
 """
+_MYSQL: Final = f"""\
+client=$(type -P mariadb || echo mysql)
+sql() {{ "$client" {shlex.join(plain.OPTIONS)} "$@"; }}
+part() {{ decrypt "$2" | LC_ALL=C sed -E "$1" | sql "$3"; }}
+tables() {{ part {shlex.quote(mariadb_scripts.ONLY_TABLES + plain.DEFAULT_TABLESPACE)} "$@"; }}
+rest() {{ part {shlex.quote(plain.REST)} "$@"; }}
+views() {{ part {shlex.quote(mariadb_scripts.VIEWS)} "$@"; }}
+# This ignores privileges on tables that do not exist.
+grant() {{ {{ sql --force 2>&1 || true; }} | sed -nE '/^ERROR (1054|1146|1305) /d; /^ERROR/p'; }}
+# Existing accounts keep their passwords, and get only privileges on databases.
+present=$(sql -Ne "SELECT concat('-- account ', User, '@', Host) FROM mysql.user")
+missing() {{ accounts | present=$present LC_ALL=C awk '
+    /^-- account / {{ name = $0 (/`@`/ ? "" : "@"); gsub(/`/, "", name)
+        is_new = !index(ENVIRON["present"] "\\n", name "\\n") }}
+    is_new || /^GRANT .* ON [A-Z ]*`[^`]*`\\./'; }}
+old=$(sql -Ne "SELECT concat(@@global.max_allowed_packet, ', GLOBAL log_bin_trust_function_creators = ', @@log_bin_trust_function_creators)")
+trap 'sql -e "SET GLOBAL max_allowed_packet = $old"' EXIT
+sql -e 'SET GLOBAL max_allowed_packet = {FOR_LOAD["max_allowed_packet"]}, GLOBAL log_bin_trust_function_creators = 1'
+"""
 
 
 def restore_commands(dump: StoredDump) -> str:
     """Return a script of bash that restores all accounts and databases of ``dump``."""
     accounts = f"accounts() {{ decrypt {shlex.quote(dump.accounts.name)}; }}"
-    steps = _postgresql if dump.engine is DatabaseEngine.POSTGRESQL else _mariadb
+    steps = {
+        DatabaseEngine.POSTGRESQL: _postgresql,
+        DatabaseEngine.MARIADB: _mariadb,
+        DatabaseEngine.MYSQL: _mysql,
+    }[dump.engine]
     return "\n".join([_START + accounts, *steps(dump), "echo 'The restore has ended.'", ""])
 
 
@@ -368,6 +391,19 @@ def _postgresql(dump: StoredDump) -> Iterator[str]:
         name = shlex.quote(one.name)
         yield f"decrypt {shlex.quote(one.file.name)} | load{create} || failed+=({name})"
     yield '[ -z "${failed-}" ] || { echo "Incomplete databases: ${failed[*]}" >&2; exit 1; }'
+
+
+def _mysql(dump: StoredDump) -> Iterator[str]:
+    yield _MYSQL
+    for one in dump.databases:
+        options = mariadb_scripts.database_options(one.properties)
+        yield f"sql -e {shlex.quote(f'CREATE DATABASE {quoted(one.name)} {options}')}"
+    parts = [shlex.join([one.file.name, f"--database={one.name}"]) for one in dump.databases]
+    yield "missing | sql --force &>/dev/null || true"
+    yield from (f"tables {one}" for one in parts)
+    yield from (f"rest {one}" for one in parts)
+    yield "missing | grant"
+    yield from (f"views {one}" for one in parts)
 
 
 def _mariadb(dump: StoredDump) -> Iterator[str]:

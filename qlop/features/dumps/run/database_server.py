@@ -13,7 +13,7 @@ from qlop.features.dumps.run.encrypted_stream import Write
 from qlop.features.dumps.run.failure import DumpError, failed_command
 from qlop.features.dumps.run.sql_session import Contents, SqlSession
 from qlop.features.dumps.run.swap import Gate
-from qlop.model.features.dumps import StoredDatabase
+from qlop.model.features.dumps import DatabaseEngine, StoredDatabase
 from qlop.ports import CommandResult, GuestProcess, GuestShell
 
 # What a server says about itself and about a database that it has dumped.
@@ -161,6 +161,10 @@ class DatabaseServer(Protocol):
     @property
     def shell(self) -> GuestShell:
         """Return the shell of its guest."""
+
+    @property
+    def engine(self) -> DatabaseEngine:
+        """Return the kind of its dumps."""
 
     async def version(self) -> str:
         """Return its version, ``15.18``. A server that qlop does not support is an error."""

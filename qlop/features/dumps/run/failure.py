@@ -24,7 +24,7 @@ _NOT_FOUND: Final = 127
 """What a shell returns if a program does not exist."""
 _MESSAGE: Final = re.compile(
     r"(?:(?:ERROR|FATAL):?|(?:psql|pg_dump|pg_dumpall|pg_restore|mariadb|mariadb-dump|mysqldump"
-    r"|zstd|sed|bash|stdbuf|timeout):) .*"
+    r"|zstd|sed|awk|bash|stdbuf|timeout):) .*"
 )
 """An error message. Other lines contain statements and rows."""
 _VALUE: Final = re.compile(r"""(entry|value:?|(?:type|enum) [\w ."]{1,200}:) ['"].*""")

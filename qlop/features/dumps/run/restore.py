@@ -16,6 +16,7 @@ from datetime import datetime
 from functools import partial
 from typing import Final
 
+from qlop.features.dumps.plan.choose import instead_of_replacing
 from qlop.features.dumps.run import swap
 from qlop.features.dumps.run.archive import DumpFolder
 from qlop.features.dumps.run.database_server import (
@@ -46,9 +47,6 @@ TEST_DATABASE: Final = "qlop_restore_test"
 """The beginning of the name of a tested database, if the test guest has one with its own name."""
 TEST_COMMENT: Final = "qlop tests a dump with this database and deletes it."
 
-_VERSION_PARTS: Final = {DatabaseEngine.POSTGRESQL: 1, DatabaseEngine.MARIADB: 2}
-"""PostgreSQL 15.4 and 15.18 have the same major version, as have MariaDB 10.11.2 and 10.11.19."""
-
 _DENIED: Final = re.compile(r"denied|must be ")
 
 Wanted = Sequence[tuple[StoredDatabase, str]]
@@ -77,12 +75,15 @@ class Restorer:
 
     async def test(self) -> RestoreTest:
         """Restore all accounts and databases, compare their contents, and delete them again."""
+        other = hint = ""
         try:
-            await self.check_same_version()
+            other = await self.check_same_version()
             await check_test_privileges(self.server, self.guest)
+            if other:
+                hint = f" {self._versions(other)} If that is the cause, install the same server there."
             await self._try()
         except (DumpError, PortError) as error:
-            return RestoreTest(at=self.folder.now(), guest=self.guest, problem=str(error))
+            return RestoreTest(at=self.folder.now(), guest=self.guest, problem=f"{error}{hint}")
         flaws = self.dump.flaws
         more = f" `qlop dumps` lists {len(flaws) - 1} more." if flaws[1:] else ""
         return RestoreTest(
@@ -90,17 +91,21 @@ class Restorer:
             guest=self.guest,
             problem="".join(flaws[:1]) + more,
             only_flaws=bool(flaws),
+            other_server=other,
         )
 
-    async def check_same_version(self) -> None:
-        """Check that the server can test the dump.
+    async def check_same_version(self) -> str:
+        """Check that the server can test the dump. Return its version, if it has another major one.
 
         Raises:
-            DumpError: if it has another major version.
+            DumpError: if it has another major version. Only the plain level allows this.
         """
         version = await self.server.version()
-        if self._major(version) != self._major(self.dump.server_version):
+        if self._major(version) == self._major(self.dump.server_version):
+            return ""
+        if not self.dump.is_plain:
             raise DumpError(f"{self._versions(version)} Both need the same major version.")
+        return version
 
     async def check(self) -> str:
         """Check that a restore can begin, and return the version of the server.
@@ -109,7 +114,7 @@ class Restorer:
             DumpError: if the server is too old, or qlop's account may not restore.
         """
         version = await self.server.version()
-        if self._major(version) < self._major(self.dump.server_version):
+        if not self.dump.is_plain and self._major(version) < self._major(self.dump.server_version):
             raise DumpError(f"{self._versions(version)} Use this version or a newer one.")
         found = await self.server.privileges()
         if not found.can_restore:
@@ -327,6 +332,9 @@ class Restorer:
     async def _check_replacement(
         self, database: StoredDatabase, name: str, *, replace: bool
     ) -> None:
+        if self._dump_of(database).is_plain:
+            remedy = instead_of_replacing(database.name)
+            raise DumpError(f"Database {name} already exists in guest {self.guest}. {remedy}")
         if not replace:
             raise DumpError(f"Database {name} already exists in guest {self.guest}.")
         if not self._dump_of(database).was_restored:
@@ -398,6 +406,8 @@ class Restorer:
         return major_version(self.dump.engine, version)
 
     def _versions(self, version: str) -> str:
+        if self.dump.is_plain:
+            return f"Guest {self.guest} has {version}, but the dump is from {self.dump.server_version}."
         return (
             f"Guest {self.guest} has {self.dump.engine.value} {version}, but the dump is from"
             f" version {self.dump.server_version}."
@@ -413,8 +423,11 @@ async def check_test_privileges(server: DatabaseServer, guest: str) -> None:
 
 
 def major_version(engine: DatabaseEngine, version: str) -> tuple[int, ...]:
-    """Return the part of a version that a test guest must share with the dumped server."""
-    return version_numbers(version)[: _VERSION_PARTS[engine]]
+    """Return the part of a version that a test guest must share with the dumped server.
+
+    PostgreSQL 15.4 and 15.18 have the same major version, as have MariaDB 10.11.2 and 10.11.19.
+    """
+    return version_numbers(version)[: 1 if engine is DatabaseEngine.POSTGRESQL else 2]
 
 
 async def _proven(server: DatabaseServer, one: Swap, *, checksums: bool) -> list[str]:

@@ -20,7 +20,6 @@ from qlop.model.features.dumps import (
 )
 from qlop.model.units import rounded_size
 
-SUFFIXES: Final = {DatabaseEngine.POSTGRESQL: "pgdump", DatabaseEngine.MARIADB: "sql"}
 ACCOUNTS: Final = "accounts.zst.age"
 
 
@@ -71,8 +70,9 @@ async def take(request: Request, server: DatabaseServer, folder: DumpFolder) -> 
             return store
 
         stored = []
+        suffix = "pgdump" if request.engine is DatabaseEngine.POSTGRESQL else "sql"
         for database in databases:
-            name = f"{quote(database, safe=' ')}.{SUFFIXES[request.engine]}.zst.age"
+            name = f"{quote(database, safe=' ')}.{suffix}.zst.age"
             dumped = await server.dump(database, store_as(name), request.scratch)
             stored.append(
                 StoredDatabase(
@@ -91,7 +91,7 @@ async def take(request: Request, server: DatabaseServer, folder: DumpFolder) -> 
         await server.dump_accounts(survey, store_as(ACCOUNTS))
         dump = StoredDump(
             guest=request.guest,
-            engine=request.engine,
+            engine=server.engine,
             server_version=survey.version,
             began_at=began_at.replace(microsecond=0),
             ended_at=folder.now(),

@@ -39,7 +39,8 @@ from qlop.features.dumps.run.job import (
     TakeDump,
     VerifyDump,
 )
-from qlop.features.dumps.run.mariadb.server import Mariadb
+from qlop.features.dumps.run.mariadb.plain import Mysql
+from qlop.features.dumps.run.mariadb.server import Mariadb, has_full_level
 from qlop.features.dumps.run.postgresql.server import Postgresql
 from qlop.features.dumps.run.restore import Restorer
 from qlop.features.dumps.run.table_restore import restore_table
@@ -55,7 +56,7 @@ from qlop.model.features.dumps import (
     StoredDump,
 )
 from qlop.model.local_time import local_text
-from qlop.ports import PortError
+from qlop.ports import GuestShell, PortError
 from qlop.remote.guest_identity import check_guest
 from qlop.remote.guest_shell import SshGuestShell
 from qlop.remote.login import Login
@@ -315,6 +316,7 @@ async def _restorer(
         if await folder.is_opened_by(one, key) is False:
             problem = f"The key file {file} does not open the dump, which has other recipients."
             raise DumpError(f"{problem} {keys.offline_remedy(file)}")
+    server = _server(dump.engine, server.shell)  # The dump decides the level of its restore.
     return Restorer(
         folder=folder, dump=dump, server=server, guest=guest, key_file=key, earlier=earlier
     )
@@ -328,15 +330,26 @@ async def database_server(
     shell = SshGuestShell(guest.login)
     try:
         await check_guest(shell, guest.login.name, guest.macs)
-        match dump.engine:
-            case DatabaseEngine.POSTGRESQL:
-                yield Postgresql(shell)
-            case DatabaseEngine.MARIADB:
-                yield Mariadb(shell)
-            case _ as never:
-                assert_never(never)
+        server = _server(dump.engine, shell)
+        if dump.engine is DatabaseEngine.MARIADB and not has_full_level(
+            await Mariadb(shell).title()
+        ):
+            server = Mysql(shell)
+        yield server
     finally:
         await shell.close()
+
+
+def _server(engine: DatabaseEngine, shell: GuestShell) -> DatabaseServer:
+    match engine:
+        case DatabaseEngine.POSTGRESQL:
+            return Postgresql(shell)
+        case DatabaseEngine.MARIADB:
+            return Mariadb(shell)
+        case DatabaseEngine.MYSQL:
+            return Mysql(shell)
+        case _ as never:
+            assert_never(never)
 
 
 def _now() -> datetime:

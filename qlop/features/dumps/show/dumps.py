@@ -12,6 +12,16 @@ from qlop.text.json_value import Document, Plain, json_value
 from qlop.text.line import Line, Span, Tone, line, table
 
 _NAMES_MAX = 10
+_NOT_AT_PLAIN_LEVEL = (
+    "values",
+    "definitions",
+    "triggers",
+    "routines",
+    "views",
+    "events",
+    "accounts",
+)
+"""What a test of a plain dump does not compare."""
 
 
 def summary_rows(dumps: Sequence[DumpStatus], now: datetime) -> list[tuple[Span, ...]]:
@@ -51,9 +61,20 @@ def _age(status: DumpStatus, now: datetime) -> Span:
     age = now - status.verified_at
     minutes = timedelta(minutes=age // timedelta(minutes=1))
     text = f"verified dump from {format_span(minutes)} ago"
+    text += ", rows only counted" if _level(status) == "plain" else ""
     if age > status.max_data_loss:
         return Span(f"{text}, limit {format_span(status.max_data_loss)}", Tone.BAD)
     return Span(text, Tone.GOOD)
+
+
+def _level(status: DumpStatus) -> str:
+    """Return the level of the newest verified dump, empty if there is none."""
+    found = [one for one in status.dumps if one.began_at == status.verified_at]
+    return _level_of(found[-1]) if found else ""
+
+
+def _level_of(dump: StoredDump) -> str:
+    return "plain" if dump.is_plain else "full"
 
 
 def _problem(status: DumpStatus) -> Span:
@@ -81,10 +102,17 @@ def small_text(name: str, dump: StoredDump) -> str:
 def _limits(dump: StoredDump) -> list[str]:
     """Return what a test of the dump does not prove."""
     tables = {
-        "Only the number of rows is compared in": dump.only_counted,
+        "Only the number of rows is compared in": () if dump.is_plain else dump.only_counted,
         "No rows are compared in": dump.unchecked,
     }
+    plain = (
+        f"Plain level ({dump.server_version}): rows are only counted, and a restore needs a free"
+        f" name. Not compared: {', '.join(_NOT_AT_PLAIN_LEVEL)}."
+    )
+    other = dump.test.other_server if dump.test is not None else ""
     return [
+        *([plain] if dump.is_plain else []),
+        *([f"It was tested on {other}, not on {dump.server_version}."] if other else []),
         *(f"{text} {first_names(names, _NAMES_MAX)}." for text, names in tables.items() if names),
         *(note for one in dump.databases for note in one.notes),
     ]
@@ -123,6 +151,7 @@ def summary_document(status: DumpStatus) -> Document:
         "guest": status.guest,
         "zone": status.zone,
         "verified_at": json_value(status.verified_at),
+        "level": _level(status),
         "max_data_loss": json_value(status.max_data_loss),
         "doing": status.doing,
         "problem": status.problem,
@@ -149,6 +178,7 @@ def dump_document(name: str, dump: StoredDump) -> Document:
         "began_at": json_value(dump.began_at),
         "ended_at": json_value(dump.ended_at),
         "server_version": dump.server_version,
+        "level": _level_of(dump),
         "size_bytes": dump.size,
         "rows": dump.row_count,
         "databases": [one.name for one in dump.databases],
@@ -164,6 +194,7 @@ def dump_document(name: str, dump: StoredDump) -> Document:
         "manual": dump.is_manual,
         "only_counted": [*dump.only_counted],
         "not_compared": [*dump.unchecked],
+        "kinds_not_compared": [*_NOT_AT_PLAIN_LEVEL] if dump.is_plain else [],
         "warnings": [*([small_text(name, dump)] if dump.small else []), *_limits(dump)],
         "test": json_value(dump.test),
     }

@@ -72,7 +72,10 @@ class DatabaseDumpSpec(ManifestModel):
     replica: int | None = Field(
         None, ge=1, description="Number of the guest, if the service has several."
     )
-    engine: Literal["postgresql", "mariadb"] = Field(description="The database server.")
+    engine: Literal["postgresql", "mariadb", "mysql"] = Field(
+        description="The database server. `mysql`, and `mariadb` with a server before 10.5, give"
+        " the plain level: rows are only counted, and a restore replaces no database."
+    )
     databases: list[Annotated[str, Field(min_length=1)]] | None = Field(
         None, min_length=1, description="Databases to dump; all by default."
     )
@@ -88,7 +91,7 @@ class DatabaseDumpSpec(ManifestModel):
     to: Destination = Field(description="Where dumps are kept.")
     test_on: field_types.Name = Field(
         description="Service in whose first guest each dump is restored to verify it. It needs"
-        " the same major version of the database server."
+        " the same major version of the database server, except at the plain level."
     )
     max_data_loss: field_types.Span | None = Field(
         None,
@@ -98,5 +101,5 @@ class DatabaseDumpSpec(ManifestModel):
         None,
         description="Tables whose rows nobody needs after a restore, such as `temporary*`. They are"
         " not compared, and may change during a dump. A name can begin with the database of"
-        " MariaDB or the schema of PostgreSQL, and a dot.",
+        " MariaDB or MySQL, or the schema of PostgreSQL, and a dot.",
     )

@@ -181,13 +181,11 @@ def test_account_that_may_not_create_accounts_is_an_error(pair: Pair) -> None:
     ("version", "name"),
     [("8.0.36-0ubuntu1", "MySQL 8.0.36"), ("10.3.39-MariaDB", "MariaDB 10.3.39")],
 )
-def test_server_that_is_not_supported_is_refused(
+def test_full_level_refuses_a_server_that_lacks_its_sql(
     pair: Pair, tmp_path: Path, version: str, name: str
 ) -> None:
     other = f"""sed -u "s/version()/'{version}'/" | $real "$@" """
     with steps.program(pair.source, "mariadb", other), pytest.raises(DumpError) as caught:
         pair.take(tmp_path)
 
-    assert str(caught.value).startswith(
-        f"{name} is not supported. Dumps need MariaDB 10.5 or newer."
-    )
+    assert str(caught.value) == f"The server is {name}, but this dump needs MariaDB 10.5 or newer."

@@ -13,7 +13,7 @@ from qlop.cli import options, order_options, terminal
 from qlop.cli.order_options import Confirm, OrderOptions
 from qlop.cli.recovery.dumps import dump_tasks
 from qlop.cli.terminal import CommandError
-from qlop.features.dumps.plan.choose import small_in
+from qlop.features.dumps.plan.choose import instead_of_replacing, is_plain, small_in
 from qlop.model.features.dumps import CheckRequest, RestoreRequest, TableRequest
 from qlop.model.ids import GuestName
 from qlop.model.local_time import local_text, parse_typed
@@ -122,6 +122,10 @@ def restore_dump(
         OrderOptions(config=config, overrides=overrides)
     ).one_guest(into)
     names = [database] if database is not None else texts_in(chosen.get("databases"))
+    if replace and is_plain(chosen):
+        raise CommandError(
+            f"Nothing was changed. {instead_of_replacing(next(iter(names), 'NAME'))}"
+        )
     request = RestoreRequest(
         dump=name,
         began_at=_began_at(chosen),

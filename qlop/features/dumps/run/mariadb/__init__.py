@@ -1,1 +1,1 @@
-"""Dumps and restores of MariaDB."""
+"""Dump and restore databases of MariaDB and MySQL."""

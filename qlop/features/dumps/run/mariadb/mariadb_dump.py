@@ -12,8 +12,9 @@ the dump is taken again.
 """
 
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
+from functools import partial
 from typing import Final
 
 from qlop.features.dumps.run.database_server import (
@@ -36,15 +37,12 @@ from qlop.ports import GuestShell
 
 PACKET: Final = "--max-allowed-packet=1G"
 """The default refuses rows with large files in them."""
-_OPTIONS: Final = (
+OPTIONS: Final = (
     "--single-transaction", "--quick", "--skip-lock-tables", "--skip-add-locks", "--routines",
     "--events", "--triggers", "--comments", "--hex-blob", "--no-tablespaces", PACKET,
     "--default-character-set=utf8mb4",
 )  # fmt: skip
-_COMPRESSED: Final = (
-    'set -o pipefail; "$@" |'
-    " { dd bs=4096 count=1 iflag=fullblock status=none | zstd -qc && nice zstd -qc; }"
-)
+COMPRESS: Final = "{ dd bs=4096 count=1 iflag=fullblock status=none | zstd -qc && nice zstd -qc; }"
 """The first 4 KiB are sent at once. They are more than the header, so the snapshot exists by then."""
 _SNAPSHOT: Final = "START TRANSACTION WITH CONSISTENT SNAPSHOT"
 _DATABASES: Final = """
@@ -52,12 +50,11 @@ SELECT hex(SCHEMA_NAME) FROM information_schema.SCHEMATA WHERE SCHEMA_NAME NOT I
 ('information_schema', 'mysql', 'performance_schema', 'sys', '#mysql50#lost+found') ORDER BY 1
 """
 _PROPERTIES: Final = """
-SELECT concat(DEFAULT_CHARACTER_SET_NAME, ' ', DEFAULT_COLLATION_NAME), hex(SCHEMA_COMMENT)
-FROM information_schema.SCHEMATA WHERE SCHEMA_NAME = database()
+SELECT concat(DEFAULT_CHARACTER_SET_NAME, ' ', DEFAULT_COLLATION_NAME),
+hex(concat('' /*M!100500 , SCHEMA_COMMENT */)) FROM information_schema.SCHEMATA WHERE SCHEMA_NAME = database()
 """
 _CHANGES: Final = """
-SELECT VARIABLE_NAME, VARIABLE_VALUE FROM information_schema.GLOBAL_STATUS
-WHERE VARIABLE_NAME IN ('HANDLER_WRITE', 'HANDLER_UPDATE', 'HANDLER_DELETE')
+SHOW GLOBAL STATUS WHERE Variable_name IN ('Handler_write', 'Handler_update', 'Handler_delete')
 """
 _ATTEMPTS: Final = 3
 _UNSETTLED: Final = -1
@@ -92,13 +89,14 @@ async def dump(
     *,
     scratch: Sequence[str],
     idle_timeout_s: float,
+    dumper: Callable[..., "Dumper"],
 ) -> DumpedDatabase:
     """Store the compressed dump, and return what it should contain."""
     cause = ""
     for attempt in range(1, _ATTEMPTS + 1):
         try:
             async with connect(database) as before, connect(database) as after:
-                return await Dumper(
+                return await dumper(
                     shell=shell,
                     database=database,
                     before=before,
@@ -134,7 +132,7 @@ class _Changes:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class _Seen:
+class Seen:
     """A table before and after the dump has read it, and the most that happened to it in between."""
 
     table: Table
@@ -180,15 +178,15 @@ class Dumper:
         plain = [one for one in tables if not one.is_in_snapshots]
         options = ["--dump-history"] * history
         options += [f"--ignore-table={self.database}.{one}" for one in stale]
-        if self.attempt > 1:  # A TRUNCATE of one of these may have ended the first attempt.
-            emptied = (one.bare_name for one in scratch if one.is_in_snapshots)
-            options += [f"--ignore-table-data={self.database}.{one}" for one in emptied]
+        # A TRUNCATE of one of these may have ended the first attempt.
+        emptied = [one.bare_name for one in scratch if one.is_in_snapshots and self.attempt > 1]
+        command = self._command(options, emptied)
 
         at_first = await _changes(self.before)
         written = await mariadb_tables.written_at(self.before)
         before = await mariadb_tables.measure(self.before, plain, history=history)
         seen, at_start = await self._dump(
-            store, [one for one in tables if one.is_in_snapshots], options, history=history
+            store, [one for one in tables if one.is_in_snapshots], command, history=history
         )
         after = await mariadb_tables.measure(self.before, plain, history=history)
         written_now = await mariadb_tables.written_at(self.before)
@@ -198,9 +196,7 @@ class Dumper:
             # Aria writes its files later, so only the time of MyISAM is that of a change.
             was_written = table.engine == "MyISAM" and written.get(name) != written_now.get(name)
             changes = in_all if was_written or before[name] != after[name] else _Changes()
-            seen.append(
-                _Seen(table=table, before=before[name], after=after[name], changes=changes)
-            )
+            seen.append(Seen(table=table, before=before[name], after=after[name], changes=changes))
         at_end = await mariadb_tables.tables(self.before)
         moved = ({*at_start} - {*listed}) | ({*listed} - {*at_end})
         altered = sorted({one.name for one in moved if not self._is_scratch(one)})
@@ -228,6 +224,12 @@ class Dumper:
             unchecked=frozenset(one.name for one in (*scratch, *moved)),
         )
 
+    def _command(self, options: Sequence[str], without_rows: Sequence[str]) -> Sequence[str]:
+        """Return a script of bash that prints the compressed dump, with its name and arguments."""
+        ignored = (f"--ignore-table-data={self.database}.{one}" for one in without_rows)
+        script = f'set -o pipefail; mariadb-dump "$@" | {COMPRESS}'
+        return (script, "mariadb-dump", *OPTIONS, *options, *ignored, "--", self.database)
+
     def _is_scratch(self, table: Table) -> bool:
         return is_scratch(self.scratch, self.database, table.bare_name)
 
@@ -249,24 +251,22 @@ class Dumper:
         return tables if is_settled else await listed(_NEXT_SECOND)
 
     async def _dump(
-        self, store: Store, tables: Sequence[Table], options: Sequence[str], *, history: bool
-    ) -> tuple[list[_Seen], list[Table]]:
+        self, store: Store, tables: Sequence[Table], command: Sequence[str], *, history: bool
+    ) -> tuple[list[Seen], list[Table]]:
         """Store the dump. Return ``tables`` in the snapshots around its own, and all that it lists."""
-        command = ("mariadb-dump", *_OPTIONS, *options, "--", self.database)
         now, written = await self._last_writes()
         at_first = await _changes(self.before)
         await self.before.rows(_SNAPSHOT)
-        piped = ("bash", "-c", _COMPRESSED, "bash", *command)
-        async with self.shell.start(piped, timeout_s=LONGEST_S) as process:
+        async with self.shell.start(("bash", "-c", *command), timeout_s=LONGEST_S) as process:
             first = await next_part(process, self.idle_timeout_s)
             await self.after.rows(_SNAPSHOT)
             meanwhile = await _changes(self.after) - at_first
 
             async def dumping() -> None:
                 await store(output_of(process, self.idle_timeout_s, first))
-                checked(command[0], await process.wait())
+                checked(command[1], await process.wait())
 
-            async def comparing() -> tuple[list[_Seen], list[Table]]:
+            async def comparing() -> tuple[list[Seen], list[Table]]:
                 listed = await mariadb_tables.tables(self.after)
                 seen = await self._compare(tables, written, now, meanwhile, history=history)
                 return seen, listed
@@ -295,20 +295,19 @@ class Dumper:
         meanwhile: _Changes,
         *,
         history: bool,
-    ) -> list[_Seen]:
+    ) -> list[Seen]:
         """Read all tables in the first snapshot, and those in use also in the second one."""
         later = await mariadb_tables.written_at(self.after)
         busy = {name for name, at in later.items() if at >= now or at != written.get(name)}
         in_use = busy | {name for name, at in later.items() if at > now - _LONG_AGO_S}
+        measure = partial(mariadb_tables.measure, history=history, in_snapshot=True)
         before, after = await together(
-            mariadb_tables.measure(self.before, tables, history=history),
-            mariadb_tables.measure(
-                self.after, [one for one in tables if one.name in in_use], history=history
-            ),
+            measure(self.before, tables),
+            measure(self.after, [one for one in tables if one.name in in_use]),
         )
         busy |= {name for name, found in after.items() if found != before[name]}
         return [
-            _Seen(
+            Seen(
                 table=one,
                 before=before[one.name],
                 after=after.get(one.name, before[one.name]),
@@ -335,7 +334,7 @@ class Dumper:
         ]
 
     def _flaws(
-        self, seen: Sequence[_Seen], altered: Sequence[str], stale: Sequence[str]
+        self, seen: Sequence[Seen], altered: Sequence[str], stale: Sequence[str]
     ) -> list[str]:
         changed = [
             f"Table {self._title(one.table)} ({one.table.engine}) changed during the dump, so the"
@@ -355,7 +354,7 @@ class Dumper:
             for name in stale
         ]
 
-    def _losses(self, seen: Sequence[_Seen]) -> dict[str, Loss]:
+    def _losses(self, seen: Sequence[Seen]) -> dict[str, Loss]:
         return {
             f"Column {probe.column} of table {self._title(one.table)} {probe.loss.value}": probe.loss
             for one in seen
@@ -368,7 +367,7 @@ class Dumper:
 
 async def _changes(session: SqlSession) -> _Changes:
     """Return how many rows the server has changed since its start."""
-    found = {name: int(value) for name, value in await session.rows(_CHANGES)}
+    found = {name.upper(): int(value) for name, value in await session.rows(_CHANGES)}
     return _Changes(
         inserted=found["HANDLER_WRITE"],
         updated=found["HANDLER_UPDATE"],
@@ -394,6 +393,13 @@ def check_grants(
     Raises:
         DumpError: with the statement that grants what is missing.
     """
+    if revoked := [
+        line for line in grants if re.match(r"REVOKE .*(SELECT|VIEW|TRIGGER|EVENT)", line)
+    ]:
+        undo = re.sub(r"^REVOKE (.*) FROM ", r"GRANT \1 TO ", revoked[0])
+        raise DumpError(
+            f"Account {account} has a partial revoke, so a dump could be incomplete. Run: {undo};"
+        )
     found = [match for line in grants if (match := _GRANT.match(line))]
     # Routines and accounts are in the database mysql. No database has the empty name.
     wanted = [*((one, NEEDED) for one in databases), ("mysql", NEEDED[:1])]

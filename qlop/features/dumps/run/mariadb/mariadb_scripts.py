@@ -34,8 +34,15 @@ EXPIRING: Final = (
 _HEADER: Final = re.compile(r"^/\*M?!\d+(?:\\-| SET @OLD_| SET NAMES ).*\n", re.MULTILINE)
 _AFTER_TABLES: Final = (
     r"/^(ALTER DATABASE |\/\*!50003 SET @saved_"
-    "|-- (Temporary table structure|Final view structure|Dumping events|Dumping routines) )/"
+    "|-- (Temporary (table|view) structure|Final view structure|Dumping events|Dumping routines) )/"
 )
+ONLY_TABLES: Final = rf"""
+/^DELIMITER ;;$/,/^DELIMITER ;$/d
+/^-- (Table|Sequence) structure for /,{_AFTER_TABLES}!{{
+    /^\/\*M?![0-9]+ SET (@OLD_|NAMES |TIME_ZONE='\+)/!d
+}}
+{_AFTER_TABLES}d"""
+"""A program for sed: the settings of the session, the tables and their rows, and nothing that runs."""
 _OUTER_KEY: Final = r"  CONSTRAINT [^\n]* REFERENCES `([^`]|``)+`\.`"
 """The start of a foreign key to another database."""
 _SEQUENCE: Final = r"(next|last|set)val\((`[^`]+`\.?)+[^()]*\)"
@@ -55,7 +62,7 @@ _MEMBERSHIP: Final = re.compile(
     rf"(?:/\*M!\d+ )?((?:GRANT {_NAME} TO |SET DEFAULT ROLE ').*?)(?: \*/)?;"
 )
 """Only the administrator of an existing role can grant it."""
-_UNWANTED: Final = ("/*M!100005 GRANT ", "GRANT PROXY ON ``@", "GRANT PROXY ON ''@")
+UNWANTED: Final = ("/*M!100005 GRANT ", "GRANT PROXY ON ``@", "GRANT PROXY ON ''@")
 """The first is repeated by a later line. The others are from MariaDB's installer, for root: 10.11.18
 writes single quotes."""
 
@@ -130,10 +137,11 @@ def code_and_views(script: str) -> tuple[str, str]:
     return code, "".join(_HEADER.findall(code.partition("\nDELIMITER")[0])) + first + rest
 
 
-def database_options(properties: str, comment: str) -> str:
+def database_options(properties: str, comment: str | None = None) -> str:
     """Return the options of a database with these ``properties``."""
     charset, collation = properties.split(" ")
-    return f"CHARACTER SET {charset} COLLATE {collation} COMMENT {literal(comment)}"
+    options = f"CHARACTER SET {charset} COLLATE {collation}"
+    return options if comment is None else f"{options} COMMENT {literal(comment)}"
 
 
 def as_invoker(but: Collection[str]) -> str:
@@ -152,7 +160,7 @@ def accounts(script: str, present: str, own: str) -> list[str]:
     return [
         line
         for line in script.split("\n")
-        if not line.startswith(_UNWANTED)
+        if not line.startswith(UNWANTED)
         and _grantee(line) != own
         and not (line in done and (_grantee(line) or "SET DEFAULT ROLE" in line))
     ]
@@ -221,14 +229,14 @@ def account(user: str, host: str) -> str:
     return f"{quoted(user)}@{quoted(host)}" if host else quoted(user)
 
 
-def check_output(result: CommandResult, ignored: tuple[str, ...] = ()) -> None:
+def check_output(
+    result: CommandResult, ignored: tuple[str, ...] = (), program: str = "mariadb"
+) -> None:
     """Raise the errors in the output of ``mariadb --force``, which has exit status 0 after them."""
     lines = result.output.encode(errors="replace").decode().splitlines()
     errors = [one for one in lines if one.startswith("ERROR") and not one.startswith(ignored)]
     if errors or result.status != 0:
-        raise failed_command(
-            "mariadb", replace(result, errors="\n".join([*errors, result.errors]))
-        )
+        raise failed_command(program, replace(result, errors="\n".join([*errors, result.errors])))
 
 
 def _accounts_in(script: str) -> list[str]:

@@ -239,10 +239,10 @@ def _uses(database: str) -> str:
 
 async def relaxing(session: SqlSession, wanted: Mapping[str, int]) -> tuple[list[str], list[str]]:
     """Return the statements that give the server these settings, and those that undo them."""
-    (values,) = await session.rows(f"SELECT {', '.join(f'@@global.{one}' for one in wanted)}")
-    other = {
-        name: old for name, old in zip(wanted, values, strict=True) if int(old) != wanted[name]
-    }
+    names = ", ".join(map(literal, wanted))  # Not each server has all of them.
+    found = await session.rows(f"SHOW GLOBAL VARIABLES WHERE Variable_name IN ({names})")
+    values = {name: int({"OFF": "0", "ON": "1"}.get(old, old)) for name, old in found}
+    other = {name: old for name, old in values.items() if old != wanted[name]}
     return (
         [f"SET GLOBAL {name} = {wanted[name]};" for name in other],
         [f"SET GLOBAL {name} = {old};" for name, old in other.items()],

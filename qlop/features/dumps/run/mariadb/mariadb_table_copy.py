@@ -107,7 +107,7 @@ def _only(table: str) -> str:
     return f"""
 {_TRIGGER}!{{
     /^ALTER DATABASE /d
-    {_SECTION}{{x; {own}Q; d}}
+    {_SECTION}{{x; {own}Q; g}}
 }}
 x; /^$/!{{{own}!{{x; d}}}}; x"""
 

@@ -14,13 +14,14 @@ if(ENGINE = 'InnoDB', ifnull(unix_timestamp(CREATE_TIME), 0), 0) FROM informatio
 WHERE TABLE_SCHEMA = database() AND TABLE_TYPE IN ('BASE TABLE', 'SYSTEM VERSIONED') ORDER BY 1
 """
 _COLUMNS: Final = """
-SELECT hex(TABLE_NAME), hex(COLUMN_NAME), DATA_TYPE, IS_GENERATED = 'ALWAYS',
+SELECT hex(TABLE_NAME), hex(COLUMN_NAME), DATA_TYPE, 0 /*M!100300 OR IS_GENERATED = 'ALWAYS' */,
 ifnull(CHARACTER_SET_NAME, 'binary'), DATA_TYPE = 'enum' AND COLUMN_TYPE RLIKE '[(,]''''[,)]'
 FROM information_schema.COLUMNS WHERE TABLE_SCHEMA = database() AND
-(IS_GENERATED = 'NEVER' OR GENERATION_EXPRESSION IN ('ROW START', 'ROW END'))
+(EXTRA NOT RLIKE 'VIRTUAL|STORED|PERSISTENT'
+/*M!100300 OR GENERATION_EXPRESSION IN ('ROW START', 'ROW END') */)
 ORDER BY ORDINAL_POSITION
 """
-"""Other generated columns are not in a dump."""
+"""Other generated columns are not in a dump. Only MariaDB since that version reads ``/*M!``."""
 _WRITTEN_AT: Final = """
 SELECT hex(TABLE_NAME), ifnull(unix_timestamp(UPDATE_TIME), 0) FROM information_schema.TABLES
 WHERE TABLE_SCHEMA = database() AND TABLE_TYPE IN ('BASE TABLE', 'SYSTEM VERSIONED')
@@ -130,7 +131,10 @@ async def tables(session: SqlSession) -> list[Table]:
 
 def _probes(column: str, kind: str, charset: str, *, has_empty: bool) -> Iterator[Probe]:
     if kind == "float":
-        yield Probe(column, Loss.FLOAT, f"{column} <> cast(concat({column}) AS FLOAT)")
+        exact = f"/*M!100500 {column} <> cast(concat({column}) AS FLOAT) OR */"
+        # Older servers lack this cast. The text is nearer to another FLOAT if it is half a step away.
+        half_step = f"pow(2, greatest(floor(log2(abs({column}))), -126) - 24)"
+        yield Probe(column, Loss.FLOAT, f"{exact} abs({column} - concat({column})) > {half_step}")
     if has_empty:
         yield Probe(column, Loss.ENUM, f"{column} + 0 = 0")
     if charset not in _ANY_BYTES:
@@ -157,7 +161,7 @@ async def written_at(session: SqlSession) -> Mapping[str, int]:
 
 
 async def measure(
-    session: SqlSession, wanted: Iterable[Table], *, history: bool
+    session: SqlSession, wanted: Iterable[Table], *, history: bool, in_snapshot: bool = False
 ) -> dict[str, Measured]:
     """Return the contents of tables, with or without their history.
 
@@ -165,8 +169,7 @@ async def measure(
     for the transaction, and all other queries of the table would wait behind it.
     """
     found = {}
-    is_in_transaction = await session.value("SELECT @@in_transaction") == "1"
-    begin, end = (["SAVEPOINT s"], ["ROLLBACK TO s"]) if is_in_transaction else ([], [])
+    begin, end = (["SAVEPOINT s"], ["ROLLBACK TO s"]) if in_snapshot else ([], [])
     for table in wanted:
         period = table.period if history else ()
         # A checksum of each value first, because a text can't be longer than max_allowed_packet.

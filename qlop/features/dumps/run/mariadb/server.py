@@ -5,7 +5,7 @@ import re
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from dataclasses import dataclass
-from typing import Final
+from typing import ClassVar, Final
 
 from typing_extensions import override
 
@@ -41,6 +41,7 @@ from qlop.features.dumps.run.mariadb import (
 from qlop.features.dumps.run.mariadb.mariadb_scripts import CLIENT, MISSING_OBJECT, check_output
 from qlop.features.dumps.run.mariadb.mariadb_tables import quoted
 from qlop.features.dumps.run.sql_session import Contents, SqlSession, unhex
+from qlop.model.features.dumps import DatabaseEngine
 from qlop.ports import CommandResult, GuestShell, PortError
 
 OLDEST: Final = "10.5"
@@ -52,14 +53,18 @@ _SETTINGS: Final = (
     "SET sql_mode = ''",
     "SET autocommit = 1",
     "SET time_zone = '+00:00'",
-    "SET max_statement_time = 0",
-    f"SET wait_timeout = {LONGEST_S:.0f}",
+    f"SET wait_timeout = {LONGEST_S:.0f} /*M!100101 , max_statement_time = 0 */",
+    "SET @none = 0 /*!50708 , max_execution_time = 0 */ /*!80003 , information_schema_stats_expiry = 0 */",
     "SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ",
 )
-_ANY_CLIENT: Final = (
-    '{ hash mysql && ! hash mariadb; } 2>/dev/null && exec mysql "$@"; exec mariadb "$@"'
-)
-"""Servers that are not supported have only the client ``mysql``."""
+"""MariaDB passes over the comments for MySQL 5.7 and newer."""
+ANY_CLIENT: Final = (
+    "bash", "-c",
+    '{ hash mysql && ! hash mariadb; } 2>/dev/null && exec mysql "$@"; exec mariadb "$@"', "bash",
+)  # fmt: skip
+"""MySQL and old versions of MariaDB have only the client ``mysql``."""
+_ALL: Final = {"SUPER", "CREATE ROLE", "CREATE USER", "DROP", "INSERT", "ALTER ROUTINE"}
+"""MySQL 8 lists each privilege instead of ALL PRIVILEGES."""
 _ACCOUNTS: Final = """
 mariadb-dump --system=users --insert-ignore --default-character-set=utf8mb4 || exit
 mariadb -BNr --default-character-set=utf8mb4 -e 'SHOW GRANTS FOR PUBLIC' 2>/dev/null | sed 's/$/;/'
@@ -84,19 +89,27 @@ class Mariadb(DatabaseServer):
 
     shell: GuestShell
     idle_timeout_s: float = IDLE_TIMEOUT_S
+    _PROGRAM: ClassVar[str] = "mariadb"
+    _CLIENT: ClassVar[Sequence[str]] = ("mariadb",)
+
+    @property
+    @override
+    def engine(self) -> DatabaseEngine:
+        return DatabaseEngine.MARIADB
+
+    async def title(self) -> str:
+        """Return the product and the version of any server of this family: ``MySQL 8.4.2``."""
+        async with self._connected(client=ANY_CLIENT, settings=()) as session:
+            version, _, rest = (await session.value("SELECT version()")).partition("-")
+        return f"{'MariaDB' if 'MariaDB' in rest else 'MySQL'} {version}"
 
     @override
     async def version(self) -> str:
-        client = ("bash", "-c", _ANY_CLIENT, "bash")
-        async with self._connected(client=client, settings=()) as session:
-            version, _, rest = (await session.value("SELECT version()")).partition("-")
-        product = "MariaDB" if "MariaDB" in rest else "MySQL"
-        if product != "MariaDB" or version_numbers(version) < version_numbers(OLDEST):
+        if not has_full_level(title := await self.title()):
             raise DumpError(
-                f"{product} {version} is not supported. Dumps need MariaDB {OLDEST} or newer."
-                " Move the databases to such a server, or use only backups of the guest."
+                f"The server is {title}, but this dump needs MariaDB {OLDEST} or newer."
             )
-        return version
+        return title.partition(" ")[2]
 
     @override
     async def survey(self) -> Survey:
@@ -122,7 +135,7 @@ class Mariadb(DatabaseServer):
         return Privileges(
             account=name,
             can_restore=may_grant and bool(has & {"ALL PRIVILEGES", "SUPER"}),
-            has_all=may_grant and "ALL PRIVILEGES" in has,
+            has_all=may_grant and ("ALL PRIVILEGES" in has or has >= _ALL),
             grant=f"GRANT ALL ON *.* TO {account} WITH GRANT OPTION;",
             revoke=f"REVOKE ALL ON *.* FROM {account}; REVOKE GRANT OPTION ON *.* FROM {account};"
             f" GRANT {reading} ON *.* TO {account};",
@@ -139,6 +152,7 @@ class Mariadb(DatabaseServer):
             store,
             scratch=scratch,
             idle_timeout_s=self.idle_timeout_s,
+            dumper=mariadb_dump.Dumper,
         )
 
     @override
@@ -334,22 +348,27 @@ class Mariadb(DatabaseServer):
         self,
         database: str = "",
         *,
-        client: Sequence[str] = ("mariadb",),
+        client: Sequence[str] = (),
         settings: Sequence[str] = _SETTINGS,
     ) -> AsyncIterator[SqlSession]:
         command = (
-            *client, "--batch", "--raw", "--unbuffered", "--skip-column-names",
+            *(client or self._CLIENT), "--batch", "--raw", "--unbuffered", "--skip-column-names",
             "--default-character-set=utf8mb4", f"--database={database}",
         )  # fmt: skip
         async with sql_session.connected(
             self.shell,
             command,
             settings,
-            program="mariadb",
+            program=self._PROGRAM,
             idle_timeout_s=self.idle_timeout_s,
             timeout_s=LONGEST_S,
         ) as session:
             yield session
+
+
+def has_full_level(title: str) -> bool:
+    """Return whether the server with this ``title`` has all SQL that ``Mariadb`` uses."""
+    return title.startswith("MariaDB") and version_numbers(title) >= version_numbers(OLDEST)
 
 
 async def _test_accounts(session: SqlSession) -> list[str]:

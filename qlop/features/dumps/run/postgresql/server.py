@@ -39,6 +39,7 @@ from qlop.features.dumps.run.postgresql import (
 from qlop.features.dumps.run.postgresql.postgresql_dump import connection
 from qlop.features.dumps.run.postgresql.postgresql_scripts import literal, quoted
 from qlop.features.dumps.run.sql_session import Contents, SqlSession, unhex
+from qlop.model.features.dumps import DatabaseEngine
 from qlop.ports import CommandResult, GuestShell, PortError
 
 OLDEST: Final = 13
@@ -91,6 +92,11 @@ class Postgresql(DatabaseServer):
     idle_timeout_s: float = IDLE_TIMEOUT_S
     maintenance: str = postgresql_dump.MAINTENANCE
     """The database for statements about the whole server."""
+
+    @property
+    @override
+    def engine(self) -> DatabaseEngine:
+        return DatabaseEngine.POSTGRESQL
 
     @override
     async def version(self) -> str:
