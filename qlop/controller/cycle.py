@@ -19,6 +19,7 @@ from qlop.guests import dead_nodes
 from qlop.guests.removal import backup_check
 from qlop.model.desired.state import Desired
 from qlop.model.event import Event
+from qlop.model.features.dumps import StoredDump
 from qlop.model.finding import Finding
 from qlop.model.fleet_report import COMMIT_WAITING, NO_COMMIT_YET, NOT_FETCHED
 from qlop.model.green_words import proven
@@ -119,7 +120,7 @@ class CycleRunner:
     """Returns qlop's own work in guests. The planner waits for it, like for tasks of PVE."""
     dumps: Callable[[], Mapping[tuple[str, str], tuple[datetime, ...]] | None] = lambda: None
     """Returns when the stored dumps were taken."""
-    verified_dumps: Callable[[], Mapping[str, datetime | None]] = dict
+    verified_dumps: Callable[[], Mapping[str, StoredDump | None]] = dict
     checks_journal: bool = True
     """Whether it still has to be checked that the journal has all actions of qlop."""
     source_findings: Callable[[], tuple[Finding, ...]] = tuple

@@ -10,6 +10,7 @@ from qlop.guests.data.disk_data import DiskData
 from qlop.guests.existence import last_seen, own_backups
 from qlop.guests.ownership import catalogue, ownership
 from qlop.model.desired.state import DesiredGuest, ExistingSource
+from qlop.model.features.dumps import DatabaseEngine
 from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import VmId
 from qlop.model.local_time import utc_text
@@ -175,13 +176,21 @@ def _dump_texts(
     builder: PlanBuilder, want: DesiredGuest, newest: ObservedBackup | None
 ) -> tuple[str, str]:
     """Return the sentences about dumps that are newer than the backup, and their remedy."""
-    known, texts = builder.source.verified_dumps, []
-    for name in (one.name for one in builder.source.desired.dumps if one.guest == want.name):
-        if name not in known:
-            texts.append(f" Its dumps {name} were not read, and may have newer data.")
-        elif (at := known[name]) and (newest is None or at > newest.taken_at):
-            texts.append(f" Its verified dump {name} from {utc_text(at)} has newer data.")
-    remedy = f" To also restore its dump: `qlop restore {want.name} --dumps`."
+    known, texts, can_follow = builder.source.verified_dumps, [], False
+    for dump in (one for one in builder.source.desired.dumps if one.guest == want.name):
+        last = known.get(dump.name)
+        if dump.name not in known:
+            texts.append(f" Its dumps {dump.name} were not read, and may have newer data.")
+            can_follow |= dump.engine is not DatabaseEngine.MYSQL
+        elif last is not None and (newest is None or last.began_at > newest.taken_at):
+            at = utc_text(last.began_at)
+            texts.append(f" Its verified dump {dump.name} from {at} has newer data.")
+            can_follow |= not last.is_plain
+    remedy = (
+        f" To also restore its dump: `qlop restore {want.name} --dumps`."
+        if can_follow
+        else " That command prints how to restore the dump beside the databases of the backup."
+    )
     return "".join(texts), remedy if texts and newest is not None else ""
 
 

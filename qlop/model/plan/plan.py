@@ -12,6 +12,7 @@ from qlop.model.desired.manifest_files import SINGLE_READ, ManifestReads
 from qlop.model.desired.site_policy import Disruption
 from qlop.model.desired.state import Desired
 from qlop.model.features.drain import NodeDrain
+from qlop.model.features.dumps import StoredDump
 from qlop.model.features.firewall import AccessChange, AccessStatus
 from qlop.model.features.load_tests import LoadTests
 from qlop.model.finding import Finding
@@ -73,8 +74,8 @@ class PlanInput:
     """Whether qlop can switch the maintenance mode of PVE HA."""
     dumps: Mapping[tuple[str, str], tuple[datetime, ...]] | None = None
     """When the stored dumps were taken, by name and place. Only the daemon reads them."""
-    verified_dumps: Mapping[str, datetime | None] = field(default_factory=dict, repr=False)
-    """When the newest verified dump of each DatabaseDump was taken, as far as this is known."""
+    verified_dumps: Mapping[str, StoredDump | None] = field(default_factory=dict, repr=False)
+    """The newest verified dump of each DatabaseDump that was read, without its databases."""
 
     @property
     def cluster_now(self) -> datetime:

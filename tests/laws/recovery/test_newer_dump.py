@@ -93,6 +93,16 @@ def test_hold_names_only_a_newer_verified_dump_and_its_remedy_loads_it(folder):
     assert "restore db" not in clinic.qlop("status", None)
 
 
+def test_hold_offers_no_option_that_would_leave_a_plain_dump_out(folder):
+    folder.add(engine=DatabaseEngine.MYSQL)
+    folder.clinic.do("guest 10000 destroy")
+
+    hold = hold_in_the_daemon(folder.clinic)
+
+    assert "has newer data" in hold
+    assert "--dumps" not in hold
+
+
 def test_newer_rows_that_stay_out_end_the_restore_with_3(folder):
     folder.add()
     folder.add(test=BAD)

@@ -46,6 +46,7 @@ from qlop.model.features.dumps import (
     DumpStatus,
     DumpTask,
     RestoreRequest,
+    StoredDump,
     TableRequest,
     TakeRequest,
     VerifyRequest,
@@ -146,15 +147,14 @@ class DumpRunner:
             if state.archive is not None and not state.unread
         }
 
-    def verified(self) -> Mapping[str, datetime | None]:
-        """Return when the newest verified dump of each server was taken, if its dumps were read."""
-        return {
-            name: max(
-                (one.began_at for one in state.archive.dumps if one.is_verified), default=None
-            )
-            for name, state in self._states.items()
-            if state.archive is not None and not state.unread
-        }
+    def verified(self) -> Mapping[str, StoredDump | None]:
+        """Return the newest verified dump of each server whose dumps were read."""
+        found: dict[str, StoredDump | None] = {}
+        for name, state in self._states.items():
+            if state.archive is not None and not state.unread:
+                good = [one for one in state.archive.dumps if one.is_verified]
+                found[name] = replace(good[-1], databases=()) if good else None
+        return found
 
     def _approved(self, dump: DesiredDump) -> DesiredDump:
         """Return a dump with the schedule and the retention that were approved last."""
