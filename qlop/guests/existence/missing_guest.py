@@ -10,7 +10,6 @@ from qlop.guests.data.disk_data import DiskData
 from qlop.guests.existence import last_seen, own_backups
 from qlop.guests.ownership import catalogue, ownership
 from qlop.model.desired.state import DesiredGuest, ExistingSource
-from qlop.model.features.dumps import DatabaseEngine
 from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import VmId
 from qlop.model.local_time import utc_text
@@ -181,7 +180,7 @@ def _dump_texts(
         last = known.get(dump.name)
         if dump.name not in known:
             texts.append(f" Its dumps {dump.name} were not read, and may have newer data.")
-            can_follow |= dump.engine is not DatabaseEngine.MYSQL
+            can_follow |= not dump.is_always_plain
         elif last is not None and (newest is None or last.began_at > newest.taken_at):
             at = utc_text(last.began_at)
             texts.append(f" Its verified dump {dump.name} from {at} has newer data.")

@@ -68,6 +68,11 @@ class DesiredDump:
     """Patterns of the tables whose rows do not count. Digests contain ``repr()``."""
 
     @property
+    def is_always_plain(self) -> bool:
+        """Return whether its dumps have the plain level on any server."""
+        return self.engine is DatabaseEngine.MYSQL
+
+    @property
     def retention(self) -> RetentionPolicy:
         """Return all that decides how long a dump is kept."""
         host = f"{self.to.host}:" if isinstance(self.to, RemoteFolder) else ""
