@@ -27,7 +27,7 @@ from qlop.pve.http.client import ProxmoxerApi
 from qlop.pve.parsers import parse_archives, parse_resources
 from qlop.pve.parsers.payload import objects_of, reading_of
 from qlop.pve.parsers.upid import vmid_of
-from qlop.pve.reads import assemble, backup_keys
+from qlop.pve.reads import assemble, encryption_keys
 from qlop.pve.reads.archives import VERIFYING
 from qlop.settings.settings import Settings
 from qlop.text.duration import age_text
@@ -162,7 +162,7 @@ def _backups_of(
                 backups += (one for one in every if guest_name_in(one.notes).casefold() == name)
         except PortError as error:
             gaps.append(f"storage {store.storage}: {error}")
-    checked = asyncio.run(backup_keys.checked(api, tuple(backups)))
+    checked = asyncio.run(encryption_keys.checked(api, tuple(backups)))
     # Without the keys, PVE still refuses a backup that it can't decrypt.
     return checked.value if isinstance(checked, Known) else backups, gaps
 

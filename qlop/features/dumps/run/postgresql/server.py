@@ -2,7 +2,7 @@
 
 import json
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
-from contextlib import asynccontextmanager
+from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from dataclasses import dataclass, replace
 from typing import Final
 
@@ -39,6 +39,7 @@ from qlop.features.dumps.run.postgresql import (
 from qlop.features.dumps.run.postgresql.postgresql_dump import connection
 from qlop.features.dumps.run.postgresql.postgresql_scripts import literal, quoted
 from qlop.features.dumps.run.sql_session import Contents, SqlSession, unhex
+from qlop.model.features.dumps import DatabaseEngine
 from qlop.ports import CommandResult, GuestShell, PortError
 
 OLDEST: Final = 13
@@ -91,6 +92,11 @@ class Postgresql(DatabaseServer):
     idle_timeout_s: float = IDLE_TIMEOUT_S
     maintenance: str = postgresql_dump.MAINTENANCE
     """The database for statements about the whole server."""
+
+    @property
+    @override
+    def engine(self) -> DatabaseEngine:
+        return DatabaseEngine.POSTGRESQL
 
     @override
     async def version(self) -> str:
@@ -183,6 +189,10 @@ class Postgresql(DatabaseServer):
             if TEST_ROLE in await _names(session, "rolname", "pg_roles"):
                 roles = {unhex(row[0]) for row in await session.rows(_TEST_ACCOUNTS)}
                 await session.rows(f"DROP ROLE {', '.join([*roles, TEST_ROLE])}")
+
+    @override
+    def connect(self, database: str) -> AbstractAsyncContextManager[SqlSession]:
+        return self._connected(database)
 
     @override
     async def comments(self) -> Mapping[str, str]:
