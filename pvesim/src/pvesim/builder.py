@@ -4,7 +4,7 @@ import functools
 import random
 from dataclasses import replace
 
-from pvesim.cluster_spec import GIB, ClusterSpec, GuestSpec, SpecError, VolumeSpec
+from pvesim.cluster_spec import GIB, ClusterSpec, GuestSpec, SpecError, StorageSpec, VolumeSpec
 from pvesim.core.access import AclEntry, Token, User
 from pvesim.core.engine import World
 from pvesim.core.software import Os, Software, Unit
@@ -36,7 +36,7 @@ def build(spec: ClusterSpec, *, seed: int, now: float) -> World:
             total_bytes=int(storage.total_gib * GIB),
             shared=storage.shared or storage.type == "pbs",
             nodes=list(storage.nodes),
-            options=dict(storage.options),
+            options=_storage_options(storage),
             may_prune=storage.may_prune,
             verifies_new=storage.verifies_new,
             list_s_per_backup=storage.list_s_per_backup,
@@ -54,6 +54,14 @@ def build(spec: ClusterSpec, *, seed: int, now: float) -> World:
         offset = spec.timing.push_s * (index + 1) / (len(world.nodes) + 1)
         world.schedule(offset, functools.partial(world.push, name, see))
     return world
+
+
+def _storage_options(spec: StorageSpec) -> dict[str, str]:
+    """Return the options. A described ZFS pool is thin, unless it has ``sparse: 0``."""
+    options = dict(spec.options)
+    if spec.type == "zfspool" and options.setdefault("sparse", "1") == "0":
+        del options["sparse"]
+    return options
 
 
 def _add_nodes(world: World) -> None:

@@ -38,7 +38,7 @@ _HELP = (
     + ceph_commands.HELP
     + """\
 volume VOLID[@NODE] remove                       delete a volume from its storage
-volume VOLID[@NODE] write SIZE                   write data to a volume (900M): backups take longer
+volume VOLID[@NODE] write SIZE                   write data to a volume (900M); a full storage halts its VM
 task TYPE ID kill                                kill the task's worker, without cleanup
 node NODE down | up                              cut the power of a node, or start it again
 node NODE remove                                 `pvecm delnode`, for a node without power
@@ -52,6 +52,7 @@ crm down | up                                    stop or start pve-ha-crm on all
 qdevice down | up | remove                       stop, start or remove the QDevice of the cluster
 quorum lose | force | restore                    set the quorum, or count the votes again
 storage NAME[@NODE] fill PERCENT                 fill a storage with other data
+storage NAME available SIZE                      Ceph has less space: the total is used plus this
 storage NAME list SECONDS                        its time for each disk image in a list
 storage NAME growth PERCENT                      its history shows this growth each day
 lock VMID NAME | unlock VMID                     add the lock mark of a failed task, or remove it
@@ -176,6 +177,12 @@ def _storage(cluster: Cluster, words: list[str]) -> str:
     if words[1] == "list":
         world.storages[name].list_s_per_image = float(words[2])
         return f"storage {name} needs {words[2]} s for each disk image in a list"
+    if words[1] == "available":
+        storage = world.storages[name]
+        if storage.type != "rbd":
+            raise ScriptError(f"storage '{name}' is not on Ceph. Write: storage NAME fill PERCENT")
+        storage.total_bytes = volumes.used_bytes(storage, "") + drives.size_bytes(words[2])
+        return f"storage {name} has {words[2]} available"
     if words[1] == "growth":
         storage, percent = world.storages[name], float(words[2].rstrip("%"))
         storage.daily_growth_bytes = int(storage.total_bytes * percent / 100)
@@ -201,12 +208,13 @@ def _volume(cluster: Cluster, words: list[str]) -> str:
         raise ScriptError(
             f"volume '{volid}' is unknown, or write: volume VOLID[@NODE] remove | write SIZE"
         )
+    text = f"volume {words[0]}: {' '.join(words[1:])}"
     for volume in found:
         if words[1] == "remove":
             volumes.drop(world, volume)
-        else:
-            volumes.take(world, volume, drives.size_bytes(words[2]))
-    return f"volume {words[0]}: {' '.join(words[1:])}"
+        elif not failures.write(world, volume, drives.size_bytes(words[2])):
+            text = f"volume {words[0]}: storage {volume.storage} is full, and the write has failed"
+    return text
 
 
 def _task(cluster: Cluster, words: list[str]) -> str:

@@ -2,8 +2,10 @@
 
 from pvesim.core import task_workers
 from pvesim.core.engine import World
+from pvesim.core.state import Kind, Volume
 from pvesim.guests import power, transfer
 from pvesim.nodes import startall
+from pvesim.storage import volumes
 
 
 def power_off(world: World, name: str) -> None:
@@ -68,12 +70,23 @@ def fill(world: World, storage: str, node: str, share: float) -> None:
     """Fill a storage with other data until ``share`` (0 to 1) of it is used."""
     entry = world.storages[storage]
     at = "" if entry.shared else node
-    own = sum(
-        volume.used_bytes
-        for (_, where), volume in world.volumes.items()
-        if volume.storage == storage and where == at
-    )
-    entry.fill_bytes[at] = max(0, int(entry.total_bytes * share) - own)
+    entry.fill_bytes[at] = max(0, int(entry.total_bytes * share) - entry.own_bytes.get(at, 0))
+
+
+def write(world: World, volume: Volume, size: int) -> bool:
+    """Write new data to a volume, and return whether all of it had space.
+
+    If it had not, QEMU halts the VM (``werror=enospc``). A container gets errors, and keeps running.
+    """
+    room = volumes.room_for_data(world, volume)
+    volumes.take(world, volume, int(min(size, room)))
+    guest = world.guests.get(volume.vmid or 0)
+    is_here = guest is not None and guest.kind is Kind.QEMU and volume.node in {"", guest.node}
+    if size > room and is_here and guest is not None and (run := guest.run) is not None:
+        run.paused, run.full_storage = "io-error", volume.storage
+        run.work = run.work.stopped(world.now)
+        world.changed(guest)
+    return size <= room
 
 
 def fill_for(world: World, storage: str, seconds: float) -> None:

@@ -54,6 +54,10 @@ class Volume:
     ctime: int
     vmid: int | None = None
     parent: str | None = None
+    is_thick: bool = False
+    """Its whole size is reserved. A later change of the storage's ``sparse`` does not end that."""
+    snapshot_bytes: int = 0
+    """For a thick volume: the space that its snapshots take besides its size."""
     software: Software = NOTHING
     notes: str = ""
     protected: bool = False
@@ -89,6 +93,11 @@ class Volume:
     def name(self) -> str:
         """Return the volume's name inside its storage."""
         return self.volid.partition(":")[2]
+
+    @property
+    def taken_bytes(self) -> int:
+        """Return the space that the volume takes from its storage."""
+        return self.size_bytes + self.snapshot_bytes if self.is_thick else self.used_bytes
 
     @property
     def saved_kind(self) -> Kind:
@@ -150,6 +159,8 @@ class Run:
     work: Work
     paused: str = ""
     """Empty while the CPUs run, else PVE's ``qmpstatus``."""
+    full_storage: str = ""
+    """The storage that had no space for its last write."""
     machine: str = "pc-i440fx-10.0+pve1"
     has_agent: bool = False
     """Whether an agent started with the operating system."""
@@ -317,6 +328,11 @@ class Storage:
     def has_files(self) -> bool:
         """Return whether volumes are files in a directory."""
         return self.type in {"dir", "nfs", "cifs", "cephfs", "btrfs"}
+
+    @property
+    def has_lvm_chains(self) -> bool:
+        """Return whether it is thick LVM with qcow2, where each snapshot is another volume."""
+        return self.type == "lvm" and self.options.get("snapshot-as-volume-chain") == "1"
 
 
 @dataclass(slots=True, kw_only=True)

@@ -4,7 +4,7 @@ import re
 
 from pvesim.core.call import Call, Handlers, check_lock, write
 from pvesim.core.engine import guest_lock
-from pvesim.core.state import Guest, Kind, Task, Volume, Worker
+from pvesim.core.state import Kind, Task, Volume, Worker
 from pvesim.guests import drives, migration_checks, option_rules, reassign
 from pvesim.messages import ApiError, TaskError, bad_parameters
 from pvesim.outside import Json
@@ -44,7 +44,6 @@ def _resize_vm(call: Call, task: Task) -> Worker:
     line = f"update VM {call.vmid}: resize --disk {disk} --size {size}"
     world.note(call.node, call.who.full, line)
     yield world.spec.timing.config_s
-    _check_space(call, guest, drive["file"], wanted - volume.size_bytes)
     volumes.resize(world, volume, wanted)
     if not guest.is_running:
         task.say(_resized_line(call, volume.storage))
@@ -67,13 +66,6 @@ def _wanted(size: str, now: int) -> int:
     if size.startswith("+"):
         return now + drives.size_bytes(size[1:])
     return drives.size_bytes(size)
-
-
-def _check_space(call: Call, guest: Guest, volid: str, more: int) -> None:
-    storage = call.world.storages[volid.partition(":")[0]]
-    is_thick = storage.type == "lvm"
-    if is_thick and volumes.free_bytes(storage, guest.node) < more:
-        raise TaskError(f"error resizing volume '{volid}': insufficient free space")
 
 
 def _resized_line(call: Call, storage: str) -> str:
@@ -112,7 +104,6 @@ def _resize_ct(call: Call, task: Task) -> Worker:
     yield from world.hold(task, guest_lock(call.vmid))
     guest = call.guest()
     mount, volume, wanted = _grown_mount(call)
-    _check_space(call, guest, mount["file"], wanted - volume.size_bytes)
     volumes.resize(world, volume, wanted)
     task.say(_resized_line(call, volume.storage))
     mount["size"] = drives.size_text(volume.size_bytes)
@@ -200,7 +191,8 @@ def _move(call: Call, task: Task, key: str) -> Worker:
         node=call.node,
         vmid=call.vmid,
         size=source.size_bytes,
-        format_=call.get("format") or (source.format if storage.has_files else "raw"),
+        format_=call.get("format")
+        or (source.format if storage.has_files or storage.has_lvm_chains else "raw"),
         content=source.content,
         name="cloudinit" if "cloudinit" in source.volid else "",
     )

@@ -114,4 +114,5 @@ def _storage(name: str, volume: str) -> Storage:
         type_ = "dir"
     else:
         type_ = "zfspool" if "zfs" in name or _format(volume) == "subvol" else "lvmthin"
-    return Storage(name=name, type=type_, content=[], total_bytes=4096 * GIB)
+    options = {"sparse": "1"} if type_ == "zfspool" else {}
+    return Storage(name=name, type=type_, content=[], total_bytes=4096 * GIB, options=options)

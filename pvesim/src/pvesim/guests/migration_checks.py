@@ -66,8 +66,3 @@ def snapshots_with(guest: Guest, volume: Volume) -> list[str]:
             if drives.is_drive(key) or drives.is_mount(key)
         )
     ]
-
-
-def base_of(volume: Volume) -> str:
-    """Return the base of a linked clone, if its name has one. On LVM-thin, it has none."""
-    return volume.parent.partition(":")[2] if volume.parent and "base-" in volume.name else ""

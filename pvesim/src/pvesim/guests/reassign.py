@@ -199,6 +199,8 @@ def _renamed(world: World, volume: Volume, node: str, owner: int) -> str:
     storage = world.storages[volume.storage]
     name = volumes.free_name(world, storage, node, owner)
     volid = volumes.volid_for(storage, owner, name, volume.format)
+    if (base := volumes.base_of(volume)) and not storage.has_files:
+        volid = volid.replace(":", f":{base}/", 1)
     volumes.rename(world, volume, volid, owner)
     return volid
 

@@ -153,6 +153,7 @@ def _take(call: Call, task: Task, name: str) -> Worker:
     try:
         yield from _freeze_and_copy(call, task, guest, name)
     except (ApiError, TaskError):
+        _drop(world, guest, guest.config, name)
         guest.snapshots.pop(name, None)
         guest.config.pop("lock", None)
         world.wrote(guest)
@@ -195,8 +196,19 @@ def _freeze_and_copy(call: Call, task: Task, guest: Guest, name: str) -> Worker:
                 task.say("internal qemu snapshot")
         elif not world.storages[volume.storage].has_files:
             task.say(f'  Logical volume "snap_{volume.name}_{name}" created.')
+        volumes.reserve_for_snapshot(world, volume, name)
         volume.snapshots[name] = world.saved(volume.software)
     yield world.spec.timing.snapshot_s
+
+
+def _drop(world: World, guest: Guest, section: dict[str, str], name: str) -> None:
+    """Delete a snapshot from the volumes of ``section``, and its saved memory."""
+    for _, volume in _saved_volumes(world, guest, section):
+        volume.snapshots.pop(name, None)
+        volumes.count_snapshots(world, volume)
+    state = volumes.find(world, guest.snapshots.get(name, {}).get("vmstate", ""), guest.node)
+    if state is not None:
+        volumes.drop(world, state)
 
 
 def _saved_volumes(
@@ -299,9 +311,9 @@ def _rollback(call: Call, task: Task) -> Worker:
 
 
 def _need_latest(world: World, guest: Guest, name: str) -> None:
-    """Refuse a rollback past a newer snapshot on ZFS, which can't do that."""
+    """Refuse a rollback past a newer snapshot on ZFS and thick LVM, which can't do that."""
     for _, volume in _saved_volumes(world, guest, guest.snapshots[name]):
-        if world.storages[volume.storage].type != "zfspool":
+        if world.storages[volume.storage].type not in {"zfspool", "lvm"}:
             continue
         times = {key: int(item.get("snaptime", 0)) for key, item in guest.snapshots.items()}
         newer = [key for key in volume.snapshots if times.get(key, 0) > times[name]]
@@ -382,11 +394,7 @@ def _delete(call: Call, task: Task) -> Worker:
     world.release_lock(task, guest_lock(call.vmid))
     yield world.spec.timing.snapshot_s
     yield from world.hold(task, guest_lock(call.vmid))
-    for _, volume in _saved_volumes(world, guest, section):
-        volume.snapshots.pop(name, None)
-    state = volumes.find(world, section.get("vmstate", ""), guest.node)
-    if state is not None:
-        volumes.drop(world, state)
+    _drop(world, guest, section, name)
     for other in (guest.config, *guest.snapshots.values()):
         if other.get("parent") == name:
             if "parent" in section:

@@ -199,7 +199,7 @@ def _unpack(
     if root is not None:
         storage = world.storages[root.storage]
         more = max(0, archive.size_bytes * 3 - root.used_bytes)
-        if volumes.free_bytes(storage, guest.node) < more:
+        if volumes.room_for_data(world, root) < more:
             raise TaskError(volumes.no_space(storage, root.volid))
         volumes.take(world, root, more)
 

@@ -243,7 +243,7 @@ def _scan(world: World, guest: Guest, log: qemu_migrate.Log) -> None:
             why = f"owned by other guest (owner = {volume.vmid})"
         elif migration_checks.snapshots_with(guest, volume) and not copies_snapshots:
             why = "non-migratable snapshot exists"
-        elif base := migration_checks.base_of(volume):
+        elif base := volumes.base_of(volume):
             why = f"clone of '{base}'"
         else:
             continue

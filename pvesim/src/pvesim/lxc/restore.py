@@ -190,7 +190,7 @@ def _fill(world: World, guest: Guest, mounts: dict[str, str], archive: Volume) -
         if volume is None:
             continue
         disk = archive.saved.get(key, rest if key == "rootfs" else _EMPTY)
-        if volumes.free_bytes(world.storages[volume.storage], guest.node) < disk.used_bytes:
+        if volumes.room_for_data(world, volume) < disk.used_bytes:
             raise TaskError(volumes.no_space(world.storages[volume.storage], volume.volid))
         volumes.take(world, volume, disk.used_bytes)
         volume.software = disk.software

@@ -158,7 +158,9 @@ def _create_cloudinit(place: _Place, drive: dict[str, str], created: Created) ->
         raise ApiError(f"{option} - cloud-init drive is already attached at '{other}'")
     name = drive["file"].partition(":")[0]
     storage = volumes.on_node(world, name, node)
-    format_ = drive.pop("format", "qcow2" if storage.has_files else "raw")
+    format_ = drive.pop(
+        "format", "qcow2" if storage.has_files or storage.has_lvm_chains else "raw"
+    )
     volid = volumes.volid_for(storage, vmid, "cloudinit", format_)
     volume = volumes.find(world, volid, node)
     if volume is None:

@@ -289,7 +289,7 @@ def _check_devices(world: World, guest: Guest, target: str) -> None:
 
 
 def _volume_problem(world: World, guest: Guest, key: str, volume: Volume, call: Call) -> str:
-    if volume.content == "iso":
+    if drives.is_cdrom(guest.config[key]) and "cloudinit" not in volume.name:
         return "local cdrom image"
     if "cloudinit" in volume.name:
         is_stuck = world.storages[volume.storage].type == "btrfs" and volume.format == "qcow2"
@@ -302,7 +302,7 @@ def _volume_problem(world: World, guest: Guest, key: str, volume: Volume, call: 
         why := _snapshot_problem(world, guest, key, volume, call.params["target"])
     ):
         return why
-    base = migration_checks.base_of(volume)
+    base = volumes.base_of(volume)
     return base and f"can't migrate '{volume.volid}' as it's a clone of '{base}'"
 
 
@@ -371,13 +371,16 @@ def _copy_disks(
 def _new_copy(
     guest: Guest, call: Call, log: Log, link: transfer.Link, disk: tuple[str, Volume]
 ) -> Volume:
-    """Create the empty copy of a disk. Only a cloud-init drive can't get another name."""
+    """Create the empty copy of a disk. Since qemu-server 9.1.4, a cloud-init drive keeps its name."""
     world, target, (key, volume) = call.world, link.target, disk
     storage = volumes.on_node(world, migration_checks.storage_for(volume, call), target)
     name = ""
     if "cloudinit" in volume.name:
-        name = "cloudinit"
-        if old := transfer.existing_drive(world, storage, target, guest.vmid, volume.format):
+        old = transfer.existing_drive(world, storage, target, guest.vmid, volume.format)
+        name = "" if old else "cloudinit"
+        if old and _renames_drives(world, guest.node):
+            log.say(f"volume '{old}' already exists - importing with a different name")
+        elif old:
             log.say(f"{'file' if storage.has_files else 'volume'} '{old}' already exists")
             log.say(f"command 'dd 'if={volume.name}' 'bs=64k'' failed: got signal 13")
             error = link.failure(volume, storage.name)
@@ -400,6 +403,11 @@ def _new_copy(
         copy.written_until = volume.written_until
     log.task.say(volumes.format_line(storage, copy))
     return copy
+
+
+def _renames_drives(world: World, node: str) -> bool:
+    """Return whether a node has qemu-server before 9.1.4. It is taken to come with PVE 9.1.5."""
+    return tuple(map(int, world.nodes[node].version.split("."))) < (9, 1, 5)
 
 
 def _copy_memory(world: World, guest: Guest, run: Run, target: str, log: Log) -> Worker:

@@ -222,7 +222,12 @@ def _resume(call: Call, task: Task) -> Worker:
     if guest.run is not None and guest.run.paused == "internal-error":
         refusal = "Resetting the Virtual Machine is required"
         raise TaskError(f"VM {guest.vmid} qmp command 'cont' failed - {refusal}")
-    if guest.run is not None and guest.run.paused != "io-error":  # Its next write fails too.
+    if guest.run is None:
+        return
+    was_full = world.storages.get(guest.run.full_storage)
+    has_room = was_full is not None and volumes.free_bytes(was_full, guest.node) > 0
+    if guest.run.paused != "io-error" or has_room:  # Otherwise its next write fails too.
+        guest.run.full_storage = ""
         backup_process.start(world, guest)
 
 

@@ -265,7 +265,7 @@ def _restore_disk(call: Call, task: Task, disk: Saved, value: str, made: list[Vo
     task.say(volumes.format_line(storage, volume))
     task.say(f"new volume ID is '{volume.volid}'")
     if not is_cloudinit:
-        if volumes.free_bytes(storage, call.node) < disk.used_bytes:
+        if volumes.room_for_data(world, volume) < disk.used_bytes:
             raise TaskError("exit code 1")
         volumes.take(world, volume, disk.used_bytes)
         volume.software = disk.software

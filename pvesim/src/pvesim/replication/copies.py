@@ -127,6 +127,7 @@ def drop_snapshots(world: World, job: Replication, node: str, *, keep: int = 0) 
     for volume in _on(world, job.vmid, node):
         if not keep or (job.id, keep) in volume.syncs:
             volume.syncs -= {one for one in volume.syncs if one[0] == job.id and one[1] != keep}
+            volumes.count_snapshots(world, volume)
 
 
 def is_replicated(world: World, guest: Guest, key: str, volume: Volume, target: str) -> bool:

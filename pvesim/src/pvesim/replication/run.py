@@ -11,7 +11,7 @@ import functools
 
 from pvesim.core.engine import World, migration_lock
 from pvesim.core.state import Guest, Kind, Replication, Volume, Worker
-from pvesim.messages import ApiError
+from pvesim.messages import ApiError, TaskError
 from pvesim.replication import copies
 from pvesim.storage import volumes
 
@@ -112,6 +112,8 @@ def _recorded(world: World, job: Replication, guest: Guest) -> Worker:
     try:
         yield from _copy(world, job, guest)
     except ApiError as failure:
+        for volume in volumes.of_guest(world, guest.vmid):
+            volumes.count_snapshots(world, volume)
         job.duration = round(world.now - began, 6)
         job.fail_count, job.error = job.fail_count + 1, failure.text
         _say(world, job, f"end replication job with error: {failure.text}")
@@ -151,6 +153,10 @@ def _copy(world: World, job: Replication, guest: Guest) -> Worker:
     for volume in wanted:
         copies.check_base(world, job, volume)
         _say(world, job, f"create snapshot '{new}' on {volume.volid}")
+        try:
+            volumes.reserve_for_snapshot(world, volume, new)
+        except TaskError as error:
+            raise ApiError(str(error)) from error
     rate = job.options.get("rate", "")
     limit = f"{rate} MByte/s" if rate else "none"
     _say(world, job, f"using secure transmission, rate limit: {limit}")
@@ -163,7 +169,7 @@ def _copy(world: World, job: Replication, guest: Guest) -> Worker:
         _say(world, job, what)
         yield _VOLUME_S + _seconds(world, job, _changed_bytes(job, guest, volume, copy))
         _check_target(world, job, guest)
-        _check_room(world, sent, copy)
+        _check_receivable(world, volume, sent, copy)
         copies.receive(world, sent)
     for volume in wanted:
         volume.syncs = volume.syncs - {(job.id, job.last_sync)} | {(job.id, began)}
@@ -174,10 +180,13 @@ def _copy(world: World, job: Replication, guest: Guest) -> Worker:
     job.last_sync = began
 
 
-def _check_room(world: World, sent: Volume, older: Volume | None) -> None:
+def _check_receivable(world: World, volume: Volume, sent: Volume, older: Volume | None) -> None:
+    """Fail if the target lacks space, or the very base image of a linked clone (``zfs send -R``)."""
     storage = volumes.on_node(world, sent.storage, sent.node)
-    more = sent.used_bytes - (older.used_bytes if older else 0)
-    if volumes.free_bytes(storage, sent.node) <= max(0, more):
+    more = sent.taken_bytes - (older.taken_bytes if older else 0)
+    here, there = (volumes.find(world, sent.parent or "", one.node) for one in (volume, sent))
+    lacks_origin = here is not None and (there is None or there.ctime != here.ctime)
+    if lacks_origin or volumes.free_bytes(storage, sent.node) <= max(0, more):
         what = f"set -o pipefail && pvesm export {sent.volid} zfs - -with-snapshots 1"
         raise ApiError(f"command '{what}' failed: exit code 1")
 

@@ -38,6 +38,8 @@ def _config_row(storage: Storage) -> Row:
         "content": ",".join(storage.content),
         **storage.options,
     }
+    if "sparse" in storage.options:
+        row["sparse"] = int(storage.options["sparse"] == "1")
     if storage.nodes:
         row["nodes"] = ",".join(storage.nodes)
     if storage.disabled:
@@ -265,6 +267,8 @@ def _content_row(storage: Storage, volume: Volume) -> Row:
 
 def _parent(storage: Storage, volume: Volume) -> str:
     name = (volume.parent or "").partition(":")[2]
+    if storage.type in {"zfspool", "rbd"}:
+        return f"{name}@__base__"
     return f"../{name}" if storage.has_files else name
 
 

@@ -4,15 +4,17 @@ Names and abilities are those of ``PVE/Storage/*Plugin.pm``.
 """
 
 from collections.abc import Iterator
+from math import inf
 
 from pvesim.core.engine import World
 from pvesim.core.software import NOTHING, Software
 from pvesim.core.state import Storage, Task, Volume, Worker
 from pvesim.messages import ApiError, TaskError
 
-_THIN = {"lvmthin", "zfspool", "rbd", "btrfs"}
 _SNAPSHOTS = {"lvmthin", "zfspool", "rbd", "btrfs", "cephfs"}
 _LINKED = {"lvmthin", "zfspool", "rbd", "btrfs"}
+_FULL_SIZE = {"lvm", "iscsidirect"}
+"""These storages do not know which blocks have data."""
 
 _CLUSTER_LOCK_S = 10
 """How long PVE waits for a cluster-wide lock (``cfs_lock`` in ``PVE/Cluster.pm``)."""
@@ -116,9 +118,8 @@ def free_bytes(storage: Storage, node: str) -> int:
 
 def add(world: World, volume: Volume) -> Volume:
     """Add a volume to its storage."""
-    storage = world.storages[volume.storage]
     world.volumes[(volume.volid, volume.node)] = volume
-    storage.own_bytes[volume.node] = storage.own_bytes.get(volume.node, 0) + volume.used_bytes
+    _count(world, volume, 1)
     stem = _stem(volume.name)
     if stem:
         world.stems.add((volume.storage, volume.node, stem))
@@ -129,9 +130,13 @@ def drop(world: World, volume: Volume) -> None:
     """Delete a volume."""
     if world.volumes.pop((volume.volid, volume.node), None) is None:
         return
-    storage = world.storages[volume.storage]
-    storage.own_bytes[volume.node] = storage.own_bytes.get(volume.node, 0) - volume.used_bytes
+    _count(world, volume, -1)
     world.stems.discard((volume.storage, volume.node, _stem(volume.name)))
+
+
+def _count(world: World, volume: Volume, sign: int) -> None:
+    own = world.storages[volume.storage].own_bytes
+    own[volume.node] = own.get(volume.node, 0) + sign * volume.taken_bytes
 
 
 def rename(world: World, volume: Volume, volid: str, vmid: int | None = None) -> None:
@@ -143,17 +148,89 @@ def rename(world: World, volume: Volume, volid: str, vmid: int | None = None) ->
 
 
 def resize(world: World, volume: Volume, size: int) -> None:
-    """Change a volume's size. A thick volume takes the space at once."""
-    grown = 0 if _is_thin(world.storages[volume.storage], volume) else size - volume.size_bytes
+    """Change a volume's size. A thick volume takes the space at once.
+
+    Raises:
+        TaskError: the storage does not have that space.
+    """
+    storage = world.storages[volume.storage]
+    if volume.is_thick and free_bytes(storage, volume.node) < size - volume.size_bytes:
+        if storage.type == "zfspool":
+            why = "size is greater than available space"
+            raise TaskError(
+                f"zfs error: cannot set property for '{dataset(world, volume)}': {why}"
+            )
+        raise TaskError(f"error resizing volume '{volume.volid}': insufficient free space")
+    _count(world, volume, -1)
     volume.size_bytes = size
-    take(world, volume, grown)
+    if storage.type in _FULL_SIZE:
+        volume.used_bytes = size
+    _count(world, volume, 1)
+
+
+def room_for_data(world: World, volume: Volume) -> float:
+    """Return how much more data the storage has space for. A thick volume has its space already."""
+    return inf if volume.is_thick else free_bytes(world.storages[volume.storage], volume.node)
 
 
 def take(world: World, volume: Volume, more: int) -> None:
     """Increase the space that a volume uses by ``more`` bytes."""
-    volume.used_bytes += more
+    _count(world, volume, -1)
+    volume.used_bytes += (
+        min(more, volume.size_bytes - volume.used_bytes) if volume.is_thick else more
+    )
+    _count(world, volume, 1)
+
+
+def reserve_for_snapshot(world: World, volume: Volume, name: str) -> None:
+    """Take the space that a new snapshot of a thick volume needs.
+
+    ZFS must still be able to overwrite the whole volume, so it needs space for the data that no
+    snapshot has yet (``dsl_dataset_snapshot_reserve_space``). LVM adds a volume of the same size
+    (``alloc_snap_image``).
+
+    Raises:
+        TaskError: the storage does not have that space.
+    """
+    if not volume.is_thick:
+        return
     storage = world.storages[volume.storage]
-    storage.own_bytes[volume.node] = storage.own_bytes.get(volume.node, 0) + more
+    free, is_zfs = free_bytes(storage, volume.node), storage.type == "zfspool"
+    more = volume.used_bytes - volume.snapshot_bytes if is_zfs else volume.size_bytes
+    if is_zfs and free < max(1, more):
+        where = f"{dataset(world, volume)}@{name}"
+        raise TaskError(f"zfs error: cannot create snapshot '{where}': out of space")
+    if free < more:
+        raise TaskError(f"not enough free space ({free} < {more // 1024})")
+    _set_snapshot_bytes(world, volume, volume.snapshot_bytes + more)
+
+
+def count_snapshots(world: World, volume: Volume) -> None:
+    """Set the space of a thick volume's snapshots, after some were deleted or received."""
+    if not volume.is_thick:
+        return
+    if world.storages[volume.storage].type != "zfspool":
+        _set_snapshot_bytes(world, volume, volume.size_bytes * len(volume.snapshots))
+    elif volume.snapshots or volume.syncs:
+        _set_snapshot_bytes(world, volume, volume.snapshot_bytes or volume.used_bytes)
+    else:
+        _set_snapshot_bytes(world, volume, 0)
+
+
+def _set_snapshot_bytes(world: World, volume: Volume, size: int) -> None:
+    is_counted = world.volumes.get((volume.volid, volume.node)) is volume
+    _count(world, volume, -is_counted)
+    volume.snapshot_bytes = size
+    _count(world, volume, is_counted)
+
+
+def dataset(world: World, volume: Volume) -> str:
+    """Return the name of a volume in ZFS."""
+    return _dataset(world.storages[volume.storage], volume.name)
+
+
+def _dataset(storage: Storage, name: str) -> str:
+    return f"{storage.options.get('pool', storage.name)}/{name.rpartition('/')[2]}"
 
 
 def _stem(name: str) -> str:
@@ -162,8 +239,11 @@ def _stem(name: str) -> str:
     return rest if kind in {"vm", "base", "subvol", "basevol"} else ""
 
 
-def _is_thin(storage: Storage, volume: Volume) -> bool:
-    return storage.type in _THIN or storage.has_files or volume.format == "qcow2"
+def _is_thick(storage: Storage, format_: str) -> bool:
+    """Return whether a new volume reserves its size. On ZFS, a container's has only a quota."""
+    if storage.type == "zfspool":
+        return format_ == "raw" and storage.options.get("sparse") != "1"
+    return storage.type in _FULL_SIZE
 
 
 def free_name(world: World, storage: Storage, node: str, vmid: int) -> str:
@@ -182,13 +262,16 @@ def volid_for(storage: Storage, vmid: int, name: str, format_: str, prefix: str 
         return f"{storage.name}:{vmid}/{prefix}-{vmid}-{name}.{format_}"
     if format_ == "subvol" and storage.type == "zfspool" and prefix == "vm":
         prefix = "subvol"
-    return f"{storage.name}:{prefix}-{vmid}-{name}"
+    suffix = ".qcow2" if format_ == "qcow2" and storage.has_lvm_chains else ""
+    return f"{storage.name}:{prefix}-{vmid}-{name}{suffix}"
 
 
 def image_format(storage: Storage, wanted: str, kind: str) -> str:
-    """Return the format of a new image. Only directories support ``wanted``."""
+    """Return the format of a new image. Only directories and LVM with chains have a choice."""
     if storage.has_files:
         return wanted or "raw"
+    if storage.has_lvm_chains and kind == "images":
+        return wanted or "qcow2"
     if storage.type == "zfspool" and kind == "rootdir":
         return "subvol"
     return "raw"
@@ -196,7 +279,8 @@ def image_format(storage: Storage, wanted: str, kind: str) -> str:
 
 def copy_format(storage: Storage, hint: str) -> str:
     """Return the format of a cloned or imported disk (``resolve_format_hint``)."""
-    return hint if storage.has_files and storage.type != "btrfs" else "raw"
+    has_choice = storage.has_lvm_chains or (storage.has_files and storage.type != "btrfs")
+    return hint if has_choice else "raw"
 
 
 def allocate(
@@ -224,8 +308,8 @@ def allocate(
     volid = volid_for(storage, vmid, name, format_)
     if free_bytes(storage, node) <= 0:
         raise TaskError(no_space(storage, volid))
-    thick = storage.type in {"lvm", "iscsidirect"}
-    used = size if thick else int(min(size, 200 * 1024))
+    thick = _is_thick(storage, format_)
+    used = size if storage.type in _FULL_SIZE else int(min(size, 200 * 1024))
     if thick and free_bytes(storage, node) < size:
         raise TaskError(no_space(storage, volid))
     return add(
@@ -240,6 +324,7 @@ def allocate(
             ctime=world.stamp(),
             vmid=vmid,
             parent=parent,
+            is_thick=thick,
         ),
     )
 
@@ -254,6 +339,8 @@ def no_space(storage: Storage, volid: str) -> str:
             f"lvcreate '{group}/{name}' error:   Cannot create new thin volume, free space in "
             f"thin pool {group}/{pool} reached threshold."
         )
+    if storage.type == "zfspool":
+        return f"zfs error: cannot create '{_dataset(storage, name)}': out of space"
     return f"unable to create image: '{name}' - No space left on device"
 
 
@@ -279,7 +366,7 @@ def format_line(storage: Storage, volume: Volume, backing: str = "") -> str:
 def can_snapshot(world: World, volume: Volume) -> bool:
     """Return whether a snapshot of the volume is possible."""
     storage = world.storages[volume.storage]
-    if storage.has_files and storage.type != "btrfs":
+    if storage.type == "lvm" or (storage.has_files and storage.type != "btrfs"):
         return volume.format == "qcow2"
     return storage.type in _SNAPSHOTS
 
@@ -302,7 +389,7 @@ def make_base(world: World, volume: Volume) -> None:
         return
     head, slash, last = volume.name.rpartition("/")
     prefix, _, rest = last.partition("-")
-    renamed = f"{'basevol' if prefix == 'subvol' and head else 'base'}-{rest}"
+    renamed = f"{'basevol' if prefix == 'subvol' else 'base'}-{rest}"
     rename(world, volume, f"{volume.storage}:{head}{slash}{renamed}")
 
 
@@ -312,7 +399,13 @@ def children(world: World, volume: Volume) -> list[Volume]:
     PVE finds them by their names (``volume_is_base_and_used`` in ``PVE/Storage.pm``).
     """
     clones = (other for other in world.volumes.values() if other.parent == volume.volid)
-    return [other for other in clones if "base-" in other.name]
+    return [other for other in clones if other.node == volume.node and base_of(other)]
+
+
+def base_of(volume: Volume) -> str:
+    """Return the base of a linked clone, if its name has one. On LVM-thin, it has none."""
+    base = (volume.parent or "").partition(":")[2]
+    return base if base and volume.name.startswith(f"{base}/") else ""
 
 
 def link(world: World, base: Volume, node: str, vmid: int) -> Volume:
@@ -324,7 +417,7 @@ def link(world: World, base: Volume, node: str, vmid: int) -> Volume:
     format_ = "qcow2" if has_overlay else base.format
     plain = volid_for(storage, vmid, name, format_)
     volid = plain
-    if has_overlay or storage.type == "zfspool":
+    if has_overlay or storage.type in {"zfspool", "rbd"}:
         volid = f"{base.volid}/{plain.partition(':')[2]}"
     if free_bytes(storage, node) <= 0:
         raise TaskError(no_space(storage, plain))
@@ -359,10 +452,10 @@ def fill_copy(world: World, source: Volume, copy: Volume) -> None:
     """
     storage = world.storages[copy.storage]
     more = max(0, data_bytes(world, source) - copy.used_bytes)
-    node = copy.node or next(iter(world.nodes))
-    if free_bytes(storage, node) < more:
+    if room_for_data(world, copy) < more:
         raise TaskError(f"copy failed: {no_space(storage, copy.volid)}")
     take(world, copy, more)
+    count_snapshots(world, copy)
     copy.software = source.software
 
 
