@@ -16,6 +16,7 @@ from qlop.model.guest.guest import FileLocation, GuestKind, Power
 from qlop.model.guest.guest_run import RunPlace
 from qlop.model.observed.migration import MigrationQuestion
 from qlop.model.observed.state import Observed
+from qlop.model.observed.vmid_uses import VolumePlace
 from qlop.model.plan.questions import NONE, Questions
 from qlop.model.reading import Known
 from qlop.model.subject import OBJECT_KINDS
@@ -34,6 +35,7 @@ MEMBERS = {
     "deleted": VMID,
     "vmids": 20000,
     "volumes_of": VMID,
+    "target_volumes": VolumePlace(storage="local-lvm", **PLACE),
     "files": "local:iso/debian.iso",
     "backup_contents": "nas:backup/vzdump-qemu-9000-2026_11_23-01_00_00.vma.zst",
     "configurations": VMID,
@@ -116,6 +118,7 @@ FILLED_IN_OTHER_TESTS = {
     "tasks": "it needs a task",
     "edits": "it needs a line in the cluster log",
     "job_defaults": "it needs a backup job",
+    "is_sparse": "it needs ZFS",
     "skipped": "it needs an invalid answer",
     "ceph": "it needs a guest of PVE HA on Ceph",
 }
@@ -139,7 +142,7 @@ async def test_every_field_of_an_observation_is_filled():
 NOT_AWAITED_BY_PREVIEWS = """
     missing deleted vmid_uses vmids past_of archived site files backup_contents configurations
     migrations node_limits ha_rules balancer replication token_rights mappings awaits_images
-    fresh_offers cpus volumes_of reused_vmids
+    fresh_offers cpus volumes_of target_volumes reused_vmids
 """
 
 

@@ -187,6 +187,17 @@ async def test_error_after_hours_of_progress_is_found() -> None:
     assert end.message == "migration aborted (log: mirror-scsi0: No space left on device)"
 
 
+async def test_error_of_the_receiver_is_shown_without_that_of_the_sender() -> None:
+    harness = Harness(cluster := cluster_for(Verb.MIGRATE))
+    cluster.exit_status = "migration aborted"
+    why = "volume 'tank:vm-100-cloudinit' already exists"
+    cluster.task_log = [why, "command 'dd 'bs=64k'' failed: got signal 13"]
+
+    end = await harness.carry_out(planned(Verb.MIGRATE))
+
+    assert end.message == f"migration aborted (log: {why})"
+
+
 async def test_long_log_is_shortened() -> None:
     harness = Harness(cluster := cluster_for(Verb.MIGRATE))
     cluster.exit_status = "migration aborted"

@@ -61,7 +61,10 @@ def pause_of(
     if waits:
         at, message = max(waits)
         advice = (
-            agent_limits.remedy(message) or _snippet_remedy(message) or _sockets_remedy(message)
+            agent_limits.remedy(message)
+            or _snippet_remedy(message)
+            or _sockets_remedy(message)
+            or snapshot_remedy(message)
         )
         remedy = f"{advice} Next attempt: {utc_seconds_text(at)}."
         is_routine = failure is None and unsent is not None and unsent.count == 1
@@ -92,6 +95,16 @@ def _sockets_remedy(error: str) -> str:
     """Return what to do if a VM with huge pages has more sockets than its node has NUMA nodes."""
     found = re.search(r"host NUMA node(\d{1,3}) doesn't exist", error)
     return f"Write cpu.sockets: {found[1]} in the manifest." if found else ""
+
+
+def snapshot_remedy(error: str) -> str:
+    """Return what to do if ZFS has no space for a snapshot. PVE may show much free space then."""
+    if not re.search(r"cannot create snapshots?\b.*out of space", error):
+        return ""
+    return (
+        "Free space on the ZFS pool of the guest's node. Without Thin provision, a snapshot needs"
+        " free space for all data that was written to the disks since the last one."
+    )
 
 
 def _paused(message: str, remedy: str) -> Held:

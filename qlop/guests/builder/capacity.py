@@ -20,11 +20,6 @@ from qlop.model.plan.questions import Questions
 from qlop.model.reading import Absent, Known, Reading
 from qlop.model.subject import SubjectKind
 
-THIN_PLUGINS = frozenset(
-    {"lvmthin", "zfspool", "rbd", "dir", "nfs", "cifs", "btrfs", "cephfs", "zfs"}
-)
-"""Storage types that allocate space when data is written, so an empty disk needs none."""
-
 
 class Capacity:
     """The memory and space that the guests of one plan use."""
@@ -195,6 +190,11 @@ class Capacity:
         self.was_used = True
         reserve = self._desired.cluster.policy.storage_reserve_share * storage.total_bytes
         return int(storage.free_bytes - reserve) - self._space[queue_of(storage)]
+
+    def storage_unused(self, storage: ObservedStorage) -> int:
+        """Return the space that PVE would give to an existing disk. It includes the reserve."""
+        self.was_used = True
+        return storage.free_bytes
 
     def apart_from(self, service: ServiceName) -> frozenset[ServiceName]:
         """Return the services that must not share a node with ``service``."""

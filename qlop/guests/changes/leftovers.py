@@ -1,8 +1,10 @@
 """Find the volumes with the VMID of a guest that are in the way of its migration or restore.
 
 A cut migration or restore leaves volumes, and a failover leaves the cloud-init drive. PVE gives a
-new disk another name, but it neither renames nor overwrites a cloud-init drive (``allow_rename`` in
-PVE/QemuMigrate.pm, ``restore_allocate_devices`` in PVE/QemuServer.pm). qlop deletes none of them.
+new disk another name, but it does not overwrite a cloud-init drive (``restore_allocate_devices`` in
+PVE/QemuServer.pm). A migration fails at such a drive. Before qemu-server 9.1.4, it renames the
+arriving one, which turns it into a local CD (``allow_rename`` in PVE/QemuMigrate.pm). qlop deletes
+none of these volumes.
 """
 
 import re
@@ -16,9 +18,10 @@ from qlop.model.guest.device import is_cloud_init_drive
 from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import NodeName, StorageId, VmId
 from qlop.model.observed.state import Observed, ObservedGuest
-from qlop.model.observed.vmid_uses import StoredVolume
+from qlop.model.observed.vmid_uses import StoredVolume, VolumePlace
 from qlop.model.plan.questions import Questions
-from qlop.model.reading import Known
+from qlop.model.reading import Known, Unknown
+from qlop.model.text import sentence
 from qlop.model.verdict import Held, Hold
 
 _NO_SPACE = re.compile(r"no space|out of space|free space", re.IGNORECASE)
@@ -27,44 +30,115 @@ _NEVER_SHARED = frozenset({"zfspool", "lvmthin", "btrfs"})
 """Other storages may be one place for all nodes, although PVE has them as local."""
 
 
+def drive_hold(builder: PlanBuilder, guest: ObservedGuest, target: NodeName) -> Held | None:
+    """Return why a VM is not sent to a node that has an old cloud-init drive of it, or may have one.
+
+    The list is read before the plan is carried out. A cycle has only a few rounds of questions, so
+    the move also waits for the list if an old drive is likely.
+    """
+    observed, drive = builder.source.observed, _local_drive(guest, builder.source.observed)
+    if drive is None:
+        return None
+    found = _listed(builder, guest, target, drive.storage)
+    if isinstance(found, Unknown):
+        return Held(
+            reason=Hold.OBSERVATION_INCOMPLETE,
+            message=sentence(
+                f"The guest is not moved, because qlop can't check whether {target} has an old"
+                f" cloud-init drive of it: {found.reason}"
+            ),
+            remedy=f"Check storage {drive.storage} on {target}.",
+        )
+    if found is None:
+        jobs = replication_targets.jobs_of(guest, observed)
+        if not (jobs or blocked_nodes(builder, guest, observed.nodes)):
+            return None
+        builder.replan_at(builder.source.now)
+        message = f"The guest moves when qlop has listed its volumes on {target}."
+        return Held(reason=Hold.TASK_RUNNING, message=message, remedy="No action needed.")
+    if not _has_drive(found, drive, guest, observed):
+        return None
+    return Held(
+        reason=Hold.NO_NODE,
+        message=f"Node {target} has an old cloud-init drive of the guest, which blocks the move.",
+        remedy=f"{_disks_advice(builder, guest, target)} The old drive has no data. Run on {target}:"
+        f" `pvesm free {drive.volume}`. If a volume is in use, {_process_text(guest.vmid)}".lstrip(),
+    )
+
+
+def blocked_nodes(
+    builder: PlanBuilder, guest: ObservedGuest, nodes: Iterable[NodeName]
+) -> list[NodeName]:
+    """Return the nodes that were tried, and have an old cloud-init drive or do not answer."""
+    observed = builder.source.observed
+    drive = _local_drive(guest, observed) if observed.target_volumes else None
+    if drive is None:
+        return []
+    blocked = []
+    for node in sorted({*nodes} - {guest.node}):
+        place = VolumePlace(vmid=guest.vmid, node=node, storage=drive.storage)
+        found = observed.target_volumes.get(place)
+        if found and (isinstance(found, Unknown) or _has_drive(found, drive, guest, observed)):
+            builder.ask(Questions(target_volumes=frozenset({place})))
+            blocked.append(node)
+    return blocked
+
+
 def with_move_advice(
     builder: PlanBuilder, guest: ObservedGuest, target: NodeName, failed: Held
 ) -> Held:
-    """Return the hold of a failed migration, with the leftovers on its target if they block it."""
-    observed = builder.source.observed
-    local = {
-        disk.storage
-        for disk in config_of(guest).disks.values()
-        if disk.storage and not observed.is_shared(disk.storage)
-    }
-    if not local:
+    """Return the hold of a failed migration, with the leftovers on its target if it lacks space."""
+    advice = _disks_advice(builder, guest, target) if _NO_SPACE.search(failed.message) else ""
+    if not advice:
         return failed
-    builder.ask(Questions(volumes_of=frozenset({guest.vmid})))
-    found = sorted(
-        (
-            one
-            for one in observed.guest_volumes.get(guest.vmid, ())
-            if one.node == target and one.storage in local and _is_loose(one, guest, observed)
-        ),
-        key=lambda one: one.volume,
-    )
-    own = {disk.volume for disk in config_of(guest).disks.values() if is_cloud_init_drive(disk)}
-    drives = [one for one in found if one.volume in own]
-    disks = [one for one in found if not one.is_cloud_init]
-    if not drives and not (disks and _NO_SPACE.search(failed.message)):
-        return failed
-    parts = []
-    if drives:
-        parts.append(
-            f"Node {target} has an old cloud-init drive of the guest, which blocks the move."
-            f" Run on {target}: `pvesm free {drives[0].volume}`."
-        )
-    if disks:
-        commands = ", ".join(f"`pvesm free {one.volume}`" for one in disks)
-        parts.insert(0, _disks_text(disks, target, commands, observed))
     if guest.kind is GuestKind.VM:
-        parts.append(f"If a volume is in use, {_process_text(guest.vmid)}")
-    return replace(failed, remedy=" ".join([*parts, failed.remedy]))
+        advice += f" If a volume is in use, {_process_text(guest.vmid)}"
+    return replace(failed, remedy=f"{advice} {failed.remedy}")
+
+
+def _local_drive(guest: ObservedGuest, observed: Observed) -> StoredVolume | None:
+    disks = guest.config.value.disks.values() if isinstance(guest.config, Known) else ()
+    drives = (
+        StoredVolume(vmid=guest.vmid, volume=one.volume, node=guest.node, is_backup=False)
+        for one in disks
+        if is_cloud_init_drive(one)
+    )
+    return next((one for one in drives if not observed.is_shared(one.storage)), None)
+
+
+def _listed(
+    builder: PlanBuilder, guest: ObservedGuest, node: NodeName, storage: StorageId
+) -> Known[tuple[StoredVolume, ...]] | Unknown | None:
+    """Ask for the volumes with the VMID of a guest on a node's storage. None if not read yet."""
+    place = VolumePlace(vmid=guest.vmid, node=node, storage=storage)
+    builder.ask(Questions(target_volumes=frozenset({place})))
+    return builder.source.observed.target_volumes.get(place)
+
+
+def _has_drive(
+    found: Known[tuple[StoredVolume, ...]],
+    drive: StoredVolume,
+    guest: ObservedGuest,
+    observed: Observed,
+) -> bool:
+    return any(
+        one.volume == drive.volume and _is_loose(one, guest, observed) for one in found.value
+    )
+
+
+def _disks_advice(builder: PlanBuilder, guest: ObservedGuest, target: NodeName) -> str:
+    """Return how to free the leftover disks of a guest on a node, empty if none are known."""
+    observed = builder.source.observed
+    used = {disk.storage for disk in config_of(guest).disks.values() if disk.storage}
+    lists = [_listed(builder, guest, target, one) for one in used if not observed.is_shared(one)]
+    found = (one for listed in lists if isinstance(listed, Known) for one in listed.value)
+    disks = [
+        one
+        for one in sorted(found, key=lambda one: one.volume)
+        if not (one.is_backup or one.is_cloud_init) and _is_loose(one, guest, observed)
+    ]
+    commands = ", ".join(f"`pvesm free {one.volume}`" for one in disks)
+    return _disks_text(disks, target, commands, observed) if disks else ""
 
 
 def _process_text(vmid: VmId) -> str:

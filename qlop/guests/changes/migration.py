@@ -19,7 +19,7 @@ from qlop.model.action.action import Action, MigrateGuest
 from qlop.model.action.action_id import action_id
 from qlop.model.desired.change_policy import PLACEMENT, ChangeMode, rank, strictest
 from qlop.model.desired.state import DesiredGuest
-from qlop.model.guest.device import is_cloud_init_drive, is_local_path
+from qlop.model.guest.device import is_cloud_init_drive, is_local_path, template_of
 from qlop.model.guest.guest import Disk, GuestKind, MigrationMode, Power
 from qlop.model.guest.impact import Impact
 from qlop.model.ids import GuestName, NodeName, StorageId
@@ -57,6 +57,8 @@ def plan_migration(
     proposal = allowed_changes.apply_policy(builder, want, step, policy_of(want, guest, step))
     if not proposal.steps:
         return proposal
+    if held := leftovers.drive_hold(builder, guest, target):
+        return Proposal(held=held)
     if failed := builder.backoff_hold(action_id(step.action)):
         held = leftovers.with_move_advice(builder, guest, target, failed)
         if held is not failed or ha.is_own(builder, guest):
@@ -183,13 +185,17 @@ def _refusal(
 def _last_resorts(
     builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest
 ) -> list[set[NodeName]]:
-    """Return the nodes to try only after all others: those without a job, then the failed ones."""
+    """Return the nodes to try only after all others: those without a job, then the failed ones.
+
+    Those with an old cloud-init drive come last.
+    """
     observed, nodes = builder.source.observed, builder.source.desired.cluster.nodes
     step = migration_step(
         want.name, guest, want.shutdown_timeout, observed=observed, target=guest.node, reason=""
     )
     jobs = replication_targets.jobs_of(guest, observed)
     failed = [{node} for node in failed_targets(builder, step.action, nodes)]
+    failed += [{node} for node in leftovers.blocked_nodes(builder, guest, nodes)]
     return [{*nodes} - jobs.keys(), *failed] if jobs else failed
 
 
@@ -315,6 +321,11 @@ def is_local(disk: Disk, node: NodeName, observed: Observed) -> bool:
 _COPIES_SNAPSHOTS = frozenset({"zfspool", "btrfs"})
 """Storage types whose snapshots PVE migrates, as it does those in qcow2 files."""
 
+UNLINK = (
+    "Make it a full disk in PVE: move it to another storage and back, and delete the source each"
+    " time. For new guests, write `full: true` in source.clone."
+)
+
 
 def unmovable_disks_hold(
     guest: ObservedGuest, observed: Observed, in_snapshots: Collection[str] = ()
@@ -329,11 +340,13 @@ def unmovable_disks_hold(
         storage = storage_on(observed, StorageId(place), guest.node)
         if storage is not None and storage.shared:
             continue
-        keeps = name.endswith(".qcow2") or (storage and storage.plugin in _COPIES_SNAPSHOTS)
+        plugin = storage.plugin if storage else ""
+        keeps = plugin in _COPIES_SNAPSHOTS or (name.endswith(".qcow2") and plugin != "lvm")
         owner = re.search(r"(?:vm|subvol)-([0-9]+)-", name)
         remedy = "Move the disk to another storage in PVE, then remove the unused original."
-        if "base-" in name.rpartition("/")[0]:
+        if template_of(volume):
             why = "is a linked clone on a local storage, so PVE can't move it"
+            remedy = UNLINK
         elif volume in in_snapshots and not keeps:
             why = "has snapshots, and PVE can't move them from this storage"
             remedy = "Remove the snapshots from the manifest, then delete them in PVE."

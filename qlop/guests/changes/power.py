@@ -4,10 +4,13 @@ from collections.abc import Iterable
 from datetime import timedelta
 from typing import assert_never
 
+from qlop.guests.builder import thin_disks
+from qlop.guests.builder.capacity import storage_on
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal, on_guest, precondition_of
 from qlop.guests.ownership import ha
 from qlop.model.action.action import ResumeGuest, ShutdownGuest, StartGuest
+from qlop.model.action.action_id import action_id
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.impact import Impact
@@ -16,6 +19,7 @@ from qlop.model.observed.state import GuestConfig, Observed, ObservedGuest
 from qlop.model.outage import offline_remedy
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.reading import Known
+from qlop.model.units import GIB
 from qlop.model.verdict import Held, Hold
 
 _RECOVERED_HA_STATES = frozenset(
@@ -59,7 +63,9 @@ def plan_power(
         return Proposal(held=_ha_hold(want, guest))
     match want.power:
         case Power.RUNNING:
-            return Proposal(steps=(_start(want, guest, have),))
+            step = _start(want, guest, have)
+            held = _full_storage_hold(builder, guest, have, step)
+            return Proposal(held=held) if held else Proposal(steps=(step,))
         case Power.STOPPED:
             return _stop(want, guest, have)
         case Power.PAUSED | Power.SUSPENDED | Power.UNKNOWN:
@@ -177,6 +183,29 @@ def _start(want: DesiredGuest, guest: ObservedGuest, have: GuestConfig) -> Propo
         impact=Impact.HOT,
         precondition=precondition_of(have, guest.power),
     )
+
+
+def _full_storage_hold(
+    builder: PlanBuilder, guest: ObservedGuest, have: GuestConfig, resume: ProposedAction
+) -> Held | None:
+    """Return the hold of a VM that stays paused on a full storage. QEMU halts it at each write."""
+    has_failed = action_id(resume.action) in builder.source.history.failures
+    if guest.power is not Power.PAUSED or not has_failed:
+        return None
+    for name in sorted(
+        {one.storage for one in have.disks.values() if one.storage and not one.is_cdrom}
+    ):
+        storage = storage_on(builder.source.observed, name, guest.node)
+        if storage is None or not thin_disks.is_thin(builder.source.observed, storage, guest.kind):
+            continue
+        if builder.capacity.storage_unused(storage) < min(GIB, storage.total_bytes / 1000):
+            return Held(
+                reason=Hold.NO_CAPACITY,
+                message=f"Storage {name} is full on {guest.node}, so the VM can't write, and is paused.",
+                remedy="Delete snapshots or unused disks on this storage, or enlarge it. qlop then"
+                " resumes the VM. Do not stop it: it would lose the data that it has not written.",
+            )
+    return None
 
 
 def _stop(want: DesiredGuest, guest: ObservedGuest, have: GuestConfig) -> Proposal:

@@ -5,6 +5,7 @@ Which storages and formats support snapshots: ``volume_has_feature`` of the plug
 and PVE/LXC/Config.pm), except drives with an ISO or cloud-init.
 """
 
+from collections import Counter
 from datetime import timedelta
 
 from qlop.guests.builder.capacity import Capacity, storage_on
@@ -60,6 +61,7 @@ def refusal(
     if count >= SNAPSHOTS_MAX:
         return f"the guest already has {count} snapshots; delete those that nobody needs"
     storages: dict[StorageId, ObservedStorage] = {}
+    doubled: Counter[StorageId] = Counter()
     for disk in have.disks.values():
         if disk.is_cdrom:
             continue
@@ -69,12 +71,17 @@ def refusal(
         storage = storage_on(observed, disk.storage, guest.node) if disk.storage else None
         if storage is not None:
             storages[storage.storage] = storage
+            if storage.plugin == "lvm":  # ``alloc_snap_image`` in PVE/Storage/LVMPlugin.pm
+                doubled[storage.storage] += disk.size_bytes or 0
     needed = 2 * guest.memory_bytes + STATE_EXTRA if memory and guest.kind is GuestKind.VM else 0
     for name, storage in sorted(storages.items()):
         free = capacity.storage_free(storage)
-        if free <= needed:
+        if free <= needed + doubled[name]:
             size = format_size(max(0, free) // MIB * MIB)
-            return f"storage {name} has only {size} of usable space left"
+            why = f", and each snapshot on LVM needs {format_size(doubled[name])}"
+            return (
+                f"storage {name} has only {size} of usable space left{why * bool(doubled[name])}"
+            )
     return ""
 
 

@@ -13,22 +13,26 @@ this would need a reboot, so a person has to run ``pct rescan``.
 
 from datetime import timedelta
 
+from qlop.guests.builder import thin_disks
+from qlop.guests.builder.capacity import storage_on
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import on_guest, on_vmid, precondition_of
+from qlop.guests.changes import replication_targets
 from qlop.guests.config.config_diff import ConfigDiff
+from qlop.guests.ownership.marks import config_of
 from qlop.model.action import expect
 from qlop.model.action.action import ConfigureGuest, ResizeDisk
 from qlop.model.action.action_id import action_id
 from qlop.model.desired.state import DesiredGuest
-from qlop.model.guest.device import disk_text
-from qlop.model.guest.guest import GuestKind
+from qlop.model.guest.device import disk_text, template_of
+from qlop.model.guest.guest import Disk, GuestKind
 from qlop.model.guest.impact import Impact
 from qlop.model.history.records import Failure, History
 from qlop.model.ids import NodeName, VmId
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.text import sentence
-from qlop.model.units import format_size
+from qlop.model.units import GIB, format_size
 from qlop.model.verdict import Held, Hold
 
 ALREADY_GROWN = (
@@ -47,14 +51,16 @@ FILE_SYSTEM = "The VM keeps running. Afterwards, grow the partition and the file
 def hold_back(
     builder: PlanBuilder, diff: ConfigDiff, want: DesiredGuest, guest: ObservedGuest
 ) -> None:
-    """Hold the growth of a container's disk for an hour if its volume already has the new size."""
-    if want.kind is GuestKind.VM:
-        return
+    """Hold growth without space, and for an hour that of a container's volume with the new size."""
     for growth in tuple(diff.grow):
         slot, size_bytes, change = growth
+        if held := _space_hold(builder, guest, config_of(guest).disks.get(slot), size_bytes):
+            diff.grow.remove(growth)
+            diff.holds.append(held)
+            continue
         action = resize(want, guest.vmid, guest.node, slot, size_bytes)
         failure = builder.source.history.failures.get(action_id(action))
-        if failure is None or not _has_new_size(failure):
+        if want.kind is GuestKind.VM or failure is None or not _has_new_size(failure):
             continue
         retry_at = failure.at + RETRY
         if retry_at <= builder.source.now:
@@ -75,6 +81,35 @@ def hold_back(
                 until=retry_at,
             )
         )
+
+
+def _space_hold(
+    builder: PlanBuilder, guest: ObservedGuest, disk: Disk | None, size_bytes: int
+) -> Held | None:
+    """Return a hold if a thick disk or one of its replicas can't grow. A linked clone is thin."""
+    if disk is None or disk.storage is None or template_of(disk.volume):
+        return None
+    observed, more = builder.source.observed, size_bytes - (disk.size_bytes or 0)
+    is_copied = replication_targets.is_in_jobs(disk, guest, observed)
+    copies = replication_targets.nodes_with_copy(guest, observed) if is_copied else ()
+    for node in (guest.node, *copies):
+        storage = storage_on(observed, disk.storage, node)
+        if storage is None or not (storage.is_zfs or storage.plugin == "lvm"):
+            continue
+        if thin_disks.is_thin(observed, storage, guest.kind):
+            continue
+        if more > (free := builder.capacity.storage_unused(storage)):
+            where = node if node == guest.node else f"{node}, which has its replica,"
+            is_read = storage.storage in observed.is_sparse
+            doubt = "" if is_read else thin_disks.advice(observed, [storage], guest.kind)
+            return Held(
+                reason=Hold.NO_CAPACITY,
+                message=f"{disk.slot} can't grow to {format_size(size_bytes)}: it needs"
+                f" {more / GIB:.1f}GiB more on {disk.storage}, and {where} has"
+                f" {free / GIB:.1f}GiB free.",
+                remedy=f"Free space on {node}, or write a smaller size. {doubt}".rstrip(),
+            )
+    return None
 
 
 def steps(

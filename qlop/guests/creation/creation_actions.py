@@ -4,7 +4,8 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, replace
 
-from qlop.guests.builder.capacity import THIN_PLUGINS, Capacity, queue_of, storage_on
+from qlop.guests.builder import thin_disks
+from qlop.guests.builder.capacity import Capacity, queue_of, storage_on
 from qlop.guests.builder.proposal import Proposal, on_vmid
 from qlop.guests.config import (
     clone_check,
@@ -39,7 +40,7 @@ from qlop.model.desired.state import (
     user_data_of,
 )
 from qlop.model.guest.device import CLOUD_INIT_VOLUME, boot_order, new_disk_text, nic_text
-from qlop.model.guest.guest import GuestKind, OptionValue, Power
+from qlop.model.guest.guest import Disk, GuestKind, OptionValue, Power
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.lineage import Lineage
 from qlop.model.guest.option import base_of, is_windows, merged, render
@@ -118,7 +119,7 @@ def place(
             return (Hold.NO_NODE, "") if is_other else refuses(node) or refusal(asked, node)
 
         memory = memory_needed(asked.guest)
-        return choose_node.choose(
+        found = choose_node.choose(
             asked.guest,
             cluster,
             asked.observed,
@@ -126,6 +127,7 @@ def place(
             refuses=all_refusals,
             memory_bytes=memory,
         )
+        return _with_thin_advice(asked, found) if isinstance(found, Held) else found
 
     if not isinstance(source, BackupSource) or source.identity is Identity.NEW:
         return choose(request)
@@ -151,6 +153,21 @@ def place(
         " `--ignore-disk-size`. If it does not fit, all guests on that storage can no longer"
         f" write. {found.remedy}",
     )
+
+
+def _with_thin_advice(request: CreationRequest, held: Held) -> Held:
+    """Return the hold of a guest without a node, with advice if it lacks space for a reservation."""
+    if held.reason is not Hold.NO_CAPACITY:
+        return held
+    too_small = (
+        storage
+        for node in request.observed.nodes
+        for name, size in _bytes_needed(request, node).items()
+        if (storage := storage_on(request.observed, name, node))
+        and size > max(0, request.capacity.storage_free(storage))
+    )
+    advice = thin_disks.advice(request.observed, too_small, request.guest.kind)
+    return replace(held, remedy=f"{held.remedy} {advice}") if advice else held
 
 
 def _room(request: CreationRequest, node: NodeName) -> int:
@@ -502,7 +519,7 @@ def _bytes_needed(request: CreationRequest, node: NodeName) -> Mapping[StorageId
     """Return the space that a creation needs on each storage that it uses.
 
     New disks on thin storages need none. A full clone needs the space of the template's disks on
-    any storage.
+    any storage, and on a thick one also that of their growth.
     """
     guest, source = request.guest, request.guest.source
     if isinstance(source, BackupSource):
@@ -517,23 +534,25 @@ def _bytes_needed(request: CreationRequest, node: NodeName) -> Mapping[StorageId
             ignores_size=source.ignores_disk_size,
         )
     needed: Counter[StorageId] = Counter()
-    cloned_slots: frozenset[str] = frozenset()
+    cloned: Mapping[str, Disk] = {}
     if isinstance(source, CloneSource):
         template = find_template.find(guest, source, node, request.observed, request.templates)
         if isinstance(template, ObservedGuest):
-            cloned_slots = find_template.slots(template)
+            cloned = marks.config_of(template).disks
             for name, size in find_template.sizes(template).items():
                 if source.full:
                     needed[source.storage or name] += size
                 else:
                     needed[name] += 0
     for disk in guest.disks:
-        if disk.storage is None or disk.slot in cloned_slots:
-            continue
-        storage = storage_on(request.observed, disk.storage, node)
-        is_thin = storage is not None and storage.plugin in THIN_PLUGINS
-        is_empty = is_thin or disk.volume == CLOUD_INIT_VOLUME
-        needed[disk.storage] += 0 if is_empty else (disk.size_bytes or 0)
+        place, size = disk.storage, disk.size_bytes or 0
+        if isinstance(source, CloneSource) and (base := cloned.get(disk.slot)):
+            place = (source.storage or base.storage) if source.full and not base.is_cdrom else None
+            size = max(0, size - (base.size_bytes or 0))
+        if place is not None:
+            storage = storage_on(request.observed, place, node)
+            is_thin = thin_disks.is_thin(request.observed, storage, guest.kind)
+            needed[place] += 0 if is_thin or disk.volume == CLOUD_INIT_VOLUME else size
     return needed
 
 

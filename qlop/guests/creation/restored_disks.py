@@ -9,7 +9,8 @@ from collections import Counter
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 
-from qlop.guests.builder.capacity import THIN_PLUGINS, storage_on
+from qlop.guests.builder import thin_disks
+from qlop.guests.builder.capacity import storage_on
 from qlop.model.desired.state import DesiredDisk
 from qlop.model.guest.device import is_cloud_init_drive, is_local_path, mount_path, new_disk_text
 from qlop.model.guest.guest import Disk, GuestKind
@@ -112,7 +113,7 @@ def bytes_needed(
         is_empty = disk.is_cdrom or slot in content.left_out
         size = disk.size_bytes or (0 if is_empty else content.data_bytes)  # 0: no limit.
         with_data[name] += 0 if is_empty else size
-        is_thin = seen is not None and seen.plugin in THIN_PLUGINS
+        is_thin = thin_disks.is_thin(observed, seen, content.kind)
         is_shared = seen is not None and seen.shared
         is_own = name == disk.storage and returns_from and (is_shared or node == returns_from)
         needed[name] += 0 if is_thin and (is_empty or is_own or ignores_size) else size

@@ -1,9 +1,11 @@
 """Format disks and NICs as PVE accepts them."""
 
+import re
 from collections.abc import Mapping
 
 from qlop.model.guest.guest import Disk, GuestKind, OptionValue, Properties
 from qlop.model.guest.option import render_properties
+from qlop.model.ids import VmId
 from qlop.model.units import GIB, MIB, format_size
 
 CLOUD_INIT_VOLUME = "cloudinit"
@@ -35,6 +37,12 @@ CLOUD_INIT_KEYS = frozenset(
 def is_cloud_init_drive(disk: Disk) -> bool:
     """Return whether a disk is a cloud-init drive."""
     return disk.is_cdrom and CLOUD_INIT_VOLUME in disk.volume
+
+
+def template_of(volume: str) -> VmId | None:
+    """Return the template that a linked clone needs. On LVM-thin, a clone needs none."""
+    found = re.search(r"[:/]base(?:vol)?-([0-9]{1,9})-[^/]*/", volume)
+    return VmId(int(found[1])) if found else None
 
 
 def is_cloud_init(key: str) -> bool:

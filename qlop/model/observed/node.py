@@ -44,6 +44,11 @@ class ObservedStorage:
         return self.plugin in {"dir", "nfs", "cifs", "cephfs", "btrfs", "glusterfs"}
 
     @property
+    def is_zfs(self) -> bool:
+        """Return whether it is ZFS, on the node or over iSCSI."""
+        return self.plugin in {"zfspool", "zfs"}
+
+    @property
     def free_bytes(self) -> int:
         """Return the free space, at least 0."""
         return max(0, self.total_bytes - self.used_bytes)

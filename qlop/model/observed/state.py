@@ -27,7 +27,7 @@ from qlop.model.observed.node import ObservedNode, ObservedStorage
 from qlop.model.observed.node_offers import Mappings, NodeOffers, Site
 from qlop.model.observed.replication import ReplicationJobs
 from qlop.model.observed.usage import Usage
-from qlop.model.observed.vmid_uses import StoredVolume, VmidUses
+from qlop.model.observed.vmid_uses import StoredVolume, VmidUses, VolumePlace
 from qlop.model.reading import Known, Reading, Unknown
 from qlop.model.subject import SubjectKind
 
@@ -318,6 +318,12 @@ class Observed:
     """None if not read."""
     guest_volumes: Mapping[VmId, frozenset[StoredVolume]] = field(default_factory=dict, repr=False)
     """The disk images with the VMIDs that were asked for, on the storages that have answered."""
+    target_volumes: Mapping[VolumePlace, Known[tuple[StoredVolume, ...]] | Unknown] = field(
+        default_factory=dict, repr=False
+    )
+    """What the targets of migrations have already, for the places that were asked for."""
+    is_sparse: Mapping[StorageId, bool] = field(default_factory=dict, repr=False)
+    """Whether each ZFS storage has thin provisioning. Missing entries are unknown."""
     listed_backups: Archives | None = field(default=None, compare=False, repr=False)
     """The last lists that were read, also if no plan needs ``archives``. Only the status uses them."""
     job_defaults: DefaultsByPlace = field(default_factory=dict, repr=False)

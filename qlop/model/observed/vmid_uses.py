@@ -9,6 +9,15 @@ from qlop.model.ids import NodeName, StorageId, VmId
 NOT_LISTED = "the storages have not been listed yet"
 
 
+@dataclass(frozen=True, slots=True, kw_only=True, order=True)
+class VolumePlace:
+    """A storage of a node, on which the volumes of a VMID are looked for."""
+
+    vmid: VmId
+    node: NodeName
+    storage: StorageId
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class StoredVolume:
     """A backup or a disk image of a VMID, as seen from ``node``."""

@@ -10,6 +10,7 @@ from qlop.model.guest.guest import FileLocation
 from qlop.model.guest.guest_run import RunPlace
 from qlop.model.ids import VmId
 from qlop.model.observed.migration import MigrationQuestion
+from qlop.model.observed.vmid_uses import VolumePlace
 from qlop.model.subject import OBJECT_KINDS, SubjectKind
 
 
@@ -87,6 +88,8 @@ class Questions:
     """Read the resource mappings of these kinds."""
     volumes_of: frozenset[VmId] = frozenset()
     """Read the volumes of these VMIDs on all nodes often, because leftovers may be in the way."""
+    target_volumes: frozenset[VolumePlace] = frozenset()
+    """Read the volumes at these places often, because a guest is to move there."""
 
     def joined(self, other: "Questions") -> "Questions":
         """Return the questions of both."""

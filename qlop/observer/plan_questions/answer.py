@@ -26,12 +26,13 @@ from qlop.observer.plan_questions.backup_contents import BackupContentReader
 from qlop.observer.plan_questions.backup_search import BackupSearcher
 from qlop.observer.plan_questions.guest_permissions import GuestPermissionReader
 from qlop.observer.plan_questions.guest_tasks import GuestTaskReader, PastReader
-from qlop.observer.plan_questions.guest_volumes import GuestVolumeReader
+from qlop.observer.plan_questions.guest_volumes import GuestVolumeReader, TargetVolumeReader
 from qlop.observer.plan_questions.in_guests import InGuestReader
 from qlop.observer.plan_questions.job_defaults import JobDefaultsReader
 from qlop.observer.plan_questions.mappings import MappingReader
 from qlop.observer.plan_questions.migrations import MigrationReader
 from qlop.observer.plan_questions.node_offers import OfferReader
+from qlop.observer.plan_questions.sparse_pools import SparseReader
 from qlop.observer.plan_questions.token_rights import TokenRightsReader
 from qlop.observer.plan_questions.vmid_uses import VmidUseReader
 from qlop.ports import Clock, GuestLogins, PveApi
@@ -56,6 +57,8 @@ class AnswerReader:
         self._guest_tasks = GuestTaskReader(api)
         self._vmid_uses = VmidUseReader(api)
         self._guest_volumes = GuestVolumeReader(api)
+        self._target_volumes = TargetVolumeReader(api)
+        self._sparse = SparseReader(api)
         self._past = PastReader(api)
         self._searcher = BackupSearcher(api)
         self._migrations = MigrationReader(api)
@@ -130,6 +133,8 @@ class AnswerReader:
             own_vmids=wanted_reads.own_vmids,
         )
         await self._guest_volumes.read_due(now, asked.volumes_of, overview)
+        await self._target_volumes.read_due(now, asked.target_volumes)
+        await self._sparse.read_due(now, overview)
         await self._site.read_due(
             now,
             wanted=asked.site or bool(asked.files),
@@ -221,6 +226,8 @@ class AnswerReader:
             guest_tasks=self._guest_tasks.readings,
             vmid_uses=self._vmid_uses.found,
             guest_volumes=self._guest_volumes.found,
+            target_volumes=self._target_volumes.found,
+            is_sparse=self._sparse.found,
             past_tasks=self._past.tasks,
             past_tasks_error=self._past.error,
             migrations=self._migrations.found,

@@ -1,12 +1,12 @@
-"""Read the volumes of single VMIDs on all nodes, while leftovers may be in the way."""
+"""Read the volumes of single VMIDs on all nodes or on one, while leftovers may be in the way."""
 
 import asyncio
 from collections.abc import Mapping
 from datetime import datetime, timedelta
 
 from qlop.model.ids import VmId
-from qlop.model.observed.vmid_uses import StoredVolume
-from qlop.model.reading import Known
+from qlop.model.observed.vmid_uses import StoredVolume, VolumePlace
+from qlop.model.reading import Known, Unknown
 from qlop.ports import PveApi
 from qlop.pve.calls import read_calls
 from qlop.pve.parsers.parse_site import parse_stored
@@ -43,14 +43,32 @@ class GuestVolumeReader:
 
     async def _read(self, vmid: VmId, overview: Overview) -> frozenset[StoredVolume]:
         stores = [*overview.stores(frozenset({"images", "rootdir"}))]
-        calls = (read_calls.storage_volumes(one.node, one.storage, vmid) for one in stores)
-        answers = await asyncio.gather(
-            *(api_reads.read(self._api, one, TIMEOUT_S) for one in calls)
-        )
-        lists = (
-            parse_stored(answer.value, store.node)
-            for store, answer in zip(stores, answers, strict=True)
-            if isinstance(answer, Known)
-        )
+        places = (VolumePlace(vmid=vmid, node=one.node, storage=one.storage) for one in stores)
+        lists = await asyncio.gather(*(_read(self._api, one) for one in places))
         volumes = (one for found in lists if isinstance(found, Known) for one in found.value)
         return frozenset(one for one in volumes if not one.is_backup)
+
+
+class TargetVolumeReader:
+    """Reads and keeps the lists of single storages as long as a plan needs them."""
+
+    def __init__(self, api: PveApi) -> None:
+        self._api = api
+        self._read_at: dict[VolumePlace, datetime] = {}
+        self.found: Mapping[VolumePlace, Known[tuple[StoredVolume, ...]] | Unknown] = {}
+
+    async def read_due(self, now: datetime, asked: frozenset[VolumePlace]) -> None:
+        """Read the lists that are missing or old, and forget those that are not needed."""
+        self._read_at = {
+            one: at for one, at in self._read_at.items() if one in asked and abs(now - at) < PERIOD
+        }
+        due = sorted(asked - self._read_at.keys())
+        lists = await asyncio.gather(*(_read(self._api, one) for one in due))
+        kept = {one: self.found[one] for one in self._read_at}
+        self.found = kept | dict(zip(due, lists, strict=True))
+        self._read_at |= dict.fromkeys(due, now)
+
+
+async def _read(api: PveApi, place: VolumePlace) -> Known[tuple[StoredVolume, ...]] | Unknown:
+    call = read_calls.storage_volumes(place.node, place.storage, place.vmid)
+    return await api_reads.ask(api, call, lambda rows: parse_stored(rows, place.node), TIMEOUT_S)

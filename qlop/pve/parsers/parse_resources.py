@@ -236,6 +236,12 @@ def _storage(row: Row) -> ObservedStorage:
     )
 
 
+@reading_of("settings of the storages")
+def parse_sparse(payload: Json) -> dict[StorageId, bool]:
+    """Return whether each storage has ``sparse``, from ``GET /storage``."""
+    return {StorageId(name_in(row, "storage")): flag(row, "sparse") for row in rows_of(payload)}
+
+
 @reading_of("cluster's status")
 def parse_cluster_status(payload: Json) -> ClusterStatus:
     """Return the status of the cluster from ``GET /cluster/status``."""

@@ -119,8 +119,7 @@ def test_move_goes_on_after_its_leftovers_are_freed(tmp_path):
 
     said = blocked_move(site)
 
-    assert "cloudinit' already exists" in said
-    assert "signal 13" not in said
+    assert "pve3 has an old cloud-init drive" in said
     assert on(site, "pve3") == left == free(site, said)
     site.wait(600), site.qlop("apply")
     assert (site.guests()[0].node, site.in_use()) == ("pve3", ["live"])

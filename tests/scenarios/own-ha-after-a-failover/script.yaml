@@ -8,4 +8,4 @@ script:
   - {at: 601, order: drain pve2 1m}
   - {at: 798, sim: volume tank:vm-10000-cloudinit@pve1 remove}
 until: 1000
-expect: {ready: 1, sent: {"POST */migrate": 2, "POST */start": 1}}
+expect: {ready: 1, sent: {"POST */migrate": 1, "POST */start": 1}}

@@ -1,11 +1,11 @@
 """Plan the migrations of guests that leave a drained node, or return to it."""
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import replace
 from datetime import timedelta
 
 from qlop.features.drain.plan import homes, obstacles, targets
-from qlop.features.drain.plan.move import Move, blocked
+from qlop.features.drain.plan.move import Move, blocked, waiting
 from qlop.guests.builder import approvals
 from qlop.guests.builder.approvals import approval_hold
 from qlop.guests.builder.plan_builder import PlanBuilder
@@ -86,13 +86,14 @@ def _choose_targets(builder: PlanBuilder, moves: Sequence[Move]) -> None:
 
 
 def failed_ranks(
-    builder: PlanBuilder, move: Move, nodes: Iterable[NodeName]
+    builder: PlanBuilder, move: Move, nodes: Collection[NodeName]
 ) -> dict[NodeName, int]:
-    """Return the ranks of the nodes to which a migration has failed. They come after all others."""
-    if not obstacles.has_failed(builder, move):
-        return {}
-    action = migration_to(builder, move, move.guest.node, "").action
-    failed = migration.failed_targets(builder, action, nodes)
+    """Return the ranks of the nodes to which a migration has failed or would. They come last."""
+    failed = []
+    if obstacles.has_failed(builder, move):
+        action = migration_to(builder, move, move.guest.node, "").action
+        failed = migration.failed_targets(builder, action, nodes)
+    failed += leftovers.blocked_nodes(builder, move.guest, nodes)
     return {node: rank for rank, node in enumerate(failed, targets.FAILED)}
 
 
@@ -116,6 +117,10 @@ def _plan(builder: PlanBuilder, move: Move, target: NodeName) -> None:
         move.held = _unmanaged_hold(step)
         return
     if move.is_moved_by_ha:
+        return
+    if held := leftovers.drive_hold(builder, move.guest, target):
+        is_read = held.reason is not Hold.TASK_RUNNING
+        move.held = blocked(held.message, held.remedy) if is_read else waiting(held.message)
         return
     proposal = _allowed(builder, move, step)
     if not proposal.steps:

@@ -5,11 +5,13 @@ The comment of a job lists the volumes and a time. A run that began later has co
 
 import re
 from collections.abc import Collection, Iterator, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
 
 from qlop.features.survive.plan import writes
 from qlop.features.survive.plan.obstacles import Needs
+from qlop.guests.builder import backoff, thin_disks
+from qlop.guests.builder.capacity import storage_on
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.changes import replication_targets
 from qlop.model.action.action import EditObject
@@ -18,10 +20,13 @@ from qlop.model.desired.state import DesiredGuest
 from qlop.model.features.survive import DEFAULT_INTERVAL, MINUTE, Replication
 from qlop.model.ids import NodeName
 from qlop.model.observed.ha_objects import RUN_ON
+from qlop.model.observed.node import ObservedStorage
 from qlop.model.observed.replication import LAG_MIN, ReplicationJob
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import PlannedObject
 from qlop.model.subject import Subject, SubjectKind
+from qlop.model.units import GIB
+from qlop.model.verdict import Held, Hold
 
 TARGETS = 2
 """With two copies, a guest still has one while another node is maintained."""
@@ -102,17 +107,61 @@ def targets(
         return []
     if wanted is None:  # PVE HA uses the jobs that the guest has.
         return [node for node in needs.nodes if node in jobs and service.survive.ha]
+    count = max(TARGETS, len(service.guests))
     others = sorted(
         (node for node in needs.nodes if node != guest.node),
         key=lambda node: (
             node not in jobs,
             not capacity.node(node).online,
+            len(jobs) < count
+            and node not in jobs
+            and bool(space_hold(builder, guest, needs, node)),
             node not in want.placement.preferred,
             capacity.memory_reserved(node) - capacity.memory_usable(node),
         ),
     )
     others += sorted(needs.for_copies.intersection(jobs) - {*others, guest.node})
-    return others if wanted.nodes else others[: max(TARGETS, len(service.guests))]
+    return others if wanted.nodes else others[:count]
+
+
+def _reserving(
+    builder: PlanBuilder, guest: ObservedGuest, needs: Needs, node: NodeName
+) -> Iterator[tuple[ObservedStorage, int]]:
+    """Yield each storage of a node on which the copy reserves the size of its disks, and that size."""
+    observed = builder.source.observed
+    for name, size in sorted(needs.sizes.items()):
+        storage = storage_on(observed, name, node)
+        if size and storage and not thin_disks.is_thin(observed, storage, guest.kind):
+            yield storage, size
+
+
+def space_hold(
+    builder: PlanBuilder, guest: ObservedGuest, needs: Needs, node: NodeName
+) -> Held | None:
+    """Return a hold if a node has no space for a first copy."""
+    for storage, size in _reserving(builder, guest, needs, node):
+        if size > (free := max(0, builder.capacity.storage_free(storage))):
+            return Held(
+                reason=Hold.NO_CAPACITY,
+                message=f"Node {node} gets no copy: it has {free / GIB:.1f}GiB left on"
+                f" {storage.storage}, and {size / GIB:.1f}GiB are needed.",
+                remedy=f"Free space on {node}, or write the other nodes in replication.nodes.",
+            )
+    return None
+
+
+def with_space_advice(
+    builder: PlanBuilder, guest: ObservedGuest, needs: Needs, node: NodeName, held: Held
+) -> Held:
+    """Return the hold of a failed first copy with advice. PVE's error hides that a target is full."""
+    advice = backoff.snapshot_remedy(held.message)
+    for storage, size in () if advice else _reserving(builder, guest, needs, node):
+        if builder.capacity.storage_unused(storage) < 2 * size:
+            advice = (
+                f"Storage {storage.storage} may be too full on {node}: without Thin provision,"
+                " copies of disks need their size plus their data."
+            )
+    return replace(held, remedy=f"{held.remedy} {advice}") if advice else held
 
 
 def late(
@@ -131,13 +180,14 @@ def additions(
     wanted: Replication,
     nodes: list[NodeName],
 ) -> Iterator[PlannedObject]:
-    """Yield new jobs to nodes. An offline node waits, and so does one whose old job still exists."""
+    """Yield new jobs to nodes. A node waits while it is offline or full, or still has its old job."""
     observed = builder.source.observed
     existing = replication_targets.jobs_of(guest, observed)
     ids = (f"{guest.vmid}-{number}" for number in range(len(existing) + len(nodes)))
     free = (one for one in ids if all(job.id != one for job in existing.values()))
     for node in sorted(nodes):
-        if node not in existing and observed.is_online(node):
+        is_ready = node not in existing and observed.is_online(node)
+        if is_ready and not space_hold(builder, guest, needs, node):
             subject = Subject(SubjectKind.REPLICATION, next(free))
             options = {**_options(wanted), "target": node, COMMENT: _comment(builder, needs)}
             step = writes.write(

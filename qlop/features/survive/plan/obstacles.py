@@ -1,20 +1,22 @@
 """Find the nodes that could run a guest after a failure, or the reason why there are none."""
 
+from collections import Counter
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
 
 from qlop.features.drain.plan.ha_recovery import REPAIR_QDEVICE
 from qlop.guests.builder import missing_privilege
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.changes import replication_targets
+from qlop.guests.changes import migration, replication_targets
 from qlop.guests.config import can_start
 from qlop.guests.config.can_start import Obstacle, Weight
 from qlop.guests.ownership.marks import config_of
 from qlop.model import privileges
-from qlop.model.desired.state import DesiredGuest
+from qlop.model.desired.state import CloneSource, DesiredGuest
 from qlop.model.features import survive
 from qlop.model.features.survive import Survival
 from qlop.model.guest import node_device
+from qlop.model.guest.device import template_of
 from qlop.model.guest.guest import Disk
 from qlop.model.guest.start_needs import StartNeeds
 from qlop.model.ids import NodeName, StorageId
@@ -35,6 +37,8 @@ class Needs:
 
     volumes: frozenset[str]
     """The volumes on local ZFS, which jobs must copy. Empty on shared storage."""
+    sizes: Mapping[StorageId, int]
+    """The size of these volumes on each storage, without linked clones."""
     nodes: tuple[NodeName, ...]
     """The allowed nodes without a lasting obstacle."""
     obstacles: Mapping[NodeName, Obstacle]
@@ -113,6 +117,7 @@ def needs_of(
         for slot in sorted(local)
         if (held := _tie(disks[slot], local[slot], wanted, guest, is_copied=is_copied))
     ]
+    ties += _linked_clones(builder, want, guest)
     options = have.options if have else want.options
     paths = {slot: (disk.volume, disk.properties) for slot, disk in disks.items()}
     devices = node_device.ties_of_options(options) | node_device.ties_of_disks(paths)
@@ -141,13 +146,17 @@ def needs_of(
     }
     if guest and (start.volumes or start.mappings or fit <= {guest.node}):
         builder.ask(Questions(fresh_offers=True))
+    copied = [
+        (disks[slot], storage.storage)
+        for slot, storage in local.items()
+        if storage.plugin == "zfspool" and disks[slot].properties.get("replicate") != "0"
+    ]
+    sizes: Counter[StorageId] = Counter()
+    for disk, name in copied:
+        sizes[name] += 0 if template_of(disk.volume) else disk.size_bytes or 0
     return Needs(
-        volumes=frozenset(
-            disk.volume
-            for slot, storage in local.items()
-            if storage.plugin == "zfspool"
-            and (disk := disks[slot]).properties.get("replicate") != "0"
-        ),
+        volumes=frozenset(disk.volume for disk, _ in copied),
+        sizes=sizes,
         nodes=tuple(sorted(fit)),
         obstacles=obstacles,
         for_copies=frozenset(
@@ -212,6 +221,37 @@ def _tie(
     else:
         return None
     return Held(reason=reason, message=message, remedy=remedy)
+
+
+def _linked_clones(
+    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest | None
+) -> Iterator[Held]:
+    """Yield a hold for each disk that is or will be a linked clone, and can't be copied.
+
+    ``zfs send -R`` needs the same template on the target (PVE/Storage/ZFSPoolPlugin.pm). Another
+    template with the same content does not help, but a replica does.
+    """
+    observed, source, owner = builder.source.observed, want.source, guest
+    if guest is None and isinstance(source, CloneSource) and not source.full:
+        owner = next((one for one in builder.templates if source.means(one.vmid, one.name)), None)
+    if not (owner and isinstance(owner.config, Known) and isinstance(observed.replication, Known)):
+        return
+    for slot, disk in sorted(owner.config.value.disks.items()):
+        template = template_of(disk.volume) if guest else owner.vmid
+        if (
+            not template
+            or disk.is_cdrom
+            or not replication_targets.is_in_jobs(disk, owner, observed)
+        ):
+            continue
+        has_copy = replication_targets.nodes_with_copy(owner, observed)
+        if not (has_copy or observed.replication.value.get(template)):
+            yield Held(
+                reason=Hold.NO_STORAGE,
+                message=f"PVE can't replicate disk {slot}: it is a linked clone of template"
+                f" {template}, which other nodes do not have.",
+                remedy=migration.UNLINK if guest else "Write `full: true` in source.clone.",
+            )
 
 
 def _excluded(builder: PlanBuilder, want: DesiredGuest, wanted: Survival, node: NodeName) -> str:

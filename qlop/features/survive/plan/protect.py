@@ -295,10 +295,11 @@ class GuestProtection:
                 step = writes.removal(job.found, f"PVE can't update the copy on {node} any more")
                 what = (
                     f"to delete the old copy on {node} and to make a new one. It has no snapshot in"
-                    " common with the disks, which can happen after a failover"
+                    " common with the disks, which can happen after a failover or a failed first copy"
                 )
                 held = removal.relied_on(self._have, [node])
-                return held or writes.send_approved(self._builder, step, what)
+                held = held or writes.send_approved(self._builder, step, what)
+                return held if job.has_copy else self._with_space_advice(node, held)
         return None
 
     def _remove_jobs(self) -> Held | None:
@@ -346,11 +347,12 @@ class GuestProtection:
                 message = f"Node {node} is offline, so it gets no copy."
                 return Held(reason=Hold.NODE_OFFLINE, message=message, remedy=f"Start {node}.")
             if job is not None and job.state.error:
-                return Held(
+                failed = Held(
                     reason=Hold.BACKOFF,
                     message=sentence(f"The first copy to {node} has failed: {job.state.error}"),
                     remedy=f"Read the log of job {job.state.id} in PVE: Guest > Replication.",
                 )
+                return self._with_space_advice(node, failed)
             if job is not None and not job.state.is_enabled:
                 return self._adopt_jobs()
             if job is None and self._wanted.replication is not None:
@@ -361,14 +363,17 @@ class GuestProtection:
                     self._wanted.replication,
                     self._targets,
                 )
-                if held := next(
-                    filter(None, (self._builder.backoff_hold(s.id) for s in added)), None
-                ):
+                paused = filter(None, (self._builder.backoff_hold(s.id) for s in added))
+                full = jobs.space_hold(self._builder, self._guest, self._needs, node)
+                if held := full or next(paused, None):
                     return held
             if job is not None and job.state.awaits_first_copy:
                 self._builder.replan_at(self._builder.source.now + FIRST_COPY_PERIOD)
             return waiting(f"Waiting for the first complete copy to {node}.")
         return None
+
+    def _with_space_advice(self, node: NodeName, held: Held) -> Held:
+        return jobs.with_space_advice(self._builder, self._guest, self._needs, node, held)
 
     def _send(self, step: PlannedObject | None) -> Held | None:
         return writes.send(self._builder, step) if step is not None else None

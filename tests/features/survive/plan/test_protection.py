@@ -7,6 +7,7 @@ from dataclasses import replace
 import pytest
 
 from tests.features.survive.plan.site import ALL, DB, LINE, PLAIN, SPEC, on_site
+from tests.simulated import node_commands
 
 pytestmark = pytest.mark.slow  # plays stories
 
@@ -269,3 +270,20 @@ async def test_protection_is_complete_after_a_kill(site, verb, moment):
     await site.do(kill_when=f"{verb} {moment}")
     await site.protected()
     assert (site.targets(), site.allowed(), site.state()) == (["pve2", "pve3"], ALL, "started")
+
+
+@on_site(spec=PVE_8, db=DB.replace("cpu:", "cloudInit: {user: admin}\n  cpu:"))
+async def test_move_back_after_a_failover_keeps_the_cloud_init_drive_on_pve_8(site):
+    await site.protected()
+    drive = site.guest(10000).config["ide2"]
+    await site.do(sim="node pve1 down")
+    await site.until(lambda: site.guest(10000).node != "pve1")
+    await site.do(sim="node pve1 up")
+    await asyncio.sleep(300)
+    await site.do(order="drain pve3 1m"), await site.do(order="drain pve2 1m")
+
+    await site.until(lambda: "pve1 has an old cloud-init drive" in site.text)
+    node_commands.run(site.cluster, "pvesm free tank:vm-10000-cloudinit", "pve1")
+    await site.until(lambda: site.guest(10000).node == "pve1")
+
+    assert site.guest(10000).config["ide2"] == drive

@@ -1,0 +1,38 @@
+"""Read which ZFS storages have thin provisioning. Only their settings show it."""
+
+from collections.abc import Mapping
+from datetime import datetime, timedelta
+
+from qlop.model.ids import StorageId
+from qlop.model.reading import Known
+from qlop.ports import PveApi
+from qlop.pve.calls import read_calls
+from qlop.pve.parsers.parse_resources import parse_sparse
+from qlop.pve.reads import api_reads
+from qlop.pve.reads.assemble import Overview
+
+TIMEOUT_S = 5.0
+PERIOD = timedelta(minutes=1)
+"""After this time, qlop notices that a person has changed the setting."""
+
+
+class SparseReader:
+    """Reads the setting if the cluster has ZFS. After a failed read, the last answer stays."""
+
+    def __init__(self, api: PveApi) -> None:
+        self._api = api
+        self._last: tuple[datetime, frozenset[StorageId]] | None = None
+        self.found: Mapping[StorageId, bool] = {}
+
+    async def read_due(self, now: datetime, overview: Overview) -> None:
+        """Read it if it is old, or if the storages have changed."""
+        pools = frozenset(one.storage for one in overview.storages.values() if one.is_zfs)
+        is_fresh = self._last and self._last[1] == pools and abs(now - self._last[0]) < PERIOD
+        if is_fresh:
+            return
+        known = self.found
+        if pools:
+            answer = await api_reads.ask(self._api, read_calls.storages(), parse_sparse, TIMEOUT_S)
+            if isinstance(answer, Known):
+                known, self._last = answer.value, (now, pools)
+        self.found = {name: known[name] for name in pools & known.keys()}
