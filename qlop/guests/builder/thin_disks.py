@@ -25,15 +25,20 @@ def is_thin(observed: Observed, storage: ObservedStorage | None, kind: GuestKind
 def advice(observed: Observed, storages: Iterable[ObservedStorage | None], kind: GuestKind) -> str:
     """Return how new disks need less space, if one of the storages is ZFS that reserves them."""
     thick = (one for one in storages if one and one.is_zfs and not is_thin(observed, one, kind))
-    name = min((one.storage for one in thick), default=None)
-    if name is None:
+    storage = min(thick, key=lambda one: one.storage, default=None)
+    if storage is None:
         return ""
-    if name not in observed.is_sparse:
-        return (
-            f"qlop could not read whether {name} has Thin provision, so each disk needs its whole"
-            " size. It reads the setting again by itself."
-        )
-    return (
-        f"On {name}, ZFS reserves the whole size of each disk. With Thin provision (in PVE:"
+    return doubt(observed, storage) or (
+        f"On {storage.storage}, ZFS reserves the whole size of each disk. With Thin provision (in PVE:"
         " Datacenter > Storage), new disks take only their data, but can fill the pool later."
+    )
+
+
+def doubt(observed: Observed, storage: ObservedStorage) -> str:
+    """Return an addition to a remedy, if ZFS counts as thick only because its setting is unknown."""
+    if not storage.is_zfs or storage.storage in observed.is_sparse:
+        return ""
+    return (
+        f"qlop could not read whether {storage.storage} has Thin provision, so each disk needs its"
+        " whole size. It reads the setting again by itself."
     )

@@ -44,8 +44,8 @@ def drive_hold(builder: PlanBuilder, guest: ObservedGuest, target: NodeName) -> 
         return Held(
             reason=Hold.OBSERVATION_INCOMPLETE,
             message=sentence(
-                f"The guest is not moved, because qlop can't check whether {target} has an old"
-                f" cloud-init drive of it: {found.reason}"
+                f"The guest is not moved, because {target} may have an old cloud-init drive of it."
+                f" Its volumes could not be listed: {found.reason}"
             ),
             remedy=f"Check storage {drive.storage} on {target}.",
         )
@@ -69,7 +69,7 @@ def drive_hold(builder: PlanBuilder, guest: ObservedGuest, target: NodeName) -> 
 def blocked_nodes(
     builder: PlanBuilder, guest: ObservedGuest, nodes: Iterable[NodeName]
 ) -> list[NodeName]:
-    """Return the nodes that were tried, and have an old cloud-init drive or do not answer."""
+    """Return the nodes on which an old cloud-init drive was found, and keep watching them."""
     observed = builder.source.observed
     drive = _local_drive(guest, observed) if observed.target_volumes else None
     if drive is None:
@@ -78,7 +78,7 @@ def blocked_nodes(
     for node in sorted({*nodes} - {guest.node}):
         place = VolumePlace(vmid=guest.vmid, node=node, storage=drive.storage)
         found = observed.target_volumes.get(place)
-        if found and (isinstance(found, Unknown) or _has_drive(found, drive, guest, observed)):
+        if isinstance(found, Known) and _has_drive(found, drive, guest, observed):
             builder.ask(Questions(target_volumes=frozenset({place})))
             blocked.append(node)
     return blocked

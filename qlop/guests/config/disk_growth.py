@@ -17,7 +17,6 @@ from qlop.guests.builder import thin_disks
 from qlop.guests.builder.capacity import storage_on
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import on_guest, on_vmid, precondition_of
-from qlop.guests.changes import replication_targets
 from qlop.guests.config.config_diff import ConfigDiff
 from qlop.guests.ownership.marks import config_of
 from qlop.model.action import expect
@@ -31,6 +30,7 @@ from qlop.model.history.records import Failure, History
 from qlop.model.ids import NodeName, VmId
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.plan.plan import ProposedAction
+from qlop.model.reading import Known
 from qlop.model.text import sentence
 from qlop.model.units import GIB, format_size
 from qlop.model.verdict import Held, Hold
@@ -90,9 +90,10 @@ def _space_hold(
     if disk is None or disk.storage is None or template_of(disk.volume):
         return None
     observed, more = builder.source.observed, size_bytes - (disk.size_bytes or 0)
-    is_copied = replication_targets.is_in_jobs(disk, guest, observed)
-    copies = replication_targets.nodes_with_copy(guest, observed) if is_copied else ()
-    for node in (guest.node, *copies):
+    listed = observed.replication.value if isinstance(observed.replication, Known) else {}
+    jobs = () if disk.properties.get("replicate") == "0" else listed.get(guest.vmid, ())
+    copies = (job.target for job in jobs if job.synced_at and not job.is_being_removed)
+    for node in (guest.node, *sorted(copies)):
         storage = storage_on(observed, disk.storage, node)
         if storage is None or not (storage.is_zfs or storage.plugin == "lvm"):
             continue
@@ -100,8 +101,7 @@ def _space_hold(
             continue
         if more > (free := builder.capacity.storage_unused(storage)):
             where = node if node == guest.node else f"{node}, which has its replica,"
-            is_read = storage.storage in observed.is_sparse
-            doubt = "" if is_read else thin_disks.advice(observed, [storage], guest.kind)
+            doubt = thin_disks.doubt(observed, storage)
             return Held(
                 reason=Hold.NO_CAPACITY,
                 message=f"{disk.slot} can't grow to {format_size(size_bytes)}: it needs"

@@ -171,7 +171,7 @@ def test_vm_is_not_sent_to_its_old_cloud_init_drive(tmp_path, version):
     cut_migration(site, "pve3"), site.edit("preferred: [pve2, pve3]", "nodes: [pve3]")
     site.do("fault 5xx route=*/pve3/storage/zfs/content times=1000")
 
-    assert "can't check" in site.qlop("apply", 3)
+    assert "could not be listed" in site.qlop("apply", 3)
     site.do("faults clear")
     assert "zfs:vm-10000-cloudinit" in free(site, site.qlop("apply", 3))
     site.qlop("apply")

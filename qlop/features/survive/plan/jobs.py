@@ -145,7 +145,8 @@ def space_hold(
                 reason=Hold.NO_CAPACITY,
                 message=f"Node {node} gets no copy: it has {free / GIB:.1f}GiB left on"
                 f" {storage.storage}, and {size / GIB:.1f}GiB are needed.",
-                remedy=f"Free space on {node}, or write the other nodes in replication.nodes.",
+                remedy=thin_disks.doubt(builder.source.observed, storage)
+                or f"Free space on {node}, or write the other nodes in replication.nodes.",
             )
     return None
 

@@ -272,7 +272,11 @@ async def test_protection_is_complete_after_a_kill(site, verb, moment):
     assert (site.targets(), site.allowed(), site.state()) == (["pve2", "pve3"], ALL, "started")
 
 
-@on_site(spec=PVE_8, db=DB.replace("cpu:", "cloudInit: {user: admin}\n  cpu:"))
+@on_site(
+    spec=PVE_8,
+    grants=("HA", "REPLICATION_BEFORE_9"),
+    db=DB.replace("cpu:", "cloudInit: {user: admin}\n  cpu:"),
+)
 async def test_move_back_after_a_failover_keeps_the_cloud_init_drive_on_pve_8(site):
     await site.protected()
     drive = site.guest(10000).config["ide2"]
