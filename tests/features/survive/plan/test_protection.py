@@ -284,7 +284,9 @@ async def test_move_back_after_a_failover_keeps_the_cloud_init_drive_on_pve_8(si
     await site.until(lambda: site.guest(10000).node != "pve1")
     await site.do(sim="node pve1 up")
     await asyncio.sleep(300)
-    await site.do(order="drain pve3 1m"), await site.do(order="drain pve2 1m")
+    await site.do(order="drain pve3 1m")
+    await asyncio.sleep(10)
+    await site.do(order="drain pve2 1m")
 
     await site.until(lambda: "pve1 has an old cloud-init drive" in site.text)
     node_commands.run(site.cluster, "pvesm free tank:vm-10000-cloudinit", "pve1")
