@@ -212,7 +212,8 @@ def _disk(
 ) -> DesiredDisk:
     bus = slot.rstrip("0123456789")  # PVE refuses a key that the bus lacks, also as false.
     lacking = {key for key, buses in pve_limits.BUSES_WITHOUT.items() if bus in buses}
-    values = {key: value for key, value in values_of(part).items() if key not in lacking}
+    table = {name: row for name, row in table.items() if row[0] not in lacking}
+    values = values_of(part)
     # PVE starts a VM with an ISO file as a disk only if this is explicit.
     media = {"media": "disk"} if ":iso/" in values.get("volume", "") else {}
     return DesiredDisk(
