@@ -19,7 +19,6 @@ from qlop.guests import dead_nodes
 from qlop.guests.removal import backup_check
 from qlop.model.desired.state import Desired
 from qlop.model.event import Event
-from qlop.model.features.dumps import StoredDump
 from qlop.model.finding import Finding
 from qlop.model.fleet_report import COMMIT_WAITING, NO_COMMIT_YET, NOT_FETCHED
 from qlop.model.green_words import proven
@@ -29,7 +28,7 @@ from qlop.model.history.records import History
 from qlop.model.ids import ActionId, CycleId, GuestName, NodeName, VmId
 from qlop.model.observed.own_machine import OwnMachine
 from qlop.model.observed.state import Observed, ObservedTask
-from qlop.model.plan.plan import Plan, PlanInput
+from qlop.model.plan.plan import Plan, PlanInput, VerifiedDumps
 from qlop.model.plan.questions import FIRST, Questions
 from qlop.model.plan.questions import NONE as NO_QUESTIONS
 from qlop.model.secret import SecretRef
@@ -120,7 +119,7 @@ class CycleRunner:
     """Returns qlop's own work in guests. The planner waits for it, like for tasks of PVE."""
     dumps: Callable[[], Mapping[tuple[str, str], tuple[datetime, ...]] | None] = lambda: None
     """Returns when the stored dumps were taken."""
-    verified_dumps: Callable[[], Mapping[str, StoredDump | None]] = dict
+    verified_dumps: Callable[[], VerifiedDumps] = dict
     checks_journal: bool = True
     """Whether it still has to be checked that the journal has all actions of qlop."""
     source_findings: Callable[[], tuple[Finding, ...]] = tuple

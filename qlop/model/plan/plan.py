@@ -46,6 +46,10 @@ NOTES = "description"
 """The option with the notes of a guest."""
 
 
+VerifiedDumps = Mapping[str, StoredDump | None]
+"""The newest verified dump of each DatabaseDump that was read, without its databases."""
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class PlanInput:
     """Everything that a plan depends on. ``orders`` may contain orders that have ended."""
@@ -74,8 +78,7 @@ class PlanInput:
     """Whether qlop can switch the maintenance mode of PVE HA."""
     dumps: Mapping[tuple[str, str], tuple[datetime, ...]] | None = None
     """When the stored dumps were taken, by name and place. Only the daemon reads them."""
-    verified_dumps: Mapping[str, StoredDump | None] = field(default_factory=dict, repr=False)
-    """The newest verified dump of each DatabaseDump that was read, without its databases."""
+    verified_dumps: VerifiedDumps = field(default_factory=dict, repr=False)
 
     @property
     def cluster_now(self) -> datetime:
