@@ -206,24 +206,29 @@ class Mysql(Mariadb):
             for one in swaps
             if one.is_copy
         ]
-        rest = await self._rest([one for one in swaps if not one.is_copy])
-        if absent := ", ".join(sorted({*_DEFINER.findall(rest)} - await self._accounts())):
+        code, views = await self._rest([one for one in swaps if not one.is_copy])
+        is_test = any(one.load.purpose is Purpose.TEST for one in swaps)
+        if absent := ", ".join(sorted({*_DEFINER.findall(code + views)} - await self._accounts())):
             need = f"Triggers, routines, events or views need definers that are missing: {absent}."
             if not accounts:
-                raise DumpError(f"{need} Create these accounts first, or add --accounts.")
+                raise DumpError(
+                    f"{need} Create these accounts with their privileges, or add --accounts."
+                )
             notes.append(f"{need} The dumped server lacked them too.")
 
         async def commit(begin: Callable[[], None]) -> str:
             async with self._relaxed():
                 begin()
                 await self._move(session, swaps)
-                result = await self._sql(rest)
+                # The definer of a view needs its privileges first.
+                grants = "" if is_test else "\n".join(_grants(accounts, swaps))
+                results = [await self._sql(part) for part in (code, grants, views)]
             try:
-                check_output(result, (), self._PROGRAM)
-                if all(one.load.purpose is Purpose.USE for one in swaps):
-                    await self._run(_grants(accounts, swaps))
+                for result, ignored in zip(results, ((), MISSING_OBJECT, ()), strict=True):
+                    check_output(result, ignored, self._PROGRAM)
             except DumpError as error:
-                return f"{error}. Remove the cause, drop the new database, and restore again."
+                remedy = " Remove the cause, drop the new database, and restore again."
+                return f"{error}.{'' if is_test else remedy}"
             return ""
 
         async with self._connected() as session:
@@ -253,8 +258,8 @@ class Mysql(Mariadb):
                     await other.rows(f"DROP DATABASE {quoted(name)}")
             raise
 
-    async def _rest(self, swaps: Sequence[Swap]) -> str:
-        """Return the script of all that is no table."""
+    async def _rest(self, swaps: Sequence[Swap]) -> tuple[str, str]:
+        """Return the script of triggers, routines and events, and that of views."""
         code, views = [], []
         for swap in swaps:
             is_test = swap.load.purpose is Purpose.TEST
@@ -267,7 +272,7 @@ class Mysql(Mariadb):
             first, second = mariadb_scripts.code_and_views(text)
             code += [f"USE {quoted(swap.name)};", first]
             views += [f"USE {quoted(swap.name)};", second]
-        return "\n".join([*code, *views])
+        return "\n".join(code), "\n".join(views)
 
     @asynccontextmanager
     async def _relaxed(self) -> AsyncIterator[None]:
