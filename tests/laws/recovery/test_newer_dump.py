@@ -40,6 +40,8 @@ class Folder:
         self.dumps.append(replace(dump(0), began_at=now, **changes))
 
     async def do(self, job, _report):
+        if self.problem.startswith("Their storage has not answered"):
+            await self.clinic.machine.sleep(timedelta(days=1))
         if self.problem:
             return JobResult(archive=None, problem=self.problem)
         loads = [step.request.began_at for step in job.steps if isinstance(step, Restore)]
@@ -91,6 +93,16 @@ def test_hold_names_only_a_newer_verified_dump_and_its_remedy_loads_it(folder):
     assert "restore db" not in clinic.qlop("status", None)
 
 
+def test_hold_offers_no_option_that_would_leave_a_plain_dump_out(folder):
+    folder.add(engine=DatabaseEngine.MYSQL)
+    folder.clinic.do("guest 10000 destroy")
+
+    hold = hold_in_the_daemon(folder.clinic)
+
+    assert "has newer data" in hold
+    assert "--dumps" not in hold
+
+
 def test_newer_rows_that_stay_out_end_the_restore_with_3(folder):
     folder.add()
     folder.add(test=BAD)
@@ -135,6 +147,13 @@ def test_dump_is_only_named_for_an_existing_guest_or_without_the_option(folder):
     clinic.do("guest 10000 destroy")
     assert command in clinic.qlop(RESTORE)
     assert folder.loaded == []
+
+
+def test_restore_without_dumps_does_not_wait_for_a_dead_mount(folder):
+    folder.clinic.do("guest 10000 destroy")
+    folder.problem = "Their storage has not answered in 20 s."
+
+    assert folder.problem in folder.clinic.qlop("restore db --no-wait")
 
 
 def test_unreadable_dumps_stop_only_a_restore_that_wants_them(folder):
