@@ -250,6 +250,11 @@ def _mysqld(privileges: Mapping[str, str], prefix: Path) -> Iterator[Server]:
             "--loose-auto-generate-certs=OFF", "--loose-sha256-password-auto-generate-rsa-keys=OFF",
             "--loose-caching-sha2-password-auto-generate-rsa-keys=OFF", "--secure-file-priv=NULL",
         ]  # fmt: skip
+        # The 5.7 of conda-forge does not find its messages, and its client misses an empty error.
+        command += [
+            f"--lc-messages-dir={one.parents[1]}"
+            for one in prefix.glob("share/*/english/errmsg.sys")
+        ]
         made = subprocess.run(
             [*command, "--initialize-insecure"], capture_output=True, check=False
         )
