@@ -463,6 +463,7 @@ NOT_HOLDS = (
     *(f"new_vmid/references: {one}" for one in ("commands", "pveum pool", "pveum acl")),
     "new_vmid/references: ha-manager add",
     "existence/deleted_guests: qlop rename",
+    "dumps/choose: commands",  # tests/features/dumps/zoo/test_plain.py runs them.
     "dumps/choose: qlop restore-dump",
     "dumps/ordered_dump: qlop restore-dump",
     "dumps/ordered_dump: qlop revoke",
