@@ -202,6 +202,8 @@ class ClusterSpec:
     mirror: Sequence[MirrorFileSpec] = ()
     qdevice: bool = False
     """Whether another machine votes too."""
+    cpu_models: Sequence[str] = ()
+    """The names of the custom CPU models. A VM uses one as ``custom-NAME``."""
 
     @property
     def is_9_2(self) -> bool:

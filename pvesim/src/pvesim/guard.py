@@ -125,7 +125,8 @@ def _perm(
         return
     if re.fullmatch(r"/storage/(?![a-zA-Z][a-zA-Z0-9\-_.]*[a-zA-Z0-9]$).*", path):
         raise denied(f", {', '.join(privileges)}")
-    is_old_agent = "GuestAgent" in privileges[0] and world.spec.nodes[0].version.startswith("8.")
+    node = world.nodes.get(str(values.get("node")))
+    is_old_agent = "GuestAgent" in privileges[0] and node is not None and node.release < (9,)
     if is_old_agent and world.access.may(who, path, "VM.Monitor"):
         return
     if options.get("any"):

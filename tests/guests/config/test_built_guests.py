@@ -264,6 +264,7 @@ def test_vnet_is_a_bridge_that_carries_vlans_only_if_it_is_vlan_aware() -> None:
     sdn = [
         "POST /cluster/sdn/zones zone=ward type=simple",
         "POST /cluster/sdn/vnets vnet=lab zone=ward",
+        "PUT /cluster/sdn",
     ]
     spec = CLONE + "\nnetworks: [{bridge: lab%s}]"
     assert "bridge=lab" in build(spec % "", by_hand=sdn).converged()["net0"]

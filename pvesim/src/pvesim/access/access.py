@@ -267,8 +267,9 @@ def permissions(call: Call) -> Json:
     standard += [f"/vms/{vmid}" for vmid in access.vm_pool]
     paths = [path] if path is not None else [*standard, *(entry.path for entry in access.acl)]
     rows: Row = {}
+    dropped = set() if call.world.nodes[call.node].release < (9,) else {"VM.Monitor"}
     for each in paths:
-        granted = access.privileges(who, each)
+        granted = access.privileges(who, each) - dropped
         if granted:
             below = access.privileges(who, f"{each.rstrip('/')}/-")  # 1: it propagates.
             rows[each] = {name: int(name in below) for name in sorted(granted)}

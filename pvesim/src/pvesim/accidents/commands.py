@@ -18,6 +18,7 @@ from pvesim.accidents import (
     isolation,
     mirror_commands,
     root_commands,
+    upgrade,
 )
 from pvesim.cluster import Cluster
 from pvesim.core import task_workers
@@ -44,6 +45,7 @@ node NODE down | up                              cut the power of a node, or sta
 node NODE remove                                 `pvecm delnode`, for a node without power
 node NODE forget                                 `rm -r /etc/pve/nodes/NODE`: its guests are gone
 node NODE isolate | rejoin                       cut its links to other nodes, or restore them
+node NODE upgrade [VERSION]                      install PVE 9.1.5, or this version, on a node
 node NODE daemon down | up                       stop or start the node's pvedaemon (status 595)
 node NODE proxy down | up                        stop or start the node's pveproxy (refused)
 node NODE maintenance on | off                   HA maintenance: its guests migrate, or come back
@@ -111,6 +113,9 @@ def _node(cluster: Cluster, words: list[str]) -> str:
     if words[1] in {"remove", "forget"}:
         return _dead_node(world, words[0], words[1])
     name = _node_of(world, words[0])
+    if words[1] == "upgrade":
+        upgrade.upgrade(world, name, *words[2:3])
+        return f"node {name} has PVE {world.nodes[name].version}"
     what, state = (words[1], words[2]) if len(words) > 2 else ("power", words[1])
     if what == "maintenance" and state in {"on", "off"}:
         requests.set_maintenance(world, name, is_on=state == "on")

@@ -18,6 +18,7 @@ from pvesim.core.access import Access
 from pvesim.core.faults import Fault
 from pvesim.core.ha_state import HaState
 from pvesim.core.real_systems import RealSystem, RealSystems
+from pvesim.core.sdn_state import AppliedSdn
 from pvesim.core.software import Flaw, Software
 from pvesim.core.state import (
     Guest,
@@ -58,6 +59,7 @@ SHARED = (
     "mappings",
     "zones",
     "vnets",
+    "sdn",
     "vmlist_version",
     "file_versions",
     "left_seen",
@@ -133,6 +135,8 @@ class World:
     mappings: dict[str, dict[str, dict[str, str]]] = field(default_factory=dict)
     """Mappings of devices and directories, by kind and name."""
     vnets: dict[str, dict[str, str]] = field(default_factory=dict)
+    sdn: AppliedSdn = field(default_factory=AppliedSdn)
+    """The zones and vnets at the last apply. Each node also has those that it has loaded."""
     frozen_list: dict[str, bytes] | None = None
     dirty: dict[str, set[int]] = field(default_factory=dict)
     """Guests by node whose status changes with the next push of the node."""

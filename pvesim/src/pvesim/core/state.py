@@ -11,6 +11,7 @@ from enum import Enum
 
 from pvesim.core import conffile
 from pvesim.core.ceph_state import Ceph
+from pvesim.core.sdn_state import AppliedSdn
 from pvesim.core.software import NOTHING, Haproxy, Software, UnitState
 
 
@@ -371,6 +372,13 @@ class Node:
     unplugged: frozenset[str] = frozenset()
     """The ids of the mapped PCI and USB devices that the node lacks."""
     qemu_major: int = 10
+    sdn: AppliedSdn = field(default_factory=AppliedSdn)
+    """The virtual networks at the last reload of this node."""
+
+    @property
+    def release(self) -> tuple[int, ...]:
+        """Return the version as numbers."""
+        return tuple(map(int, self.version.split(".")))
 
 
 Worker = Generator[float, None, None]

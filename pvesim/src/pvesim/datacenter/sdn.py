@@ -1,9 +1,11 @@
-"""Store zones and vnets of virtual networks. Applying them has no effect."""
+"""Store zones and vnets of virtual networks, apply them, and report their state on each node."""
 
+import copy
 import functools
 import hashlib
 
 from pvesim.core.call import Call, Handlers
+from pvesim.core.sdn_state import AppliedSdn
 from pvesim.core.state import Task, Worker
 from pvesim.messages import ApiError, Row, bad_parameters
 from pvesim.outside import Json
@@ -56,20 +58,54 @@ def remove(kind: str, call: Call) -> None:
 
 
 def apply(call: Call) -> Json:
-    """Answer ``PUT /cluster/sdn``. A task reloads the network of every node."""
+    """Answer ``PUT /cluster/sdn``. A task reloads the network of every node that it can reach."""
+    world = call.world
+    zones, vnets = copy.deepcopy((world.zones, world.vnets))
+    world.sdn = AppliedSdn(version=world.sdn.version + 1, zones=zones, vnets=vnets)
     return call.fork("reloadnetworkall", "", lambda task: _reload(call, task))
 
 
 def _reload(call: Call, task: Task) -> Worker:
-    for name in call.world.nodes:
+    world = call.world
+    for name, node in list(world.nodes.items()):
         task.say(f"{name}: reloading network config")
+        if node.up and world.is_linked(name):
+            node.sdn = world.sdn
         yield 1.0
+
+
+def _state(call: Call, zone: str) -> Row:
+    """Return the state of the vnets of a zone on a node (``status`` in ``SDN/Zones.pm``)."""
+    node, running = call.world.nodes[call.node], call.world.sdn
+    if node.sdn.version < running.version:
+        why = "too old" if node.sdn.version else "not yet generated"
+        text = f"local sdn network configuration is {why}, please reload"
+        return {"status": "pending", "statusmsg": text}
+    bridge = running.zones[zone].get("bridge")
+    has_vnets = any(one.get("zone") == zone for one in running.vnets.values())
+    if bridge and has_vnets and bridge not in {*node.bridges} - node.unapplied:
+        return {"status": "error", "statusmsg": f"missing {bridge}"}
+    return {"status": "available", "statusmsg": None}
+
+
+def node_zones(call: Call) -> Json:
+    """Answer ``GET /nodes/{node}/sdn/zones``. Against its description, it needs no privilege."""
+    zones = sorted(call.world.sdn.zones_of(call.node))
+    return [{"zone": name, "status": _state(call, name)["status"]} for name in zones]
+
+
+def zone_content(call: Call) -> Json:
+    """Answer ``GET /nodes/{node}/sdn/zones/{zone}/content``."""
+    zone, vnets = call.params["zone"], call.world.sdn.vnets_of(call.node)
+    return [{"vnet": name, **_state(call, zone)} for name in vnets if vnets[name]["zone"] == zone]
 
 
 _SDN = "/cluster/sdn"
 
 HANDLERS: Handlers = {
     f"PUT {_SDN}": apply,
+    "GET /nodes/{node}/sdn/zones": node_zones,
+    "GET /nodes/{node}/sdn/zones/{zone}/content": zone_content,
     f"GET {_SDN}/zones": functools.partial(listing, "zone"),
     f"POST {_SDN}/zones": functools.partial(add, "zone"),
     f"DELETE {_SDN}/zones/{{zone}}": functools.partial(remove, "zone"),

@@ -86,6 +86,24 @@ def check_devices(
             _check_source(call, kind, value)
 
 
+def check_cpu_model(call: Call, config: Mapping[str, str], old: str = "") -> None:
+    """Refuse a custom CPU model that is missing, or that the caller may not give to a VM.
+
+    ``old`` is the present ``cpu`` of the VM. The privilege has changed in qemu-server 9.1.13.
+    """
+    model, before = (
+        drives.parse(one, "cputype").get("cputype", "") for one in (config.get("cpu", ""), old)
+    )
+    if (name := model.removeprefix("custom-")) == model or model == before:
+        return
+    if name not in call.world.spec.cpu_models:
+        raise bad_parameters({"cpu": f"invalid format - Custom cputype '{name}' not found\n"})
+    if call.world.nodes[call.node].release >= (9, 2):
+        call.demand(f"/mapping/cpu/{name}", "Mapping.Use")
+    else:
+        call.demand("/nodes", "Sys.Audit")
+
+
 def check_restored_devices(call: Call, config: Mapping[str, str]) -> None:
     """Refuse the devices in the backup of a VM (``check_mapping_access``, ``PVE/QemuServer.pm``).
 

@@ -72,19 +72,13 @@ def ipconfig(guest: Guest, number: str, *, booted: bool = False) -> dict[str, st
     return {} if any(gw in keys and "/" not in keys.get(ip, "") for gw, ip in pairs) else keys
 
 
-def vnets_of(world: World, node: str) -> dict[str, dict[str, str]]:
-    """Return the virtual networks whose zone includes a node (``get_local_vnets``)."""
-    return {
-        name: vnet
-        for name, vnet in world.vnets.items()
-        if node in world.zones.get(vnet.get("zone", ""), {}).get("nodes", node).split(",")
-    }
-
-
 def bridge_mtu(world: World, node: str, bridge: str) -> int | None:
     """Return the MTU of a bridge or a virtual network, None if the node has no such bridge."""
-    if (vnet := vnets_of(world, node).get(bridge)) is not None:
-        return int(world.zones.get(vnet.get("zone", ""), {}).get("mtu", _DEFAULT_MTU))
+    host = world.nodes[node]
+    if (vnet := host.sdn.vnets_of(node).get(bridge)) is not None:
+        zone = host.sdn.zones[vnet["zone"]]
+        has_uplink = "bridge" not in zone or zone["bridge"] in {*host.bridges} - host.unapplied
+        return int(zone.get("mtu", _DEFAULT_MTU)) if has_uplink else None
     if bridge not in world.nodes[node].bridges or bridge in world.nodes[node].unapplied:
         return None
     return set_mtus(world, node).get(bridge, _DEFAULT_MTU)
@@ -113,7 +107,7 @@ def check_nic_at_start(world: World, guest: Guest, option: str) -> None:
     if (bridge := net.get("bridge")) is None:
         return
     limit, mtu = bridge_mtu(world, guest.node, bridge), int(net.get("mtu", "1"))
-    vnet, node = world.vnets.get(bridge), world.nodes[guest.node]
+    vnet, node = world.sdn.vnets.get(bridge), world.nodes[guest.node]
     is_virtio = "virtio" in net or net.get("model") == "virtio"
     error = ""
     if limit is None:

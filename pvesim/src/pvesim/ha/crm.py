@@ -9,6 +9,7 @@ from collections.abc import Callable, Mapping
 from pvesim.core.engine import World
 from pvesim.core.ha_state import Service
 from pvesim.core.state import Guest, Kind
+from pvesim.ha import groups as ha_groups
 from pvesim.ha import lrm as ha_lrm
 from pvesim.ha import rules as ha_rules
 from pvesim.replication import copies
@@ -60,6 +61,7 @@ def _tick(world: World) -> None:
             world.ha.offline_since.setdefault(name, world.now)
     if world.ha.master not in here:
         world.ha.master = min(here, default=world.ha.master)
+    ha_groups.convert(world)
     for _, service in sorted(world.ha.services.items()):
         _update(world, service)
     for name, at in list(world.ha.lock_ends_at.items()):

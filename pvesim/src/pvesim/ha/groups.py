@@ -1,6 +1,7 @@
 """Configure the HA groups of PVE 8 (``PVE/API2/HA/Groups.pm``). PVE 9 has rules instead."""
 
 from pvesim.core.call import Call
+from pvesim.core.engine import World
 from pvesim.ha import rules as ha_rules
 from pvesim.messages import ApiError, Row
 from pvesim.outside import Json
@@ -10,9 +11,28 @@ _INTEGERS = {"restricted", "nofailback"}
 
 
 def _groups(call: Call, action: str) -> dict[str, dict[str, str]]:
-    if not ha_rules.has_groups(call.world):
+    if not ha_rules.has_groups(call.world, call.node):
         raise ApiError(f"cannot {action}: ha groups have been migrated to rules")
     return call.world.ha.groups
+
+
+def convert(world: World) -> None:
+    """Replace the groups by rules, if all nodes have PVE 9 and are in normal operation.
+
+    It follows ``try_persistent_group_migration`` in ``PVE/HA/Manager.pm``.
+    """
+    ha = world.ha
+    if not ha.groups or ha.maintenance or ha.stopped_lrms or not world.is_quorate():
+        return
+    if any(one.release < (9,) or not world.is_online(one.name) for one in world.nodes.values()):
+        return
+    ha.rules = ha_rules.with_groups(world)
+    for service in ha.services.values():
+        if ha.groups.get(service.options.pop("group", ""), {}).get("nofailback") == "1":
+            service.options["failback"] = "0"
+    ha.groups = {}
+    for name in ("rules", "resources", "groups"):
+        world.wrote_file(f"ha/{name}.cfg")
 
 
 def _row(name: str, group: dict[str, str]) -> Row:

@@ -96,7 +96,7 @@ def add(call: Call) -> None:
         raise ApiError(f"resource '{sid}' - guest with ID {vmid} is not {name}")
     if guest.is_template:
         raise ApiError(f"unable to add template '{sid}' to HA")
-    if "group" in call.params and not ha_rules.has_groups(world):
+    if "group" in call.params and not ha_rules.has_groups(world, call.node):
         raise ApiError("cannot create ha resource: ha groups have been migrated to rules")
     if sid in world.ha.services:
         raise ApiError(f"create resource failed: resource ID '{sid}' already defined")
@@ -124,7 +124,7 @@ def update(call: Call) -> None:
     world = call.world
     service = _service(call, "update resources config failed: ")
     if group := call.get("group"):
-        if not ha_rules.has_groups(world):
+        if not ha_rules.has_groups(world, call.node):
             raise ApiError("invalid parameter 'group': ha groups have been migrated to rules")
         if group not in world.ha.groups:
             raise ApiError(f"HA group '{group}' does not exist")

@@ -19,14 +19,16 @@ def _foreign(world: World, kind: str) -> tuple[str, ...]:
     return ("affinity",) if ha_rules.is_older(world, 9, 2, 6) else ()
 
 
-def _since_9(handler: Handler) -> Handler:
-    """Return a handler that does not exist in PVE 8."""
+def _since_9(handler: Handler, verb: str = "") -> Handler:
+    """Return a handler that PVE 8 lacks. With ``verb``, it also waits for the end of the groups."""
 
     def answer(call: Call) -> Json | SimResponse:
-        if ha_rules.has_groups(call.world):
+        if call.world.nodes[call.node].release < (9,):
             path = call.route.template.format_map(call.params)
             text = f"Method '{call.route.method} {path}' not implemented"
             raise ApiError(text, status=501, bare=True)
+        if verb and call.world.ha.groups:
+            raise ApiError(f"cannot {verb} ha rule: ha groups have not been migrated yet")
         return handler(call)
 
     return answer
@@ -38,14 +40,15 @@ def _digest(world: World) -> str:
 
 
 def _row(world: World, name: str) -> Row:
-    rule = world.ha.rules[name]
+    listed = ha_rules.with_groups(world)
+    rule = listed[name]
     row: Row = {key: int(value) if key in _INTEGERS else value for key, value in rule.items()}
     row |= {
         "rule": name,
         "digest": _digest(world),
-        "order": list(world.ha.rules).index(name) + 1,
+        "order": list(listed).index(name) + 1,
     }
-    if errors := ha_rules.errors(world, world.ha.rules).get(name):
+    if errors := ha_rules.errors(world, listed).get(name):
         row["errors"] = {"resources": list[Json](errors)}
     return row
 
@@ -54,7 +57,7 @@ def rules(call: Call) -> Json:
     """Answer ``GET /cluster/ha/rules``. An invalid rule is listed with its error."""
     world, kind, sid = call.world, call.get("type"), call.get("resource")
     rows: list[Json] = []
-    for name, rule in world.ha.rules.items():
+    for name, rule in ha_rules.with_groups(world).items():
         if kind is not None and rule["type"] != kind:
             continue
         if sid is not None and sid not in split_list(rule["resources"]):
@@ -66,7 +69,7 @@ def rules(call: Call) -> Json:
 def rule(call: Call) -> Json:
     """Answer ``GET /cluster/ha/rules/{rule}``."""
     name = call.params["rule"]
-    if name not in call.world.ha.rules:
+    if name not in ha_rules.with_groups(call.world):
         raise ApiError(f"no such ha rule '{name}'")
     return _row(call.world, name)
 
@@ -149,8 +152,8 @@ def remove_rule(call: Call) -> None:
 
 HANDLERS: Handlers = {
     "GET /cluster/ha/rules": _since_9(rules),
-    "POST /cluster/ha/rules": _since_9(add_rule),
+    "POST /cluster/ha/rules": _since_9(add_rule, "create"),
     "GET /cluster/ha/rules/{rule}": _since_9(rule),
-    "PUT /cluster/ha/rules/{rule}": _since_9(update_rule),
+    "PUT /cluster/ha/rules/{rule}": _since_9(update_rule, "update"),
     "DELETE /cluster/ha/rules/{rule}": _since_9(remove_rule),
 }

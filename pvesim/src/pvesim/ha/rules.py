@@ -19,9 +19,25 @@ def is_older(world: World, *version: int) -> bool:
     return tuple(map(int, world.spec.nodes[0].version.split("."))) < version
 
 
-def has_groups(world: World) -> bool:
-    """Return whether HA has the groups of PVE 8, and no rules."""
-    return is_older(world, 9)
+def has_groups(world: World, node: str) -> bool:
+    """Return whether a node accepts HA groups. PVE 9 does until the last one is converted."""
+    return world.nodes[node].release < (9,) or bool(world.ha.groups)
+
+
+def with_groups(world: World) -> dict[str, dict[str, str]]:
+    """Return the rules, and one for each group in use (``migrate_groups_to_rules``)."""
+    found = dict(world.ha.rules)
+    for name, group in world.ha.groups.items():
+        sids = [one.sid for one in world.ha.services.values() if one.options.get("group") == name]
+        if sids:
+            found[f"ha-group-{name}"] = {
+                "type": "node-affinity",
+                "resources": ",".join(sorted(sids)),
+                "nodes": ",".join(sorted(split_list(group["nodes"]))),
+                **({"strict": group["restricted"]} if "restricted" in group else {}),
+                "comment": group.get("comment") or f"Generated from HA group '{name}'.",
+            }
+    return found
 
 
 def rules_for(world: World, sid: str, kind: str) -> list[dict[str, str]]:

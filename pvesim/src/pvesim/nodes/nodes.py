@@ -76,10 +76,10 @@ def node_status(call: Call) -> Json:
 
 
 def _vnets(call: Call) -> list[Json]:
-    """Return the virtual networks of a node that the caller may see."""
+    """Return the virtual networks that the caller may see. PVE calls each applied one active."""
     return [
         {"iface": name, "type": "vnet", "active": "1", "vlanaware": int(vnet.get("vlanaware", 0))}
-        for name, vnet in option_rules.vnets_of(call.world, call.node).items()
+        for name, vnet in call.world.sdn.vnets_of(call.node).items()
         if any(
             call.may(f"/sdn/zones/{vnet['zone']}/{name}", privilege)
             for privilege in ("SDN.Audit", "SDN.Use")

@@ -83,6 +83,8 @@ def _plan(call: Call, newid: int, target: str) -> _Plan:
     section = guest.snapshots[snapname] if snapname else guest.config
     is_shared = _check_disks_access(call, section, storage_name)
     grants.check_bridges(call, section)
+    if world.nodes[call.node].release >= (9, 2):
+        grants.check_cpu_model(call, section)
     if target and not is_shared:
         raise ApiError(f"can't clone VM to node '{target}' (VM uses local storage)")
     if newid in world.guests:

@@ -197,6 +197,7 @@ def _prepared(call: Call) -> _Change:
         tags.check(call, call.vmid, old.get("tags", ""), change.params.get("tags", ""))
     touched = {key: old[key] for key in (*change.params, *change.delete) if key in old}
     grants.check_bridges(call, touched, change.params)
+    grants.check_cpu_model(call, change.params, old.get("cpu", ""))
     return change
 
 

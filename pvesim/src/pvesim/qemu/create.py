@@ -37,6 +37,7 @@ def create(call: Call) -> Json:
     grants.check_devices(call, config, vmid, pool)
     qemu_options.check_permissions(call, vmid, config, pool)
     grants.check_bridges(call, config)
+    grants.check_cpu_model(call, config)
     qemu_disks.check_drives(call, config)
     refuse_taken(call, vmid)
     for key in drives.numbered(config, "net"):

@@ -48,6 +48,7 @@ def qemu(call: Call) -> Json:
         grants.check_devices(call, overrides, call.vmid, pool)
         qemu_options.check_permissions(call, call.vmid, overrides, pool)
         grants.check_bridges(call, overrides)
+        grants.check_cpu_model(call, overrides)
     try:
         _reserve(call)
     except ApiError as error:

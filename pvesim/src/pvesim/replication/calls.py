@@ -8,7 +8,6 @@ import hashlib
 from pvesim.core import calendar_event
 from pvesim.core.call import Call, Handlers, constant
 from pvesim.core.state import Replication
-from pvesim.ha import rules as ha_rules
 from pvesim.messages import ApiError, Row, bad_parameters
 from pvesim.outside import Json
 from pvesim.qemu.config import split_list
@@ -41,7 +40,7 @@ def _job(call: Call, missing: str) -> Replication:
 
 def _demand(call: Call) -> None:
     """Check the privilege to change a job. ``VM.Replicate`` is new in PVE 9."""
-    if ha_rules.is_older(call.world, 9):
+    if call.world.nodes[call.node].release < (9,):
         call.demand("/storage", "Datastore.Allocate")
     else:
         call.demand(f"/vms/{call.params['id'].partition('-')[0]}", "VM.Replicate")

@@ -143,9 +143,7 @@ def _cpu(value: str) -> str:
     model = cpu.get("cputype", "")
     if not model:
         return "CPU is missing cputype\n"
-    if model.startswith("custom-"):  # Simulated clusters have no custom models.
-        return f"Custom cputype '{model.removeprefix('custom-')}' not found\n"
-    if model not in _CPU_MODELS:
+    if model not in _CPU_MODELS and not model.startswith("custom-"):  # See ``check_cpu_model``.
         return f"Built-in cputype '{model}' is not defined (missing 'custom-' prefix?)\n"
     if any(flag[1:] not in _CPU_FLAGS for flag in cpu.get("flags", "").split(";") if flag):
         return f"VM-specific CPU flags must be a subset of: {', '.join(_CPU_FLAGS)}\n"
