@@ -16,6 +16,7 @@ from qlop.model.guest.guest import Power
 from qlop.model.ids import NodeName
 from qlop.model.orders import Order
 from qlop.model.plan.plan import Plan, PlanInput
+from qlop.model.plan.questions import Questions
 from qlop.observer.observer import Observer
 from qlop.planner import planner
 from qlop.telemetry.clock import SystemIds
@@ -55,7 +56,9 @@ class SimSite:
         environment, source = self.environment, self._seen().source
         assert source is not None
         observer = Observer(environment.api, environment.clock)
-        observed = await observer.observe(wanted_reads(source.desired))
+        wanted = wanted_reads(source.desired)
+        questions = wanted.questions.joined(Questions(votes=True))
+        observed = await observer.observe(replace(wanted, questions=questions))
         await observer.close()
         orders = orders_of([*environment.book.orders(), *assumed])
         source = replace(source, observed=observed, orders=orders, now=observed.taken_at)

@@ -287,7 +287,7 @@ def check_read(needed: Questions, asked: Questions, observed: Observed) -> None:
     """
     unread = Questions(
         objects=needed.objects - observed.objects.keys(),
-        ha_services=needed.ha_services and observed.votes is None,
+        ha_services=needed.ha_services and observed.ha_services is None,
         replication=observed.replication is None
         and (needed.objects >= SURVIVE_KINDS or (needed.permissions and needed.replication)),
         permissions=needed.permissions and observed.permissions is None,

@@ -15,6 +15,13 @@ _KINDS = {"hostpci": "pci", "usb": "usb", "virtiofs": "dir"}
 _NOUNS = {"pci": "PCI", "usb": "USB", "dir": "directory"}
 _PCI_FUNCTIONS = 8
 _ON_EACH_NODE = ("/dev/net/tun", "/dev/fuse", "/dev/kvm")
+_OF_LINUX = (
+    r"/dev/(net|kmsg|null|zero|full|u?random)|/proc(/.*)?|/sys(/fs/cgroup|/kernel/\w+)?"
+    r"|/etc/localtime|(/usr)?/lib/modules"
+)
+"""Other paths that each node has."""
+_MOUNTED = re.compile(r"^lxc\.mount\.entry = (/\S*)", re.MULTILINE)
+PATH_HINT = "remove the lxc line, or write the nodes that have this path in spec.placement.nodes"
 _OWNER = re.compile(r"(?:.*/)?(?:([0-9]{3,9})/|(?:vm|base|subvol|basevol)-([0-9]{3,9})-)[^/]*")
 
 
@@ -102,6 +109,12 @@ def ties_of_options(options: Options) -> dict[str, str]:
         ):
             found[key] = "remove the device"
     return found
+
+
+def mounted_paths(options: Options) -> list[str]:
+    """Return the paths that ``lxc`` lines mount from the node, and that another node may lack."""
+    paths = {one.rstrip("/") or "/" for one in _MOUNTED.findall(str(options.get("lxc", "")))}
+    return sorted(one for one in paths - {*_ON_EACH_NODE} if not re.fullmatch(_OF_LINUX, one))
 
 
 def ties_of_disks(disks: Mapping[str, tuple[str, Properties]]) -> dict[str, str]:

@@ -75,6 +75,8 @@ class Questions:
     """Read the replication jobs of all guests."""
     ha_services: bool = False
     """Read each minute whether PVE HA could recover guests: its services, rules and votes."""
+    votes: bool = False
+    """Read each minute the votes of the nodes and the QDevice, because a node may be rebooted."""
     fresh_offers: bool = False
     """Read the equipment of the nodes each minute, because a failover depends on it."""
     cpus: bool = False

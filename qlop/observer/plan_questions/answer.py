@@ -177,7 +177,7 @@ class AnswerReader:
         if is_read and asked.replication:
             self._replication.forget()
             await self._node_limits.read(now)
-        await self._ha_services.read_due(now, wanted=asked.ha_services, with_lists=is_read)
+        await self._ha_services.read_due(now, asked, with_lists=is_read)
         nodes_of = None
         if asked.replication and self._protection.found and self._replication.is_due(now):
             nodes_of = {

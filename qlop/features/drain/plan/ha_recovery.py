@@ -7,7 +7,7 @@ remaining nodes by their load at that time, so a guest must be able to run on ea
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 
-from qlop.features.drain.plan import targets
+from qlop.features.drain.plan import quorum, targets
 from qlop.features.drain.plan.move import Move
 from qlop.guests.builder.capacity import promised_bytes
 from qlop.guests.builder.plan_builder import PlanBuilder
@@ -19,12 +19,9 @@ from qlop.model.guest import hotplug
 from qlop.model.guest.guest import Disk, Power
 from qlop.model.ids import NodeName, VmId
 from qlop.model.observed.ceph import is_on_ceph
-from qlop.model.observed.ha_services import CONNECTED, Votes
 from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.reading import Known, Unknown
 from qlop.model.units import MIB, rounded_size
-
-REPAIR_QDEVICE = "Start corosync-qnetd on its machine, and check `pvecm status` on each node."
 
 _NOT_RECOVERED = frozenset({"error", "disabled", "freeze"})
 
@@ -122,17 +119,11 @@ def _of_services(
 def _of_cluster(
     guest: ObservedGuest, nodes: Sequence[NodeName], observed: Observed
 ) -> Iterator[tuple[str, str]]:
-    offline = ", ".join(sorted(name for name, node in observed.nodes.items() if not node.online))
-    left = [name for name, node in observed.nodes.items() if node.online and name != guest.node]
-    votes = observed.votes.value if isinstance(observed.votes, Known) else None
-    if (votes or offline) and not (votes or Votes()).are_enough(left, observed.nodes):
-        lost = "the remaining nodes would have no quorum."
-        if votes and votes.qdevice not in {"", CONNECTED}:
-            yield f"The QDevice does not vote ({votes.qdevice}), so {lost}", REPAIR_QDEVICE
-        elif offline:
-            yield f"Without {offline}, {lost}", f"Bring {offline} back."
-        else:
-            yield lost.capitalize(), "Add a node or a QDevice. `pvecm status` shows the votes."
+    is_judged = isinstance(observed.votes, Known) or not all(
+        map(observed.is_online, observed.nodes)
+    )
+    if is_judged and (lost := quorum.lost_without(guest.node, observed)):
+        yield lost
     if not nodes:
         yield (
             "The rules of PVE HA allow no other node that is online and not in maintenance.",

@@ -4,7 +4,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from itertools import combinations, islice, product
 
-from qlop.features.drain.plan import plan_moves, progress, targets
+from qlop.features.drain.plan import plan_moves, progress, quorum, targets
 from qlop.features.drain.plan.move import Move, how_to_end
 from qlop.features.drain.plan.node_failures import (
     after_moves,
@@ -39,6 +39,7 @@ def step_of(source: PlanInput, plan: Plan, node: NodeName) -> MaintenanceStep:
     planned = (
         {} if obstacles else best_targets(source, [move for move in moves if not move.in_flight])
     )
+    at_risk = replicas_at_risk((move for move in moves if move.is_moved_by_ha), source.observed)
     return MaintenanceStep(
         node=node,
         guests=drain.guests,
@@ -46,14 +47,12 @@ def step_of(source: PlanInput, plan: Plan, node: NodeName) -> MaintenanceStep:
         runs_qlop=any(move.runs_qlop for move in moves),
         obstacles=obstacles,
         targets=planned,
-        warnings=tuple(
-            f"{one.message} {one.remedy}"
-            for one in replicas_at_risk(
-                (move for move in moves if move.is_moved_by_ha), source.observed
-            )
+        warnings=(
+            *(f"{one.message} {one.remedy}" for one in at_risk),
+            *filter(None, [quorum.qdevice_note(node, source.observed)]),
         ),
         without_spare=()
-        if obstacles
+        if obstacles or len(source.observed.nodes) < 3  # Two nodes never have a spare one.
         else tuple(_without_spare(after_moves(source, planned), node)),
     )
 
@@ -66,8 +65,10 @@ def _cluster_obstacles(source: PlanInput, plan: Plan, node: NodeName) -> Iterato
             yield f"Node {name} is offline. Bring it back."
         elif name != node and (other.maintenance or name in drained):
             yield f"Node {name} is in maintenance. End that first: {how_to_end(source, name)}."
-    if len(nodes) < 3:
-        yield "A reboot could end the quorum of so few nodes. Check `pvecm status`, and use `qlop drain`."
+    if all(one.online for one in nodes.values()) and (
+        why := quorum.against_reboot(node, source.observed)
+    ):
+        yield f"A reboot of {node} may end the quorum. {why}"
     if node in source.desired.cluster.maintenance:
         yield f"Node {node} is in spec.maintenance, so its guests would not return. Remove it there."
     if orders.freezes or any(order.scope.name == node for order in orders.suspensions):

@@ -3,7 +3,7 @@
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
-from qlop.features.drain.plan import homes, move_order
+from qlop.features.drain.plan import homes, move_order, quorum
 from qlop.features.drain.plan.move import Move, is_starting, waiting
 from qlop.guests.builder.decisions import REPLAN_AFTER
 from qlop.guests.builder.plan_builder import PlanBuilder
@@ -14,6 +14,7 @@ from qlop.model.observed.ceph import PLUGINS
 from qlop.model.plan.plan import (
     PlanInput,
 )
+from qlop.model.plan.questions import Questions
 from qlop.model.units import MIB
 from qlop.model.verdict import Held, Hold
 
@@ -26,6 +27,7 @@ def drains(builder: PlanBuilder, moves: Sequence[Move]) -> tuple[NodeDrain, ...]
     """Return the nodes that are drained, or whose guests return."""
     if moves:
         builder.replan_at(builder.source.now + REPLAN_AFTER)
+    builder.ask(Questions(votes=bool(builder.capacity.drained)))
     nodes = sorted(builder.capacity.drained | {move.drain for move in moves})
     return tuple(
         _drain(builder, node, [move for move in moves if move.drain == node]) for node in nodes
@@ -119,13 +121,11 @@ def _state(
         observed.is_online(node) and any(task.node == node for task in builder.tasks.values())
     ):
         return DrainState.DRAINING, "A task is still running on the node."
-    others = sum(other.online for other in observed.nodes.values() if other.name != node)
-    if observed.is_online(node) and 2 * others <= len(observed.nodes):
-        return (
-            DrainState.DRAINED,
-            "WARNING: without this node, the cluster may lose its quorum. Check `pvecm status` before a reboot.",
-        )
-    return DrainState.DRAINED, ""
+    if not observed.is_online(node):
+        return DrainState.DRAINED, ""
+    if why := quorum.against_reboot(node, observed):
+        return DrainState.DRAINED, f"WARNING: a reboot of {node} may end the quorum. {why}"
+    return DrainState.DRAINED, quorum.qdevice_note(node, observed)
 
 
 def _cause(builder: PlanBuilder, node: NodeName) -> str:

@@ -3,7 +3,7 @@
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
 
-from qlop.features.drain.plan.ha_recovery import REPAIR_QDEVICE
+from qlop.features.drain.plan.quorum import REPAIR_QDEVICE
 from qlop.guests.builder import missing_privilege
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.changes import replication_targets
@@ -116,6 +116,8 @@ def needs_of(
     options = have.options if have else want.options
     paths = {slot: (disk.volume, disk.properties) for slot, disk in disks.items()}
     devices = node_device.ties_of_options(options) | node_device.ties_of_disks(paths)
+    if want.placement.allowed is None:
+        devices |= dict.fromkeys(node_device.mounted_paths(options), node_device.PATH_HINT)
     for key, hint in devices.items() if wanted.ha else ():
         message = f"{key} exists only on one node, so the guest can't start on another node."
         ties.append(

@@ -12,6 +12,7 @@ from qlop.model.ids import NodeName
 from qlop.model.observed import ceph
 from qlop.model.observed.ha_services import CephRisks, HaServices, Votes
 from qlop.model.observed.state import Observed
+from qlop.model.plan.questions import Questions
 from qlop.model.reading import Known, Unknown
 from qlop.ports import Json, PveApi
 from qlop.pve.calls import read_calls
@@ -32,23 +33,30 @@ class HaServiceReader:
     def __init__(self, api: PveApi) -> None:
         self._api = api
         self._tried_at: datetime | None = None
+        self._wanted = False, False
         self.read_at: dict[Fact, datetime] = {}
         self.found: Known[HaServices] | Unknown | None = None
         self.votes: Known[Votes] | Unknown | None = None
 
-    async def read_due(self, now: datetime, *, wanted: bool, with_lists: bool) -> None:
+    async def read_due(self, now: datetime, asked: Questions, *, with_lists: bool) -> None:
         """Read the data if it is needed and old; forget it if it is not needed."""
-        if not wanted:
-            self.found = self.votes = self._tried_at = None
+        wanted = asked.ha_services, asked.votes
+        if wanted != self._wanted:
+            self._wanted, self._tried_at = wanted, None
+        if not asked.ha_services:
+            self.found = None
+        if not any(wanted):
+            self.votes = None
             return
         if not with_lists and self._tried_at and abs(now - self._tried_at) < PERIOD:
             return
         self._tried_at, api = now, self._api
-        self.found = await ask(api, migration.ha_status(), parse_ha_services, TIMEOUT_S)
+        if asked.ha_services:
+            self.found = await ask(api, migration.ha_status(), parse_ha_services, TIMEOUT_S)
         if isinstance(self.found, Known):
             self.read_at[Fact.HA_MANAGER] = now
         last = self.votes.value if isinstance(self.votes, Known) else None
-        if last is not None and not (with_lists or last.qdevice or len(last.of_nodes) == 2):
+        if last and not (with_lists or asked.votes or last.qdevice or len(last.of_nodes) == 2):
             return
         nodes = await ask(api, migration.node_votes(), parse_votes, TIMEOUT_S)
         state = await ask(api, read_calls.qdevice(), parse_qdevice, TIMEOUT_S)
