@@ -87,7 +87,7 @@ def is_ours(found: ObservedObject, clusters: Collection[ClusterName]) -> bool:
     """Return whether qlop manages an object. ``clusters`` are all names that the cluster had."""
     mark, name = found.mark, found.subject.object_id
     # The upgrade to PVE 9 makes a rule of each HA group, with its comment (PVE/HA/Groups.pm).
-    names = {name, name.replace("ha-rule/ha-rule-", "ha-group/", 1)}
+    names = {name, name.replace("ha-rule/ha-group-", "ha-group/", 1)}
     return mark is not None and mark.cluster in clusters and mark.object_id in names
 
 

@@ -108,6 +108,6 @@ def test_only_own_objects_of_own_guests_are_changed():
 def test_group_stays_ours_when_pve_9_makes_a_rule_of_it():
     group = own("ha-group/qlop-10000")
     assert is_ours(
-        replace(group, subject=parse_subject("ha-rule/ha-rule-qlop-10000")), {b.CLUSTER}
+        replace(group, subject=parse_subject("ha-rule/ha-group-qlop-10000")), {b.CLUSTER}
     )
     assert not is_ours(replace(group, subject=parse_subject("ha-rule/other")), {b.CLUSTER})

@@ -29,8 +29,10 @@ def set_up(spec: ClusterSpec, manifests: Mapping[str, str], more: Iterable[str])
         if grant.path == privileges.STORAGE_PATH and "backup" in storage.content
     )
     roles: dict[str, list[str]] = {}
+    before_9 = spec.nodes[0].version.startswith("8.")
     for grant in grants:
-        roles.setdefault(grant.role, []).extend(grant.privileges)
+        names = required_privileges.names_for(grant.privileges, before_9=before_9)
+        roles.setdefault(grant.role, []).extend(names)
     user, _, name = CALLER.partition("!")
     acl = dict.fromkeys(
         AclSpec(path=grant.path, who=who, role=grant.role, propagate=grant.propagates)

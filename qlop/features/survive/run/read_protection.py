@@ -29,7 +29,8 @@ RETRY = timedelta(minutes=1)
 class ProtectionReader:
     """Reads and keeps these objects as long as a plan asks for them.
 
-    PVE 8 has no rules, and PVE 9 has no groups. That list is ``Absent``.
+    Either the rules or the groups are ``Absent``. PVE 9 keeps the groups, and refuses changes of
+    rules, until all nodes are upgraded. Only until then does it list the group of a resource.
     """
 
     def __init__(self, api: PveApi) -> None:
@@ -86,13 +87,19 @@ class ProtectionReader:
             failed = next(one for one in (given, version) if isinstance(one, Unknown))
             return dict.fromkeys(SURVIVE_KINDS, ObservedObjects(read_at=now, found=failed))
         is_old, found = version.value < (9,), {}
+        resources = await self._list(SubjectKind.HA_RESOURCE, given.value)
+        has_groups = is_old or (
+            isinstance(resources, Known)
+            and any("group" in one.options for one in resources.value.values())
+        )
+        unused = SubjectKind.HA_RULE if has_groups else SubjectKind.HA_GROUP
+        known = {SubjectKind.HA_RESOURCE: resources, unused: Absent()}
         for kind in sorted(SURVIVE_KINDS, key=lambda kind: kind.value):
             lacking = parse_objects.missing_to_change(kind, given.value)
             if is_old and kind is SubjectKind.REPLICATION:
                 has = "Datastore.Allocate" in privileges_at("/storage", given.value)
                 lacking = "" if has else "Datastore.Allocate on /storage"
-            is_absent = kind is (SubjectKind.HA_RULE if is_old else SubjectKind.HA_GROUP)
-            listed = Absent() if is_absent else await self._list(kind, given.value)
+            listed = known[kind] if kind in known else await self._list(kind, given.value)
             found[kind] = ObservedObjects(read_at=now, found=listed, lacking=lacking)
         return found
 
