@@ -30,6 +30,7 @@ class Feature(Enum):
     IMAGES = "fetch and delete images"
     RANDOM_NUMBERS = "use the random number generator of a node"
     MAPPINGS = "use resource mappings"
+    CPU_MODELS = "use custom CPU models"
     HA = "manage HA resources and rules"
     REPLICATION = "manage replication jobs"
     REPLICATION_BEFORE_9 = "manage replication jobs on PVE 8"
@@ -61,6 +62,7 @@ RUNNER_PATH: Final = "/vms/VMID"
 STORAGE_PATH: Final = "/storage/STORAGE"
 IMAGES_PATH: Final = "/storage/IMAGES"
 MAPPING_PATH: Final = "/mapping/KIND/NAME"
+CPU_MODEL_PATH: Final = "/mapping/cpu/NAME"
 """Paths of the table that contain a name of the site."""
 
 LEASE_HELD: Final = "held by"
@@ -261,6 +263,13 @@ GRANTS: Final = (
         path=MAPPING_PATH,
         role="QlopMappings",
         use="[devices and shared folders](changes.md#devices), on each mapping in the manifests",
+    ),
+    Grant(
+        feature=Feature.CPU_MODELS,
+        privileges=("Mapping.Use",),
+        path=CPU_MODEL_PATH,
+        role="QlopMappings",
+        use="`cpu: {type: custom-NAME}`, from PVE 9.2 and the last updates of 9.1",
     ),
     Grant(
         feature=Feature.RANDOM_NUMBERS,

@@ -60,6 +60,7 @@ def required_features(desired: Desired) -> frozenset[Feature]:
         found.add(Feature.BACKUP_JOBS)
     for guest in desired.guests.values():
         found.update(_features_of_guest(guest, desired))
+        found.update([Feature.CPU_MODELS] if _cpu_model(guest) else ())
     return frozenset(found | _features_to_survive(desired))
 
 
@@ -83,6 +84,13 @@ def setup_features(desired: Desired | None) -> frozenset[Feature]:
 def _has_agent(guest: DesiredGuest) -> bool:
     agent = guest.options.get("agent", "")
     return (agent if isinstance(agent, str) else agent.get("enabled")) == "1"
+
+
+def _cpu_model(guest: DesiredGuest) -> str:
+    """Return the name of the custom CPU model of a VM, empty if it has none."""
+    cpu = guest.options.get("cpu", "")
+    model = cpu if isinstance(cpu, str) else cpu.get("cputype", "")
+    return model.removeprefix("custom-") if model.startswith("custom-") else ""
 
 
 def _has_probes_in_vms(desired: Desired) -> bool:
@@ -154,8 +162,10 @@ def _paths(path: str, desired: Desired | None) -> list[str]:
         return [f"/vms/{network.runner}"] if network is not None else []
     if path == privileges.IMAGES_PATH:
         return [f"/storage/{desired.cluster.image_storage if desired else DEFAULT_STORAGE}"]
+    guests = desired.guests.values() if desired is not None else ()
+    if path == privileges.CPU_MODEL_PATH:
+        return sorted({f"/mapping/cpu/{name}" for name in map(_cpu_model, guests) if name})
     if path == MAPPING_PATH:
-        guests = desired.guests.values() if desired is not None else ()
         return sorted(
             {one.path for guest in guests for one in node_device.mappings(guest.options)}
         )
@@ -186,6 +196,8 @@ def check_features(
 ) -> tuple[PrivilegeCheck, ...]:
     """Return the result for each of ``features``. ``desired`` is None without manifests."""
     features = frozenset(features)
+    if before_9:
+        features -= {Feature.CPU_MODELS}
     if before_9 and Feature.REPLICATION in features:
         features |= {Feature.REPLICATION_BEFORE_9}
     found: dict[Feature, list[Grant]] = {feature: [] for feature in Feature if feature in features}
