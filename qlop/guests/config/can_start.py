@@ -26,6 +26,9 @@ from qlop.model.reading import Absent, Known
 from qlop.model.verdict import Held, Hold
 
 _READ = "Check that the node answers, and run `qlop doctor`."
+_SDN = (
+    "Check the zone on {node}, and click Apply under Datacenter > SDN. See docs/install.md#vnets."
+)
 _CPU = (
     "Write a cpu.type that all nodes have, such as x86-64-v2, and check cpu.flags and hugepages."
 )
@@ -152,7 +155,8 @@ def unless_emergency(
 def needs_of(guest: ObservedGuest, want: DesiredGuest | None = None) -> StartNeeds:
     """Return the needs of a guest with a known configuration.
 
-    Device files and settings that qlop can't check count only if the manifest names no nodes.
+    Device files, paths in ``lxc`` lines, and settings that qlop can't check count only if the
+    manifest names no nodes.
     """
     have = config_of(guest)
     paths = {slot: (disk.volume, disk.properties) for slot, disk in have.disks.items()}
@@ -165,7 +169,10 @@ def needs_of(guest: ObservedGuest, want: DesiredGuest | None = None) -> StartNee
         home=guest.node,
         is_cpu_tried=guest.power is Power.RUNNING and "cpu" not in have.pending,
         runs=bool(promised_bytes(guest, want)),
-        ties=[key for key in ties if not (is_placed and key.startswith("dev"))],
+        ties=[
+            *(key for key in ties if not (is_placed and key.startswith("dev"))),
+            *(() if is_placed else node_device.mounted_paths(have.options)),
+        ],
         doubts=() if is_placed else sorted(portability.doubts(settings)),
         nics=[
             nic.properties
@@ -203,7 +210,7 @@ def _of_devices(
 ) -> Iterator[Obstacle]:
     if needs.ties and node != needs.home:
         text = f"lacks {needs.ties[0]} of {needs.home}"
-        yield Obstacle(Hold.NO_DEVICE, text, "Use a shared storage or a resource mapping.")
+        yield Obstacle(Hold.NO_DEVICE, text, needs.tie_remedy)
     for device in needs.mappings:
         found = capacity.mapping(device)
         if found is None:
@@ -308,8 +315,13 @@ def _of_bridges(needs: StartNeeds, node: NodeName, capacity: Capacity) -> Iterat
             # A bridge that no node lists may be a VNet that the token can't see.
             is_seen = any(nic["bridge"] in found for found in site.bridges.values())
             remedy = f"Create or correct the bridge on {node}. {'' if is_seen else VNET}".strip()
-            # ``tap_plug`` (PVE/Network.pm) does not read the VLAN list of a Linux bridge.
-            open_ = {name: replace(one, vlans=()) for name, one in site.bridges[node].items()}
+            remedy = _SDN.format(node=node) if _sdn_fault(nic, node, site) else remedy
+            # ``tap_plug`` (PVE/Network.pm) does not read the VLAN list of a Linux bridge. And a
+            # node with old SDN settings may have the VNet.
+            open_ = {
+                name: replace(one, vlans=(), is_down=one.is_down and not one.is_vnet)
+                for name, one in site.bridges[node].items()
+            }
             fatal = bridge_problem(nic, open_) if node == needs.home else ""
             is_local = is_seen or nic["bridge"].startswith("vmbr")
             fails = bool(fatal) and (is_local or _may("SDN.Use", "/sdn/zones/*", capacity))
@@ -317,6 +329,9 @@ def _of_bridges(needs: StartNeeds, node: NodeName, capacity: Capacity) -> Iterat
             fails &= is_seen or nic["bridge"] not in needs.bridges_in_use
             weight = Weight.LASTING if is_seen else Weight.PASSING
             yield Obstacle(Hold.NO_BRIDGE, fatal or text, remedy, weight, fails)
+        elif why := _sdn_fault(nic, node, site):
+            text, remedy = f"may lack VNet {nic['bridge']} ({why})", _SDN.format(node=node)
+            yield Obstacle(Hold.NO_BRIDGE, text, remedy, Weight.UNKNOWN)
         elif bridge_problem(nic, site.bridges[node], is_new=True) and _differs(
             needs, nic, node, site
         ):
@@ -330,6 +345,11 @@ def _of_bridges(needs: StartNeeds, node: NodeName, capacity: Capacity) -> Iterat
         ):
             remedy = f"Click Apply Configuration in the network settings of {node}."
             yield Obstacle(Hold.NO_BRIDGE, f"may lack {nic['bridge']}", remedy, Weight.UNKNOWN)
+
+
+def _sdn_fault(nic: Mapping[str, str], node: NodeName, site: Site) -> str:
+    found = site.bridges[node].get(nic.get("bridge", ""))
+    return found.sdn_fault if found else ""
 
 
 def _differs(needs: StartNeeds, nic: Mapping[str, str], node: NodeName, site: Site) -> bool:
@@ -426,6 +446,8 @@ def bridge_problem(
         return ""
     if bridge is None:
         return f"has no bridge {name} that qlop may use"
+    if bridge.is_down and bridge.is_vnet:
+        return f"has not applied VNet {name} ({bridge.sdn_fault})"
     if bridge.is_down and bridge.filters_vlans is not None:  # Open vSwitch may work while down.
         return f"has bridge {name}, which is not active (set Autostart, and Apply Configuration)"
     if nic.get("trunks") and bridge.filters_vlans is False:

@@ -83,13 +83,14 @@ def start_hold(
 def tie_hold(want: DesiredGuest | None, guest: ObservedGuest, have: GuestConfig) -> Held | None:
     """Return the hold of a guest that can't leave its node, because it has a raw device.
 
-    PVE moves a container with device files. qlop does so if the manifest names the nodes for it.
+    PVE moves a container with device files or with paths in ``lxc`` lines. qlop does so if the
+    manifest names the nodes for it.
     """
-    files = want.options if want is not None and want.placement.allowed is None else {}
     keys = [key for key, value in have.options.items() if node_device.is_raw(key, value)]
     remedy = "Remove them from the guest, or use resource mappings that other nodes have too."
-    if not keys:
-        keys = [key for key, value in files.items() if node_device.is_special_file(key, value)]
+    if not keys and want is not None and want.placement.allowed is None:
+        keys = [key for key, one in want.options.items() if node_device.is_special_file(key, one)]
+        keys += node_device.mounted_paths(have.options)
         remedy = "Remove them, or write the nodes that have them in spec.placement.nodes."
     message = f"The guest uses devices of {guest.node}: {', '.join(sorted(keys))}."
     return Held(reason=Hold.NO_DEVICE, message=message, remedy=remedy) if keys else None

@@ -60,8 +60,9 @@ def why_only_root(
 
 def is_tied(content: BackupContent) -> bool:
     """Return whether a guest uses devices or directories that only its own node has."""
-    has_devices = any(base_of(key) == "dev" for key in content.config.options)
-    return has_devices or bool(raw_devices(content) or restored_disks.node_paths(content))
+    options = content.config.options
+    paths = node_device.mounted_paths(options) or restored_disks.node_paths(content)
+    return bool(paths or raw_devices(content)) or any(base_of(key) == "dev" for key in options)
 
 
 def reasons(content: BackupContent, rights: ReadRights) -> list[str]:

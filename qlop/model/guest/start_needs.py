@@ -58,6 +58,13 @@ class StartNeeds:
     """The bridges with which the guest runs on ``home``."""
 
     @property
+    def tie_remedy(self) -> str:
+        """Return how to free the guest from its first tie, which is an option or a path."""
+        if self.ties[0].startswith("/"):
+            return f"{node_device.PATH_HINT.capitalize()}."
+        return "Use a shared storage or a resource mapping."
+
+    @property
     def depends_on_cpu(self) -> bool:
         """Return whether some usual processors can't run the guest."""
         return bool(self.cpu_flags or self.has_other_cpu_flags or self.options.get("hugepages"))

@@ -48,6 +48,8 @@ class Bridge:
     """Whether it is a virtual network of the SDN."""
     is_down: bool = field(default=False, repr=False)
     """Whether its interface is missing or down. PVE also lists bridges that are not applied."""
+    sdn_fault: str = field(default="", repr=False)
+    """Why a VNet is down, or why it may be."""
 
     @property
     def default_mtu(self) -> int | None:

@@ -31,6 +31,7 @@ class OfferReader:
         self._needed = self._answered = Questions()
         self._nodes: frozenset[NodeName] = frozenset()
         self._versions: set[str] = set()
+        self._has_vnet_fault = False
         self._tried_at: datetime | None = None
         self.read_at: ReadTimes = {}
         self.found = NodeOffers()
@@ -46,7 +47,9 @@ class OfferReader:
         if self._disks.found != self.found.shared_disks:
             self.found = replace(self.found, shared_disks=self._disks.found)
         needed = replace(self._needed, cpus=True) if asked.ha_services else self._needed
-        has_failed = asked.ha_services and self.read_at.get(Fact.NODE_OFFERS) != self._tried_at
+        has_failed = asked.ha_services and (
+            self._has_vnet_fault or self.read_at.get(Fact.NODE_OFFERS) != self._tried_at
+        )
         period = SHORT_NODE_PERIOD if asked.fresh_offers or has_failed else NODE_PERIOD
         is_fresh = self._tried_at is not None and abs(now - self._tried_at) < period
         self._nodes &= overview.online
@@ -63,6 +66,9 @@ class OfferReader:
             and (not self._versions or self._nodes <= machines.keys())
         ):
             self.read_at = {Fact.NODE_OFFERS: now}
+        self._has_vnet_fault = any(
+            b.sdn_fault for one in new.bridges.values() for b in one.values()
+        )
         kept = old.files if needed.files <= self.found.sought_files else {}
         files = {place: found for place, found in kept.items() if place[1] not in self._nodes}
         bridges, cpus = {**old.bridges, **new.bridges}, {**old.cpus, **new.cpus}

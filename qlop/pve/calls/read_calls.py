@@ -280,3 +280,13 @@ def user_tasks(node: NodeName, user: str, *, limit: int = 1000) -> PveCall:
 def node_bridges(node: NodeName) -> PveCall:
     """Read the bridges and virtual networks of a node that the token may use."""
     return _read("/nodes/{node}/network", {"node": node}, type="any_bridge")
+
+
+def node_zones(node: NodeName) -> PveCall:
+    """Read the states of the SDN zones on a node."""
+    return _read("/nodes/{node}/sdn/zones", {"node": node})
+
+
+def zone_vnets(node: NodeName, zone: str) -> PveCall:
+    """Read the states of the VNets of a zone on a node."""
+    return _read("/nodes/{node}/sdn/zones/{zone}/content", {"node": node, "zone": zone})

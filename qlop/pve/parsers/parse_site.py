@@ -16,6 +16,7 @@ from qlop.pve.parsers.payload import (
     flag,
     instant,
     integer,
+    name_in,
     objects_of,
     parse_rows,
     reading_of,
@@ -39,6 +40,23 @@ def parse_bridges(payload: Json) -> dict[str, Bridge]:
     rows, _ = objects_of(payload)
     found, _ = parse_rows(rows, _bridge)
     return {bridge.name: bridge for bridge in found if bridge.name}
+
+
+@reading_of("SDN zones")
+def parse_zones(payload: Json) -> dict[str, str]:
+    """Return the state of each zone on a node: ``available``, ``pending`` or ``error``."""
+    return {name_in(row, "zone"): name_in(row, "status") for row in rows_of(payload)}
+
+
+@reading_of("VNets")
+def parse_vnet_errors(payload: Json) -> dict[str, str]:
+    """Return the error of each VNet of a zone on a node, empty if it is available."""
+    return {
+        name_in(row, "vnet"): ""
+        if (state := name_in(row, "status")) == "available"
+        else str(row.get("statusmsg") or state)
+        for row in rows_of(payload)
+    }
 
 
 @reading_of("network")

@@ -5,19 +5,19 @@ of a required file. Unreadable data is unknown: it does not delay a cycle for lo
 """
 
 import asyncio
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from datetime import datetime, timedelta
 from typing import TypeVar
 
 from qlop.model.guest.node_device import owner_of
 from qlop.model.ids import NodeName, StorageId, VmId
-from qlop.model.observed.node_offers import Site
+from qlop.model.observed.node_offers import Bridge, Site
 from qlop.model.reading import Known, Unknown
 from qlop.model.subject import SubjectKind
 from qlop.ports import Json, PveApi, PveCall
 from qlop.pve.calls import images, objects, read_calls
 from qlop.pve.parsers import parse, parse_objects, parse_site
-from qlop.pve.reads import api_reads
+from qlop.pve.reads import api_reads, vnets
 from qlop.pve.reads.assemble import Overview
 
 T = TypeVar("T")
@@ -96,12 +96,7 @@ class SiteReader:
         rights, pools, bridges, files, processors = await asyncio.gather(
             self._ask(read_calls.permissions(), parse.parse_permissions),
             self._ask(objects.listing(SubjectKind.POOL), parse_site.parse_pools),
-            asyncio.gather(
-                *(
-                    self._ask(read_calls.node_bridges(node), parse_site.parse_bridges)
-                    for node in nodes
-                )
-            ),
+            asyncio.gather(*map(self._bridges, nodes)),
             asyncio.gather(*(self._files(storage, node, lists) for storage, node in stores)),
             asyncio.gather(*(self._ask(call, parse_site.parse_cpu) for call in statuses)),
         )
@@ -145,6 +140,12 @@ class SiteReader:
             for node, one in zip(nodes, found, strict=True)
             if isinstance(one, Known)
         }
+
+    async def _bridges(self, node: NodeName) -> Known[Mapping[str, Bridge]] | Unknown:
+        found = await self._ask(read_calls.node_bridges(node), parse_site.parse_bridges)
+        if isinstance(found, Unknown):
+            return found
+        return await vnets.with_states(self._api, node, found.value, TIMEOUT_S)
 
     async def _files(
         self, storage: StorageId, node: NodeName, lists: frozenset[FileList]

@@ -134,7 +134,7 @@ def _without_device(
         needs = targets.needs_of(builder, move)
         if needs.ties:
             message = f"{needs.ties[0]} exists only on {move.guest.node}."
-            found[move] = message, "Use a shared storage or a resource mapping."
+            found[move] = message, needs.tie_remedy
         elif needs.mappings:
             choices[move] = sorted(targets.demand_of(builder, move, room.memory).nodes)
     arrived: dict[NodeName, list[ObservedGuest]] = {node: [] for node in room.memory}
