@@ -64,6 +64,7 @@ def _image_calls() -> Iterator[PveCall]:
 def _node_calls() -> Iterator[PveCall]:
     yield read_calls.node_time(NODE)
     yield read_calls.node_machines(NODE)
+    yield from (read_calls.node_zones(NODE), read_calls.zone_vnets(NODE, "dmz"))
     yield read_calls.node_certificates(NODE)
     yield from (ceph_call(NODE, name) for name in ("status", "osd"))
     yield ceph_call(NODE, "cmd-safety", service="osd", id="0", action="stop")
@@ -326,6 +327,42 @@ qlop works with Proxmox VE 8.2 and later, including 9.x. With an older or newer 
 continues. PVE may then refuse calls.
 
 This page is generated: `python -m tests.pve.compatibility > docs/compatibility.md`.
+
+For a cluster that changes its version, see the [upgrade from PVE 8 to 9](nodes.md#upgrade-from-pve-8-to-9).
+
+## PVE 9.3
+
+**qlop has not run on PVE 9.3, and its calls are not compared with that API.** The facts below come from single files of
+PVE's newer source, and from other projects. The changelogs of 9.3 and the complete source were not read.
+
+### The guest identity
+
+From pve-manager 9.2.33, VMs and containers have a random `uid` and a registration time `rtime` in their option `meta`
+(`PVE/GuestIdentity.pm` in pve-guest-common). qlop neither reads nor writes them. It proves that a guest is its own by the
+VMID, the owner mark in the notes, and a hardware id: the SMBIOS UUID of a VM, or the first MAC of a container.
+
+| what PVE does | what it means for qlop |
+|---|---|
+| A guest without an identity gets one when its configuration is next written. | Nothing: `meta` is no difference from a manifest. Tests add and change it in a VM and a container of pvesim, and restore both. |
+| A restore to a free VMID takes the `uid` of the backup, unless another guest has it. | Nothing: a copy or a swapped guest has another `uid` than its original, and also its own owner mark. |
+| A restore over a guest with another `uid` fails without `allow-identity-mismatch`. The remains of a failed restore accept the same `uid` again. | qlop never sends this option, and restores only over the empty VM of a failed restore. If PVE refuses that, delete the empty VM. |
+| A guest with an identity can't migrate to a node older than 9.2.33, because that node would drop it. | qlop does not check this beforehand, so the drain of an updated node can fail while other nodes are older. `qlop maintain` needs no such move: it empties each node before its update. |
+
+### MACs
+
+A restore adds a MAC to a NIC of a VM that has none in the backup, and keeps existing MACs (the tests of the restore in
+qemu-server). This does not change the hardware id of a VM, which is no MAC.
+
+A start is said to save MACs too. The source of this was not found, nor that for containers. If PVE only adds missing MACs, no
+owner mark changes its meaning, except for a container whose first NIC had no MAC. If a hardware id does change, qlop holds the
+guest, and changes nothing on it.
+
+### VMIDs
+
+PVE records the VMIDs that were used (`PVE/GuestID.pm`). According to the project PegaProx, the datacenter option `next-id` can
+now refuse a new guest outside its range (`enforce`), or with a VMID that was used before (`enforce` with `unique`). qlop does not
+read this option. It chooses VMIDs from `vmidRange`, uses free ones again, and restores a lost guest with its old VMID. So leave
+`enforce` off. Whether it also refuses such a restore is not known.
 
 ## Options that a version does not have
 
