@@ -226,7 +226,8 @@ def test_every_group_of_privileges_is_asked_for(sites):
     asked = {
         result.feature
         for site in sites
-        for result in required_privileges.check(site, {}, before_9=True)
+        for before_9 in (True, False)
+        for result in required_privileges.check(site, {}, before_9=before_9)
     }
 
     assert_only(

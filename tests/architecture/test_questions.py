@@ -139,7 +139,7 @@ async def test_every_field_of_an_observation_is_filled():
 NOT_AWAITED_BY_PREVIEWS = """
     missing deleted vmid_uses vmids past_of archived site files backup_contents configurations
     migrations node_limits ha_rules balancer replication token_rights mappings awaits_images
-    fresh_offers cpus volumes_of reused_vmids
+    fresh_offers cpus volumes_of reused_vmids votes
 """
 
 

@@ -96,6 +96,7 @@ metadata: {name: desktop}
 spec:
   type: vm
   source: {empty: true}
+  cpu: {type: custom-lab}
   memory: 1GiB
   bios: ovmf
   efiDisk: {storage: nas}
