@@ -341,6 +341,10 @@ CLUSTER: Mapping[str, Parser] = {
         [{"id": "a", "guest": 100, "target": "b", "last_sync": 1}],
     ),
     "bridges": of_json(parse_site.parse_bridges, [{"iface": "a", "bridge_vids": "2-9 11"}]),
+    "SDN zones": of_json(parse_site.parse_zones, [{"zone": "a", "status": "error"}]),
+    "VNets": of_json(
+        parse_site.parse_vnet_errors, [{"vnet": "a", "status": "error", "statusmsg": "b"}]
+    ),
     "load": of_json(
         partial(parse_usage.parse_guest_load, vmid=100),
         [{"vmid": 100, "cpu": 0.5, "mem": 1, "maxmem": 2}],
