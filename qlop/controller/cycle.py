@@ -28,7 +28,7 @@ from qlop.model.history.records import History
 from qlop.model.ids import ActionId, CycleId, GuestName, NodeName, VmId
 from qlop.model.observed.own_machine import OwnMachine
 from qlop.model.observed.state import Observed, ObservedTask
-from qlop.model.plan.plan import Plan, PlanInput
+from qlop.model.plan.plan import Plan, PlanInput, VerifiedDumps
 from qlop.model.plan.questions import FIRST, Questions
 from qlop.model.plan.questions import NONE as NO_QUESTIONS
 from qlop.model.secret import SecretRef
@@ -119,6 +119,7 @@ class CycleRunner:
     """Returns qlop's own work in guests. The planner waits for it, like for tasks of PVE."""
     dumps: Callable[[], Mapping[tuple[str, str], tuple[datetime, ...]] | None] = lambda: None
     """Returns when the stored dumps were taken."""
+    verified_dumps: Callable[[], VerifiedDumps] = dict
     checks_journal: bool = True
     """Whether it still has to be checked that the journal has all actions of qlop."""
     source_findings: Callable[[], tuple[Finding, ...]] = tuple
@@ -285,6 +286,7 @@ class CycleRunner:
             machine=self.machine,
             has_node_ssh=self.has_node_ssh,
             dumps=self.dumps(),
+            verified_dumps=self.verified_dumps(),
             placements=self.placements,
             checks_journal=self.checks_journal and executor is not None,
             runs_load_tests=self.features.load_tests is not None,

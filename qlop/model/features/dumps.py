@@ -20,6 +20,8 @@ class DatabaseEngine(Enum):
 
     POSTGRESQL = "postgresql"
     MARIADB = "mariadb"
+    MYSQL = "mysql"
+    """Any server of this family, at the plain level: rows are only counted, and nothing is replaced."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -64,6 +66,11 @@ class DesiredDump:
     origin: Origin
     scratch_tables: tuple[str, ...] = field(default=(), repr=False)
     """Patterns of the tables whose rows do not count. Digests contain ``repr()``."""
+
+    @property
+    def is_always_plain(self) -> bool:
+        """Return whether its dumps have the plain level on any server."""
+        return self.engine is DatabaseEngine.MYSQL
 
     @property
     def retention(self) -> RetentionPolicy:
@@ -127,6 +134,8 @@ class RestoreTest:
     """How long a successful test took. None in the dumps of older versions."""
     only_flaws: bool = False
     """Whether all databases were restored, and ``problem`` only names the flaws of the dump."""
+    other_server: str = ""
+    """The server of the test guest, if it has another product or major version than the dumped one."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -162,6 +171,11 @@ class StoredDump:
     def database(self, name: str) -> StoredDatabase | None:
         """Return a database of the dump, None if it has none of this name."""
         return next((one for one in self.databases if one.name == name), None)
+
+    @property
+    def is_plain(self) -> bool:
+        """Return whether the dump has the plain level. ``server_version`` then names the product."""
+        return self.engine is DatabaseEngine.MYSQL
 
     @property
     def shrunk(self) -> Mapping[str, str]:
@@ -318,6 +332,18 @@ class RestoreRequest:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class TableRequest:
+    """Restore one table beside the existing one. Without ``into``, in the guest that is dumped."""
+
+    dump: str
+    began_at: datetime
+    database: str
+    table: str
+    """The name as a person has typed it."""
+    into: GuestName | None = None
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class CheckRequest:
     """Check the key, the server and its account for a restore, and change nothing."""
 
@@ -335,7 +361,9 @@ class AcceptRequest:
     databases: tuple[str, ...]
 
 
-DumpRequest = TakeRequest | VerifyRequest | RestoreRequest | CheckRequest | AcceptRequest
+DumpRequest = (
+    TakeRequest | VerifyRequest | RestoreRequest | TableRequest | CheckRequest | AcceptRequest
+)
 
 
 def part_name(dump: str, database: str) -> str:

@@ -11,9 +11,9 @@ from typing import Any, Final, Protocol, TypeVar
 from qlop.features.dumps.run import failure
 from qlop.features.dumps.run.encrypted_stream import Write
 from qlop.features.dumps.run.failure import DumpError, failed_command
-from qlop.features.dumps.run.sql_session import Contents
+from qlop.features.dumps.run.sql_session import Contents, SqlSession
 from qlop.features.dumps.run.swap import Gate
-from qlop.model.features.dumps import StoredDatabase
+from qlop.model.features.dumps import DatabaseEngine, StoredDatabase
 from qlop.ports import CommandResult, GuestProcess, GuestShell
 
 # What a server says about itself and about a database that it has dumped.
@@ -162,6 +162,10 @@ class DatabaseServer(Protocol):
     def shell(self) -> GuestShell:
         """Return the shell of its guest."""
 
+    @property
+    def engine(self) -> DatabaseEngine:
+        """Return the kind of its dumps."""
+
     async def version(self) -> str:
         """Return its version, ``15.18``. A server that qlop does not support is an error."""
 
@@ -205,6 +209,9 @@ class DatabaseServer(Protocol):
 
     async def drop_test_accounts(self) -> None:
         """Delete the accounts that a test has created."""
+
+    def connect(self, database: str) -> contextlib.AbstractAsyncContextManager[SqlSession]:
+        """Open a connection to ``database``."""
 
     async def comments(self) -> Mapping[str, str]:
         """Return all databases, with their comments."""

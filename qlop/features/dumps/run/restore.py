@@ -9,13 +9,14 @@ import contextlib
 import itertools
 import re
 from collections import Counter
-from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from collections.abc import AsyncIterator, Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from dataclasses import replace as changed
 from datetime import datetime
 from functools import partial
 from typing import Final
 
+from qlop.features.dumps.plan.choose import instead_of_replacing
 from qlop.features.dumps.run import swap
 from qlop.features.dumps.run.archive import DumpFolder
 from qlop.features.dumps.run.database_server import (
@@ -46,9 +47,6 @@ TEST_DATABASE: Final = "qlop_restore_test"
 """The beginning of the name of a tested database, if the test guest has one with its own name."""
 TEST_COMMENT: Final = "qlop tests a dump with this database and deletes it."
 
-_VERSION_PARTS: Final = {DatabaseEngine.POSTGRESQL: 1, DatabaseEngine.MARIADB: 2}
-"""PostgreSQL 15.4 and 15.18 have the same major version, as have MariaDB 10.11.2 and 10.11.19."""
-
 _DENIED: Final = re.compile(r"denied|must be ")
 
 Wanted = Sequence[tuple[StoredDatabase, str]]
@@ -77,12 +75,15 @@ class Restorer:
 
     async def test(self) -> RestoreTest:
         """Restore all accounts and databases, compare their contents, and delete them again."""
+        other = hint = ""
         try:
-            await self.check_same_version()
+            other = await self.check_same_version()
             await check_test_privileges(self.server, self.guest)
+            if other:
+                hint = f" {self._versions(other)} If that is the cause, install the same server there."
             await self._try()
         except (DumpError, PortError) as error:
-            return RestoreTest(at=self.folder.now(), guest=self.guest, problem=str(error))
+            return RestoreTest(at=self.folder.now(), guest=self.guest, problem=f"{error}{hint}")
         flaws = self.dump.flaws
         more = f" `qlop dumps` lists {len(flaws) - 1} more." if flaws[1:] else ""
         return RestoreTest(
@@ -90,17 +91,21 @@ class Restorer:
             guest=self.guest,
             problem="".join(flaws[:1]) + more,
             only_flaws=bool(flaws),
+            other_server=other,
         )
 
-    async def check_same_version(self) -> None:
-        """Check that the server can test the dump.
+    async def check_same_version(self) -> str:
+        """Check that the server can test the dump. Return its version, if it has another major one.
 
         Raises:
-            DumpError: if it has another major version.
+            DumpError: if it has another major version. Only the plain level allows this.
         """
         version = await self.server.version()
-        if self._major(version) != self._major(self.dump.server_version):
+        if self._major(version) == self._major(self.dump.server_version):
+            return ""
+        if not self.dump.is_plain:
             raise DumpError(f"{self._versions(version)} Both need the same major version.")
+        return version
 
     async def check(self) -> str:
         """Check that a restore can begin, and return the version of the server.
@@ -109,7 +114,7 @@ class Restorer:
             DumpError: if the server is too old, or qlop's account may not restore.
         """
         version = await self.server.version()
-        if self._major(version) < self._major(self.dump.server_version):
+        if not self.dump.is_plain and self._major(version) < self._major(self.dump.server_version):
             raise DumpError(f"{self._versions(version)} Use this version or a newer one.")
         found = await self.server.privileges()
         if not found.can_restore:
@@ -183,6 +188,36 @@ class Restorer:
         if end.problem:
             raise DumpError(f"{end.problem} {note}".strip())
         return note
+
+    @contextlib.asynccontextmanager
+    async def beside(self, database: StoredDatabase) -> AsyncIterator[Load]:
+        """Yield an empty database for a part of ``database``, and delete it afterwards.
+
+        Raises:
+            DumpError: if the guest lacks ``database``, or the context has failed.
+        """
+        existing = await self._remove_test(accounts=False)
+        if database.name not in existing:
+            raise DumpError(
+                f"Database {database.name} does not exist in guest {self.guest}. Create it there,"
+                " or restore all of it: use --into and --database instead of --table."
+            )
+        name, _ = swap.side_names(database.name, self.folder.now(), existing)
+        feed = partial(self._read, self.dump, database.file)
+        try:
+            await self.server.create(name, properties=database.properties, comment="")
+            yield Load(
+                original=database.name, name=name, feed=feed, purpose=Purpose.USE, is_beside=True
+            )
+        except DumpError as error:
+            raise DumpError(f"{LOAD_FAILED}: {error}{await self._grant(error)}") from None
+        except PortError as error:
+            raise DumpError(
+                "The restore was interrupted, and no existing table was changed. If the copy"
+                f" exists, it is complete. The cause: {error}"
+            ) from None
+        finally:
+            await self._remove_loaded()
 
     async def _swaps(
         self, wanted: Wanted, existing: Collection[str], at: datetime | None, *, replace: bool
@@ -297,6 +332,9 @@ class Restorer:
     async def _check_replacement(
         self, database: StoredDatabase, name: str, *, replace: bool
     ) -> None:
+        if self._dump_of(database).is_plain:
+            remedy = instead_of_replacing(database.name)
+            raise DumpError(f"Database {name} already exists in guest {self.guest}. {remedy}")
         if not replace:
             raise DumpError(f"Database {name} already exists in guest {self.guest}.")
         if not self._dump_of(database).was_restored:
@@ -368,6 +406,8 @@ class Restorer:
         return major_version(self.dump.engine, version)
 
     def _versions(self, version: str) -> str:
+        if self.dump.is_plain:
+            return f"Guest {self.guest} has {version}, but the dump is from {self.dump.server_version}."
         return (
             f"Guest {self.guest} has {self.dump.engine.value} {version}, but the dump is from"
             f" version {self.dump.server_version}."
@@ -383,8 +423,11 @@ async def check_test_privileges(server: DatabaseServer, guest: str) -> None:
 
 
 def major_version(engine: DatabaseEngine, version: str) -> tuple[int, ...]:
-    """Return the part of a version that a test guest must share with the dumped server."""
-    return version_numbers(version)[: _VERSION_PARTS[engine]]
+    """Return the part of a version that a test guest must share with the dumped server.
+
+    PostgreSQL 15.4 and 15.18 have the same major version, as have MariaDB 10.11.2 and 10.11.19.
+    """
+    return version_numbers(version)[: 1 if engine is DatabaseEngine.POSTGRESQL else 2]
 
 
 async def _proven(server: DatabaseServer, one: Swap, *, checksums: bool) -> list[str]:
@@ -445,13 +488,15 @@ async def compare_rows(
     for table, checksum in database.checksums.items() if checksums else ():
         one = found[table]
         gaps[whole[table]] += (
-            _sum(one.checksum) - _sum(checksum) if one.part_of else one.checksum != checksum
+            checksum_sum(one.checksum) - checksum_sum(checksum)
+            if one.part_of
+            else one.checksum != checksum
         )
     for table in filter(gaps.get, gaps):
         raise DumpError(f"table {table} has other values than the dumped server had.")
 
 
-def _sum(checksum: str) -> int:
+def checksum_sum(checksum: str) -> int:
     """Return the sum of the hashes of the rows in a partition."""
     return int(checksum.rpartition(":")[2] or 0)
 
