@@ -91,6 +91,7 @@ WITHOUT_GUEST = {
     "download",
     "ociregistrypull",
     "imgdel",
+    "srvreload",
     "prunebackups",
     "reloadnetworkall",
 }

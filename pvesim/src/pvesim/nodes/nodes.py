@@ -7,7 +7,7 @@ from pvesim.core.call import Call, Handlers, constant
 from pvesim.core.state import Kind, Task, Worker
 from pvesim.datacenter import resources
 from pvesim.guests import option_rules, power, processor
-from pvesim.messages import Row
+from pvesim.messages import ApiError, Row, bad_parameters
 from pvesim.nodes import guests, startall
 from pvesim.outside import Json
 from pvesim.qemu.config import split_list
@@ -136,6 +136,33 @@ def network(call: Call) -> Json:
     if wanted == "eth":
         return rows[-1:]
     return rows
+
+
+def add_bridge(call: Call) -> None:
+    """Answer ``POST /nodes/{node}/network`` for a bridge without ports and addresses."""
+    node, name = call.world.nodes[call.node], call.text("iface")
+    if call.text("type") != "bridge" or call.params.keys() - {
+        "node",
+        "iface",
+        "type",
+        "autostart",
+    }:
+        raise ApiError("Only bridges without ports and addresses are simulated", status=501)
+    if name in node.bridges:
+        raise bad_parameters({"iface": "interface already exists"})
+    node.bridges.append(name)
+    node.isolated |= {name}
+    node.unapplied |= {name}
+
+
+def apply_network(call: Call) -> Json:
+    """Answer ``PUT /nodes/{node}/network``."""
+
+    def reload(_task: Task) -> Worker:
+        yield 1.0
+        call.world.nodes[call.node].unapplied = frozenset()
+
+    return call.fork("srvreload", "networking", reload)
 
 
 def time(call: Call) -> Json:
@@ -282,6 +309,8 @@ HANDLERS: Handlers = {
     "GET /nodes/{node}/status": node_status,
     "POST /nodes/{node}/status": shut_down,
     "GET /nodes/{node}/network": network,
+    "POST /nodes/{node}/network": add_bridge,
+    "PUT /nodes/{node}/network": apply_network,
     "GET /nodes/{node}/capabilities/qemu/machines": machines,
     "GET /nodes/{node}/time": time,
     "GET /nodes/{node}/dns": dns,
