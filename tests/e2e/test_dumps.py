@@ -128,7 +128,7 @@ def status_of(daemon: Daemon) -> dict[str, Any]:
     return found[0] if found else {}
 
 
-@pytest.mark.guide("backups.md#database-dumps", "5. Check it", "Restore a dump")
+@pytest.mark.guide("backups.md#database-dumps", "Restore a dump")
 def test_dumps_are_taken_verified_shown_and_restored(guide: Guide, hospital: Hospital) -> None:
     place = hospital.place
     place.confirm_missing()
@@ -149,7 +149,7 @@ def test_dumps_are_taken_verified_shown_and_restored(guide: Guide, hospital: Hos
 
         names = {"--into simrs-db": "--into lis-test", "simrs-db": "lis", "simrs": "lis"}
         shell = Shell(directory=place.home, environment=place.environment, replace=names)
-        guide.run(shell, "qlop dump ")
+        shell.run("qlop dump lis")
         assert len(status_of(daemon)["dumps"]) == 2
 
         before = json.loads(place.qlop("restore-test", "report", "--json").stdout)["tests"][-1]

@@ -21,9 +21,7 @@ def shell(tmp_path: Path) -> Iterator[Shell]:
     with sshd.listening(tmp_path) as node:
         server, user = f"-p {node.port} {node.address}", getpass.getuser()
         examples = {
-            **dict.fromkeys(
-                ("pve1 pve2 pve3", "git.example.org", "10.10.30.11 10.10.40.13"), server
-            ),
+            **dict.fromkeys(("pve1 pve2 pve3", "git.example.org"), server),
             "chown qlop:": f"chown {user}:",
             "-o qlop -g qlop": f"-o {user} -g {os.getgid()}",
             "qlop-read@pve1 reboot": f"{server} false",  # A mistake must not reboot this computer.
@@ -57,12 +55,3 @@ def test_secrets_for_git_are_created(guide: Guide, shell: Shell) -> None:
     assert is_private(shell, "git-token", "git-key", "git-webhook-secret")
     assert len(shell.path("/etc/qlop/git-webhook-secret").read_text().strip()) == 64
     assert "ssh-ed25519" in shell.path("/etc/qlop/git-known-hosts").read_text()
-
-
-@pytest.mark.guide("backups.md#database-dumps", "3. Two keys", "4. qlop's machine")
-def test_keys_for_dumps_are_created(guide: Guide, shell: Shell) -> None:
-    shell.path("/root").mkdir()
-
-    assert guide.run_all(shell).count("Public key: age1") == 2
-    assert is_private(shell, "guest-key", "dump-test.key")
-    assert shell.path("/mnt/nas/dumps").is_dir()

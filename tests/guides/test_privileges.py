@@ -16,7 +16,6 @@ pytestmark = [pytest.mark.real, pytest.mark.slow]  # starts processes
 RUN_PROGRAMS = "VM.GuestAgent.Unrestricted"
 
 
-@pytest.mark.guide("backups.md#restore", "The test network")
 @pytest.mark.guide("backups.md#backups", "Without backup jobs")
 @pytest.mark.guide("health.md#healing", "The steps")
 def test_privileges_are_added_to_those_of_the_installation(guide: Guide, tmp_path: Path) -> None:
@@ -25,7 +24,6 @@ def test_privileges_are_added_to_those_of_the_installation(guide: Guide, tmp_pat
     with serve_site(tmp_path, documented.granted(spec(), roles)) as site:
         access = site.cluster.world.access
         for role, path, privilege in (
-            ("QlopRunner", "/vms/800", RUN_PROGRAMS),
             ("QlopAgents", "/vms/10000", RUN_PROGRAMS),
             ("QlopBackups", "/storage/nas", "Datastore.Allocate"),
         ):

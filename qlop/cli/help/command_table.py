@@ -20,6 +20,7 @@ DAILY = {
 GROUPS = {
     "install": {
         "setup": ("installation.setup.setup", "Connect qlop to a cluster"),
+        "prepare": ("prepare.application", "Set up dumps or restore tests"),
         "doctor": ("installation.doctor.doctor", "Check everything that qlop needs"),
         "run": ("installation.run.run", "Run the daemon"),
         "token": ("installation.token.token", "Create a token for a person or program"),

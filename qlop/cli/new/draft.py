@@ -33,8 +33,8 @@ Spec = dict[str, Yaml]
 
 _CONTENT = {"vm": "images", "container": "rootdir"}
 _SIZE = {"vm": "20GiB", "container": "8GiB"}
-_NIGHTLY = "02:30"
-_KEEP = {"daily": 7, "weekly": 4}
+NIGHTLY = "02:30"
+KEEP = {"daily": 7, "weekly": 4}
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -195,7 +195,7 @@ class Draft:
             terminal.show_note(_offer([one for one in storages.for_backups if one not in disks]))
         if storage in {"", NONE}:
             return {"backup": {"enabled": False}} if storage and inherited else {}
-        own: Spec = {"schedule": _NIGHTLY, "storage": storage, "keep": {**_KEEP}}
+        own: Spec = {"schedule": NIGHTLY, "storage": storage, "keep": {**KEEP}}
         own = {key: own[key] for key in own if key == "storage" or key not in inherited}
         return {"backup": own | {"enabled": True} if is_off else own}
 
@@ -237,12 +237,12 @@ class Draft:
 
 def _offer(storages: Sequence[str]) -> str:
     """Return how to add backups to a manifest that has none."""
-    keep = ", ".join(f"{rule}: {count}" for rule, count in _KEEP.items())
+    keep = ", ".join(f"{rule}: {count}" for rule, count in KEEP.items())
     first = "" if storages else " add another storage for backups in PVE. Then"
     storage = storages[0] if storages else "NAME"
     return (
         f"This guest gets no backups (--backup). For one each night,{first} add to its spec:"
-        f' `backup: {{schedule: "{_NIGHTLY}", storage: {storage}, keep: {{{keep}}}}}`'
+        f' `backup: {{schedule: "{NIGHTLY}", storage: {storage}, keep: {{{keep}}}}}`'
     )
 
 

@@ -98,7 +98,7 @@ def keep(
     patch = patch_for(tree, live, wishes, folder=folder or "")
     is_written = bool(patch.diff) and not dry_run
     if is_written:
-        _write(root, tree, patch)
+        replace_file(root, tree, patch.file, patch.content)
     if as_json:
         terminal.show_json(_document(patch, root, is_written=is_written))
     elif not patch.problem:
@@ -112,14 +112,14 @@ def keep(
     return options.CONVERGED if patch.is_complete else options.HELD
 
 
-def _write(root: Path, tree: SourceTree, patch: Patch) -> None:
+def replace_file(root: Path, tree: SourceTree, file: str, content: bytes) -> None:
     """Replace the file, or the target of its symlink. Its mode and its owner stay."""
-    path = (root / patch.file).resolve()
+    path = (root / file).resolve()
     before = path.stat()
-    if path.read_bytes() != next(one.content for one in tree.files if one.path == patch.file):
+    if path.read_bytes() != next(one.content for one in tree.files if one.path == file):
         raise CommandError(f"{path} has just changed; nothing was written", "try again")
     try:
-        atomic_file.write(path, patch.content, stat.S_IMODE(before.st_mode))
+        atomic_file.write(path, content, stat.S_IMODE(before.st_mode))
     except OSError as error:
         message = f"{path} can't be written: {error.strerror}"
         raise CommandError(message, "Use another user, or see the edit with --dry-run") from None

@@ -19,7 +19,7 @@ START_LIMIT_S = 240.0
 """The service is ready after its first cycle. systemd waits three minutes for it."""
 _PROGRAM = "/opt/qlop/bin/qlop"
 _SECRET = "/etc/qlop/api-token"  # noqa: S105 - a path
-_HIDDEN = ("/home", "/root", "/run/user", "/tmp", "/var/tmp")  # noqa: S108 - only compared
+HIDDEN = ("/home", "/root", "/run/user", "/tmp", "/var/tmp")  # noqa: S108 - only compared
 """The service can't see these directories (``ProtectHome``, ``PrivateTmp``)."""
 
 
@@ -43,7 +43,7 @@ def obstacle(installation: Installation, booted: Path = Path("/run/systemd/syste
     if not booted.is_dir() or shutil.which("systemctl") is None:
         return "systemd is not running here. Start the daemon in another way: qlop run"
     for path in (installation.program, installation.config):
-        hidden = [place for place in _HIDDEN if path.resolve().is_relative_to(place)]
+        hidden = [place for place in HIDDEN if path.resolve().is_relative_to(place)]
         if hidden:
             return (
                 f"{path} is in {hidden[0]}, which the service can't see. Install qlop in /opt/qlop"
@@ -73,11 +73,11 @@ def install(installation: Installation, now: datetime) -> Path | None:
         (installation.groups / "qlop.conf").unlink(missing_ok=True)
     else:
         _write(installation)
-    _run("systemctl", "daemon-reload")
-    _run("systemctl", "stop", "qlop")  # An older unit has a dynamic user with the same name.
-    _run("systemd-sysusers")
-    _run("systemctl", "reenable", "qlop")
-    _run("systemctl", "restart", "qlop")
+    run("systemctl", "daemon-reload")
+    run("systemctl", "stop", "qlop")  # An older unit has a dynamic user with the same name.
+    run("systemd-sysusers")
+    run("systemctl", "reenable", "qlop")
+    run("systemctl", "restart", "qlop")
     return copy
 
 
@@ -85,8 +85,8 @@ def prepare(installation: Installation) -> None:
     """Write the unit if there is none, as the Debian package does. It is not enabled or started."""
     if not (installation.packaged.exists() or (installation.units / UNIT).exists()):
         _write(installation)
-        _run("systemctl", "daemon-reload")
-        _run("systemd-sysusers")
+        run("systemctl", "daemon-reload")
+        run("systemd-sysusers")
 
 
 def _write(installation: Installation) -> None:
@@ -106,9 +106,14 @@ def unit_text(installation: Installation) -> str:
     return text
 
 
-def _run(*command: str) -> None:
+def run(*command: str, remedy: str = "journalctl -u qlop -n 30") -> str:
+    """Run a program, and return its output.
+
+    Raises:
+        CommandError: if it fails.
+    """
     try:
-        done = subprocess.run(  # noqa: S603 - constant commands
+        done = subprocess.run(  # noqa: S603 - no shell
             command,
             stdin=subprocess.DEVNULL,
             capture_output=True,
@@ -118,7 +123,8 @@ def _run(*command: str) -> None:
             check=False,
         )
     except subprocess.TimeoutExpired:
-        raise CommandError(f"`{' '.join(command)}` does not end.", "journalctl -u qlop") from None
+        raise CommandError(f"`{' '.join(command)}` does not end.", remedy) from None
     if done.returncode != 0:
         reason = " ".join(done.stderr.split())
-        raise CommandError(f"`{' '.join(command)}` failed: {reason}", "journalctl -u qlop -n 30")
+        raise CommandError(f"`{' '.join(command)}` failed: {reason}", remedy)
+    return done.stdout.strip()

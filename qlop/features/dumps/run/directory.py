@@ -162,14 +162,14 @@ def _check_root(root: Path) -> None:
     Raises:
         OSError: if this is not so.
     """
-    missing = _missing_mount(root)
+    missing = missing_mount(root)
     if missing is not None:
         raise OSError(errno.ENODEV, f"{missing} is not mounted")
     if not root.is_dir():
         raise OSError(errno.ENODEV, "This directory does not exist", str(root))
 
 
-def _missing_mount(path: Path) -> Path | None:
+def missing_mount(path: Path) -> Path | None:
     """Return the mount point in /etc/fstab that ``path`` should be on, if it is not mounted."""
     try:
         lines = [line.split() for line in _FSTAB.read_text(encoding="utf-8").splitlines()]
