@@ -72,7 +72,8 @@ class Hospital:
 
 
 @pytest.fixture
-def hospital(tmp_path: Path) -> Iterator[Hospital]:
+def hospital(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Hospital]:
+    start = getattr(request, "param", servers.postgresql)
     guests = [
         replace(
             managed_vm(
@@ -96,7 +97,7 @@ def hospital(tmp_path: Path) -> Iterator[Hospital]:
         for privileges, address in zip(
             (servers.READ_ONLY, servers.ALL), ADDRESSES.values(), strict=True
         ):
-            server = stack.enter_context(servers.postgresql(privileges))
+            server = stack.enter_context(start(privileges))
             home = tmp_path / address
             home.mkdir()
             found.append(
@@ -166,6 +167,33 @@ def test_dumps_are_taken_verified_shown_and_restored(guide: Guide, hospital: Hos
     assert place.cluster.changes == []
 
 
+@pytest.mark.parametrize("hospital", [servers.mariadb], indirect=True)
+def test_plain_level_is_named_and_its_way_around_replace_works(hospital: Hospital) -> None:
+    place, source = hospital.place, hospital.source
+    shell = Shell(directory=place.home, environment=place.environment)
+    place.confirm_missing()
+    hospital.declare(engine="mysql")
+    with served.run_daemon(place) as daemon:
+        wait_until(lambda: status_of(daemon).get("verified_at"), why=lambda: status_of(daemon))
+
+        status = status_of(daemon)
+        assert (status["level"], status["dumps"][0]["level"]) == ("plain", "plain")
+        assert "values" in status["dumps"][0]["kinds_not_compared"]
+        shown = " ".join(shell.run("qlop dumps").split())
+        assert " ago, rows only counted Newest dump: Plain level (MariaDB " in shown
+        assert "Not compared: values, definitions, triggers" in shown
+        assert "Write `engine: mariadb`." in " ".join(place.qlop("doctor").stdout.split())
+
+        source.sql(f"{servers.ALL['mariadb']}; DELETE FROM lis.patients")
+        restore = "qlop restore-dump lis --into lis-db --yes"
+        refusal = " ".join(shell.run(f"{restore} --database lis --replace", code=1).split())
+        shell.run(f"{restore} {refusal.split('`')[1]}")
+        assert source.sql("SELECT count(*) FROM lis_restored.patients") == "2"
+        source.sql(refusal[refusal.index("DROP DATABASE") :])
+        shell.run(restore)
+        assert source.sql("SELECT count(*) FROM lis.patients") == "2"
+
+
 def test_each_printed_remedy_works(hospital: Hospital, tmp_path: Path) -> None:
     place, source, key = hospital.place, hospital.source, tmp_path / "age.key"
     shell = Shell(directory=place.home, environment=place.environment)
@@ -217,3 +245,34 @@ def test_each_printed_remedy_works(hospital: Hospital, tmp_path: Path) -> None:
         subprocess.run(["sh", "-c", append.replace("OFFLINE_KEY_FILE", str(offline))], check=True)
         assert place.qlop(*old).returncode == 0
         assert hospital.test.sql("SELECT count(*) FROM patients", "lis") == "40"
+
+
+@pytest.mark.guide("backups.md#database-dumps", "Restore one table")
+@pytest.mark.guide("emergencies.md#a-deleted-guest-with-newer-dumps")
+def test_one_table_and_one_guest_come_back(guide: Guide, hospital: Hospital) -> None:
+    place, source = hospital.place, hospital.source
+    names = {"simrs-db --table simrs.pasien": "lis --table lis.patients", "yesterday": "today"}
+    names |= {"restore simrs-db": "restore lis-db --wait"}
+    shell = Shell(directory=place.home, environment=place.environment, replace=names)
+    place.confirm_missing()
+    hospital.declare()
+    with served.run_daemon(place) as daemon:
+        wait_until(lambda: status_of(daemon).get("verified_at"))
+        shell.run("qlop backup lis-db --storage nas --wait")
+
+        source.sql("DROP TABLE patients", "lis")
+        command = guide.take("--table")
+        source.sql(shell.run(command, code=1).split("`")[1])
+        create, drop = re.findall(r"(?ms)^-- .*?(?=\n\n|\Z)", shell.run(command).replace("\r", ""))
+        source.sql(f"{create}\nINSERT INTO patients VALUES (3);", "lis")
+        shell.run("qlop dump lis")
+        source.sql(f"{drop}\nDELETE FROM patients WHERE id = 3", "lis")
+
+        place.delete(10_011)  # It has the same MAC address, so the other guest could not start.
+        place.delete(10_010)
+        wait_until(lambda: "has newer data" in daemon.get("/status")[1])
+        assert "`qlop restore lis-db --dumps`" in " ".join(
+            place.qlop("explain", "lis-db").stdout.split()
+        )
+        assert "The old database lis is kept" in " ".join(guide.run(shell, "--dumps").split())
+        assert source.sql("SELECT sum(id) FROM patients", "lis") == "6"

@@ -34,13 +34,16 @@ from qlop.features.dumps.run.job import (
     RemoveExpired,
     Report,
     Restore,
+    RestoreTable,
     Step,
     TakeDump,
     VerifyDump,
 )
-from qlop.features.dumps.run.mariadb.server import Mariadb
+from qlop.features.dumps.run.mariadb.plain import Mysql
+from qlop.features.dumps.run.mariadb.server import Mariadb, has_full_level
 from qlop.features.dumps.run.postgresql.server import Postgresql
 from qlop.features.dumps.run.restore import Restorer
+from qlop.features.dumps.run.table_restore import restore_table
 from qlop.features.dumps.run.take import Request, missing_bytes, take
 from qlop.model.features.dumps import (
     AcceptRequest,
@@ -53,7 +56,7 @@ from qlop.model.features.dumps import (
     StoredDump,
 )
 from qlop.model.local_time import local_text
-from qlop.ports import PortError
+from qlop.ports import GuestShell, PortError
 from qlop.remote.guest_identity import check_guest
 from qlop.remote.guest_shell import SshGuestShell
 from qlop.remote.login import Login
@@ -164,6 +167,8 @@ async def _do(step: Step, job: Job, folder: DumpFolder, report: Report) -> str:
             await _test(job, guest, folder, report)
         case Restore():
             return await _restore(job, step, folder, report)
+        case RestoreTable():
+            return await _restore_table(job, step, folder, report)
         case CheckRestore(request=request, guest=guest):
             found = _dump_at(job, (await folder.read()).dumps, request.began_at)
             async with database_server(dump, guest) as server:
@@ -270,6 +275,19 @@ async def _restore(job: Job, step: Restore, folder: DumpFolder, report: Report) 
         return note
 
 
+async def _restore_table(job: Job, step: RestoreTable, folder: DumpFolder, report: Report) -> str:
+    request, dumps = step.request, (await folder.read()).dumps
+    found, into = _dump_at(job, dumps, request.began_at), request.into or job.dump.guest
+    report(f"restoring a copy of {request.database}.{request.table} in {into}")
+    async with database_server(job.dump, step.guest) as server:
+        restorer = await _restorer(job, folder, found, server, into)
+        note = await restore_table(
+            restorer, request.database, request.table, zone=job.dump.schedule.zone, dumps=dumps
+        )
+        revocation = await restorer.revocation() if into != job.dump.test_on else ""
+        return f"{note}\n\n{revocation}".strip()
+
+
 def _record(step: Restore, end: DumpTask | None) -> None:
     """Store the end of a swap. An ordered dump must not replace what a person has restored."""
     if step.record is not None and step.ordered_at is not None:
@@ -298,6 +316,7 @@ async def _restorer(
         if await folder.is_opened_by(one, key) is False:
             problem = f"The key file {file} does not open the dump, which has other recipients."
             raise DumpError(f"{problem} {keys.offline_remedy(file)}")
+    server = _server(dump.engine, server.shell)  # The dump decides the level of its restore.
     return Restorer(
         folder=folder, dump=dump, server=server, guest=guest, key_file=key, earlier=earlier
     )
@@ -311,15 +330,26 @@ async def database_server(
     shell = SshGuestShell(guest.login)
     try:
         await check_guest(shell, guest.login.name, guest.macs)
-        match dump.engine:
-            case DatabaseEngine.POSTGRESQL:
-                yield Postgresql(shell)
-            case DatabaseEngine.MARIADB:
-                yield Mariadb(shell)
-            case _ as never:
-                assert_never(never)
+        server = _server(dump.engine, shell)
+        if dump.engine is DatabaseEngine.MARIADB and not has_full_level(
+            await Mariadb(shell).title()
+        ):
+            server = Mysql(shell)
+        yield server
     finally:
         await shell.close()
+
+
+def _server(engine: DatabaseEngine, shell: GuestShell) -> DatabaseServer:
+    match engine:
+        case DatabaseEngine.POSTGRESQL:
+            return Postgresql(shell)
+        case DatabaseEngine.MARIADB:
+            return Mariadb(shell)
+        case DatabaseEngine.MYSQL:
+            return Mysql(shell)
+        case _ as never:
+            assert_never(never)
 
 
 def _now() -> datetime:
