@@ -92,6 +92,7 @@ WITHOUT_GUEST = {
     "ociregistrypull",
     "pbs-download",
     "imgdel",
+    "srvreload",
     "prunebackups",
     "reloadnetworkall",
 }
