@@ -17,10 +17,14 @@ pytestmark = [
 ]
 
 
-def test_simulator_prints_its_address_carries_out_commands_and_stops(tmp_path: Path) -> None:
+@pytest.mark.parametrize(("site", "nodes"), [([], 3), (["--site", "two-nodes"], 2)])
+def test_simulator_prints_its_address_carries_out_commands_and_stops(
+    tmp_path: Path, site: list[str], nodes: int
+) -> None:
     home = tmp_path / "home"
+    options = ["--port", "0", "--json", "--directory", str(home), *site]
     program = subprocess.Popen(
-        [sys.executable, "-m", "qlop", "sim", "--port", "0", "--json", "--directory", str(home)],
+        [sys.executable, "-m", "qlop", "sim", *options],
         stdout=subprocess.PIPE,
         text=True,
     )
@@ -34,7 +38,7 @@ def test_simulator_prints_its_address_carries_out_commands_and_stops(tmp_path: P
     program.send_signal(signal.SIGTERM)
 
     assert answer == "node pve2: daemon down"
-    assert len(connection["endpoints"]) == 3
+    assert len(connection["endpoints"]) == nodes
     assert program.wait(60) == 0
     assert not (home / "sim.json").exists()
     program.stdout.close()

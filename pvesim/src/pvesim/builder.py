@@ -9,14 +9,17 @@ from pvesim.core.access import AclEntry, Token, User
 from pvesim.core.engine import World
 from pvesim.core.pbs_state import BackupServer
 from pvesim.core.software import Os, Software, Unit
-from pvesim.core.state import Guest, Kind, Node, Pool, Storage, Volume
+from pvesim.core.state import Guest, Kind, Node, Pool, Replication, Storage, Volume
 from pvesim.guests import drives, from_file, power, status, units
 from pvesim.ha import crm as ha_crm
 from pvesim.lxc import options as lxc_options
 from pvesim.lxc import pending as lxc_pending
+from pvesim.messages import ApiError
 from pvesim.qemu import cloud_init
 from pvesim.qemu import disks as qemu_disks
 from pvesim.qemu import options as qemu_options
+from pvesim.replication import copies
+from pvesim.replication import run as replication_run
 from pvesim.storage import volumes
 
 _BOOTED_BEFORE_S = 86_400.0
@@ -163,10 +166,25 @@ def _add_guest(world: World, spec: GuestSpec) -> None:
     if spec.pool:
         world.pools[spec.pool].guests.add(spec.vmid)
         world.access.vm_pool[spec.vmid] = spec.pool
+    _replicate(world, guest, spec)
     world.vmlist_version += 1
     guest.version = world.vmlist_version
     guest.keep()
     guest.seen = status.see(world, guest)
+
+
+def _replicate(world: World, guest: Guest, spec: GuestSpec) -> None:
+    for number, target in enumerate(spec.replicated_to):
+        if target not in world.nodes.keys() - {guest.node}:
+            raise SpecError(f"guest {guest.vmid}: replicated_to: '{target}' is not another node")
+        try:
+            copied = copies.replicatable(world, guest)
+        except ApiError as error:
+            raise SpecError(f"guest {guest.vmid}: replicated_to: {error}") from None
+        if not copied:
+            raise SpecError(f"guest {guest.vmid}: replicated_to needs a disk on ZFS")
+        options = {"target": target, "source": guest.node}
+        replication_run.begin(world, Replication(id=f"{guest.vmid}-{number}", options=options))
 
 
 def _configure_vm(world: World, guest: Guest, config: dict[str, str]) -> None:

@@ -41,15 +41,17 @@ def run(arguments: Sequence[str]) -> int:
     return code
 
 
-def load(file: Path | None) -> ClusterSpec:
-    """Return the cluster that ``file`` describes, or the default cluster.
+def load(file: Path | None, site: str | None = None) -> ClusterSpec:
+    """Return the cluster that ``file`` describes, or a site by its name, or the default cluster.
 
     Raises:
-        PvesimError: if the description is invalid.
+        PvesimError: if the description or the name is invalid, or if both are given.
         OSError: if the file can't be read.
     """
     if file is None:
-        return cluster_spec.hospital()
+        return cluster_spec.site(cluster_spec.DEFAULT_SITE if site is None else site)
+    if site is not None:
+        raise PvesimError(f"Use only --cluster, and write `base: {site}` in its file.")
     return cluster_spec.load(file.read_text(encoding="utf-8"))
 
 
@@ -111,6 +113,9 @@ def _cluster_options(parser: argparse.ArgumentParser) -> None:
         "--cluster", type=Path, metavar="FILE", help="YAML file that describes the cluster"
     )
     parser.add_argument(
+        "--site", metavar="NAME", help=f"a built-in cluster: {', '.join(cluster_spec.SITES)}"
+    )
+    parser.add_argument(
         "--speed",
         type=float,
         default=1.0,
@@ -122,7 +127,7 @@ def _cluster_options(parser: argparse.ArgumentParser) -> None:
 def _serve(options: argparse.Namespace) -> int:
     directory = options.directory or running.default_directory()
     server = background.server_for(
-        load(options.cluster), directory, port=options.port, speed=options.speed
+        load(options.cluster, options.site), directory, port=options.port, speed=options.speed
     )
 
     def ready(where: Connection) -> None:
@@ -162,7 +167,9 @@ def _run(options: argparse.Namespace) -> int:
         return _fail("A program is missing. Example: pvesim run -- pytest", code=2)
     with (
         tempfile.TemporaryDirectory(prefix="pvesim-") as home,
-        background.served(load(options.cluster), Path(home), speed=options.speed) as where,
+        background.served(
+            load(options.cluster, options.site), Path(home), speed=options.speed
+        ) as where,
     ):
         variables = _variables(where, Path(home))
         done = subprocess.run(program, env={**os.environ, **variables}, check=False)  # noqa: S603

@@ -1,12 +1,12 @@
 """Describe a cluster to simulate: nodes, storages, templates, guests, users, timing.
 
-``hospital()`` is the default cluster with three nodes. ``fleet()`` returns a cluster of any size
-for benchmarks. ``load()`` reads a description from YAML. The simulator never changes a
-description.
+``hospital()`` is the default cluster with three nodes, and ``site()`` returns it or another usual
+cluster by its name. ``fleet()`` returns a cluster of any size for benchmarks. ``load()`` reads a
+description from YAML. The simulator never changes a description.
 """
 
-from collections.abc import Mapping, Sequence
-from dataclasses import asdict, dataclass, field, fields
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import asdict, dataclass, field, fields, replace
 from typing import Any, TypeVar, cast
 
 import yaml
@@ -165,6 +165,8 @@ class GuestSpec:
     services: Mapping[str, Sequence[int]] = field(default_factory=dict)
     """Its systemd services, with the ports on which each listens. By default ``app.service``
     listens on every port."""
+    replicated_to: Sequence[str] = ()
+    """The targets of its replication jobs, which have PVE's default schedule."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -323,6 +325,79 @@ def hospital() -> ClusterSpec:
     )
 
 
+def _without_shared_disks(
+    name: str, *, nodes: int, memory_gib: int, disks: StorageSpec, servers: Sequence[StorageSpec]
+) -> ClusterSpec:
+    """Return equal nodes with a template on each, from VMID 9001."""
+    hosts = tuple(
+        NodeSpec(name=f"pve{index + 1}", cores=16, memory_gib=memory_gib, vlan_aware=("vmbr0",))
+        for index in range(nodes)
+    )
+    return ClusterSpec(
+        name=name,
+        nodes=hosts,
+        storages=(LOCAL, disks, *servers),
+        volumes=tuple(one for one in _VOLUMES if one.volid.startswith(f"{LOCAL.name}:")),
+        guests=tuple(
+            _template(9001 + index, node.name, disks.name) for index, node in enumerate(hosts)
+        ),
+        users=(root(),),
+    )
+
+
+def _zfs() -> ClusterSpec:
+    """Return three nodes with thick ZFS, a replicated VM, and a backup server with a synced one."""
+    tank = StorageSpec(
+        name="tank",
+        type="zfspool",
+        content=("images", "rootdir"),
+        options={"pool": "tank", "sparse": "0"},
+    )
+    spec = _without_shared_disks(
+        "zfs", nodes=3, memory_gib=32, disks=tank, servers=(PBS, PBS_REMOTE)
+    )
+    config = {
+        "name": "erp",
+        "memory": "2048",
+        "agent": "1",
+        "onboot": "1",
+        "scsi0": "tank:32",
+        "net0": "virtio,bridge=vmbr0",
+    }
+    erp = GuestSpec(
+        vmid=100, node="pve1", running=True, config=config, replicated_to=("pve2", "pve3")
+    )
+    return replace(spec, guests=(erp, *spec.guests))
+
+
+def _two_nodes() -> ClusterSpec:
+    """Return two nodes with LVM-thin and a QDevice. Only the backup server itself may prune."""
+    server = replace(PBS, may_prune=False, prune_job="keep-daily=14")
+    spec = _without_shared_disks(
+        "two-nodes", nodes=2, memory_gib=64, disks=LOCAL_LVM, servers=(server,)
+    )
+    return replace(spec, qdevice=True)
+
+
+DEFAULT_SITE = "hospital"
+SITES: Mapping[str, Callable[[], ClusterSpec]] = {
+    DEFAULT_SITE: hospital,
+    "zfs": _zfs,
+    "two-nodes": _two_nodes,
+}
+
+
+def site(name: str) -> ClusterSpec:
+    """Return the cluster with this name in ``SITES``.
+
+    Raises:
+        SpecError: the name is unknown.
+    """
+    if name not in SITES:
+        raise SpecError(f"The site '{name}' is unknown. Choose from: {', '.join(SITES)}.")
+    return SITES[name]()
+
+
 def fleet(nodes: int, guests: int) -> ClusterSpec:
     """Return a cluster with ``guests`` running guests. One in ten is a container."""
     hosts = tuple(
@@ -389,7 +464,7 @@ def load(text: str) -> ClusterSpec:
     """Return the cluster that a YAML document describes.
 
     Keys are the field names of ``ClusterSpec`` and its parts. ``base: hospital`` starts from the
-    default cluster. Given ``guests``, ``volumes``, ``users`` and ``more_storages`` are added to
+    site with this name. Given ``guests``, ``volumes``, ``users`` and ``more_storages`` are added to
     it, other keys replace it. A cluster without users gets the default token.
 
     Raises:
@@ -419,10 +494,8 @@ def from_mapping(raw: Mapping[str, Any]) -> ClusterSpec:
     """Return the cluster that mappings and lists describe. See ``load``."""
     values = dict(raw)
     base = values.pop("base", None)
-    if base not in {None, "hospital"}:
-        raise SpecError(f"base: '{base}' is unknown. The only base is 'hospital'.")
     more_storages = values.pop("more_storages", ())
-    start = hospital() if base else ClusterSpec(users=(root(),))
+    start = ClusterSpec(users=(root(),)) if base is None else site(str(base))
     given: dict[str, Any] = {name: getattr(start, name) for name in _names(ClusterSpec)}
     for key, value in values.items():
         if key in _PARTS:

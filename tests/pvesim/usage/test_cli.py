@@ -77,6 +77,8 @@ def test_port_in_use_is_named(tmp_path: Path, capsys: pytest.CaptureFixture[str]
         pytest.param(
             ["do", "--directory", "/nix", "x"], 1, "No simulated cluster", id="no-cluster"
         ),
+        pytest.param(["--site", "moon"], 1, "The site 'moon' is unknown. Choose", id="no-site"),
+        pytest.param(["--site", "zfs", "--cluster", "/nix"], 1, "Use only --cluster", id="both"),
         pytest.param(["run"], 2, "A program is missing", id="no-program"),
     ],
 )

@@ -54,6 +54,15 @@ Description = Annotated[
         show_default=False,
     ),
 ]
+Site = Annotated[
+    str | None,
+    typer.Option(
+        "--site",
+        metavar="NAME",
+        help="Built-in cluster to simulate: hospital, zfs or two-nodes.",
+        show_default=False,
+    ),
+]
 Command = Annotated[list[str], typer.Argument(help="The command. `help` lists all commands.")]
 
 
@@ -72,6 +81,7 @@ def serve(
     port: Port = FIRST_PORT,
     speed: Speed = 1.0,
     cluster: Description = None,
+    site: Site = None,
     directory: Directory = None,
     as_json: options.Json = False,
 ) -> int:
@@ -79,11 +89,12 @@ def serve(
     if context.invoked_subcommand is not None:
         return 0
     simulator.require()
-    from pvesim import cli
+    from pvesim import cli, cluster_spec
     from pvesim.serve import background, foreground, running
 
     home = (directory or running.default_directory()).absolute()
-    spec = cli.load(cluster) if cluster else demo_cluster.hospital()
+    is_default = cluster is None and site in {None, cluster_spec.DEFAULT_SITE}
+    spec = demo_cluster.hospital() if is_default else cli.load(cluster, site)
     server = background.server_for(
         replace(spec, timing=spec.timing.faster(speed)), home, port=port
     )
