@@ -65,6 +65,9 @@ def check_new_volumes(world: World, vmid: int, config: Mapping[str, str]) -> Non
         name, colon, rest = volume.get("file", "").partition(":")
         storage = world.storages.get(name)
         is_wanted = volume.get("replicate") != "0" and not drives.is_cdrom(value)
+        if is_wanted and name.startswith("/"):
+            kind = "non-managed/pass-through" if drives.is_drive(key) else "non-replicatable"
+            raise ApiError(f"cannot add {kind} volume to a replicated VM")
         if not colon or storage is None or rest == "cloudinit" or not is_wanted:
             continue
         if not storage.shared and storage.type != "zfspool":
