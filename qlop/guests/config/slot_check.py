@@ -4,6 +4,7 @@ from collections.abc import Collection, Iterator
 from dataclasses import replace
 
 from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.changes import replication_targets
 from qlop.guests.config import config_diff, list_entries, mount_paths, select_fields, shifted_lists
 from qlop.guests.config.list_entries import LISTS, list_of, slot_of
 from qlop.guests.data import disk_places
@@ -28,7 +29,7 @@ def writable(
     """Return the desired guest without the entries that do not fit their slots, and the reasons."""
     holds, covered = [], [*mount_paths.covered(want, guest, have)]
     if have.pending or not _is_in_place(want, have):
-        for rule in (_shifted, _detaching, _paths, _empty_boot_disk, _taken_addresses):
+        for rule in (_shifted, _detaching, _paths, _empty_boot_disk, _taken_addresses, _uncopied):
             for names, held in [*rule(builder, want, guest, have)]:
                 want = _without(want, have, names)
                 holds += [held] if held is not None else []
@@ -44,6 +45,7 @@ def _is_in_place(want: DesiredGuest, have: GuestConfig) -> bool:
         want.by_position <= {"net0", "net0.name"}
         and have.nics.keys() | nics <= {"net0"}
         and all(one.slot in have.disks and "mp" not in one.properties for one in want.disks)
+        and all(one.properties.get("replicate") != "0" for one in have.disks.values())
     )
 
 
@@ -207,6 +209,16 @@ def _taken_addresses(
             elif is_new and not is_unused:  # Otherwise both changes are in one write.
                 remedy = f"No action needed: {slot} is added after the change of {other}."
                 yield {slot}, _held(Hold.ADDRESS_IN_USE, message, remedy)
+
+
+def _uncopied(
+    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, have: GuestConfig
+) -> _LeftOut:
+    for disk in want.disks:
+        if _is_written(want, disk.slot, Impact.HOT) and (
+            held := replication_targets.disk_hold(builder, guest, have, disk)
+        ):
+            yield {disk.slot}, held
 
 
 def _held(reason: Hold, message: str, remedy: str) -> Held:
