@@ -67,6 +67,7 @@ def trip(builder: PlanBuilder, losses: Losses) -> None:
 
     Guests that are locked, offline or unreadable count too. Otherwise a plan that is too large
     could be carried out in parts. Backups and healing go on, unless they trip a fuse themselves.
+    They are no part of a larger plan, so the guests of a dead node do not count against them.
     """
     tombstones = [note for note in builder.journal_notes if isinstance(note, Tombstone)]
     cuts = _on_objects(builder, losses)
@@ -123,7 +124,8 @@ def _disruption_fuse(
     in_plan = {planned.action.subject for planned in actions if planned.disruption is not None}
     later = (_removed_later(builder) | builder.possibly_disrupted) - in_plan
     later |= _changed_later(builder, in_plan | later) if disrupted else set()
-    unseen = len(later) + len(builder.ownership.unread)
+    is_only_care = in_plan <= builder.cared_for.keys() and not _on_objects(builder, losses)
+    unseen = 0 if is_only_care else len(later) + len(builder.ownership.unread)
     owned = len(builder.ownership.owned)
     fuse = builder.source.desired.cluster.policy.fuse
     exceeded = _exceeded_limit(fuse, disrupted, owned=owned, unseen=unseen)

@@ -5,12 +5,14 @@ from datetime import timedelta
 
 import pytest
 
+from qlop.model.action.action import RestartGuest
 from qlop.model.guest.guest import Power
 from qlop.model.ids import ServiceName
-from qlop.model.reading import Known
+from qlop.model.reading import Known, Unknown
 from qlop.model.verdict import Hold
+from tests import builders as b
 from tests.builders import NOW
-from tests.features.healing.plan.site import Site
+from tests.features.healing.plan.site import RESTART, Site, rule
 from tests.features.healing.plan.test_heal_guests import WEB, planning
 from tests.planner.test_existing_guest import task
 from tests.scenarios import stage, story
@@ -50,6 +52,19 @@ def test_held_change_of_another_replica_does_not_prevent_healing(steps):
 
     assert not played.broken
     assert played.last.source.history.healing["web", 1].recovered_at is not None
+
+
+def test_guests_of_a_dead_node_do_not_let_the_fuse_stop_healing():
+    """With two nodes, half of all guests are unreadable after one power cut."""
+    away = (
+        b.guest(vmid, node=b.PVE2, config=Unknown("pve2 is offline")) for vmid in range(200, 204)
+    )
+
+    plan = Site(rules={"web": (rule(RESTART),)}, others=tuple(away)).plan()
+
+    assert [(type(one.action), one.action.subject) for one in plan.actions] == [
+        (RestartGuest, WEB)
+    ]
 
 
 class WithoutChecks(Site):
