@@ -3,6 +3,7 @@
 import re
 from collections.abc import Iterator
 from pathlib import Path
+from random import Random
 
 import pytest
 from hypothesis import Phase, given, settings
@@ -10,6 +11,7 @@ from hypothesis import strategies as st
 
 from qlop.manifest.schema.jsonschema import json_schema
 from tests.laws.edits import drawing, manifests, sequences, twin
+from tests.laws.edits.cluster import SITES
 from tests.laws.edits.site import first_manifest
 from tests.laws.edits.table import CONTAINER, NOT_DRAWN, ROWS, VM
 from tests.laws.support.reach import CaseCounter, requires_cases
@@ -160,6 +162,14 @@ PINNED = {
     "persistent volume removed in a replacement": "container slots; set container.unprivileged false"
     " & insert container.devices.0 {path: /dev/ttyS1}; approve; set mountPoints.1.quota true"
     " & remove mountPoints.0",
+    "disk that replication can't copy": "vm zfs;"
+    " insert disks.2 {slot: scsi2, storage: local-lvm, size: 3GiB}",
+    "EFI disk that replication can't copy": "vm zfs; set efiDisk.storage local-lvm",
+    "replication of such a disk switched on": "vm zfs;"
+    " insert disks.2 {slot: scsi2, storage: local-lvm, size: 3GiB, replicate: false};"
+    " set disks.2.replicate true",
+    "path of the node in a replicated container": "container zfs;"
+    " insert mountPoints.3 {path: /srv/host, hostPath: /mnt/host}",
     "huge pages without NUMA": "vm; set hugepages 2MiB",
     "trunks of a container": "container; set networks.0.trunks [7]",
     "commit while a replacement waits for root": "container;"
@@ -180,9 +190,13 @@ PINNED = {
 }
 
 
-@requires_cases(CASES, approved=30, twins=25, crash=12, killed=3)
+def _on_any_site(random: Random) -> str:
+    return sequences.on_site(drawing.sequence(random), random.choice(("", *SITES)))
+
+
+@requires_cases(CASES, approved=30, twins=25, crash=12, killed=3, replicated=9)
 @settings(phases=[Phase.generate])
-@given(st.randoms(use_true_random=True).map(drawing.sequence))
+@given(st.randoms(use_true_random=True).map(_on_any_site))
 def test_any_sequence_of_edits_satisfies_all_oracles(sequence: str) -> None:
     """Leaving out steps finds a minimal sequence in far fewer runs than Hypothesis needs."""
     outcome = sequences.play(sequence)

@@ -11,6 +11,7 @@ from random import Random
 import structlog
 
 from tests.laws.edits import drawing, sequences
+from tests.laws.edits.cluster import SITES
 from tests.laws.edits.site import ORACLES
 from tests.laws.edits.table import ROWS
 
@@ -26,12 +27,12 @@ def _replay(sequence: str, oracles: list[str]) -> bool:
     return outcome.fault is None
 
 
-def _explore(count: int, seed: int, oracles: list[str], *, shortens: bool) -> bool:
+def _explore(count: int, seed: int, oracles: list[str], site: str, *, shortens: bool) -> bool:
     reached, groups, spent_s = Counter[str](), Counter[str](), 0.0
     unset = {row.key for rows in ROWS.values() for row in rows}
     for number in range(count):
         began_s = time.process_time()
-        sequence = drawing.sequence(Random(f"{seed}/{number}"))
+        sequence = sequences.on_site(drawing.sequence(Random(f"{seed}/{number}")), site)
         outcome = sequences.play(sequence, oracles)
         spent_s += time.process_time() - began_s
         reached += outcome.site.reached
@@ -55,6 +56,7 @@ def main() -> bool:
     parser = argparse.ArgumentParser(prog="python -m tests.laws.edits", description=__doc__)
     parser.add_argument("--sequences", type=int, default=2000)
     parser.add_argument("--seed", type=int, default=1)
+    parser.add_argument("--site", choices=SITES, default="", help="default: one node with a NAS")
     parser.add_argument("--whole", action="store_true", help="do not shorten failures")
     parser.add_argument("--replay", metavar="SEQUENCE", help="show the calls and verdicts of one")
     parser.add_argument(
@@ -65,8 +67,10 @@ def main() -> bool:
     gc.set_threshold(50_000, 20, 20)
     with structlog.testing.capture_logs():
         if given.replay:
-            return _replay(given.replay, given.oracles)
-        return _explore(given.sequences, given.seed, given.oracles, shortens=not given.whole)
+            return _replay(sequences.on_site(given.replay, given.site), given.oracles)
+        return _explore(
+            given.sequences, given.seed, given.oracles, given.site, shortens=not given.whole
+        )
 
 
 if __name__ == "__main__":

@@ -49,7 +49,7 @@ class CaredSite(Site):
 
     def __init__(self, start: str, common: str) -> None:
         super().__init__(start, ())
-        self.cluster = cluster.build(start.split(maxsplit=1)[0], _without_jobs)
+        self.cluster = cluster.build(start, _without_jobs)
         self.commits = [manifests.edited(first_manifest(start), f"{CARED_FOR}{common}")]
         self.scene = replace(self.scene, world=self.cluster.world, spec=self.spec)
         self.daemon = Daemon(self.cluster, self._desired, self._look, _TOKEN)

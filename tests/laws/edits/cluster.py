@@ -1,7 +1,9 @@
 """A small, quick cluster that has everything which the drawn manifests name."""
 
+import re
 from collections.abc import Callable
 from dataclasses import replace
+from functools import cache
 
 from pvesim import cluster_spec
 from pvesim.cluster import Cluster
@@ -10,6 +12,7 @@ from pvesim.schema.params import ARRAY_SEPARATOR
 from pvesim.storage import volumes
 from tests.virtual_time import BEGAN
 
+SITES = tuple(one for one in cluster_spec.SITES if one != cluster_spec.DEFAULT_SITE)
 NODE = "pve1"
 FIRST = 10000
 """Guests with a lower VMID belong to others."""
@@ -36,17 +39,40 @@ _VM = {
 _CONTAINER = {"arch": "amd64", "ostype": "debian", "memory": "2048", "unprivileged": "1"}
 
 
-def _guest(vmid: int, config: dict[str, str]) -> GuestSpec:
+def site_of(start: str) -> str:
+    """Return the site of pvesim that the words of a start name. Empty: one node with a NAS."""
+    return next((word for word in start.split() if word in SITES), "")
+
+
+@cache
+def disks_of(site: str) -> str:
+    """Return the storage on which the guests begin."""
+    storages = cluster_spec.site(site).storages if site else ()
+    return next((one.name for one in storages if "rootdir" in one.content), "nas")
+
+
+def moved(text: str, site: str) -> str:
+    """Return a manifest or a step for a site: the NAS and the site's storage exchange their disks."""
+    other = {"nas": disks_of(site), disks_of(site): "nas"}
+    return re.sub(r"(storage:? )([\w-]+)", lambda one: one[1] + other.get(one[2], one[2]), text)
+
+
+def _guest(vmid: int, config: dict[str, str], storage: str) -> GuestSpec:
+    if storage != "nas":
+        config = {
+            key: text.replace("nas:", f"{storage}:").removesuffix(",format=qcow2")
+            for key, text in config.items()
+        }
     kind = "lxc" if "rootfs" in config else "qemu"
     runs = "template" not in config
     return GuestSpec(vmid=vmid, node=NODE, kind=kind, running=runs, config=config)
 
 
-_OF_OTHERS = (
-    _guest(200, {"name": "neighbour", "scsi0": "local-lvm:3"}),
-    _guest(9000, _VM | {"name": "old", "template": "1"}),
-    _guest(9001, _VM | {"name": "new", "template": "1"}),
-)
+_OF_OTHERS = {
+    200: {"name": "neighbour", "scsi0": "local-lvm:3"},
+    9000: _VM | {"name": "old", "template": "1"},
+    9001: _VM | {"name": "new", "template": "1"},
+}
 TO_IMPORT = {
     "imported-vm": _VM
     | {
@@ -78,14 +104,20 @@ TO_IMPORT = {
 
 
 def build(start: str, change: Callable[[ClusterSpec], ClusterSpec] = lambda spec: spec) -> Cluster:
-    """Return the cluster at the start of a sequence."""
+    """Return the cluster at the start of a sequence. A site gives its nodes, votes and storages."""
+    name, site = start.split(maxsplit=1)[0], site_of(start)
+    base = cluster_spec.site(site) if site else ClusterSpec()
+    guests = _OF_OTHERS | ({FIRST: TO_IMPORT[name]} if name in TO_IMPORT else {})
     nas = replace(cluster_spec.NAS, content=(*cluster_spec.NAS.content, "snippets", "rootdir"))
     node = NodeSpec(name=NODE, cores=32, memory_gib=256, bridges=_BRIDGES, vlan_aware=_BRIDGES)
-    spec = ClusterSpec(
-        nodes=(node,),
-        storages=(cluster_spec.LOCAL_LVM, nas),
+    spec = replace(
+        base,
+        nodes=[replace(node, name=one.name) for one in base.nodes],
+        storages=[
+            *{one.name: one for one in (cluster_spec.LOCAL_LVM, nas, *base.storages)}.values()
+        ],
         volumes=[VolumeSpec(volid=one) for one in (*SNIPPETS, *ISOS, *ARCHIVES)],
-        guests=(*_OF_OTHERS, *([_guest(FIRST, TO_IMPORT[start])] if start in TO_IMPORT else ())),
+        guests=[_guest(vmid, config, disks_of(site)) for vmid, config in guests.items()],
         pools=POOLS,
         users=(cluster_spec.root(),),
         timing=replace(Timing().faster(400), push_s=10, replication_round_s=60, ha_factor=1),
@@ -98,7 +130,7 @@ def build(start: str, change: Callable[[ClusterSpec], ClusterSpec] = lambda spec
         )
     devices = {"pci": "id=10de:220#,path=0000:1#:00", "usb": "id=046d:c52#", "dir": "path=/srv/#"}
     for kind, device in devices.items():
-        entries = f"node={NODE},{device}"
+        entries = ARRAY_SEPARATOR.join(f"node={one},{device}" for one in world.nodes)
         if kind == "pci":  # Each replica needs a device.
             entries += ARRAY_SEPARATOR + entries.replace("0000:1", "0000:2")
         world.mappings[kind] = {

@@ -9,6 +9,7 @@ from typing import Any
 
 import yaml
 
+from pvesim import cluster_spec
 from qlop.manifest.load import Loaded, load
 from tests.laws.edits import cluster, facts
 from tests.laws.edits.facts import Facts
@@ -76,17 +77,31 @@ def parsed(text: str) -> Any:
 
 
 @lru_cache(maxsize=64)
-def _loaded(text: str) -> Loaded:
-    return load(trees.tree(CLUSTER, web=trees.service(text)), _cluster_alone())
+def _loaded(text: str, nodes: str) -> Loaded:
+    document = CLUSTER.replace(f"[{cluster.NODE}]", f"[{nodes}]")
+    return load(trees.tree(document, web=trees.service(text)), _cluster_alone(document))
 
 
 @cache
-def _cluster_alone() -> Loaded:
-    return load(trees.tree(CLUSTER))
+def _cluster_alone(document: str) -> Loaded:
+    return load(trees.tree(document))
 
 
 def loaded(spec: Spec) -> Loaded:
-    return _loaded(json.dumps(spec))
+    """Return the service in a Cluster that has the nodes of its placement."""
+    return _loaded(json.dumps(spec), ", ".join(entries(spec, "placement.nodes") or [cluster.NODE]))
+
+
+def protected(spec: Spec, site: str) -> Spec:
+    """Return a service with what its site offers: backups on its server, and replication on ZFS."""
+    described = cluster_spec.site(site)
+    nodes = [one.name for one in described.nodes]
+    spec = spec | {
+        "placement": {"nodes": nodes, "preferred": [cluster.NODE], "spread": False},
+        "backup": {"schedule": "hourly", "storage": cluster_spec.PBS.name, "keep": {"last": 2}},
+    }
+    has_zfs = any(one.type == "zfspool" for one in described.storages)
+    return spec | {"replication": {"every": "1m", "nodes": nodes[:2]}} if has_zfs else spec
 
 
 def value_at(part: Any, key: str) -> Any:

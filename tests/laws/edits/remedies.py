@@ -136,6 +136,15 @@ def _manifest_of_successor(site: Site, _vmid: int, found: re.Match[str]) -> bool
     return site.set_commits(*site.commits[:-1], site.created_from[int(found[1])])
 
 
+def _raw_format(site: Site, _vmid: int, _: re.Match[str]) -> bool:
+    keys = (
+        "efiDisk",
+        *(f"disks.{one}" for one in range(len(manifests.entries(site.spec, "disks")))),
+    )
+    wrong = [key for key in keys if manifests.value_at(site.spec, f"{key}.format") == "qcow2"]
+    return bool(wrong) and _amend(site, " & ".join(f"set {key}.format raw" for key in wrong))
+
+
 def _destroy(site: Site, _vmid: int, found: re.Match[str]) -> bool:
     return _as_root(site, f"qm destroy {found[1]}")
 
@@ -156,6 +165,9 @@ _REMEDIES: dict[str, Remedy] = {
     r"`qlop (confirm-missing|acknowledge)": _order,
     rf"{_SLOT} is (\w+), should be .* Write \2 in the manifest": _edit(r"set ~.size \2"),
     rf"{_SLOT} is on storage (\S+), .* write \2 in the manifest": _edit(r"set ~.storage \2"),
+    rf"write replicate: false for {_SLOT}": _edit("set ~.replicate false"),
+    rf"Put {_SLOT} on ZFS": _edit("set ~.storage tank"),
+    r"write format: raw": _raw_format,
     rf"Add size: for {_SLOT} ": _edit("set ~.size 3GiB"),
     rf"Add storage: for {_SLOT} ": _edit("set ~.storage nas"),
     r"(?:Write|, or) ([\w.]+): (\w+)(?: in the manifest|\.)": _edit(r"set \1 \2"),

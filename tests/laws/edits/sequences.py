@@ -1,13 +1,14 @@
 """Play a sequence, and shorten one that fails.
 
 A sequence is a start and steps, separated by semicolons: ``vm; set cpu.cores 4; refuse; crash``.
+The last word of the start may name a site of pvesim: ``vm zfs; set cpu.cores 4``.
 """
 
 import re
 from collections.abc import Collection, Iterator
 from dataclasses import dataclass, field
 
-from tests.laws.edits import facts, manifests, remedies, steps, twin
+from tests.laws.edits import facts, manifests, protection, remedies, steps, twin
 from tests.laws.edits.oracles import LawError
 from tests.laws.edits.site import ORACLES, Site
 from tests.laws.support import closed_loop
@@ -47,6 +48,8 @@ def _run(start: str, taken: list[str], oracles: Collection[str]) -> Outcome:
                 elif len(site.commits) < before:
                     outcome.reverted.append(range(commits.pop(), number + 1))
             await remedies.finish(site)
+            if site.name and "protection" in oracles:
+                await protection.check(site)
         except LawError as fault:
             outcome.fault = fault
         finally:
@@ -83,6 +86,12 @@ def play(sequence: str, oracles: Collection[str] = ORACLES) -> Outcome:
         except LawError as fault:
             outcome.fault = fault
     return outcome
+
+
+def on_site(sequence: str, site: str) -> str:
+    """Return the same steps for a site of pvesim. Without a name, they stay on one node."""
+    start, joint, taken = sequence.partition(";")
+    return f"{start} {site}".strip() + joint + taken
 
 
 def _simpler(parts: list[str], at: int) -> Iterator[list[str]]:

@@ -27,13 +27,13 @@ from tests.virtual_time import VirtualClock
 
 STARTS = (*manifests.NEW, *cluster.TO_IMPORT)
 _DOWN = "  qlop is down"
-ORACLES = (*(one.__name__.lower() for one in WATCHING), "progress", "revert")
+ORACLES = (*(one.__name__.lower() for one in WATCHING), "progress", "protection", "revert")
 
 
-async def _imported(name: str) -> Spec:
+async def _imported(start: str) -> Spec:
     """Return what `qlop import` writes for a guest."""
     desired = manifests.load(trees.tree(manifests.CLUSTER)).desired
-    daemon = Daemon(cluster.build(name), lambda: desired, lambda _: None)
+    daemon = Daemon(cluster.build(start), lambda: desired, lambda _: None)
     await daemon.work()
     await daemon.stop()
     guest = daemon.last.source.observed.guests[cluster.FIRST]
@@ -42,11 +42,20 @@ async def _imported(name: str) -> Spec:
 
 
 @cache
+def _import_of(start: str) -> Spec:
+    return virtual_time.run(_imported(start))
+
+
+@cache
 def first_manifest(start: str) -> Spec:
-    """Return the manifest of ``NAME [slots] [keep]``. Without ``keep``, removed keys are restored."""
+    """Return the manifest of ``NAME [slots] [keep] [SITE]``. Without ``keep``, removed keys are restored."""
     name, *words = start.split()
-    is_new = name in manifests.NEW
-    spec = manifests.parsed(manifests.NEW[name]) if is_new else virtual_time.run(_imported(name))
+    site = cluster.site_of(start)
+    if name in manifests.NEW:
+        spec = manifests.parsed(cluster.moved(manifests.NEW[name], site))
+    else:
+        spec = _import_of(f"{name} {site}")
+    spec = manifests.protected(spec, site) if site else spec
     spec = manifests.with_slots(spec) if "slots" in words else spec
     edit = "remove changes.removed" if "keep" in words else "set changes.removed restore"
     return manifests.edited(spec, edit)
@@ -65,7 +74,8 @@ class Site:
     """``settle`` lets qlop work, and raises the first fault that one of ``oracles`` has seen."""
 
     def __init__(self, start: str, oracles: Collection[str] = ORACLES) -> None:
-        self.cluster = cluster.build(start.split(maxsplit=1)[0])
+        self.name = cluster.site_of(start)
+        self.cluster = cluster.build(start)
         self.commits = [first_manifest(start)]
         self.scene = Scene(self.cluster.world, self.spec)
         self.daemon = Daemon(self.cluster, self._desired, self._look)

@@ -13,7 +13,7 @@ from pvesim.accidents import commands
 from pvesim.core.state import Guest, Kind
 from pvesim.messages import ScriptError
 from tests.laws.edits import manifests, remedies
-from tests.laws.edits.cluster import NODE
+from tests.laws.edits.cluster import NODE, moved
 from tests.laws.edits.site import Site
 
 
@@ -160,6 +160,7 @@ STEPS = {
 
 async def take(site: Site, step: str) -> None:
     """Take a step, and let qlop work."""
+    step = moved(step, site.name)
     verb, _, argument = step.partition(" ")
     site.log.append(step)
     if verb not in manifests.EDITS:
