@@ -1,6 +1,6 @@
 """Simulate a month in a hospital with many faults, with qlop and without it.
 
-    python -m tests.faults.accidents.month [--days 30] [--seed 1]
+    python -m tests.faults.accidents.month [--days 30] [--seed 1] [--site zfs]
 
 It prints the availability of each service, the causes of outages, and what happened to the backups.
 """
@@ -8,6 +8,7 @@ It prints the availability of each service, the causes of outages, and what happ
 import argparse
 import random
 import sys
+import time
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from concurrent.futures import ProcessPoolExecutor
@@ -25,6 +26,7 @@ from qlop.model.history.records import Intended
 from qlop.model.verdict import held_in
 from tests.faults.accidents import hospital
 from tests.faults.accidents.harm import HarmDetector
+from tests.faults.accidents.hospital import Site
 from tests.faults.accidents.month_causes import FOR_A_PERSON, Cause
 from tests.faults.accidents.month_record import LateBackup, MonthRecord, Repair
 from tests.faults.accidents.soak import DAY, HOUR, Incident, steps_at
@@ -41,12 +43,11 @@ _QLOP_ENDS_AT = 600.0
 _FAILOVER_MAX_S = 300
 
 _HA_SERVICE = "apm-registration"
-"""Its disks are on the NAS, so PVE HA can start it on another node."""
+"""If its disks are shared or replicated, an administrator has put it into PVE HA."""
 
-_OUTAGE = "fault task-fails task=vzdump times=all seconds=1 text='storage backups is not online'"
-_NO_LIST = (
-    "fault 5xx route='GET */storage/backups/*' times=all text='storage backups is not online'"
-)
+_OFFLINE = "times=all text='storage {backups} is not online'"
+_OUTAGE = f"fault task-fails task=vzdump seconds=1 {_OFFLINE}"
+_NO_LIST = f"fault 5xx route='GET */storage/{{backups}}/*' {_OFFLINE}"
 
 FAULTS: tuple[tuple[int, Incident], ...] = (
     (10, Incident(name="an application hangs", steps=(("try", "guest {vmid} hang-app"),))),
@@ -65,8 +66,8 @@ FAULTS: tuple[tuple[int, Incident], ...] = (
         1,
         Incident(
             name="the backup storage is full",
-            steps=(("try", "storage backups fill 100%"),),
-            repair=(("try", "storage backups fill 0%"),),
+            steps=(("try", "storage {backups} fill 100%"),),
+            repair=(("try", "storage {backups} fill 0%"),),
             lasts_h=(24, 40),
         ),
     ),
@@ -114,8 +115,8 @@ FAULTS: tuple[tuple[int, Incident], ...] = (
         2,
         Incident(
             name="the API does not answer",
-            steps=tuple(("try", f"node pve{number} proxy down") for number in (1, 2, 3)),
-            repair=tuple(("try", f"node pve{number} proxy up") for number in (1, 2, 3)),
+            steps=tuple(("try", f"node {{node{number}}} proxy down") for number in range(3)),
+            repair=tuple(("try", f"node {{node{number}}} proxy up") for number in range(3)),
             lasts_h=(0.2, 2),
         ),
     ),
@@ -141,6 +142,7 @@ class Month:
     hours by cause. ``wrong`` lists restore tests with a wrong result.
     """
 
+    site: Site
     availability: Mapping[str, float]
     node_outage_s: Mapping[str, float]
     down_h: float
@@ -154,9 +156,9 @@ class Month:
     transcript: str
 
 
-def simulate(*, days: float, seed: int, with_qlop: bool) -> Month:
-    """Simulate the hospital. The faults depend only on ``days`` and ``seed``."""
-    scenario, services = _story(days=days, seed=seed, survive=with_qlop)
+def simulate(*, days: float, seed: int, with_qlop: bool, site: Site = hospital.DEFAULT) -> Month:
+    """Simulate the hospital. The faults depend only on ``days``, ``seed`` and the site."""
+    scenario, services = _story(site, days=days, seed=seed, survive=with_qlop)
     if not with_qlop:
         others = [step for step in scenario.script if step.verb != "qlop"]
         stop = Step(at=_QLOP_ENDS_AT, verb="qlop", what="stop")
@@ -172,6 +174,7 @@ def simulate(*, days: float, seed: int, with_qlop: bool) -> Month:
     played = stage.play(scenario, Watch)
     watch, record = seen[0], seen[0].month
     return Month(
+        site=site,
         availability={
             service: 100 - 100 * record.down[service] / record.minutes for service in services
         },
@@ -188,11 +191,12 @@ def simulate(*, days: float, seed: int, with_qlop: bool) -> Month:
     )
 
 
-def both(*, days: float, seed: int) -> tuple[Month, Month]:
+def both(*, days: float, seed: int, site: Site = hospital.DEFAULT) -> tuple[Month, Month]:
     """Simulate the same faults with qlop and without it, at the same time."""
     with ProcessPoolExecutor(2) as pool:
         with_qlop, without = (
-            pool.submit(simulate, days=days, seed=seed, with_qlop=one) for one in (True, False)
+            pool.submit(simulate, days=days, seed=seed, with_qlop=one, site=site)
+            for one in (True, False)
         )
         return with_qlop.result(), without.result()
 
@@ -216,6 +220,8 @@ class _Watch(HarmDetector):
     @override
     def record_cycle(self, result: CycleResult) -> None:
         super().record_cycle(result)
+        # Nobody changes a manifest in this month, so a fuse could only keep a guest from healing.
+        self.broken += {one.message for one in result.status.fuses} - {*self.broken}
         names = {one.name: one.vmid for one in result.status.subjects}
         bad = {one.guest for one in result.status.backups if one.state not in HARMLESS}
         self.month.alerted = frozenset(vmid for name in bad if (vmid := names.get(name)))
@@ -253,33 +259,51 @@ def is_right(test: RestoreTested, *, is_good: bool) -> bool:
     return test.result in {expected, TestResult.NOT_VERIFIED}
 
 
-def _story(*, days: float, seed: int, survive: bool) -> tuple[Story, Mapping[str, Sequence[int]]]:
-    tests = "sun 04:00" if days >= 7 else "04:00"
-    manifests = hospital.manifests(restore_tests=tests, survive=survive)
-    guests = converged_cluster(hospital.cluster(), manifests).spec.guests
+def _story(
+    site: Site, *, days: float, seed: int, survive: bool
+) -> tuple[Story, Mapping[str, Sequence[int]]]:
+    backup_at_s = hospital.BACKUP_AT_S + _later_s(days)
+    backups_at, tests_at = (
+        time.strftime("%H:%M", time.gmtime(backup_at_s + hours * HOUR)) for hours in (0, 1.5)
+    )
+    schedules = hospital.Schedules(backups_at, f"sun {tests_at}" if days >= 7 else tests_at)
+    manifests = hospital.manifests(site, schedules, survive=survive)
+    guests = converged_cluster(hospital.cluster(site), manifests).spec.guests
     services = _services(guests)
-    script = _faults(days, random.Random(seed), guests)
-    ha_vmid = services[_HA_SERVICE][0]
+    script = _faults(days, random.Random(seed), guests, site)
     backups = [
-        Step(at=1, verb="sim", what=f"backup {vmid} {hospital.BACKUP_STORAGE} age=0.25")
+        Step(at=1, verb="sim", what=f"backup {vmid} {site.backups} age=0.25")
         for vmids in services.values()
         for vmid in vmids
     ]
     # The simulated time must reach the end, also if nobody asks the cluster any more.
     end = Step(at=days * DAY - 1, verb="sim", what="wait 0")
-    ha = Step(at=0, verb="hand", what=f"POST /cluster/ha/resources sid=vm:{ha_vmid} state=started")
+    ha = _into_ha(next(one for one in guests if one.vmid in services[_HA_SERVICE]), site)
     return (
         replace(
             story.read("node-down-and-back"),
             name=f"{days:g} days",
             manifests=manifests,
-            spec=setup_token.set_up(hospital.cluster(), manifests, ["BACKUP_JOBS"]),
-            script=_in_order([*backups, ha, *script, end]),
+            spec=setup_token.set_up(hospital.cluster(site), manifests, ["BACKUP_JOBS"]),
+            script=_in_order([*backups, *ha, *script, end]),
             until=days * DAY,
             expect=Expectation(),
         ),
         services,
     )
+
+
+def _into_ha(guest: GuestSpec, site: Site) -> list[Step]:
+    """Return the calls that let PVE HA recover a guest. There are none if the site can't do that."""
+    if not site.can_fail_over:
+        return []
+    targets = [] if site.shared else [one for one in site.nodes if one != guest.node]
+    calls = [
+        f"POST /cluster/replication id={guest.vmid}-{number} type=local target={target}"
+        for number, target in enumerate(targets)
+    ]
+    calls.append(f"POST /cluster/ha/resources sid=vm:{guest.vmid} state=started")
+    return [Step(at=0, verb="hand", what=one) for one in calls]
 
 
 def _services(guests: Sequence[GuestSpec]) -> Mapping[str, Sequence[int]]:
@@ -291,7 +315,9 @@ def _services(guests: Sequence[GuestSpec]) -> Mapping[str, Sequence[int]]:
     return found
 
 
-def _faults(days: float, chance: random.Random, guests: Sequence[GuestSpec]) -> list[Step]:
+def _faults(
+    days: float, chance: random.Random, guests: Sequence[GuestSpec], site: Site
+) -> list[Step]:
     """Return the faults at random times. Two faults of the same kind never overlap."""
     script: list[Step] = []
     managed = [one for one in guests if mark_of(one.config.get("description", ""))]
@@ -303,16 +329,23 @@ def _faults(days: float, chance: random.Random, guests: Sequence[GuestSpec]) -> 
             lasts_s = min(chance.uniform(*fault.lasts_h) * HOUR, span_s / 2)
             at = HOUR + number * span_s + chance.uniform(0, span_s - lasts_s - HOUR / 2)
             if fault.time_of_day_s is not None:
-                at = _next_time(at, fault.time_of_day_s)
+                at = _next_time(at, fault.time_of_day_s + _later_s(days))
             words = {
                 **{f"vmid{number}": one.vmid for number, one in enumerate(managed)},
                 "vmid": chance.choice(managed).vmid,
                 "vm": chance.choice(vms).vmid,
-                "node": chance.choice(("pve1", "pve2", "pve3")),
+                "node": chance.choice(site.nodes),
+                **{f"node{number}": site.nodes[number % len(site.nodes)] for number in range(3)},
+                "backups": site.backups,
             }
             script += steps_at(at, fault.steps, words)
             script += steps_at(at + lasts_s, fault.repair, words)
     return [step for step in script if step.at < days * DAY - 1]
+
+
+def _later_s(days: float) -> float:
+    """Return how much later the work of the night is done. A run of some hours has no night."""
+    return 0 if days >= 1 else 8 * HOUR
 
 
 def _next_time(at: float, time_of_day_s: float) -> float:
@@ -344,10 +377,10 @@ def _rows(ours: Month, without: Month) -> Iterator[str]:
     yield "| | with qlop | without qlop |"
     yield "|---|---|---|"
     for service in sorted(ours.availability):
-        note = " (PVE HA)" if service == _HA_SERVICE else ""
+        note = " (PVE HA)" if service == _HA_SERVICE and ours.site.can_fail_over else ""
         shares = (f"{one.availability[service]:.2f} %" for one in (ours, without))
         yield _row(f"availability of {service}{note}", *shares)
-    for service in hospital.SURVIVORS:
+    for service in ours.site.survivors:
         longest = (one.node_outage_s.get(service) for one in (ours, without))
         texts = (_NONE if one is None else f"{one / 60:.1f} minutes" for one in longest)
         yield _row(f"longest outage of {service} after the death of its node", *texts)
@@ -382,7 +415,7 @@ def too_long(ours: Month) -> list[str]:
     """Return the services with ``survive`` that the death of a node has cost too much time."""
     return [
         f"{service} was down for {lasted_s:.0f} s after the death of its node"
-        for service in hospital.SURVIVORS
+        for service in ours.site.survivors
         if (lasted_s := ours.node_outage_s.get(service, 0)) > _FAILOVER_MAX_S
     ]
 
@@ -399,9 +432,10 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--days", type=float, default=MONTH_DAYS)
     parser.add_argument("--seed", type=int, default=1)
+    parser.add_argument("--site", choices=hospital.SITES, default=hospital.DEFAULT.name)
     parser.add_argument("--transcript", action="store_true")
     options = parser.parse_args()
-    months = both(days=options.days, seed=options.seed)
+    months = both(days=options.days, seed=options.seed, site=hospital.SITES[options.site])
     text = f"{faults(options.days)}\n\n{report(*months)}"
     print(f"{months[0].transcript if options.transcript else ''}{text}")  # noqa: T201
     mistakes = (*months[0].harm, *months[0].wrong, *too_long(months[0]))

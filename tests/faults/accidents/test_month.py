@@ -31,6 +31,18 @@ def test_two_days_with_all_faults_are_better_with_qlop() -> None:
     assert without.cause_h[Cause.NO_QLOP] == 0, text
 
 
+@pytest.mark.slow
+@pytest.mark.timeout(120)
+@pytest.mark.parametrize(("name", "seed"), [("zfs", 2), ("two-nodes", 1)])
+def test_six_hours_with_all_faults_do_no_harm_on_a_site(name: str, seed: int) -> None:
+    ours = month.simulate(days=0.25, seed=seed, with_qlop=True, site=hospital.SITES[name])
+
+    assert (ours.harm, ours.wrong, month.too_long(ours)) == ((), (), [])
+    assert ours.heals["reset"]
+    assert ours.tests
+    assert bool(ours.node_outage_s.keys() & ours.site.survivors) is (name == "zfs")
+
+
 @pytest.mark.parametrize(
     ("commands", "is_qlop_stopped", "cause"),
     [
