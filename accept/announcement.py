@@ -3,6 +3,7 @@
 from accept import token
 from accept.catalog import NOT_POSSIBLE, Trial
 from accept.errors import RefusedError
+from accept.ground import Kind
 from accept.options import ADDRESSES, NAME
 from accept.survey import Cluster
 
@@ -12,15 +13,7 @@ _GIB = 1 << 30
 def announcement(cluster: Cluster, trials: list[Trial]) -> str:
     """Return the text before the question."""
     options, due = cluster.options, [one for one in trials if one.due]
-    impossible: dict[str, dict[str, None]] = {}
-    for trial in trials:
-        for verdict, reason in trial.results.values():
-            if verdict == NOT_POSSIBLE:
-                impossible.setdefault(reason, {})[trial.check.name] = None
-    reasons = [
-        f"Not possible here, because {why}: {', '.join(names)}."
-        for why, names in impossible.items()
-    ]
+    reasons = not_possible(trials)
     if not due:
         raise RefusedError("\n".join(["No check is left to run.", *reasons]))
     names = list(dict.fromkeys(one.check.name for one in due))
@@ -53,7 +46,13 @@ def announcement(cluster: Cluster, trials: list[Trial]) -> str:
             f"Backups   on {options.backup_storage}{', with backup jobs' if options.jobs else ''}"
         )
         if cluster.storage(options.backup_storage or "")["type"] == "pbs":
-            lines.append("          The server must allow Datastore.Prune, or they stay there.")
+            if not options.backups_stay:
+                lines.append(
+                    "          The server must allow Datastore.Prune. If it does not, add --backups-stay."
+                )
+            lines.append(
+                "          If a sync job copies them to another server, the copies stay there."
+            )
     lines += [
         f"Unseen    disks without a guest on {name}: PVE lists none there, before or after the run"
         for name in sorted(set(options.storages) - set(cluster.vm_storages))
@@ -75,7 +74,27 @@ def announcement(cluster: Cluster, trials: list[Trial]) -> str:
     lines += [f"Token     {line}" for line in token.warnings(options)]
     if options.trust_token:
         lines.append("Token     NOT LIMITED to the things of this run (--trust-token)")
-    return "\n".join([*lines, "", "Everything that the run creates is removed at its end."])
+    but = ", except the backups" if options.backups_stay else ""
+    return "\n".join([*lines, "", f"Everything that the run creates is removed at its end{but}."])
+
+
+def not_possible(trials: list[Trial]) -> list[str]:
+    """Return a line for each reason. It names the storage and the kind, unless it applies to all."""
+    found: dict[tuple[str, str], dict[str, None]] = {}
+    for trial in trials:
+        others = {r for one in trials if one.check == trial.check for r in one.results.values()}
+        for kind, (verdict, reason) in trial.results.items():
+            if verdict != NOT_POSSIBLE:
+                continue
+            where = "here" if len(others) == 1 else f"on {trial.storage}"
+            is_for_all = {*trial.results.values()} == {(verdict, reason)}
+            if len(others) > 1 and not (is_for_all and len(trial.results) == len(Kind)):
+                where = f"for {'VMs' if kind is Kind.VM else 'containers'} {where}"
+            found.setdefault((where, reason), {})[trial.check.name] = None
+    return [
+        f"Not possible {where}, because {why}: {', '.join(names)}."
+        for (where, why), names in found.items()
+    ]
 
 
 def _require_room(cluster: Cluster, space: dict[str, int], memory: int) -> None:

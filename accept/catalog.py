@@ -63,7 +63,7 @@ CHECKS = (
     Check(backups.backup, "backups", 2, "backups"),
     Check(backups.scheduled_backup, "backups", 3, "backups no-jobs", on_each_storage=False),
     Check(backups.backup_job, "backups", 3, "backups jobs", on_each_storage=False),
-    Check(backups.foreign_job, "backups", 5, "backups jobs", on_each_storage=False),
+    Check(backups.foreign_job, "backups", 5, "backups jobs prune", on_each_storage=False),
     Check(backups.restore, "restores", 3, "backups deleted"),
     Check(backups.swap, "restores", 2, "backups"),
     Check(backups.adopted_swap, "adopted-swap", 6, "backups jobs", on_each_storage=False),
@@ -78,9 +78,9 @@ CHECKS = (
     Check(images.renewal, "template", 9, "disk-moves", on_each_storage=False),
     Check(nodes.firewall, "firewall", 3, "disturb address firewall", on_each_storage=False),
     Check(nodes.drain, "nodes", 3, "disturb two-nodes", on_each_storage=False),
-    Check(nodes.maintain, "nodes", 8, "disturb three-nodes", on_each_storage=False),
-    Check(nodes.ha, "nodes", 4, "disturb three-nodes survives"),
-    Check(nodes.power_cut, "nodes", 10, "disturb power three-nodes survives"),
+    Check(nodes.maintain, "nodes", 8, "disturb three-votes", on_each_storage=False),
+    Check(nodes.ha, "nodes", 4, "disturb three-votes survives"),
+    Check(nodes.power_cut, "nodes", 10, "disturb power three-votes survives"),
 )
 
 
@@ -95,6 +95,7 @@ def _lacks(cluster: Cluster, storage: str, kind: Kind) -> dict[str, str]:
         "vlan": (options.vlan, "no --vlan is named"),
         "address": (options.address, "qlop's own checks of guests need --address"),
         "backups": (options.backup_storage, "no --backup-storage is named"),
+        "prune": (not options.backups_stay, "with --backups-stay, no job can delete backups"),
         "test-bridge": (options.test_bridge, "no --test-bridge is named"),
         "deleted": (options.restore_deleted, "it needs --restore-deleted"),
         "no-jobs": (
@@ -110,9 +111,9 @@ def _lacks(cluster: Cluster, storage: str, kind: Kind) -> dict[str, str]:
         "power": (options.power_off, "it needs --power-off and --power-on"),
         "firewall": (cluster.has_firewall, "the firewall of the datacenter is off"),
         "two-nodes": (others, "no second node has the storage and the bridge"),
-        "three-nodes": (
-            others and len(cluster.nodes) > 2,
-            "it needs three nodes, two with the storage and the bridge",
+        "three-votes": (
+            others and (len(cluster.nodes) > 2 or cluster.has_qdevice),
+            "it needs two nodes with the storage and the bridge, and a third node or a QDevice",
         ),
         "snapshots": (
             row["type"] in snapshots,

@@ -28,6 +28,8 @@ class Cleanup:
     run: str
     unproven: set[str] = field(default_factory=set)
     """What has a VMID of the run, but stays, because it lacks the name of the run."""
+    kept: dict[str, int] = field(default_factory=dict)
+    """The backups of the run that stay because of ``--backups-stay``, with their VMIDs."""
     _failures: set[str] = field(default_factory=set)
     """Errors about volumes. They are kept, because a volume is hidden once its guest is gone."""
     _has_changed: bool = False
@@ -187,6 +189,8 @@ class Cleanup:
                 self._delete(row["path"])
 
     def _remove_backup(self, row: Row) -> None:
+        if row["volid"] in self.kept:
+            return
         text, name = "", f"backup {row['volid']}"
         with suppress(CheckError):  # An unreadable backup is not provably ours.
             text = self.api.get(f"/nodes/{row['node']}/vzdump/extractconfig", volume=row["volid"])
@@ -194,10 +198,14 @@ class Cleanup:
             self.unproven.add(name)
             return
         self.unproven.discard(name)
-        with self._noting_failure(f" ({name} stays; a backup server must allow Datastore.Prune)"):
+        remedy = "a backup server must allow Datastore.Prune, or add --backups-stay"
+        with self._noting_failure(f" ({name} stays; {remedy})"):
             if row.get("protected"):
                 self.api.do("PUT", row["path"], protected=0)
-            self._delete(row["path"])
+            if self.options.backups_stay:
+                self.kept[row["volid"]] = int(row["vmid"])
+            else:
+                self._delete(row["path"])
 
     def _remove_firewall(self) -> None:
         for row in self._marked("/cluster/firewall/groups"):

@@ -3,6 +3,7 @@
 import ctypes
 import json
 import os
+import re
 import secrets
 import shutil
 import signal
@@ -153,6 +154,12 @@ class Installation:
         """Confirm that the missing guests are new. qlop asks, because its token has created others."""
         if self._daemon and "confirm-missing" in self.ask("status", "--json")[1]:
             self.ask("confirm-missing", "--yes", "--ignore-unreadable")
+
+    def last_error(self) -> str:
+        """Return the last error of a change that the daemon repeats. Empty if it has none."""
+        status = self.ask("status", "--json")[1] if self._daemon else ""
+        found = re.search(r'"(?:[^"\\\n]|\\.)*Last error: (?:[^"\\\n]|\\.)*"', status)
+        return f"qlop says: {json.loads(found[0])}" if found else ""
 
     def require_alive(self) -> None:
         """Fail if the daemon has ended by itself."""

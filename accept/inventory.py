@@ -57,6 +57,11 @@ def nodes(api: Api, *, needs_all: bool = True) -> list[str]:
     return [row["name"] for row in sorted(members, key=lambda r: (not r.get("local"), r["name"]))]
 
 
+def has_qdevice(api: Api) -> bool:
+    """Return whether the node of the endpoint is connected to a QDevice."""
+    return bool(api.get("/cluster/config/qdevice").get("State") == "Connected")
+
+
 def listed(api: Api) -> list[Row]:
     """Return the rows of all guests in the cluster."""
     return api.rows("/cluster/resources", type="vm")

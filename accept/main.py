@@ -69,7 +69,7 @@ def _command(options: Options, lock: IO[str]) -> int:
             return NOT_CLEAN
     if options.clean is not None:
         survey.require_rights(api, [])
-        survey.require_free_range(api, options)
+        survey.require_free_range(api, options, with_backups=not options.backups_stay)
         if not any(runs):
             say(f"No unfinished run is recorded in {options.directory}.")
         return 0
@@ -148,10 +148,13 @@ def _clean_up(cleanup: Cleanup, run: Record) -> bool:
         )
     shutil.rmtree(options.directory / run.run / "qlop", ignore_errors=True)
     (options.directory / record.FILE).unlink(missing_ok=True)
+    if cleanup.kept:
+        say("These backups stay. Delete them on the backup server:")
+        say("\n".join(f"  {one}" for one in sorted(cleanup.kept)))
     if not cleanup.unproven:
         names = ", ".join(filter(None, (NAME, *options.storages, options.backup_storage)))
         say(
-            f"Nothing is left with the VMIDs {options.vmids[0]} to {options.vmids[-1]}, on {names}."
+            f"Nothing {'else ' if cleanup.kept else ''}is left with the VMIDs {options.vmids[0]} to {options.vmids[-1]}, on {names}."
         )
     say("(On a storage that is only for containers, PVE lists no disks without a guest.)")
     return not cleanup.unproven

@@ -13,6 +13,8 @@ NAME = "qlop-accept"
 """The name of the user, of the pool, and of the storage for images."""
 VMIDS, ADDRESSES = 12, 8
 """How many of each a run needs."""
+_WITH_BACKUPS = 8
+"""At most so many guests get a backup in the checks of each storage, and in the other checks."""
 _DEBIAN = "https://cloud.debian.org/images/cloud/trixie/latest"
 
 
@@ -27,6 +29,7 @@ class Options:
     fingerprints: list[str]
     storages: list[str]
     backup_storage: str | None
+    backups_stay: bool
     bridge: str
     vlan: int | None
     address: IPv4Interface | None
@@ -52,8 +55,14 @@ class Options:
 
     @property
     def vmids(self) -> range:
-        """Return the VMIDs of the run."""
-        return range(self.first_vmid, self.first_vmid + VMIDS)
+        """Return the VMIDs of the run. One with a backup that stays is not used again."""
+        more = _WITH_BACKUPS * (len(self.storages) + 1) if self.backups_stay else 0
+        return range(self.first_vmid, self.first_vmid + VMIDS + more)
+
+    @property
+    def for_copies(self) -> range:
+        """Return the VMIDs of test copies. The usual ones may have backups of adopted guests."""
+        return self.vmids[-2:] if self.backups_stay else self.vmids[2:4]
 
 
 def parse(words: Sequence[str], checks: Sequence[str]) -> Options:
@@ -66,6 +75,8 @@ def parse(words: Sequence[str], checks: Sequence[str]) -> Options:
         parser.error("--power-off and --power-on need {node}, for the name of the node")
     if given.power_off and not given.disturb_nodes:
         parser.error("--power-off needs --disturb-nodes")
+    if given.backups_stay and not given.backup_storage:
+        parser.error("--backups-stay needs --backup-storage")
     if given.test_bridge == given.bridge:
         parser.error("--test-bridge needs another bridge than --bridge")
     if len(set(given.storages)) < len(given.storages):
@@ -130,6 +141,7 @@ def _parser(checks: Sequence[str]) -> argparse.ArgumentParser:
     add("--fingerprint", metavar="SHA256", dest="fingerprints", action="append", default=[], type=_like(r"([0-9A-Fa-f]{2}:?){32}", "AB:CD:…, with 32 pairs"), help="instead of --ca-file; one for each NODE")
     add("--storage", metavar="NAME", dest="storages", action="append", required=True, type=name, help="a storage for disks; repeat it to test several")
     add("--backup-storage", metavar="NAME", type=name, help="a storage for backups")
+    add("--backups-stay", action="store_true", help="for a backup server that does not let PVE delete backups; the run then takes more VMIDs, and lists the backups for you to delete")
     add("--first-vmid", metavar="N", type=_between(100, 999_999_900), default=900_000, help=f"the first of {VMIDS} unused VMIDs; default: %(default)s")
     add = parser.add_argument_group("network").add_argument
     add("--bridge", metavar="NAME", required=True, type=name, help="a bridge that connects the nodes")

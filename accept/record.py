@@ -25,6 +25,7 @@ class Record:
     backup_storage: str | None
     dark_node: str = ""
     """The node whose power the run has cut."""
+    backups_stay: bool = False
 
     @classmethod
     def of(cls, run: str, given: Options) -> "Record":
@@ -35,6 +36,7 @@ class Record:
             given.first_vmid,
             given.storages,
             given.backup_storage,
+            backups_stay=given.backups_stay,
         )
 
     def options(self, given: Options) -> Options:
@@ -49,6 +51,7 @@ class Record:
             first_vmid=self.first_vmid,
             storages=self.storages,
             backup_storage=self.backup_storage,
+            backups_stay=self.backups_stay or given.backups_stay,
         )
 
     def save(self, directory: Path) -> None:

@@ -24,6 +24,7 @@ def document(cluster: Cluster, qlop: str, trials: list[Trial], *, is_clean: bool
         "storages": [kind_of(name) for name in options.storages],
         "backup_storage": options.backup_storage and kind_of(options.backup_storage),
         "cleaned_up": is_clean,
+        "backups_stay": options.backups_stay,
         "checks": [
             {
                 "check": one.check.name,
@@ -61,11 +62,12 @@ def text(result: Row) -> str:
             f"{name:21} {cells.get(Kind.VM, '-'):23} {cells.get(Kind.CONTAINER, '-')}"
             for name, cells in table.items()
         ]
+    but = " except the backups" if result["backups_stay"] else ""
     counts = Counter(row["result"] for row in result["checks"])
     return "\n".join([
         *lines,
         "",
         *(f"[{number}] {reason}" for reason, number in reasons.items()),
         ", ".join(f"{count} {verdict}" for verdict, count in counts.items()) + ".",
-        "Everything was removed." if result["cleaned_up"] else "NOT everything was removed.",
+        f"Everything{but} was removed." if result["cleaned_up"] else "NOT everything was removed.",
     ])  # fmt: skip

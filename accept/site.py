@@ -20,6 +20,7 @@ from accept.options import NAME
 
 T = TypeVar("T")
 _NUMBERS = itertools.count(1)
+_SILENT_S = 60
 FILE_STORAGES = frozenset({"dir", "nfs", "cifs", "glusterfs"})
 
 
@@ -55,9 +56,11 @@ class Site:
         self.services: dict[str, Guest] = {}
         self.templates: dict[str, Row] = {}
         vmids = self.options.vmids
+        first = max([vmids[3], *ground.cleanup.kept.values()]) + 1
+        last = max({*vmids} - {*self.options.for_copies})
         self.settings: Row = {
             "nodes": self.cluster.nodes,
-            "vmidRange": f"{vmids[4]}-{vmids[-1]}",
+            "vmidRange": f"{first}-{last}",
             "imageStorage": NAME,
             "interval": "5s",
             "defaults": {"pool": NAME},
@@ -88,17 +91,30 @@ class Site:
         self._show(text)
 
     def until(self, look: Callable[[], T], minutes: float = 4, *, approves: bool = False) -> T:
-        """Wait for a result. With ``approves``, approve each change that qlop asks for, once."""
+        """Wait for a result. With ``approves``, approve each change that qlop asks for, once.
+
+        A long wait shows what it lacks, because a step that can't succeed ends only after minutes.
+        """
         approved: set[str] = set()
+        shown, shown_at = "", time.monotonic()
 
         def attempt() -> T:
+            nonlocal shown, shown_at
             self.qlop.require_alive()
             if self.services.keys() - self._seen:
                 self.qlop.confirm_new_guests()
             for one in self.questions() - approved if approves else ():
                 self.qlop.run("approve", one)
                 approved.add(one)
-            return look()
+            try:
+                return look()
+            except CheckError as error:
+                if time.monotonic() - shown_at >= _SILENT_S:
+                    line = " ".join(f"still waiting: {error}. {self.qlop.last_error()}".split())
+                    if line != shown:
+                        self._show(line)
+                    shown, shown_at = line, time.monotonic()
+                raise
 
         return waiting.until(attempt, 60 * minutes * self.options.patience, pause=2)
 

@@ -2,7 +2,7 @@
 
 import re
 from collections.abc import Collection
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from accept import inventory, token
 from accept.api import Api, Row
@@ -28,6 +28,8 @@ class Cluster:
     bridges: dict[str, set[str]]
     free_memory: int
     has_firewall: bool
+    has_qdevice: bool
+    """Whether the cluster has two nodes, and a QDevice gives them a third vote."""
     may_manage_jobs: bool
 
     @property
@@ -83,6 +85,7 @@ def survey(api: Api, options: Options) -> Cluster:
         free_memory=memory["total"] - memory["used"],
         may_manage_jobs="Sys.Modify" in inventory.rights(api, "/"),
         has_firewall=bool(api.get("/cluster/firewall/options").get("enable")),
+        has_qdevice=len(nodes) == 2 and inventory.has_qdevice(api),
     )
     _require_parts(api, cluster)
     require_free_range(api, options)
@@ -120,7 +123,7 @@ def _require_parts(api: Api, cluster: Cluster) -> None:
             )
 
 
-def require_free_range(api: Api, options: Options) -> None:
+def require_free_range(api: Api, options: Options, *, with_backups: bool = True) -> None:
     """Refuse a range with a guest, a job, an HA resource, a permission or a visible volume."""
     for guest in inventory.guests(api, options.vmids):
         run = re.search(r"=(accept-[0-9a-f]{6}) ", guest.config.get("description", ""))
@@ -128,7 +131,7 @@ def require_free_range(api: Api, options: Options) -> None:
         raise RefusedError(f"VMID {guest.vmid} is in use by a guest. {_OTHER_RANGE}{hint}")
     for vmid, user in inventory.reserved(api, options.vmids).items():
         raise RefusedError(f"VMID {vmid} is in use by {user}. {_OTHER_RANGE}")
-    _require_no_volumes(api, options)
+    _require_no_volumes(api, options if with_backups else replace(options, backup_storage=None))
 
 
 def _require_no_volumes(api: Api, options: Options, also: Collection[str] = ()) -> None:

@@ -162,26 +162,26 @@ def _starts(site: Site, vmids: range) -> set[str]:
 
 def restore_test(site: Site) -> None:
     """A copy on the closed network has the data of the backup, and the guest in use goes on."""
-    bridge, vmids, ground = site.options.test_bridge or "", site.options.vmids, site.ground
+    bridge, vmids, ground = site.options.test_bridge or "", site.options.for_copies, site.ground
     site.step("a runner starts on the closed network")
     runner = ground.start_witness(1, bridge)
     site.settings["testNetwork"] = {
         "bridge": bridge,
         "storage": site.storage,
-        "vmids": f"{vmids[2]}-{vmids[3]}",
+        "vmids": f"{vmids[0]}-{vmids[-1]}",
         "runner": runner.vmid,
     }
     guests = backed_up(site, health=[web_check(site)])
     later = site.overwrite(guests)
 
     def no_copy_is_left() -> None:
-        require(not inventory.guests(site.api, vmids[2:4]), "a copy still exists")
+        require(not inventory.guests(site.api, vmids), "a copy still exists")
 
     site.step("a restore test passes, protects its backup, and leaves no copy")
     for guest in guests:
-        before = _starts(site, vmids[2:4])
+        before = _starts(site, vmids)
         site.qlop.run("restore-test", guest.name, "--wait")
-        require(_starts(site, vmids[2:4]) - before, "the test has started no copy")
+        require(_starts(site, vmids) - before, "the test has started no copy")
     site.each(
         guests,
         lambda one: require(

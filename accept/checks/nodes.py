@@ -38,7 +38,8 @@ def _await_spare_node(site: Site) -> None:
     """Wait until the cluster can lose a node. Ceph may have the data of other clients."""
 
     def is_whole() -> None:
-        inventory.nodes(site.api)
+        if len(inventory.nodes(site.api)) == 2:
+            require(inventory.has_qdevice(site.api), "the QDevice is not connected")
         try:
             health = site.api.get("/cluster/ceph/status")["health"]
         except ApiError as error:

@@ -62,13 +62,31 @@ _WATCHER_S = 0.06
 """qlop's watcher of files is no Python, so it needs real time. Else it takes up to a minute."""
 
 
-def three_nodes(version: str = PVE_9) -> ClusterSpec:
-    """Return a cluster without guests. ``vmbr9`` has no ports."""
+SITES = {
+    "zfs": "--storage tank --backup-storage pbs",
+    "two-nodes": "--storage local-lvm --backup-storage pbs --backups-stay",
+}
+"""The options that name the storages of each site of pvesim."""
+
+
+def emptied(spec: ClusterSpec, version: str = PVE_9) -> ClusterSpec:
+    """Return a cluster without its guests and files, and with ``vmbr9``, which has no ports."""
     bridges = {"bridges": ("vmbr0", "vmbr9"), "vlan_aware": ("vmbr0",), "isolated": ("vmbr9",)}
+    return replace(
+        spec,
+        nodes=[replace(one, version=version, **bridges) for one in spec.nodes],
+        guests=(),
+        volumes=(),
+        timing=Timing(agent_answer_s=0, boot_s=4, unpack_s=2),
+    )
+
+
+def three_nodes(version: str = PVE_9) -> ClusterSpec:
+    """Return a cluster without guests, and with a storage of each usual type."""
     disks = ("images", "rootdir")
-    return ClusterSpec(
+    spec = ClusterSpec(
         name="hospital",
-        nodes=[NodeSpec(name=f"pve{n}", version=version, **bridges) for n in (1, 2, 3)],
+        nodes=[NodeSpec(name=f"pve{n}") for n in (1, 2, 3)],
         storages=(
             cluster_spec.LOCAL,
             cluster_spec.LOCAL_LVM,
@@ -77,8 +95,8 @@ def three_nodes(version: str = PVE_9) -> ClusterSpec:
             replace(cluster_spec.PBS, name="vault"),
         ),
         users=(cluster_spec.root(),),
-        timing=Timing(agent_answer_s=0, boot_s=4, unpack_s=2),
     )
+    return emptied(spec, version)
 
 
 @dataclass(frozen=True)
