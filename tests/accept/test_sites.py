@@ -24,14 +24,19 @@ def test_guests_are_replicated_on_thick_zfs(tmp_path):
 
 @pytest.fixture(scope="module")
 def two_nodes(tmp_path_factory):
-    """Return a run whose first resizes fail, its bench, and all that the run has changed."""
+    """Return a run whose resizes fail until it says so, its bench, and all that the run has changed."""
     options = f"{SITES['two-nodes']} --yes --only growth backup"
     spec = emptied(cluster_spec.site("two-nodes"))
     with serving(tmp_path_factory.mktemp("bench"), spec) as bench:
         bench.grant(options)
         before = everything(bench)
-        bench.server.do("fault task-fails task=resize times=6 text='no space left'")
-        run = bench.accept(options)
+        bench.server.do("fault task-fails task=resize times=all text='no space left'")
+
+        def repair(_request):
+            if "still waiting" in bench.output:
+                bench.world.faults.clear()
+
+        run = bench.accept(options, after_call=repair)
         after = everything(bench)
         yield run, bench, {key for key in before | after if before.get(key) != after.get(key)}
 
@@ -42,7 +47,7 @@ def test_only_the_listed_backups_stay_on_a_server_that_refuses_to_delete_them(tw
     listed = run.output.partition("Delete them on the backup server:")[2].partition("Nothing else")
 
     assert_passed(run, {"growth", "backup"})
-    assert len(backups) == 2
+    assert len({one.vmid for one in backups.values()}) == 2
     assert changed == {f"volume {key}" for key in backups}
     assert listed[0].split() == sorted(one.volid for one in backups.values())
     assert "Everything except the backups was removed." in run.output

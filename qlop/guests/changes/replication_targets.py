@@ -8,13 +8,12 @@ from collections.abc import Mapping
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.ownership.marks import config_of
 from qlop.model.cluster_object import is_ours
-from qlop.model.desired.state import DesiredDisk
 from qlop.model.guest.guest import Disk, GuestKind
 from qlop.model.guest.node_device import owner_of
 from qlop.model.ids import NodeName, StorageId
 from qlop.model.observed import ha_objects
 from qlop.model.observed.replication import ReplicationJob
-from qlop.model.observed.state import GuestConfig, Observed, ObservedGuest
+from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.plan.questions import Questions
 from qlop.model.reading import Known, Unknown
 from qlop.model.subject import SURVIVE_KINDS
@@ -57,44 +56,6 @@ def is_in_jobs(disk: Disk, guest: ObservedGuest, observed: Observed) -> bool:
 def has_other_owner(disk: Disk, guest: ObservedGuest) -> bool:
     """Return whether a volume has another VMID. ``get_replicatable_volumes`` of PVE skips it."""
     return owner_of(disk.volume) not in {None, guest.vmid}
-
-
-def disk_hold(
-    builder: PlanBuilder, guest: ObservedGuest, have: GuestConfig, disk: DesiredDisk
-) -> Held | None:
-    """Return a hold if PVE refuses a disk, because the jobs of its guest could not copy it.
-
-    See ``$check_replication`` in ``PVE/API2/Qemu.pm``. Containers have the same rule.
-    """
-    observed, old = builder.source.observed, have.disks.get(disk.slot)
-    is_new = old is None or (disk.volume or old.volume) != old.volume
-    was_skipped = old is not None and old.properties.get("replicate") == "0"
-    is_skipped = disk.properties.get("replicate", "0" if was_skipped else "1") == "0"
-    if is_skipped or not (is_new or was_skipped) or disk.is_cd_drive:
-        return None
-    volume = disk.volume or (old.volume if old else "")
-    name = StorageId(volume.partition(":")[0]) if volume else disk.storage
-    storage = observed.storages.get((name, guest.node)) if name else None
-    if volume.startswith("/"):
-        place = f"{volume} is a path of the node"
-    elif storage is None or storage.shared or is_replicable(name, guest, observed):
-        return None
-    else:
-        place = f"{name} is neither ZFS nor shared"
-    if not any(is_in_jobs(one, guest, observed) for one in have.disks.values()):
-        return None
-    builder.ask(Questions(replication=True))
-    if not (jobs := sorted(job.id for job in jobs_of(guest, observed).values())):
-        return None
-    remedy = f"Put {disk.slot} on ZFS or on a shared storage."
-    if not disk.slot.startswith(("efidisk", "tpmstate")):
-        remedy += f" Or write replicate: false for {disk.slot}. Then no other node has its data."
-    return Held(
-        reason=Hold.UNSUPPORTED_CHANGE,
-        message=f"PVE refuses {disk.slot}, because replication job {jobs[0]} could not copy it:"
-        f" {place}.",
-        remedy=remedy,
-    )
 
 
 def unread_hold(builder: PlanBuilder, guest: ObservedGuest, what: str = "moved") -> Held | None:

@@ -4,8 +4,14 @@ from collections.abc import Collection, Iterator
 from dataclasses import replace
 
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.changes import replication_targets
-from qlop.guests.config import config_diff, list_entries, mount_paths, select_fields, shifted_lists
+from qlop.guests.config import (
+    config_diff,
+    list_entries,
+    mount_paths,
+    replicated_disks,
+    select_fields,
+    shifted_lists,
+)
 from qlop.guests.config.list_entries import LISTS, list_of, slot_of
 from qlop.guests.data import disk_places
 from qlop.guests.data.disk_data import DiskData
@@ -216,7 +222,7 @@ def _uncopied(
 ) -> _LeftOut:
     for disk in want.disks:
         if _is_written(want, disk.slot, Impact.HOT) and (
-            held := replication_targets.disk_hold(builder, guest, have, disk)
+            held := replicated_disks.hold(builder, guest, have, disk)
         ):
             yield {disk.slot}, held
 
