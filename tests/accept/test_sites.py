@@ -30,7 +30,7 @@ def two_nodes(tmp_path_factory):
     with serving(tmp_path_factory.mktemp("bench"), spec) as bench:
         bench.grant(options)
         before = everything(bench)
-        bench.server.do("fault task-fails task=resize times=all text='no space left'")
+        bench.server.do("fault task-fails task=resize seconds=0 times=all text='no space left'")
 
         def repair(_request):
             if "still waiting" in bench.output:
