@@ -90,7 +90,9 @@ WITHOUT_GUEST = {
     "imgcopy",
     "download",
     "ociregistrypull",
+    "pbs-download",
     "imgdel",
+    "srvreload",
     "prunebackups",
     "reloadnetworkall",
 }

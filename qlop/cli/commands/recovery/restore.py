@@ -7,6 +7,7 @@ from typing import Annotated
 import typer
 
 from qlop.cli import options, order_options, read_cluster, terminal
+from qlop.cli.commands.recovery.restore_file import FileOptions, guest_for_files, restore_file
 from qlop.cli.commands.recovery.restore_site import SiteOptions, restore_site
 from qlop.cli.order_options import OrderOptions
 from qlop.cli.recovery import chosen_backup, follow_order, other_vmid
@@ -71,6 +72,7 @@ def restore(
     undo: Undo = False,
     confirmed: OldYes = False,
     wait: follow_order.Wait = None,
+    files: FileOptions,
     site: SiteOptions,
     given: OrderOptions,
     as_json: options.Json = False,
@@ -79,16 +81,17 @@ def restore(
 
     A missing guest gets its old VMID. qlop then starts it and manages it again.
     For an existing guest, the backup becomes a copy on the test network, for a day.
-    With `--swap` it replaces the guest.
+    With `--swap` it replaces the guest. `--file` only fetches a file or a folder from the backup.
 
     `--all` and `--node` show one plan for many missing guests, ask once, and wait for the result.
     After an interruption, run the same command again.
     """
-    if [name is not None, site.everything, site.node is not None].count(True) != 1:
-        raise typer.BadParameter("name a guest, or use either --all or --node")
+    if files != FileOptions():
+        has_others = any((storage, swap, undo, confirmed, wait is not None, given.reason))
+        name = guest_for_files(name, site, has_others=has_others)
+        return restore_file(name, files, given, at=at, site=site, as_json=as_json)
+    _check_name(name, site, is_needed=swap or undo or confirmed)
     if name is None:
-        if swap or undo or confirmed:
-            raise typer.BadParameter("--swap, --undo and --yes need the name of a guest")
         waits = wait is not False
         return restore_site(site, given, at=at, storage=storage, wait=waits, as_json=as_json)
     _check_options(site, swap=swap, undo=undo, as_json=as_json)
@@ -136,6 +139,18 @@ def restore(
         as_json=as_json,
         left_out=dumps.newer_rows,
     )
+
+
+def _check_name(name: str | None, site: SiteOptions, *, is_needed: bool) -> None:
+    """Check that the command is about one guest, one node, or all guests.
+
+    Raises:
+        typer.BadParameter: if not, or if an option needs a guest.
+    """
+    if [name is not None, site.everything, site.node is not None].count(True) != 1:
+        raise typer.BadParameter("name a guest, or use either --all or --node")
+    if name is None and is_needed:
+        raise typer.BadParameter("--swap, --undo and --yes need the name of a guest")
 
 
 def _check_options(site: SiteOptions, *, swap: bool, undo: bool, as_json: bool) -> None:
@@ -194,7 +209,10 @@ def _swap_text(name: str, chosen: ObservedBackup | None, storage: str, only: str
     at = f" --at {chosen.taken_at.isoformat()}" if chosen is not None else ""
     at += f" --from {only}" if only else ""
     to = f" --storage {storage}" if storage else ""
-    return f"To replace {name} by this backup: `qlop restore {name}{at}{to} --swap`."
+    return (
+        f"To replace {name} by this backup: `qlop restore {name}{at}{to} --swap`."
+        f" For a single file or folder: `qlop restore {name}{at} --file PATH`."
+    )
 
 
 def _loss_text(name: str, backup: ObservedBackup) -> str:
