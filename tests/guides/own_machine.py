@@ -6,7 +6,6 @@ As under systemd, the service can write below /mnt only if a drop-in allows it.
 import contextlib
 import os
 import shlex
-import signal
 import subprocess
 import sys
 from collections.abc import Iterator, Mapping
@@ -14,7 +13,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from tests.e2e.pseudo_terminal import PseudoTerminal
-from tests.e2e.served import clean_environment, free_port, wait_until
+from tests.e2e.served import clean_environment, free_port
 
 DAEMON_USER = 10650
 SETTINGS = "/srv/qlop/qlop.yaml"
@@ -22,8 +21,10 @@ SETTINGS = "/srv/qlop/qlop.yaml"
 _MOUNTS = """
 for place in /mnt /srv /etc/systemd/system; do mount -t tmpfs -o mode=755 own $place; done
 mkdir /srv/bin /srv/qlop /srv/root && install -d -o {user} /srv/state && touch /srv/fstab
-mount --bind /srv/fstab /etc/fstab && echo ready && exec cat
+mount --bind /srv/fstab /etc/fstab && echo ready && cat
+test ! -e /srv/pid || { kill -KILL "$(cat /srv/pid)"; flock /srv/running true; }
 """
+"""The input ends with the test, also with a killed one. The service then ends too."""
 _SYSTEMCTL = """#!/bin/sh
 case $1 in
 show) cat /srv/pid ;;
@@ -89,7 +90,9 @@ def own_machine(home: Path, variables: Mapping[str, str]) -> Iterator[OwnMachine
         "QLOP_WEB_LISTEN": f"127.0.0.1:{free_port()}",
     }
     holder = ["unshare", "--mount", "sh", "-ec", _MOUNTS.format(user=DAEMON_USER)]
-    with subprocess.Popen(holder, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:
+    with subprocess.Popen(
+        holder, stdin=subprocess.PIPE, stdout=subprocess.PIPE, start_new_session=True
+    ) as process:
         assert process.stdout is not None
         assert process.stdout.readline() == b"ready\n"
         machine = OwnMachine(process.pid, environment)
@@ -98,10 +101,4 @@ def own_machine(home: Path, variables: Mapping[str, str]) -> Iterator[OwnMachine
             machine.path(f"/srv/bin/{name}").chmod(0o755)
         machine.path("/srv/gitconfig").write_text("[safe]\ndirectory = *\n")
         machine.path("/srv/log").symlink_to(home / "daemon.log")
-        try:
-            yield machine
-        finally:
-            with contextlib.suppress(FileNotFoundError, ProcessLookupError):
-                pid = int(machine.path("/srv/pid").read_text())
-                os.kill(pid, signal.SIGKILL)
-                wait_until(lambda: not Path(f"/proc/{pid}/exe").exists())
+        yield machine
