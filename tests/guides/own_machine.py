@@ -22,7 +22,7 @@ _MOUNTS = """
 for place in /mnt /srv /etc/systemd/system; do mount -t tmpfs -o mode=755 own $place; done
 mkdir /srv/bin /srv/qlop /srv/root && install -d -o {user} /srv/state && touch /srv/fstab
 mount --bind /srv/fstab /etc/fstab && echo ready && cat
-test ! -e /srv/pid || { kill -KILL "$(cat /srv/pid)"; flock /srv/running true; }
+if test -e /srv/pid; then kill -KILL "$(cat /srv/pid)"; flock /srv/running true; fi
 """
 """The input ends with the test, also with a killed one. The service then ends too."""
 _SYSTEMCTL = """#!/bin/sh
