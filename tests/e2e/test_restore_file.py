@@ -14,6 +14,7 @@ import pytest
 
 from pvesim.cluster_spec import PBS, GuestSpec, Timing
 from pvesim.http.server import SimServer
+from pvesim.storage import file_restore
 from qlop.cli import options
 from qlop.pve.http.download import Download
 from tests.e2e.commands import qlop, served_cluster
@@ -182,8 +183,7 @@ def test_path_is_found_on_the_file_system_that_fstab_names(desk: Desk) -> None:
     assert "file system lvm/my-data/srv" in desk.restore("101 --file /srv")
     assert "file system scsi2/part/1" in desk.restore("101 --file /home/b")
     assert desk.files() == {"srv/a": "lvm", "b": "part"}
-    root = desk.restore("101 --file / --list", 1)
-    assert "etc/" in desk.follow(root, "scsi0/part/1 ")
+    assert "etc/" in desk.restore("101 --file / --list")
 
 
 def test_person_chooses_among_file_systems_with_the_same_path(desk: Desk) -> None:
@@ -198,6 +198,15 @@ def test_person_chooses_among_file_systems_with_the_same_path(desk: Desk) -> Non
 
     desk.follow(refusal, "scsi2/part/1")
     assert desk.files() == {"a": "second"}
+
+
+def test_file_of_another_data_disk_is_not_fetched_unasked(desk: Desk) -> None:
+    mounts = ("mount /prod scsi1 part/1", "mount /test scsi2 part/1")
+    desk.back_up(101, *mounts, "write /prod/a first", "write /test/.env second")
+
+    assert "Only scsi2/part/1 has /.env" in desk.restore("101 --file /prod/.env", 1)
+    assert "is not in this backup" in desk.restore("101 --file /.env", 1)
+    assert desk.is_empty()
 
 
 def test_missing_file_has_a_command_that_lists_its_folder(desk: Desk) -> None:
@@ -245,6 +254,28 @@ def test_odd_names_are_kept_and_printed_as_escapes(desk: Desk, vmid: int) -> Non
     assert "red\\x1b[31m\\nline" in listed
     assert {entry["name"] for entry in document["entries"]} == {*names}
     assert desk.files().keys() == {names[2], *(f"d/{name}" for name in names)}
+
+
+def test_long_path_of_a_vm_is_a_file_wherever_its_slashes_are(desk: Desk) -> None:
+    names = [f"d/{'x' * length}/file" for length in (96, 97, 98)]
+    desk.back_up(101, *(f"write /{name} text" for name in names))
+
+    desk.restore("101 --file /d")
+
+    assert desk.files().keys() == {*names}
+
+
+def test_file_that_the_helper_vm_reads_only_in_part_is_noticed(desk: Desk, monkeypatch) -> None:
+    desk.back_up(101, f"write /d/e/a {'x' * 1500}", "write /d/e/b text", "write /d/f/c text")
+    whole = file_restore._tar  # noqa: SLF001 - the helper VM goes on with the next entry
+
+    def cut(*arguments):
+        return whole(*arguments).replace(b"x" * 1024, b"", 1)
+
+    monkeypatch.setattr(file_restore, "_tar", cut)
+
+    assert "the archive lacks e/b" in desk.restore("101 --file /d", 1)
+    assert desk.is_empty()
 
 
 def test_links_of_a_container_are_never_shown_as_files(desk: Desk) -> None:

@@ -21,7 +21,7 @@ from qlop.cli.new.wishes import Wishes
 from qlop.cli.prepare import database_guest
 from qlop.cli.prepare.database_guest import BOOT_S, DatabaseGuest, Inspection, Server
 from qlop.cli.prepare.own_machine import OwnMachine
-from qlop.cli.prepare.site import POLL_S, Site, Step
+from qlop.cli.prepare.site import AGAIN, POLL_S, Site, Step
 from qlop.cli.prepare.wishes import DumpWishes, Engine
 from qlop.cli.recovery.dumps import dump_tasks, offline_key
 from qlop.cli.setup import files
@@ -32,6 +32,7 @@ from qlop.manifest.export.text import block_lines, short_text
 from qlop.model.features.dumps import DesiredDump, LocalFolder, TakeRequest, VerifyRequest
 from qlop.model.privileges import Feature
 from qlop.remote import key_pair
+from qlop.settings.settings import Settings
 from qlop.system import age
 from qlop.text.json_value import documents_in
 from qlop.text.line import Span, Tone
@@ -309,25 +310,44 @@ class _Preparation:
         )
 
     def _prove(self, dump: DesiredDump) -> None:
-        """Verify the dump that the daemon has taken meanwhile, or else a new one."""
         wishes, file = self._site.wishes, self._offline_file
-        settings = options.settings_of(wishes.config, wishes.overrides)
+        is_here = file.exists() and _key_in(file)[1] == dump.offline_recipient
+        has_key = is_here or self._wishes.offline_key is not None
+        prove(
+            options.settings_of(wishes.config, wishes.overrides), dump, file if has_key else None
+        )
+
+
+def prove(settings: Settings, dump: DesiredDump, key_file: Path | None) -> None:
+    """Verify the dump that the daemon has taken meanwhile, or else a new one, and try the key.
+
+    Raises:
+        CommandError: if no dump is verified. One that is stored needs its offline key all the same.
+    """
+    try:
         if not _verifies_recent(dump, settings.socket_file):
             dump_tasks.do(TakeRequest(dump=dump.name), settings.socket_file)
-        terminal.say(Span("verified", Tone.GOOD), f": a dump of {dump.name} was restored")
-        is_here = file.exists() and _key_in(file)[1] == dump.offline_recipient
-        if is_here or self._wishes.offline_key is not None:
-            offline_key.try_key(settings, dump.name, file)
-            terminal.say(
-                Span("One step is left. ", Tone.WARN),
-                f"Move {file} to a safe place away from this machine. Without this key, the dumps"
-                " are lost together with this machine.",
-            )
-        else:
-            terminal.say(
-                "The offline key is not on this machine. To prove it, bring it here and run:"
-                f" qlop dumps {dump.name} --try-key FILE"
-            )
+    except CommandError as error:
+        with contextlib.suppress(CommandError):  # There may be no dump.
+            _try_offline_key(settings, dump, key_file)
+        raise CommandError(str(error), f"Remove the cause. {AGAIN}") from None
+    terminal.say(Span("verified", Tone.GOOD), f": a dump of {dump.name} was restored")
+    _try_offline_key(settings, dump, key_file)
+
+
+def _try_offline_key(settings: Settings, dump: DesiredDump, file: Path | None) -> None:
+    if file is None:
+        terminal.say(
+            "The offline key is not on this machine. To prove it, bring it here and run:"
+            f" qlop dumps {dump.name} --try-key FILE"
+        )
+        return
+    offline_key.try_key(settings, dump.name, file)
+    terminal.say(
+        Span("One step is left. ", Tone.WARN),
+        f"Move {file} to a safe place away from this machine. Without this key, the dumps"
+        " are lost together with this machine.",
+    )
 
 
 def _verifies_recent(dump: DesiredDump, socket: Path) -> bool:

@@ -162,6 +162,13 @@ def test_database_is_replaced_only_with_its_name(tmp_path: Path) -> None:
     assert (request.databases, request.replace) == ((("lis", "lis2"),), True)
 
 
+def test_each_named_database_is_restored(tmp_path: Path) -> None:
+    both = ("lis", "--yes", "--database", "lis", "--database", "lab")
+
+    assert restored(tmp_path, *both).databases == (("lis", "lis"), ("lab", "lab"))
+    assert restored(tmp_path, *both, "--as", "copy") is None
+
+
 def test_yes_replaces_only_a_database_that_the_command_names(tmp_path: Path) -> None:
     assert restored(tmp_path, "lis", "--yes") is not None
     assert restored(tmp_path, "lis", "--replace", "--yes") is None

@@ -83,6 +83,30 @@ def test_new_key_is_reported_at_once_and_a_new_backup_is_made(tmp_path, with_job
     assert "encryption key" in site.qlop("status", None)
 
 
+def test_file_of_the_key_decides_and_not_the_fingerprint_in_the_settings(tmp_path):
+    site = _site(tmp_path)
+    site.do("pbs pbs key new"), site.days("first"), site.do("pbs pbs keyfile lose")
+    assert _state(site) == "damaged"
+
+    site.do("pbs pbs key lose", "pbs pbs keyfile back")
+
+    assert _state(site) == "good"
+    site.qlop(SWAP)
+    assert site.in_use() == ["first"]
+
+
+@pytest.mark.parametrize("with_jobs", [True, False])
+def test_backups_that_all_seem_to_lack_their_key_are_not_repeated_for_ever(tmp_path, with_jobs):
+    site = _site(tmp_path, with_jobs=with_jobs)
+    site.do("pbs pbs key new"), site.days("first"), site.qlop("apply")
+    site.do("pbs pbs keyfile back", "fault 5xx route=*/extractconfig times=all")
+    before = len(site.backups())
+
+    _served(site, 13, "ab:" * 31 + "cd")
+
+    assert len(site.backups()) <= before + 1
+
+
 def test_second_storage_with_the_old_key_ends_the_problem_and_restores(tmp_path):
     site = _site(tmp_path, synced=True)
     site.do("pbs pbs key new"), site.days("first"), site.do("pbs pbs key new")

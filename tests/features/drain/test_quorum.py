@@ -39,7 +39,7 @@ def maintain(root, spec: cluster_spec.ClusterSpec, accident: str) -> tuple[int, 
     [
         (TWO, "qdevice up", 0, "While pve1 is down, the quorum needs the vote of the QDevice."),
         (TWO, "qdevice down", 3, f"{DEAD} Start corosync-qnetd"),
-        (TWO, "qdevice remove", 3, "no quorum. Add a node or a QDevice."),
+        (TWO, "qdevice remove", 3, "no quorum. Add a node or a QDevice,"),
         (TWO, UNREAD, 3, "The votes could not be read"),
         (replace(SPEC, qdevice=True), "qdevice down", 3, DEAD),
         (HEAVY, "wait 1", 3, "A reboot of pve1 may end the quorum."),

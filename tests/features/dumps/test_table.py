@@ -50,6 +50,8 @@ INSERT INTO patients (name, mood, ward, photo) VALUES ('Ani', 'ill', 1, x'00ff0a
 CREATE TABLE days (day int) WITH SYSTEM VERSIONING PARTITION BY HASH (day) PARTITIONS 2;
 INSERT INTO days VALUES (1), (2), (3), (4); DELETE FROM days WHERE day = 4;
 CREATE TABLE `{ODD.replace("`", "``")}` (`a b` int); INSERT INTO `{ODD.replace("`", "``")}` VALUES (7);
+CREATE TABLE old (id int AUTO_INCREMENT PRIMARY KEY, born date);
+SET sql_mode = 'NO_AUTO_VALUE_ON_ZERO'; INSERT INTO old VALUES (0, '0000-00-00');
 CREATE VIEW names AS SELECT name FROM patients;
 """,
     "postgresql": f"""
@@ -170,6 +172,16 @@ def test_rows_are_copied_back_by_the_printed_statements(hospital: Hospital) -> N
     hospital.sql(drop)
     assert hospital.rows() == rows
     assert "qlop_" not in "".join(hospital.everything())
+
+
+@pytest.mark.parametrize("hospital", ["mariadb"], indirect=True)
+def test_old_rows_come_back_in_the_strict_mode_of_mysql(hospital: Hospital) -> None:
+    hospital.sql("DELETE FROM old")
+
+    _, (insert, _, drop) = hospital.restore("old")
+
+    hospital.sql(f"SET sql_mode = 'STRICT_TRANS_TABLES,NO_ZERO_DATE';\n{insert}\n{drop}")
+    assert hospital.sql("SELECT * FROM old").split() == ["0", "0000-00-00"]
 
 
 def test_dropped_table_is_created_again_as_it_was(hospital: Hospital) -> None:

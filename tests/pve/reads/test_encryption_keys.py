@@ -27,7 +27,7 @@ def _backups(encrypted: Json) -> tuple[Archive, ...]:
 def test_backup_needs_the_key_of_its_storage(needed: Json, given: Json, *, fits: bool) -> None:
     keys = parse_keys([{"storage": "pbs", "type": "pbs", "encryption-key": given}])
 
-    (found,) = encryption_keys.compared(_backups(needed), keys).value
+    (found,) = encryption_keys.compared(_backups(needed), keys, {}).value
 
     expected = Verification.GOOD if fits else Verification.KEY_MISSING
     assert (found.verification, found.is_usable) == (expected, fits)
@@ -35,5 +35,5 @@ def test_backup_needs_the_key_of_its_storage(needed: Json, given: Json, *, fits:
 
 @pytest.mark.parametrize("keys", [Unknown("no answer"), Known({})])
 def test_unread_keys_make_only_encrypted_backups_unknown(keys: encryption_keys.Keys) -> None:
-    assert isinstance(encryption_keys.compared(_backups("ab:cd"), keys), Unknown)
-    assert encryption_keys.compared(_backups(None), keys) == Known(_backups(None))
+    assert isinstance(encryption_keys.compared(_backups("ab:cd"), keys, {}), Unknown)
+    assert encryption_keys.compared(_backups(None), keys, {}) == Known(_backups(None))

@@ -86,8 +86,8 @@ def test_verification_locks_its_backups_until_it_ends(lab: Lab) -> None:
     backup = _oldest(lab, PBS)
     lab.by_hand("pbs pbs verify 600")
 
-    assert "possibly running or in use" in lab.call("PUT", backup, protected=1).reason
-    assert "possibly running or in use" in lab.do("DELETE", backup)
+    assert "unable to acquire snapshot lock" in lab.call("PUT", backup, protected=1).reason
+    assert "unable to acquire snapshot lock" in lab.do("DELETE", backup)
     assert lab.do("DELETE", f"{PBS}/prunebackups", **KEEP_ONE) == "OK"
     assert ["verification" in row for row in lab.get(f"{PBS}/content")] == [False, False]
 

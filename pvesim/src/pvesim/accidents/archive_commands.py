@@ -30,11 +30,12 @@ pbs STORAGE prune allow | deny                   give or take its user's right t
 pbs STORAGE list SECONDS                         its time for each backup in a list
 pbs STORAGE key new | lose | back                encrypt with a new key, lose it, or enter the key
                                                  of the newest encrypted backup again
+pbs STORAGE keyfile new | lose | back            the same with the key's file, but not storage.cfg
 vzdump conf NODE [OPTION=VALUE…]                 write /etc/vzdump.conf, the defaults of backups
 vzdump cron HH:MM OPTION=VALUE…                  add a daily job to vzdump.cron, as before PVE 7.1
 """
 _PBS_USAGE = (
-    "pbs STORAGE verify [SECONDS] | prune allow|deny | list SECONDS | key new|lose|back | down | up"
+    "pbs STORAGE verify [SECONDS] | prune allow|deny | list SECONDS | key[file] new|lose|back | down | up"
     " | access read|write | owner VMID USER | sync [SOURCE] | prune job RETENTION | gc"
 )
 
@@ -135,15 +136,8 @@ def backup_server(cluster: Cluster, words: list[str]) -> str:
             storage.may_prune = word == "allow"
         case ["list", seconds]:
             storage.list_s_per_backup = float(seconds)
-        case ["key", "lose"]:
-            storage.options.pop(pbs.KEY, None)
-        case ["key", "new"]:
-            seed = repr((pbs.key_of(storage), _keys_of(cluster.world, storage)))
-            storage.options[pbs.KEY] = hashlib.sha256(seed.encode()).digest().hex(":")
-        case ["key", "back"]:
-            if not (keys := _keys_of(cluster.world, storage)):
-                raise ScriptError(f"storage '{storage.name}' has no encrypted backup")
-            storage.options[pbs.KEY] = keys[-1]
+        case ["key" | "keyfile" as what, "new" | "lose" | "back" as how]:
+            _change_key(cluster.world, storage, how, is_only_file=what == "keyfile")
         case _:
             _run_job(cluster.world, storage, words[1:])
     return f"backup server {storage.name}: {' '.join(words[1:])}"
@@ -173,6 +167,21 @@ def _change_owner(world: World, storage: Storage, vmid: str, user: str) -> None:
     storage.server.owners[group] = user
     if user == storage.options.get("username", "root@pam"):
         del storage.server.owners[group]
+
+
+def _change_key(world: World, storage: Storage, how: str, *, is_only_file: bool) -> None:
+    key, used = "", _keys_of(world, storage)
+    if how == "new":
+        key = hashlib.sha256(repr((pbs.key_of(storage), used)).encode()).digest().hex(":")
+    elif how == "back":
+        if not used:
+            raise ScriptError(f"storage '{storage.name}' has no encrypted backup")
+        key = used[-1]
+    storage.server.key_file = key if is_only_file else None
+    if key and not is_only_file:
+        storage.options[pbs.KEY] = key
+    elif not is_only_file:
+        storage.options.pop(pbs.KEY, None)
 
 
 def _keys_of(world: World, storage: Storage) -> list[str]:

@@ -12,6 +12,8 @@ class BackupServer:
     """The user of the storage has only the role ``DatastoreReader``."""
     owners: dict[str, str] = field(default_factory=dict)
     """The owners of the groups, such as ``vm/100``, that the user of the storage does not own."""
+    key_file: str | None = None
+    """The key in ``NAME.enc``, which PVE uses, if a person has copied or deleted this file."""
     syncs_from: str = ""
     """The storage whose backups a sync job pulls. Empty: there is no such job."""
     prune_job: str = ""

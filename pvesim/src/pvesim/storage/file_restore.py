@@ -206,6 +206,8 @@ def _tar(backup: Volume, tree: Tree, path: Path, found: Path) -> bytes:
             ].content
         member = tarfile.TarInfo(name)
         member.type, member.size = _TYPES.get(node.kind, tarfile.REGTYPE), len(data)
+        if is_vm and member.type == tarfile.REGTYPE:
+            member.type = tarfile.AREGTYPE  # The helper VM leaves the type of a file unset.
         member.mode, member.mtime = _MODES[node.kind], backup.ctime
         member.linkname = node.content.decode() if node.kind == "l" else ""
         content += member.tobuf(tarfile.GNU_FORMAT) + data + bytes(-len(data) % tarfile.BLOCKSIZE)

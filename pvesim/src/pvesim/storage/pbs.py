@@ -23,6 +23,8 @@ _LIST_TIMEOUT_S = 120.0
 
 def key_of(storage: Storage) -> str:
     """Return the fingerprint of the key that PVE has for a storage. Empty: it has none."""
+    if storage.server.key_file is not None:
+        return storage.server.key_file
     return storage.options.get(KEY, "") if storage.is_pbs else ""
 
 
@@ -97,8 +99,8 @@ def prune_refusal(storage: Storage, group: str = "") -> str:
 def _lock_refusal(storage: Storage, backup: Volume) -> str:
     if backup.volid not in storage.server.verifying:
         return ""
-    folder = f"/mnt{_path(storage)}/{backup.name.removeprefix('backup/')}"
-    return f'unable to acquire lock on snapshot directory "{folder}" - possibly running or in use'
+    file = backup.name.removeprefix("backup/").replace("/", "-")
+    return f'unable to acquire snapshot lock "/run/proxmox-backup/locks/{storage.name}/{file}"'
 
 
 def check_deletion(storage: Storage, backup: Volume) -> None:
@@ -158,6 +160,8 @@ def _key_refusal(storage: Storage, backup: Volume) -> str:
     if is_hidden(storage, backup):
         return _owner_refusal(storage, group_of(backup.name))
     needed, given = backup.key, key_of(storage)
+    if not given and (noted := storage.options.get(KEY)):  # ``pbs_open_encryption_key``
+        return f"encryption configured ('{noted}') but no encryption key file found!"
     if needed in {"", given}:
         return ""
     if not given:

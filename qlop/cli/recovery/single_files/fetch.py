@@ -136,10 +136,16 @@ def _folder(files: SavedTree, place: Place, request: Request, path: Path) -> Unp
 
 
 def _compare(files: SavedTree, place: Place, path: Path, done: Unpacked) -> None:
-    """Compare a folder with PVE's list. The helper VM skips what it can't read, without an error."""
-    for name in (entry.name for entry in _listed(files, place.in_backup)):
-        if not os.path.lexists(path / name) and PurePosixPath(name) not in done.left_out:
-            raise IncompleteError(f"the archive lacks {name}")
+    """Compare a folder with PVE's list. The helper VM skips what it can't read, without an error.
+
+    If it fails within a file, the next entries become the rest of that file. They are then missing
+    in its folder, or above it. A list for each subfolder would take too long.
+    """
+    suspects = (folder for name in done.with_headers for folder in name.parents)
+    for folder in sorted({PurePosixPath(), *suspects}):
+        for name in (folder / entry.name for entry in _listed(files, place.in_backup / folder)):
+            if not os.path.lexists(path / name) and name not in done.left_out:
+                raise IncompleteError(f"the archive lacks {name}")
 
 
 def _hard_links(

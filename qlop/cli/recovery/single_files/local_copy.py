@@ -15,13 +15,16 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
 from pathlib import Path, PurePosixPath
-from typing import BinaryIO, cast
+from typing import BinaryIO, Self, cast
+
+from typing_extensions import override
 
 from qlop.cli.recovery.single_files.saved_tree import IncompleteError, Read
 from qlop.cli.terminal import CommandError
 
 PART_BYTES = 256 * 1024
 STAGING_PREFIX = "qlop-incomplete-"
+_TYPE_OFFSET = 156
 
 
 @contextmanager
@@ -94,6 +97,21 @@ class _Expanded:
         return part
 
 
+class _Member(tarfile.TarInfo):
+    """An entry of PVE's archives, in which an unset type always means a file.
+
+    tarfile makes it a folder if the first 100 bytes of a long name end with a slash.
+    """
+
+    @override
+    @classmethod
+    def frombuf(cls, buf: bytes | bytearray, encoding: str, errors: str) -> Self:
+        member = super().frombuf(buf, encoding, errors)
+        if buf[_TYPE_OFFSET] == 0:
+            member.type = tarfile.REGTYPE
+        return member
+
+
 @dataclass(slots=True, kw_only=True)
 class Unpacked:
     """The result of ``unpack``. Paths are relative to the folder."""
@@ -101,6 +119,8 @@ class Unpacked:
     files: int = 0
     size_bytes: int = 0
     empty_files: list[PurePosixPath] = field(default_factory=list)
+    with_headers: list[PurePosixPath] = field(default_factory=list)
+    """The files with headers of tar in them: archives, or files that have swallowed the next entries."""
     left_out: dict[PurePosixPath, str] = field(default_factory=dict)
     """The entries that were not created, and why."""
 
@@ -124,7 +144,7 @@ def unpack(
     """
     stream, writer = _Expanded(read), _Writer(folder, in_guest, on_bytes, has_top=has_top)
     try:
-        with tarfile.open(fileobj=cast("BinaryIO", stream), mode="r|") as archive:
+        with tarfile.open(fileobj=cast("BinaryIO", stream), mode="r|", tarinfo=_Member) as archive:
             while (member := archive.next()) is not None:
                 writer.add(archive, member)
                 vars(archive)["members"].clear()  # It would keep millions of entries.
@@ -190,6 +210,8 @@ class _Writer:
             with new_file(path) as file:
                 while part := content.read(PART_BYTES):
                     self._on_bytes(file.write(part))
+                    if tarfile.GNU_MAGIC in part and name not in self._result.with_headers[-1:]:
+                        self._result.with_headers.append(name)
             set_mode_and_time(path, member.mode, member.mtime)
         self._result.files += 1
         self._result.size_bytes += member.size

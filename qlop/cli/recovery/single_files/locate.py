@@ -8,7 +8,7 @@ listed: a failed list is an error.
 import io
 import os
 import re
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from pathlib import PurePosixPath
 
@@ -109,8 +109,10 @@ def in_vm(files: SavedTree, request: Request) -> Place:
     readable, skipped = _readable(files, request, roots)
     system, mounts = _mounts(files, readable)
     point = _mount_point(request.path, [*mounts])
-    path = ROOT / request.path.relative_to(point)
-    if point != ROOT:
+    path, is_guess = ROOT / request.path.relative_to(point), False
+    if point == ROOT and system is not None:
+        readable = {system: readable[system]}
+    elif point != ROOT:
         source = mounts[point]
         if not _DEVICE.match(source):
             raise CommandError(
@@ -118,7 +120,8 @@ def in_vm(files: SavedTree, request: Request) -> Place:
                 "If that is another folder of the VM, ask for the path there. Otherwise the backup"
                 " does not have these files.",
             )
-        others = {name: root for name, root in readable.items() if name != system}
+        taken = {name for name in readable if {*_devices(name)} & {*mounts.values()} - {source}}
+        others = {name: root for name, root in readable.items() if name not in {system, *taken}}
         named = {name: root for name, root in others.items() if source in _devices(name)}
         if (
             not named and path == ROOT
@@ -128,13 +131,31 @@ def in_vm(files: SavedTree, request: Request) -> Place:
             )
             raise _choose(request, problem, [*others], path)
         readable = named or others
+        is_guess = not named and _has_rival(point, mounts, roots)
     place = _only_place(files, request, readable, path, skipped)
+    if is_guess:  # The right disk may lack the path, or may not be in the backup.
+        problem = (
+            f"Only {place.file_system} has {path}, but PVE does not say whether that is {point}."
+        )
+        raise _choose(request, problem, [str(place.file_system)], path)
     warnings = (
         f"{one} is on another file system, so its files are not included."
         for one in mounts
         if request.path in one.parents
     )
     return replace(place, warnings=tuple(warnings))
+
+
+def _has_rival(
+    point: PurePosixPath, mounts: Mapping[PurePosixPath, str], file_systems: Iterable[str]
+) -> bool:
+    """Return whether another file system with data is mounted by a name that PVE does not show."""
+    named = {device for name in file_systems for device in _devices(name)}
+    return any(
+        one not in {point, ROOT} and not one.is_relative_to("/boot") and source not in named
+        for one, source in mounts.items()
+        if _DEVICE.match(source) and not source.startswith(("/dev/sr", "/dev/cdrom"))
+    )
 
 
 def _only_place(
@@ -264,4 +285,5 @@ def _not_found(
         )
     if all(place.file_system for place in places):
         steps.append("PVE does not show links with an absolute target, or disks with backup=0.")
+        steps.append("For a file system that /etc/fstab does not have, add --file-system.")
     return CommandError(f"{request.path} is not in this backup.", "\n".join(steps))

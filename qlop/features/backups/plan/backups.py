@@ -91,9 +91,9 @@ def plan_backups(
         return Proposal(warnings=(f"{refusal.message} {refusal.remedy}",) if is_refused else ())
     steps = _deletions(builder, want, guest, have, policy, approved.keep)
     # A lock of the backup server ends by itself, and is no reason to hold the guest.
-    locked = [one for one in steps if refusals.LOCKED in refusals.last_error(builder, one)]
+    locked = [one for one in steps if refusals.LOCKED.search(refusals.last_error(builder, one))]
     paused = [one for one in locked if refusals.is_paused(builder, one)]
-    why = refusals.remedy(refusals.LOCKED, policy.storage, "")
+    why = refusals.WHILE_LOCKED
     return Proposal(
         steps=tuple(one for one in steps if one not in paused),
         warnings=(f"An old backup is not deleted yet. {why}",) if locked else (),
@@ -191,7 +191,7 @@ def _backup(  # noqa: PLR0917 - the parameters of every rule, and two more
     at, run = local_text(due, policy.schedule.zone), f"{due:%Y-%m-%dT%H:%MZ}"
     reason = f"there is no backup since {at} ({policy.schedule.text})"
     if lost := _without_key(builder, guest, policy, due):
-        run += f"+{lost.taken_at.timestamp():.0f}"  # The journal has the first backup as made.
+        run += f"+{lost.key[:11]}"  # One more backup for each lost key, and no endless series.
         reason = f"its backup can't be restored: {archives.no_key_text(lost.storage, lost.key)}"
     elif is_missed:
         reason = f"the backup job of PVE has missed the guest at {at}"

@@ -6,8 +6,13 @@ from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.model.action.action_id import action_id
 from qlop.model.plan.plan import ProposedAction
 
-LOCKED = "possibly running or in use"
-"""A verification or a restore has locked the backup (``backup_info.rs`` in proxmox-backup)."""
+LOCKED = re.compile(
+    "unable to acquire .{0,20}lock|snapshot is in use|updating the protection status"
+)
+"""A verification or a restore has locked the backup (``backup_info.rs`` in proxmox-backup).
+
+The words differ between versions."""
+WHILE_LOCKED = "The backup server verifies or reads this backup. qlop tries again later."
 
 LIMIT = re.compile(r"protected backups per guest is limited to (\d+)")
 """``update_volume_attribute`` in ``PVE/Storage.pm``."""
@@ -31,8 +36,8 @@ def remedy(error: str, storage: str, other: str) -> str:
             "In PVE, end the protection of an older backup of this guest. Or raise the limit on a"
             f" node: `pvesm set {storage} --max-protected-backups {int(limit[1]) + 5}`."
         )
-    if LOCKED in error:
-        return "The backup server verifies or reads this backup. qlop tries again later."
+    if LOCKED.search(error):
+        return WHILE_LOCKED
     if "backup owner check failed" in error:
         return (
             "The backups of this VMID belong to another user of the backup server, so PVE can"

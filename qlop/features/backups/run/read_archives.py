@@ -186,7 +186,7 @@ class ArchiveReader:
             for store, listed in zip(stores, lists, strict=True)
             if isinstance(listed, Unknown) and store.plugin in single_vmids.PLUGINS
         }
-        lists = [_with_keys(one, keys) for one in lists]
+        lists = await asyncio.gather(*(self._with_keys(one, keys) for one in lists))
         return Archives(
             single={
                 name: {**found, **by_guest(chain(*found.values()))}
@@ -206,7 +206,12 @@ class ArchiveReader:
     async def _of_vmid(
         self, store: ObservedStorage, keys: encryption_keys.Keys, vmid: VmId
     ) -> Listed:
-        return _with_keys(await self._archives(store, vmid), keys)
+        return await self._with_keys(await self._archives(store, vmid), keys)
+
+    async def _with_keys(self, listed: Listed, keys: encryption_keys.Keys) -> Listed:
+        if isinstance(listed, Unknown):
+            return listed
+        return await encryption_keys.checked(self._api, listed.value, keys)
 
     async def _archives(self, store: ObservedStorage, vmid: VmId | None = None) -> Listed:
         parse_answer = partial(
@@ -257,10 +262,6 @@ class ArchiveReader:
                 for volume in answer.value
             )
         )
-
-
-def _with_keys(listed: Listed, keys: encryption_keys.Keys) -> Listed:
-    return listed if isinstance(listed, Unknown) else encryption_keys.compared(listed.value, keys)
 
 
 def _joined(

@@ -20,7 +20,10 @@ def lost_without(node: NodeName, observed: Observed) -> tuple[str, str] | None:
         return f"The QDevice does not vote ({votes.qdevice}), so {lost}", REPAIR_QDEVICE
     if offline := ", ".join(sorted(n for n, one in observed.nodes.items() if not one.online)):
         return f"Without {offline}, {lost}", f"Bring {offline} back."
-    return lost.capitalize(), "Add a node or a QDevice. `pvecm status` shows the votes."
+    return (
+        lost.capitalize(),
+        "Add a node or a QDevice, or start corosync-qdevice if you have one. `pvecm status` shows the votes.",
+    )
 
 
 def against_reboot(node: NodeName, observed: Observed) -> str:

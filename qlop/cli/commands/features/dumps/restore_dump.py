@@ -50,12 +50,12 @@ Table = Annotated[
         show_default=False,
     ),
 ]
-Database = Annotated[
-    str | None,
+Databases = Annotated[
+    list[str] | None,
     typer.Option(
         "--database",
         metavar="NAME",
-        help="Only restore this one. [default: all]",
+        help="Only restore this one. Repeatable. [default: all]",
         show_default=False,
     ),
 ]
@@ -87,7 +87,7 @@ def restore_dump(
     *,
     at: At = None,
     table: Table = None,
-    database: Database = None,
+    databases: Databases = None,
     new_name: As = None,
     replace: Replace = False,
     accounts: Accounts = False,
@@ -101,6 +101,8 @@ def restore_dump(
     Existing databases are not changed without `--replace`.
     `--table` adds a copy of one table, and prints the SQL that copies its rows back.
     """
+    named = [*dict.fromkeys(databases or ())]
+    database = _only_one(named, is_required=table is not None or new_name is not None)
     if table is not None:
         if new_name is not None or replace or accounts:
             raise typer.BadParameter(
@@ -114,14 +116,14 @@ def restore_dump(
         raise typer.BadParameter("--into is required without --table")
     if new_name is not None and database is None:
         raise typer.BadParameter("--as needs --database")
-    if yes and replace and database is None:
+    if yes and replace and not named:
         raise typer.BadParameter("--yes --replace needs --database: name what may be replaced")
     socket = options.socket_of(config, overrides)
     chosen, zone, newer = chosen_dump(name, socket, at, database)
     into = order_options.state_if_possible(
         OrderOptions(config=config, overrides=overrides)
     ).one_guest(into)
-    names = [database] if database is not None else texts_in(chosen.get("databases"))
+    names = named or texts_in(chosen.get("databases"))
     if replace and is_plain(chosen):
         raise CommandError(
             f"Nothing was changed. {instead_of_replacing(next(iter(names), 'NAME'))}"
@@ -149,6 +151,17 @@ def restore_dump(
     if note:
         dump_tasks.warn(note)
     return _exit_code("" if is_asked else newer)
+
+
+def _only_one(named: Sequence[str], *, is_required: bool) -> str | None:
+    """Return the database if exactly one is named.
+
+    Raises:
+        typer.BadParameter: if several are named for an option that needs one.
+    """
+    if named[1:] and is_required:
+        raise typer.BadParameter("--as and --table need only one --database")
+    return named[0] if len(named) == 1 else None
 
 
 def _restore_table(  # noqa: PLR0917

@@ -56,6 +56,11 @@ _AS_IN_A_DUMP: Final = (
     "SET NAMES utf8mb4, time_zone = '+00:00', foreign_key_checks = 0,"
     " sql_mode = 'NO_AUTO_VALUE_ON_ZERO';"
 )
+_FOR_OLD_ROWS: Final = (
+    "SET sql_mode = 'STRICT_ALL_TABLES,ALLOW_INVALID_DATES,NO_AUTO_VALUE_ON_ZERO';",
+    "SET sql_mode = DEFAULT;",
+)
+"""Dates like 0000-00-00 and the id 0 stay as they are. A value that no longer fits is an error."""
 
 
 async def restore(job: TableJob) -> TableCopy:
@@ -97,6 +102,7 @@ async def restore(job: TableJob) -> TableCopy:
         update=changes and f"UPDATE {original} AS live, {copy} AS dumped\nSET {changes}",
         definition=definition,
         afterwards=triggers,
+        settings=_FOR_OLD_ROWS,
     )
 
 

@@ -91,6 +91,8 @@ class TableCopy:
     """The statements that create the original, if it does not exist."""
     afterwards: Sequence[str] = ()
     """The statements that follow new rows."""
+    settings: tuple[str, str] = ("", "")
+    """The statements before and after a change of rows, with which the server accepts old values."""
     overriding: str = ""
     """What lets an INSERT write the columns that the server numbers."""
 
@@ -101,21 +103,24 @@ class TableCopy:
             f"SELECT {', '.join(self.values.values())} FROM {self.name} AS dumped"
         )
         same = " AND ".join(f"live.{one} = {value}" for one, value in self.key.items())
+        before, after = self.settings
         if self.definition:
             title = "The table does not exist. To create it as it was, with these rows:"
             yield _script(title, *self.definition, f"{insert};", *self.afterwards)
         elif same:
             missing = f"NOT EXISTS (SELECT 1 FROM {self.original} AS live WHERE {same})"
             title = "To add the rows whose primary key is missing (triggers run):"
-            yield _script(title, f"{insert}\nWHERE {missing};", *self.afterwards)
+            yield _script(title, before, f"{insert}\nWHERE {missing};", after, *self.afterwards)
             if self.update:
                 title = "To give rows their old values, write a CONDITION on live or dumped:"
-                yield _script(title, f"{self.update}\nWHERE {same} AND (CONDITION);")
+                yield _script(
+                    title, before, f"{self.update}\nWHERE {same} AND (CONDITION);", after
+                )
         elif self.values:
             title = "No primary key shows which rows are missing. To add rows, write a CONDITION:"
-            yield _script(title, f"{insert}\nWHERE CONDITION;", *self.afterwards)
+            yield _script(title, before, f"{insert}\nWHERE CONDITION;", after, *self.afterwards)
         yield _script("To delete the copy:", f"DROP TABLE {self.name};")
 
 
 def _script(title: str, *statements: str) -> str:
-    return "\n".join([f"-- {title}", *statements])
+    return "\n".join([f"-- {title}", *filter(None, statements)])
