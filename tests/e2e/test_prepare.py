@@ -17,6 +17,7 @@ version=$(ls /usr/lib/postgresql | tail -n 1); rm -rf /etc/postgresql/* /var/lib
 pg_createcluster $version main -o ssl=off -- --no-sync
 pg_ctlcluster --skip-systemctl-redirect $version main start
 """
+LOGINS = "/home/qlop/.ssh/authorized_keys"
 
 
 def files_in(home: Path) -> dict[str, bytes]:
@@ -91,10 +92,10 @@ def test_each_run_continues_and_bad_wishes_change_nothing(tmp_path: Path) -> Non
 
             (tmp_path / "qlop-offline.key").unlink()
             before = files_in(tmp_path)
-            assert "--try-key" in prepare("--yes", code=0)
+            assert "--try-key" in prepare("--yes", "--allow-from=10.*,192.0.2.6", code=0)
             assert "another folder" in prepare(f"{to}2", "--yes")
             assert files_in(tmp_path) == before
-            assert lis.read("/home/qlop/.ssh/authorized_keys").count('restrict,from="10.') == 1
+            assert re.findall('from="(.*?)"', lis.read(LOGINS)) == ["10.*,192.0.2.6"]
             rights = "su postgres -c \"psql -Atc 'SELECT count(*) FROM pg_roles WHERE rolsuper'\""
             assert (lis.sh(rights), spare.sh(rights)) == ("1\n", "2\n")
 

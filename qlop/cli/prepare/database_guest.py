@@ -160,9 +160,9 @@ class DatabaseGuest:
                 return found
 
     def add_login(self, public_key: str) -> None:
-        """Let qlop's key log in. An existing line with this key stays as it is."""
+        """Let qlop's key log in. An existing line with this key changes only by --allow-from."""
         limits = f'restrict,from="{self._wishes.allow_from or self._own_address()}"'
-        self.run("add_login", self._ssh.user, public_key, limits)
+        self.run("add_login", self._ssh.user, public_key, limits, self._wishes.allow_from)
 
     def run(self, *words: str) -> str:
         """Call a function of the script, and return its output.

@@ -61,15 +61,20 @@ install_packages() {
     fi || fail "Install these packages in the guest: $*"
 }
 
-# add_login USER KEY OPTIONS
+# add_login USER KEY OPTIONS REPLACE
+# Unless REPLACE is empty, the new line takes the place of one with this key.
 add_login() {
     has zstd || install_packages zstd
     id "$1" > /dev/null 2>&1 || useradd --create-home --shell /bin/sh --password '*' "$1" || exit
     # As the user: root must not follow links in a home directory.
-    printf '%s\n' "$2" "$3" | su -s /bin/sh -c '
-        read -r key && read -r options && umask 077 && mkdir -p ~/.ssh || exit
+    printf '%s\n' "$2" "$3" "$4" | su -s /bin/sh -c '
+        read -r key && read -r options && read -r replace && umask 077 && mkdir -p ~/.ssh || exit
         file=~/.ssh/authorized_keys
-        grep -qsF "$key" "$file" && exit
+        if grep -qsF "$key" "$file"; then
+            test -n "$replace" || exit 0
+            grep -vF "$key" "$file" > "$file.new"
+            test $? -le 1 && mv "$file.new" "$file" || exit
+        fi
         test -z "$(tail -c 1 "$file" 2> /dev/null)" || echo >> "$file"
         echo "$options $key qlop" >> "$file" || exit
         ! command -v restorecon > /dev/null || restorecon -R ~/.ssh' "$1"

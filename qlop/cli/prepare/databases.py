@@ -117,7 +117,7 @@ class _Preparation:
         self._dump = self._existing()
         self._offline_file = (wishes.offline_key or Path.home() / _OFFLINE_KEY).absolute()
         self._steps: list[Step] = []
-        self._public_key = ""
+        self._public_key, self._began_at = "", datetime.now(UTC)
 
     def _existing(self) -> DesiredDump | None:
         """Return the DatabaseDump of the guest. Options that contradict it are refused."""
@@ -314,18 +314,21 @@ class _Preparation:
         is_here = file.exists() and _key_in(file)[1] == dump.offline_recipient
         has_key = is_here or self._wishes.offline_key is not None
         prove(
-            options.settings_of(wishes.config, wishes.overrides), dump, file if has_key else None
+            options.settings_of(wishes.config, wishes.overrides),
+            dump,
+            file if has_key else None,
+            self._began_at,
         )
 
 
-def prove(settings: Settings, dump: DesiredDump, key_file: Path | None) -> None:
+def prove(settings: Settings, dump: DesiredDump, key_file: Path | None, since: datetime) -> None:
     """Verify the dump that the daemon has taken meanwhile, or else a new one, and try the key.
 
     Raises:
         CommandError: if no dump is verified. One that is stored needs its offline key all the same.
     """
     try:
-        if not _verifies_recent(dump, settings.socket_file):
+        if not _verifies_recent(dump, settings.socket_file, since):
             dump_tasks.do(TakeRequest(dump=dump.name), settings.socket_file)
     except CommandError as error:
         with contextlib.suppress(CommandError):  # There may be no dump.
@@ -350,15 +353,18 @@ def _try_offline_key(settings: Settings, dump: DesiredDump, file: Path | None) -
     )
 
 
-def _verifies_recent(dump: DesiredDump, socket: Path) -> bool:
-    """Return whether a recent dump exists, or is just being taken, and passes a test now."""
+def _verifies_recent(dump: DesiredDump, socket: Path, since: datetime) -> bool:
+    """Return whether a dump has begun during this run, and passes a test now.
+
+    An older one would not prove that the daemon can log in today.
+    """
     while isinstance(answer := daemon_client.ask(socket, "dumps", dump.name), DaemonReply):
         if not any(one.get("doing") for one in documents_in(answer.document)):
             break
         time.sleep(POLL_S)
     with contextlib.suppress(CommandError):
         began_at = str(dump_tasks.dumps_of(dump.name, socket)[0][-1]["began_at"])
-        if datetime.now(UTC) - datetime.fromisoformat(began_at) < dump.max_data_loss:
+        if datetime.fromisoformat(began_at) >= since:
             dump_tasks.do(VerifyRequest(dump=dump.name), socket)
             return True
     return False

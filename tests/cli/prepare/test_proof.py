@@ -7,6 +7,7 @@ import pytest
 
 from qlop.cli.prepare import databases
 from qlop.model.command_error import CommandError
+from tests.builders import NOW
 
 
 def test_offline_key_is_tried_although_the_dump_is_not_verified(monkeypatch, capsys):
@@ -20,7 +21,7 @@ def test_offline_key_is_tried_although_the_dump_is_not_verified(monkeypatch, cap
     settings, dump = SimpleNamespace(socket_file=None), SimpleNamespace(name="lis")
 
     with pytest.raises(CommandError, match="FLOAT") as caught:
-        databases.prove(settings, dump, Path("/root/key"))
+        databases.prove(settings, dump, Path("/root/key"), NOW)
 
     assert tried == [Path("/root/key")]
     assert "Move /root/key to a safe place" in capsys.readouterr().out

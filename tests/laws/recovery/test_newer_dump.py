@@ -93,6 +93,17 @@ def test_hold_names_only_a_newer_verified_dump_and_its_remedy_loads_it(folder):
     assert "restore db" not in clinic.qlop("status", None)
 
 
+def test_second_run_names_the_order_that_still_loads_its_dump(folder):
+    clinic = folder.clinic
+    clinic.do("guest 10000 destroy"), folder.add()
+    clinic.qlop("restore db --dumps", None), clinic.qlop("apply", None)
+
+    said = clinic.qlop("restore db --dumps", 1)
+
+    assert (folder.loaded, "still has to load its dump" in said) == ([], True)
+    assert "restore-dump" not in said
+
+
 def test_hold_offers_no_option_that_would_leave_a_plain_dump_out(folder):
     folder.add(engine=DatabaseEngine.MYSQL)
     folder.clinic.do("guest 10000 destroy")

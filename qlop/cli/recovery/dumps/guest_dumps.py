@@ -10,7 +10,7 @@ from qlop.cli.recovery.dumps import dump_tasks, verified_dumps
 from qlop.cli.terminal import CommandError
 from qlop.controller import restore_orders
 from qlop.controller.cycle import CycleResult
-from qlop.features.dumps.plan import choose
+from qlop.features.dumps.plan import choose, ordered_dump
 from qlop.model.features.dumps import whole_dumps
 from qlop.model.ids import GuestName
 from qlop.model.local_time import utc_text
@@ -21,6 +21,7 @@ from qlop.render import site_restore
 _WHY_NO_SWAP: Final = (
     "A newer dump may have the damage that the swap removes, so check the restored guest first."
 )
+_MAY_BE_LOADED: Final = "If an earlier restore has loaded the dump, do not load it again: users may have written since."
 
 
 def chosen(
@@ -43,6 +44,14 @@ def chosen(
     is_missing = restore_orders.is_missing(seen, guest)
     if are_wanted and all(one.guest != guest for one in seen.source.desired.dumps):
         raise CommandError(f"No DatabaseDump has the guest {guest}.", "go on without --dumps")
+    own = (one for one in seen.source.desired.dumps if one.guest == guest)
+    order = next(filter(None, (ordered_dump.pending(seen.source, one) for one in own)), None)
+    if are_wanted and not is_missing and order is not None:
+        raise CommandError(
+            f"{guest} is restored, and order {order.id} still has to load its dump.",
+            "After a failure, the daemon tries again by itself, so do not load the dump by hand."
+            " `qlop dumps` shows how far it is.",
+        )
     if not (is_missing or is_swap or are_wanted):
         return row
     settings = options.settings_of(given.config, given.overrides)
@@ -55,6 +64,7 @@ def chosen(
     later += full.newer_rows
     if are_wanted and not is_missing:
         how = f"Run this command without --dumps. {_WHY_NO_SWAP}" if is_swap else ""
+        how = how or (_MAY_BE_LOADED if later else "")
         raise CommandError(
             f"{guest} exists, and --dumps is only for a missing guest. Nothing was changed.",
             "\n".join(filter(None, [how, *later])) or "It has no newer dump than its backup.",
