@@ -326,6 +326,10 @@ async def test_guest_is_destroyed_only_if_its_backup_has_not_changed(
 ) -> None:
     harness = Harness(cluster := cluster_for(Verb.DESTROY))
     cluster.backups = there
+    # The backup can't be opened now, so the fingerprints decide.
+    cluster.before = refusing(
+        ErrorKind.TRANSIENT, "got timeout", on=lambda call: call.route.endswith("extractconfig")
+    )
     destroy = planned(Verb.DESTROY)
     assert destroy.precondition is not None
     reading = parse.parse_backups(
