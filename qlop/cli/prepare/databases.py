@@ -331,9 +331,11 @@ def prove(settings: Settings, dump: DesiredDump, key_file: Path | None, since: d
         if not _verifies_recent(dump, settings.socket_file, since):
             dump_tasks.do(TakeRequest(dump=dump.name), settings.socket_file)
     except CommandError as error:
-        with contextlib.suppress(CommandError):  # There may be no dump.
+        try:
             _try_offline_key(settings, dump, key_file)
-        raise CommandError(str(error), f"Remove the cause. {AGAIN}") from None
+        except CommandError as other:
+            dump_tasks.warn(f"The offline key is not proven. {other}")
+        raise CommandError(str(error), error.remedy or f"Remove the cause. {AGAIN}") from None
     terminal.say(Span("verified", Tone.GOOD), f": a dump of {dump.name} was restored")
     _try_offline_key(settings, dump, key_file)
 

@@ -5,6 +5,7 @@ import contextlib
 from collections.abc import Mapping
 from datetime import datetime, timedelta
 from functools import partial
+from itertools import islice
 
 from qlop.model.ids import VmId
 from qlop.model.observed.node import ObservedStorage
@@ -31,6 +32,7 @@ _BACKUP = frozenset({"backup"})
 UNANSWERED = Unknown("the storages did not answer in time; qlop asks them again later")
 
 Backups = Reading[tuple[ObservedBackup, ...]]
+_Listed = tuple[tuple[ObservedBackup, ...], list[str]]
 
 
 class BackupReader:
@@ -61,13 +63,12 @@ class BackupReader:
         away = [why.reason for _, why in overview.unavailable(_BACKUP)]
         limit = asyncio.Semaphore(self._options.concurrency)
 
+        lists: dict[VmId, _Listed] = {}
+
         async def read(vmid: VmId) -> None:
             async with limit:
                 self._read_at[vmid] = now
-                found, unread = await self._read(vmid, stores)
-                gaps[vmid] = (*away, *unread)
-                is_unknown = gaps[vmid] and not found
-                readings[vmid] = Unknown("; ".join(gaps[vmid])) if is_unknown else Known(found)
+                lists[vmid] = await self._read(vmid, stores)
 
         for vmid in due:
             readings[vmid] = UNANSWERED
@@ -76,7 +77,26 @@ class BackupReader:
                 async with asyncio.TaskGroup() as group:
                     for vmid in due:
                         group.create_task(read(vmid))
+        for vmid, (found, unread) in (await self._with_keys(lists)).items():
+            gaps[vmid] = (*away, *unread)
+            is_unknown = gaps[vmid] and not found
+            readings[vmid] = Unknown("; ".join(gaps[vmid])) if is_unknown else Known(found)
         self.readings, self.gaps = readings, {vmid: why for vmid, why in gaps.items() if why}
+
+    async def _with_keys(self, lists: Mapping[VmId, _Listed]) -> Mapping[VmId, _Listed]:
+        """Check each key once for all guests. A slow check must not cost the lists."""
+        every = tuple(one for found, _ in lists.values() for one in found)
+        checked = await encryption_keys.checked(self._api, every)
+        if isinstance(checked, Unknown):
+            return {
+                vmid: (found, [*unread, *[checked.reason] * any(one.key for one in found)])
+                for vmid, (found, unread) in lists.items()
+            }
+        rest = iter(checked.value)
+        return {
+            vmid: (tuple(islice(rest, len(found))), unread)
+            for vmid, (found, unread) in lists.items()
+        }
 
     def _is_due(self, vmid: VmId, now: datetime) -> bool:
         is_whole = isinstance(self.readings.get(vmid), Known) and vmid not in self.gaps
@@ -84,9 +104,7 @@ class BackupReader:
         at = self._read_at.get(vmid)
         return at is None or now - at >= (period if is_whole else min(period, RETRY))
 
-    async def _read(
-        self, vmid: VmId, stores: list[ObservedStorage]
-    ) -> tuple[tuple[ObservedBackup, ...], list[str]]:
+    async def _read(self, vmid: VmId, stores: list[ObservedStorage]) -> _Listed:
         """Return the backups of a guest, and the errors of the storages that did not answer."""
         found: list[ObservedBackup] = []
         gaps: list[str] = []
@@ -103,8 +121,4 @@ class BackupReader:
                 gaps.append(reading.reason)
             else:
                 found += reading.value
-        listed = tuple(sorted(found, key=lambda one: (one.taken_at, one.volume, one.node)))
-        checked = await encryption_keys.checked(self._api, listed)
-        if isinstance(checked, Unknown):
-            return listed, [*gaps, checked.reason]
-        return checked.value, gaps
+        return tuple(sorted(found, key=lambda one: (one.taken_at, one.volume, one.node))), gaps

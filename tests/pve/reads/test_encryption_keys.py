@@ -1,5 +1,8 @@
 """A backup is usable only if its storage has its encryption key now."""
 
+import asyncio
+from types import SimpleNamespace
+
 import pytest
 
 from qlop.model.archives import Archive, Verification
@@ -8,6 +11,9 @@ from qlop.model.reading import Known, Unknown
 from qlop.ports import Json
 from qlop.pve.parsers.parse_archives import parse_archives, parse_keys
 from qlop.pve.reads import encryption_keys
+from qlop.pve.reads.archives import BackupReader
+from qlop.pve.reads.limits import ObserverLimits
+from tests.builders import NOW
 
 
 def _backups(encrypted: Json) -> tuple[Archive, ...]:
@@ -37,3 +43,26 @@ def test_backup_needs_the_key_of_its_storage(needed: Json, given: Json, *, fits:
 def test_unread_keys_make_only_encrypted_backups_unknown(keys: encryption_keys.Keys) -> None:
     assert isinstance(encryption_keys.compared(_backups("ab:cd"), keys, {}), Unknown)
     assert encryption_keys.compared(_backups(None), keys, {}) == Known(_backups(None))
+
+
+async def test_slow_server_is_asked_once_for_a_key_and_costs_no_list() -> None:
+    opened = []
+
+    async def call(asked):
+        if asked.route.endswith("extractconfig"):
+            opened.append(asked)
+            await asyncio.sleep(60)
+        if asked.route == "/storage":
+            return [{"storage": "pbs", "type": "pbs", "encryption-key": "ab:cd"}]
+        await asyncio.sleep(6)
+        row = {"volid": "pbs:backup/x", "subtype": "qemu", "ctime": 1795496400, "size": 9}
+        return [{**row, "vmid": asked.params["vmid"], "encrypted": "ab:cd"}]
+
+    store = SimpleNamespace(node="pve1", storage="pbs", plugin="pbs")
+    overview = SimpleNamespace(stores=lambda _: [store], unavailable=lambda _: [])
+    reader = BackupReader(SimpleNamespace(call=call), ObserverLimits())
+
+    await reader.read_due(NOW, frozenset({110, 111}), overview)
+
+    assert [len(one.value) for one in reader.readings.values()] == [1, 1]
+    assert len(opened) == 1

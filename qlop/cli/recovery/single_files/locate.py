@@ -29,6 +29,8 @@ _OTHER_GROUP = "bucket/component path not found"
 """PVE lists the LVM volumes of a drive in each of its volume groups."""
 _FSTAB = PurePosixPath("/etc/fstab")
 _FSTAB_BYTES_MAX = 1 << 20
+_VOLUME = re.compile(r"/dev/(?!disk/|md/)[^/]+/")
+"""A volume of LVM. If it is in the backup, PVE shows its name."""
 _DEVICE = re.compile(r"(?:PART)?(?:UUID|LABEL)=|/dev/")
 
 
@@ -111,7 +113,12 @@ def in_vm(files: SavedTree, request: Request) -> Place:
     point = _mount_point(request.path, [*mounts])
     path, is_guess = ROOT / request.path.relative_to(point), False
     if point == ROOT and system is not None:
-        readable = {system: readable[system]}
+        # ZFS mounts its file systems without /etc/fstab, and PVE shows them at their paths.
+        readable = {
+            name: root
+            for name, root in readable.items()
+            if name == system or name.startswith("zpool/")
+        }
     elif point != ROOT:
         source = mounts[point]
         if not _DEVICE.match(source):
@@ -131,7 +138,7 @@ def in_vm(files: SavedTree, request: Request) -> Place:
             )
             raise _choose(request, problem, [*others], path)
         readable = named or others
-        is_guess = not named and _has_rival(point, mounts, roots)
+        is_guess = not named and (bool(_VOLUME.match(source)) or _has_rival(point, mounts, roots))
     place = _only_place(files, request, readable, path, skipped)
     if is_guess:  # The right disk may lack the path, or may not be in the backup.
         problem = (
@@ -154,7 +161,7 @@ def _has_rival(
     return any(
         one not in {point, ROOT} and not one.is_relative_to("/boot") and source not in named
         for one, source in mounts.items()
-        if _DEVICE.match(source) and not source.startswith(("/dev/sr", "/dev/cdrom"))
+        if _DEVICE.match(source) and not source.startswith(("/dev/sr", "/dev/cdrom", "/dev/fd"))
     )
 
 

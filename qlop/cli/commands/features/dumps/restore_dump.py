@@ -119,7 +119,7 @@ def restore_dump(
     if yes and replace and not named:
         raise typer.BadParameter("--yes --replace needs --database: name what may be replaced")
     socket = options.socket_of(config, overrides)
-    chosen, zone, newer = chosen_dump(name, socket, at, database)
+    chosen, zone, newer = chosen_dump(name, socket, at, *named)
     into = order_options.state_if_possible(
         OrderOptions(config=config, overrides=overrides)
     ).one_guest(into)
@@ -211,7 +211,7 @@ def _exit_code(newer: str) -> int:
 
 
 def chosen_dump(
-    name: str, socket: Path, at: str | None, database: str | None = None
+    name: str, socket: Path, at: str | None, *databases: str
 ) -> tuple[Mapping[str, Plain], ZoneInfo, str]:
     """Return the dump to restore, the time zone of the site, and a warning about a newer dump.
 
@@ -227,8 +227,8 @@ def chosen_dump(
     if at is None and chosen is not dumps[-1]:
         newer = f"A newer dump exists, but it is not verified. To use it: {option(dumps[-1])}"
         dump_tasks.warn(newer)
-    if at is None and (small := _small(chosen, database)):
-        usual = [one for one in dumps if one.get("restorable") and not _small(one, database)]
+    if at is None and (small := _small(chosen, *databases)):
+        usual = [one for one in dumps if one.get("restorable") and not _small(one, *databases)]
         raise CommandError(
             f"The dump is unusually small: {small} Nothing was changed.",
             f"To use it, add {option(chosen)}"
@@ -239,9 +239,11 @@ def chosen_dump(
     return chosen, zone, newer
 
 
-def _small(dump: Mapping[str, Plain], database: str | None) -> str:
-    """Return why a database is small in a dump. Without one, why any is."""
-    return str(dump.get("small") or "") if database is None else small_in(dump).get(database, "")
+def _small(dump: Mapping[str, Plain], *databases: str) -> str:
+    """Return why one of the databases is small in a dump. Without names, why any is."""
+    if not databases:
+        return str(dump.get("small") or "")
+    return next(filter(None, map(small_in(dump).get, databases)), "")
 
 
 def _time(text: str, zone: ZoneInfo) -> datetime:
