@@ -149,7 +149,8 @@ def test_swap_to_yesterday_uses_the_shown_backup_and_asks_only_for_a_new_one(sit
     site.do("backup 10000 nas age=-1")  # Never of yesterday, whatever the hour is.
     older = min(one.volid for one in site.cluster.world.volumes.values() if "vzdump" in one.volid)
     refused = site.qlop("restore", "app", "--at", "yesterday")
-    [command] = re.findall(r"`qlop ([^`]+)`", refused.stderr)
+    [command, for_a_file] = re.findall(r"`qlop ([^`]+)`", refused.stderr)
+    assert for_a_file == command.replace("--swap", "--file PATH")
 
     swapped = site.qlop(*shlex.split(command), "--yes", "--wait")
 
