@@ -59,6 +59,10 @@ IN_NO_STORY = frozenset(
         "/nodes/{node}/qemu",
         "/nodes/{node}/qemu/{vmid}/agent/get-fsinfo",
         "/nodes/{node}/qemu/{vmid}/rrddata",
+        "/nodes/{node}/sdn/zones",
+        "/nodes/{node}/sdn/zones/{zone}/content",
+        "/nodes/{node}/storage/{storage}/file-restore/download",
+        "/nodes/{node}/storage/{storage}/file-restore/list",
         "/nodes/{node}/storage/{storage}/rrddata",
     )
 )
