@@ -56,6 +56,8 @@ def prepare(
     why = snapshot_support.refusal(
         guest, have, builder.source.observed, builder.capacity, memory=memory
     )
+    if not isinstance(guest.snapshots, Known):  # That is no reason to give up rollbacks.
+        return _no_snapshot(why, "Check that the node answers, and that the token has VM.Audit.")
     if why:
         return _no_snapshot(why)
     steps = [
