@@ -40,6 +40,7 @@ PARTS = {
     "page": "the page in Chromium",
     "peers": "qlop against proxctl, Ansible, ProxLB and prometheus-pve-exporter",
     "placement": "placement against OR-tools; 3,000 guests on 32 nodes",
+    "plan_profile": "where `qlop plan` without a daemon spends its CPU time",
     "recovery": "minutes until a service works again, with qlop and by hand, in simulated time",
     "status": "`qlop status` without a daemon, against `qlop plan`",
 }
@@ -65,6 +66,7 @@ def main() -> None:  # noqa: C901 - one case for each kind of arguments
             | "first_cycle"
             | "makespan"
             | "peers"
+            | "plan_profile"
             | "status" as name,
             *sizes,
         ]:
@@ -85,7 +87,7 @@ def main() -> None:  # noqa: C901 - one case for each kind of arguments
         case []:
             _all()
         case _:
-            sized = "adoption GUESTS... | makespan GUESTS... | commands GUESTS ROUNDS | first_cycle GUESTS | peers GUESTS... | status GUESTS ROUNDS | idle GUESTS | images MIB | against CHECKOUT"
+            sized = "adoption GUESTS... | makespan GUESTS... | commands GUESTS ROUNDS | first_cycle GUESTS | peers GUESTS... | plan_profile GUESTS ROUNDS | status GUESTS ROUNDS | idle GUESTS | images MIB | against CHECKOUT"
             raise SystemExit(f"usage: scripts/bench [{' | '.join(PARTS)} | {sized}]")
 
 
