@@ -96,7 +96,7 @@ def test_memory_and_a_new_disk_are_kept_with_the_command_of_the_status(site):
     assert "erp-app matches its manifest. Nothing was written." in site.qlop("import erp-app")
 
 
-@pytest.mark.guide("adopting.md", "Keep a change that was made in PVE")
+@pytest.mark.guide("gui.md", "Keep a change")
 def test_example_of_the_manual_pushes_the_kept_changes(site, guide):
     folder, remote = site.file.parent, site.root / "remote.git"
     git(site.root, "init", "--bare", str(remote)), git(folder, "init", "--initial-branch", "main")
