@@ -190,7 +190,7 @@ def test_fault_can_be_added_and_removed_by_command(lab: Lab) -> None:
 def test_documented_examples_work_when_copied(guide: Guide) -> None:
     while guide.remaining:
         for line in guide.take().splitlines():
-            *program, command = shlex.split(line)
+            *program, command = shlex.split(line, comments=True)
             lab = Lab()
             lab.do("POST", f"{lab.clone(110)}/status/start")
             lab.by_hand("backup 110")
