@@ -327,60 +327,83 @@ def _unknown_options() -> Iterator[str]:
 _PAGE = """\
 # PVE versions
 
-qlop works with Proxmox VE 8.2 and later, including 9.x. With an older or newer version, it shows a warning, and
-continues. PVE may then refuse calls.
+qlop works with Proxmox VE 8.2 and later, including 9.x. If your version is older, or newer than qlop knows, qlop shows
+a warning and continues. PVE may then refuse some of qlop's calls.
 
-This page is generated: `python -m tests.pve.compatibility > docs/compatibility.md`.
-
-For a cluster that changes its version, see the [upgrade from PVE 8 to 9](nodes.md#upgrade-from-pve-8-to-9).
+| you want to know | read |
+|---|---|
+| on which versions qlop has really run | [What is tested where](testing.md#what-is-tested-where) |
+| how to upgrade a cluster that qlop manages | [Upgrade from PVE 8 to 9](nodes.md#upgrade-from-pve-8-to-9) |
+| what to check before you install PVE 9.3 | [PVE 9.3](#pve-93) |
+| why PVE refuses an option of a guest | [Options that a version does not have](#options-that-a-version-does-not-have) |
+| which parts of the API qlop uses | [API calls](#api-calls) |
 
 ## PVE 9.3
 
-**qlop has not run on PVE 9.3, and its calls are not compared with that API.** The facts below come from single files of
-PVE's newer source, and from other projects. The changelogs of 9.3 and the complete source were not read.
+**qlop has not run on PVE 9.3, and its calls have not been compared with the API of 9.3.** This section is based on
+single files of PVE's newer source code, and on other projects. The changelogs of 9.3 and the complete source code were
+not read.
+
+If you update to 9.3, do these two things:
+
+- Leave `enforce` off in the datacenter option `next-id`. Otherwise PVE may [refuse the VMIDs](#vmids) that qlop
+  chooses.
+- Update the nodes with `qlop maintain`, which empties each node before its update. Do not drain an updated node while
+  other nodes are older, because its guests [may be unable to move](#the-guest-identity) to an older node.
 
 ### The guest identity
 
-From pve-manager 9.2.33, VMs and containers have a random `uid` and a registration time `rtime` in their option `meta`
-(`PVE/GuestIdentity.pm` in pve-guest-common). qlop neither reads nor writes them. It proves that a guest is its own by the
-VMID, the owner mark in the notes, and a hardware id: the SMBIOS UUID of a VM, or the first MAC of a container.
+From pve-manager 9.2.33, PVE gives each VM and container an *identity*: a random `uid` and a registration time `rtime`,
+in the option `meta` (`PVE/GuestIdentity.pm` in pve-guest-common).
 
-| what PVE does | what it means for qlop |
+qlop neither reads nor writes this identity. qlop recognises its guests by the VMID, the owner mark in the notes, and a
+hardware id. The hardware id is the SMBIOS UUID of a VM, or the first MAC address of a container.
+
+| what PVE does | what this means for qlop |
 |---|---|
-| A guest without an identity gets one when its configuration is next written. | Nothing: `meta` is no difference from a manifest. Tests add and change it in a VM and a container of pvesim, and restore both. |
-| A restore to a free VMID takes the `uid` of the backup, unless another guest has it. | Nothing: a copy or a swapped guest has another `uid` than its original, and also its own owner mark. |
-| A restore over a guest with another `uid` fails without `allow-identity-mismatch`. The remains of a failed restore accept the same `uid` again. | qlop never sends this option, and restores only over the empty VM of a failed restore. If PVE refuses that, delete the empty VM. |
-| A guest with an identity can't migrate to a node older than 9.2.33, because that node would drop it. | qlop does not check this beforehand, so the drain of an updated node can fail while other nodes are older. `qlop maintain` needs no such move: it empties each node before its update. |
+| A guest without an identity gets one when its configuration is written the next time. | Nothing changes, because qlop does not compare `meta` with the manifest. Tests on the simulator add and change `meta` in a VM and a container, and restore both guests. |
+| A guest that is restored to a free VMID gets the `uid` of the backup, unless another guest has this `uid`. | Nothing changes. A test copy or a swapped guest has another `uid` than its original, and also has its own owner mark. |
+| A restore over a guest with another `uid` fails, unless it has the option `allow-identity-mismatch`. What a failed restore leaves behind accepts the same `uid` again. | qlop never sends this option. The only guest that qlop restores over is the empty VM from a failed restore. If PVE refuses that restore, delete the empty VM. |
+| A guest with an identity can't migrate to a node older than 9.2.33, because that node would delete the identity. | qlop does not check this before a migration. So the drain of an updated node can fail while other nodes are older. |
 
 ### MACs
 
-A restore adds a MAC to a NIC of a VM that has none in the backup, and keeps existing MACs (the tests of the restore in
-qemu-server). This does not change the hardware id of a VM, which is no MAC.
+If a network card of a VM has no MAC address in the backup, a restore now adds one. Existing MAC addresses stay (see the
+tests of the restore in qemu-server). This does not affect qlop, because the hardware id of a VM is not a MAC address.
 
-A start is said to save MACs too. The source of this was not found, nor that for containers. If PVE only adds missing MACs, no
-owner mark changes its meaning, except for a container whose first NIC had no MAC. If a hardware id does change, qlop holds the
-guest, and changes nothing on it.
+There are reports that PVE also saves MAC addresses when a guest starts. The source code for this was not found, and
+neither was the code for containers. If PVE only adds missing addresses, one kind of guest is affected: a container
+whose first network card had no MAC address. If the hardware id of a guest does change, qlop holds the guest, and
+changes nothing on it.
 
 ### VMIDs
 
-PVE records the VMIDs that were used (`PVE/GuestID.pm`). According to the project PegaProx, the datacenter option `next-id` can
-now refuse a new guest outside its range (`enforce`), or with a VMID that was used before (`enforce` with `unique`). qlop does not
-read this option. It chooses VMIDs from `vmidRange`, uses free ones again, and restores a lost guest with its old VMID. So leave
-`enforce` off. Whether it also refuses such a restore is not known.
+PVE now records which VMIDs have been used (`PVE/GuestID.pm`). According to the project PegaProx, the datacenter option
+`next-id` has two new switches. With `enforce`, PVE refuses a new guest whose VMID is outside the range of `next-id`.
+With `enforce` and `unique`, PVE also refuses a VMID that was used before.
+
+qlop does not read this option. qlop chooses VMIDs from `vmidRange`, uses a free VMID again, and restores a lost guest
+with its old VMID. So leave `enforce` off. It is not known whether `enforce` also refuses such a restore.
 
 ## Options that a version does not have
 
-The API of these versions refuses these options with status 400:
+Each line names the kind of guest, a version of PVE, and the options that the API of this version refuses with the
+status 400.
 
 {options}
 
 ## API calls
 
-Each call of qlop, with its parameters, is compared with the API descriptions of PVE {versions}.
-If not all accept a call, the list names the first that does. In a supported version, qlop works without such a call:
-for example without the lease, or without PVE's answer about a migration.
+A test compares each call of qlop, with its parameters, with the API descriptions of PVE {versions}.
+
+If only newer versions accept a call, the list names the first of these versions, as in "(from 9.1.5)". On a supported
+version that lacks such a call, qlop works without the call. For example, qlop then has no lease, or does not ask PVE
+whether a guest can migrate.
 
 {calls}
+
+This page is generated. To change it, edit `tests/pve/compatibility.py`, and run
+`python -m tests.pve.compatibility > docs/compatibility.md`.
 """
 
 if __name__ == "__main__":
