@@ -39,6 +39,7 @@ from qlop.model.finding import Finding
 from qlop.model.guest.guest_run import RunKind
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.owner_mark import OwnerMark
+from qlop.model.history.by_hand import Watched
 from qlop.model.history.trial import TrialRole
 from qlop.model.ids import GuestName, ServiceName, VmId
 from qlop.model.plan.plan import Plan, PlanInput, Planned, PlannedAction
@@ -64,6 +65,8 @@ def check_orders(source: PlanInput, plan: Plan) -> Iterator[Finding]:
         if isinstance(planned.action, MarkForReplacement)
     }
     reboots = writes.last_reboots(plan)
+    seen = plan.seen.watched if plan.seen is not None else ()
+    watched = {**source.history.watched, **{one.vmid: one for one in seen}}
     for planned in plan.on_guests:
         subject, nodes = planned.action.subject, nodes_of(planned.action)
         for order in orders.suspensions:
@@ -78,9 +81,9 @@ def check_orders(source: PlanInput, plan: Plan) -> Iterator[Finding]:
         elif _prunes_a_schedule(planned) or _forces_a_stop(source, planned):
             is_allowed = is_approved(source, orders, planned)
         else:
-            is_allowed = _is_allowed(
-                source, orders, planned, marked, reboots.get(planned.action.vmid)
-            )
+            vmid = planned.action.vmid
+            is_allowed = _undoes_as_approved(source, orders, planned, watched.get(vmid))
+            is_allowed |= _is_allowed(source, orders, planned, marked, reboots.get(vmid))
         if not is_allowed:
             yield refused(planned, "consent", "lacks a required approval or maintenance window")
 
@@ -165,6 +168,27 @@ def _is_allowed(
     if _needs_a_person(source, orders, want, planned, None if guest.vmid in marked else mark):
         mode = strictest(mode, ChangeMode.ASK)
     return _has_consent(source, orders, want, planned, mode)
+
+
+def _undoes_as_approved(
+    source: PlanInput, orders: Orders, planned: PlannedAction, watched: Watched | None
+) -> bool:
+    """Return whether a write only undoes changes made in PVE, and a person has approved that.
+
+    The approval has the name of the last step, such as a reboot, and includes the steps before it.
+    """
+    if watched is None or not isinstance(planned.action, ConfigureGuest):
+        return False
+    allowed = {
+        one.field.partition(".")[0]
+        for one in watched.open
+        if one.approval is not None
+        and (given := orders.approvals.get(one.approval)) is not None
+        and one.asked_at <= given.at
+        and (given.since or source.now) <= source.now
+    }
+    written = {one.field.partition(".")[0] for one in planned.changes} - {"owner mark"}
+    return bool(written) and written <= allowed and planned.impact is not Impact.DATA_LOSS
 
 
 def _is_named_by(reboot: PlannedAction, write: PlannedAction) -> bool:

@@ -29,12 +29,12 @@ def test_change_stays_after_a_refusal_and_is_undone_after_an_approval(
     guide: Guide, tmp_path: Path
 ) -> None:
     site = Clinic(tmp_path, ERP)
-    site.configure(10000, memory="2048")
+    site.configure(10000, memory="8192")  # So undoing it is a deep cut.
     press(site, "reboot")
     site.qlop("apply", 3)
     site.qlop("approve erp-app --refuse")
     site.qlop("apply", 3)
-    assert site.world.guests[10000].config["memory"] == "2048"
+    assert site.world.guests[10000].config["memory"] == "8192"
     site.qlop("revoke erp-app")
 
     follow(guide, site, "qlop approve")
