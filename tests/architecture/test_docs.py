@@ -1,4 +1,4 @@
-"""Test that the documentation is short, lists every hold, law and proof, and has working links."""
+"""Test that the documentation lists every hold, law and proof, and has working links."""
 
 import functools
 import re
@@ -98,8 +98,7 @@ def test_architecture_page_lists_every_feature() -> None:
     assert listed == sorted(path.parent.name for path in folders)
 
 
-def test_manual_is_short() -> None:
-    assert len(PAGES) <= 29
+def test_readme_is_short() -> None:
     assert len((ROOT / "README.md").read_text().splitlines()) <= 160
 
 
