@@ -129,7 +129,7 @@ def status_of(daemon: Daemon) -> dict[str, Any]:
     return found[0] if found else {}
 
 
-@pytest.mark.guide("backups.md#database-dumps", "Restore a dump")
+@pytest.mark.guide("dumps.md", "Restore a dump")
 def test_dumps_are_taken_verified_shown_and_restored(guide: Guide, hospital: Hospital) -> None:
     place = hospital.place
     place.confirm_missing()
@@ -247,7 +247,7 @@ def test_each_printed_remedy_works(hospital: Hospital, tmp_path: Path) -> None:
         assert hospital.test.sql("SELECT count(*) FROM patients", "lis") == "40"
 
 
-@pytest.mark.guide("backups.md#database-dumps", "Restore one table")
+@pytest.mark.guide("emergencies.md#rows-or-a-table-were-deleted")
 @pytest.mark.guide("emergencies.md#a-deleted-guest-with-newer-dumps")
 def test_one_table_and_one_guest_come_back(guide: Guide, hospital: Hospital) -> None:
     place, source = hospital.place, hospital.source

@@ -1,4 +1,4 @@
-"""Every command in ``docs/emergencies.md#lost-guests-and-data`` works in the disaster that its section describes."""
+"""Every command in ``docs/emergencies.md`` works in the disaster that its section describes."""
 
 import time
 from collections.abc import Callable
@@ -63,9 +63,7 @@ def keep(*_: object) -> None:
         ),
         pytest.param(
             lose_qlop,
-            marks=pytest.mark.guide(
-                "emergencies.md#lost-guests-and-data", "The VM of qlop is lost"
-            ),
+            marks=pytest.mark.guide("emergencies.md#the-vm-of-qlop-is-lost"),
         ),
     ],
 )

@@ -71,7 +71,7 @@ def status(site: Site) -> str:
     return site.qlop("status", "--json").stdout
 
 
-@pytest.mark.guide("backups.md#restore", "Measure a reboot and a bad change")
+@pytest.mark.guide("restore-tests.md", "Measure a reboot and a bad change")
 def test_restore_is_tested_by_schedule_and_recoveries_are_measured(
     site: Site, guide: Guide
 ) -> None:
@@ -86,7 +86,7 @@ def test_restore_is_tested_by_schedule_and_recoveries_are_measured(
     assert 9900 not in site.cluster.world.guests
 
 
-@pytest.mark.guide("backups.md#restore", "Try a commit before production")
+@pytest.mark.guide("restore-tests.md", "Try a commit before production")
 def test_commit_changes_only_the_copy(site: Site, guide: Guide) -> None:
     shell = Shell(directory=site.home, environment=site.environment)
     shell.run("""

@@ -113,13 +113,13 @@ def ani(tmp_path: Path) -> Iterator[Administrator]:
             yield Administrator(real, machine)
 
 
-def numbered_steps(heading: str) -> int:
-    section = (blocks.DOCS / "backups.md").read_text().partition(f"### {heading}\n")[2]
+def numbered_steps(page: str, heading: str) -> int:
+    section = (blocks.DOCS / page).read_text().partition(f"## {heading}\n")[2]
     return len(re.findall(r"(?m)^\d\. ", section.partition("\n#")[0]))
 
 
-@pytest.mark.guide("backups.md#database-dumps", "Set it up")
-@pytest.mark.guide("backups.md#restore", "Set up restore tests")
+@pytest.mark.guide("dumps.md", "Set it up")
+@pytest.mark.guide("restore-tests.md", "Set up restore tests")
 def test_dump_needs_five_steps_and_restore_test_three(guide: Guide, ani: Administrator) -> None:
     machine = ani.machine
     ani.runs(guide.take("fstab").replace(" nfs ", " tmpfs "))
@@ -133,7 +133,7 @@ def test_dump_needs_five_steps_and_restore_test_three(guide: Guide, ani: Adminis
     assert "the offline key opens each dump" in terminal.text
     ani.runs(f"mv {re.findall(r'Move (/[^ ]+)', terminal.text)[0]} /srv/safe")
 
-    assert len(ani.steps) == numbered_steps("Set it up") == 5
+    assert len(ani.steps) == numbered_steps("dumps.md", "Set it up") == 5
     assert "verified in simrs-db-dump-test" in machine.sh(guide.take("qlop dumps"))
     assert machine.path(SETTINGS).read_text().startswith(f"{GIT}\n")
     for key in ("guest-key", "dump-test.key"):
@@ -154,7 +154,7 @@ def test_dump_needs_five_steps_and_restore_test_three(guide: Guide, ani: Adminis
         terminal.wait_for("Backup: ")
         assert terminal.exit_code() == 0, terminal.text
 
-    assert len(ani.steps) == numbered_steps("Set up restore tests") == 3
+    assert len(ani.steps) == numbered_steps("restore-tests.md", "Set up restore tests") == 3
     assert "passed" in terminal.text
     assert "interval: 2s  # for tests\n" in machine.path("/srv/clone/cluster.yaml").read_text()
     again = machine.sh("cd /srv/clone; qlop prepare restore-test simrs-db --dry-run")

@@ -828,9 +828,7 @@ def test_damaged_table_is_named_and_a_stale_view_is_no_obstacle(ward: Ward) -> N
     assert "PROCEDURE `old`" in live.sql("SELECT script FROM qlop_definitions", kept)
 
 
-@pytest.mark.guide(
-    "emergencies.md#lost-guests-and-data", "Only a dump and the offline key are left"
-)
+@pytest.mark.guide("emergencies.md#only-a-dump-and-the-offline-key-are-left")
 def test_commands_in_the_folder_restore_a_dump_without_qlop(
     guide: Guide, dumped: Ward, tmp_path: Path
 ) -> None:
