@@ -224,7 +224,7 @@ GRANTS: Final = (
         privileges=("VM.Audit", "VM.GuestAgent.Unrestricted"),
         path=RUNNER_PATH,
         role="QlopRunner",
-        use="health checks of copies on the [test network](backups.md#the-test-network), on the VM"
+        use="health checks of copies on the [test network](restore-tests.md#the-test-network), on the VM"
         " `runner`",
     ),
     Grant(

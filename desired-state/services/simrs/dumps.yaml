@@ -1,5 +1,5 @@
 # Dumps of the SIMRS database, every night. Each one counts only after it was restored in a test.
-# docs/backups.md#database-dumps shows how to set up the accounts and keys. These two keys belong to nobody: replace
+# docs/dumps.md shows how to set up the accounts and keys. These two keys belong to nobody: replace
 # them with your own.
 apiVersion: qlop/v1
 kind: DatabaseDump

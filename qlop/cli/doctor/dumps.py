@@ -22,7 +22,7 @@ from qlop.ports import PortError, PveApi
 from qlop.settings.settings import Settings
 
 TIMEOUT_S = 15.0
-_GUIDE = "See docs/backups.md#database-dumps, 'Set it up'."
+_GUIDE = "See docs/dumps.md#set-it-up."
 
 
 async def check(

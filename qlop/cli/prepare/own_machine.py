@@ -83,7 +83,7 @@ class OwnMachine:
         elif not folder.parent.is_dir():
             raise CommandError(
                 f"{folder.parent} does not exist.",
-                "Write the line for your NAS into /etc/fstab: docs/backups.md#set-it-up",
+                "Write the line for your NAS into /etc/fstab: docs/dumps.md#set-it-up",
             )
         elif _mount_point(folder) == Path("/"):
             terminal.show_note(

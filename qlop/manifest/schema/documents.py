@@ -74,7 +74,7 @@ class ClusterSpec(ManifestModel):
     )
     test_network: restore_tests.TestNetwork | None = Field(
         None,
-        description="A closed network for copies of guests. See [restore](backups.md#restore).",
+        description="A closed network for copies of guests. See [restore](restore-tests.md).",
     )
     policy: PolicyPart | None = Field(None, description="Policies that apply to all services.")
     defaults: GuestSpec | None = Field(
@@ -152,7 +152,7 @@ class LoadBalancer(ManifestModel):
 
 
 class RestoreTest(ManifestModel):
-    """Regular tests whether guests can be restored. See [restore](backups.md#restore)."""
+    """Regular tests whether guests can be restored. See [restore](restore-tests.md)."""
 
     api_version: Literal["qlop/v1"] = Field(description="Always `qlop/v1`.")
     kind: Literal["RestoreTest"] = Field(description="`RestoreTest`.")
@@ -161,7 +161,7 @@ class RestoreTest(ManifestModel):
 
 
 class DatabaseDump(ManifestModel):
-    """Regular dumps of the databases in a guest. See [dumps](backups.md#database-dumps)."""
+    """Regular dumps of the databases in a guest. See [dumps](dumps.md)."""
 
     api_version: Literal["qlop/v1"] = Field(description="Always `qlop/v1`.")
     kind: Literal["DatabaseDump"] = Field(description="`DatabaseDump`.")

@@ -70,7 +70,7 @@ class Programs:
     async def over_ssh(self, address: str, checked: CheckedGuest, check: ProgramCheck) -> Answer:
         """Run a check with the login of dumps."""
         if self.logins is None:
-            return _unknown("the setting guest_ssh is missing; see docs/backups.md#set-it-up")
+            return _unknown("the setting guest_ssh is missing; see docs/dumps.md#set-it-up")
         place = RunPlace(
             name=checked.name,
             vmid=checked.vmid,

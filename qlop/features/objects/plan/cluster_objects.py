@@ -180,8 +180,8 @@ def _no_rights(want: DesiredObject, options: Mapping[str, str], lacking: str) ->
         reason=Hold.DENIED,
         message=f"{want.subject} differs from the manifest ({', '.join(options)}), and the token"
         f" lacks {lacking} to correct it.",
-        remedy="Grant the privilege (see docs/backups.md#backups), or delete the job in PVE. Without a job,"
-        " qlop makes the backups itself.",
+        remedy="Grant the privilege (see docs/backups.md#without-backup-jobs), or delete the job in"
+        " PVE. Without a job, qlop makes the backups itself.",
     )
 
 
