@@ -33,6 +33,7 @@ from qlop.model.plan.questions import FIRST, Questions
 from qlop.model.plan.questions import NONE as NO_QUESTIONS
 from qlop.model.secret import SecretRef
 from qlop.model.status import Status
+from qlop.model.waits import WaitClock
 from qlop.observer.health.monitor import HealthMonitor
 from qlop.planner import planner
 from qlop.planner.unchanged import is_unchanged
@@ -139,6 +140,7 @@ class CycleRunner:
     _wanted: tuple[Desired, WantedReads] | None = None
     """The wanted reads of the last manifests."""
     _unseen: working.UnseenWatch = field(default_factory=working.UnseenWatch)
+    _waits: WaitClock = field(default_factory=WaitClock)
 
     async def cycle(self, *, read_manifests: bool, act: bool) -> CycleResult:
         """Run one cycle and return its result.
@@ -181,6 +183,7 @@ class CycleRunner:
         found = proven(self._status(source, plan, cycle, active), now)
         found = self.features.with_risks(found, source)
         found = replace(found, unseen=self._unseen.overdue(source, found.subjects))
+        found = replace(found, waits=self._waits.waits(found))
         result = CycleResult(status=found, plan=plan, source=source)
         if executor is not None:
             self._record(executor, active, source, plan, found)

@@ -1,5 +1,6 @@
 """Describe the status that the daemon publishes after each cycle."""
 
+from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 
@@ -131,6 +132,17 @@ class NodeStatus:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class Wait:
+    """How long a hold or a problem has lasted."""
+
+    since: datetime
+    is_late: bool = False
+    """It should have ended by itself, and now needs a person."""
+    is_start_known: bool = True
+    """False if it may have begun before ``since``."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Status:
     """The status at the end of a cycle.
 
@@ -178,6 +190,8 @@ class Status:
     """The guests with ``survive``, ``ha`` or ``replication``."""
     risks: RiskReport | None = None
     """The risks of all guests. Only the daemon and ``qlop status`` look for them."""
+    waits: Mapping[str, Wait] = field(default_factory=dict, compare=False, repr=False)
+    """The holds and problems, by the keys of ``waits.py``. One that is not listed is new."""
     balance: str = ""
     rebalanced: GuestName | None = None
     """The guest that moves to balance the nodes."""

@@ -164,6 +164,12 @@ class Held:
     """The subject is a route through which no request works, and no down guest explains this."""
     is_routine: bool = field(default=False, repr=False)
     """The hold is a normal step of a change, although its reason usually needs a correction."""
+    is_stuck: bool = field(default=False, repr=False, compare=False)
+    """Only a person can end this hold, although its reason usually ends by itself."""
+    has_task: bool = field(default=False, repr=False, compare=False)
+    """A running task has the lock, so the hold may last for hours."""
+    waits_for: tuple[str, ...] = field(default=(), repr=False, compare=False)
+    """The subjects that are the cause of the hold, as far as they are known."""
     with_restart: tuple[str, ...] = field(default=(), repr=False)
     """The waiting changes that ``qlop restart`` would apply."""
     is_new_change: bool = field(default=False, repr=False)
@@ -180,6 +186,9 @@ def merged(*holds: Held | None) -> Held | None:
         message=" ".join(held.message for held in found),
         remedy=" ".join(held.remedy for held in found if held.remedy),
         is_refused=all(held.is_refused for held in found),
+        is_stuck=any(held.is_stuck for held in found),
+        has_task=found[0].has_task,
+        waits_for=found[0].waits_for,
         with_restart=tuple(one for held in found for one in held.with_restart),
         is_new_change=any(held.is_new_change for held in found),
     )

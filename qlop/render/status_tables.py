@@ -5,11 +5,12 @@ from collections.abc import Sequence
 from typing import assert_never
 
 from qlop.model.guest.health import Condition
+from qlop.model.needs import Need, need_of
 from qlop.model.observed.unmanaged import Unmanaged
 from qlop.model.status import NodeStatus, ObjectStatus, Status, SubjectStatus
 from qlop.model.units import GIB, counted
 from qlop.model.verdict import Act, Converged, Held, Hold, held_in
-from qlop.render.page.situation import GuestState, Situation, lasting_hold
+from qlop.render.page.situation import GuestState, Situation
 from qlop.text.line import Line, Span, Tone, line
 from qlop.text.wrap import narrow_table
 
@@ -174,4 +175,4 @@ def verdict_spans(subject: SubjectStatus | ObjectStatus) -> tuple[Span, Span]:
 
 def _hold_text(subject: SubjectStatus | ObjectStatus, held: Held) -> str:
     name = f"[{held.reason.value}]"
-    return name if lasting_hold(subject) else f"{held.message} {name}"
+    return name if need_of(held) is Need.PERSON else f"{held.message} {name}"

@@ -6,28 +6,24 @@ from datetime import datetime
 from enum import Enum
 from typing import TypeVar
 
-from qlop.features.backups.show.backups import HARMLESS
 from qlop.model.features.backups import BackupStatus
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition
 from qlop.model.ids import GuestName
+from qlop.model.needs import Need
 from qlop.model.observed.usage import Load
 from qlop.model.orders import Restore
 from qlop.model.outage import CLUSTER, Cause, Outage, outages
 from qlop.model.plan.plan import PlanInput
-from qlop.model.status import BEFORE_FIRST_CYCLE, ObjectStatus, Status, SubjectStatus
-from qlop.model.verdict import Converged, Held, Hold, held_in
+from qlop.model.status import BEFORE_FIRST_CYCLE, Status, SubjectStatus
+from qlop.model.verdict import Act, Hold, held_in
+from qlop.model.waits import need_in
 
 ROWS_MAX = 10
 """Lists have only their first rows, so that an update is small in a cluster of any size."""
 
 FULL_SHARE = 0.9
 """Fuller storages and file systems need attention."""
-
-_PASSING_HOLDS = frozenset(
-    {Hold.IN_FLIGHT, Hold.TASK_RUNNING, Hold.ROLLOUT, Hold.BUDGET, Hold.VERIFYING, Hold.LOAD_TEST}
-)
-"""Holds that are part of a normal change."""
 
 Fields = dict[str, object]
 T = TypeVar("T")
@@ -40,6 +36,7 @@ class GuestState(Enum):
     ATTENTION = "attention"
     UNKNOWN = "unknown"
     CHANGING = "changing"
+    WAITING = "waiting"
     RUNNING = "running"
     STOPPED = "stopped"
 
@@ -73,16 +70,19 @@ class Situation:
             return GuestState.UNKNOWN
         if guest.name in self.outages:
             return GuestState.DOWN
-        if guest.inflight is not None:
+        need = need_in(self.status, guest)
+        if guest.inflight is not None and need is not Need.PERSON:
             return GuestState.CHANGING
         if guest.power is Power.UNKNOWN:
             return GuestState.UNKNOWN
-        if lasting_hold(guest) is not None or self.full_disk_of(guest):
+        if need is Need.PERSON or self.full_disk_of(guest):
             return GuestState.ATTENTION
-        if guest.warnings or (backup is not None and backup.state not in HARMLESS):
+        if guest.warnings or (backup is not None and need_in(self.status, backup) is Need.PERSON):
             return GuestState.ATTENTION
-        if not isinstance(guest.verdict, Converged) and not guest.is_kept:
+        if isinstance(guest.verdict, Act):
             return GuestState.CHANGING
+        if need is not Need.INFO and not guest.is_kept:
+            return GuestState.WAITING
         if guest.power is not Power.RUNNING:
             return GuestState.STOPPED
         is_healthy = guest.health is None or guest.health.condition is Condition.HEALTHY
@@ -116,17 +116,6 @@ class Situation:
         if disk is None or disk.used_share <= FULL_SHARE:
             return ""
         return f"File system {disk.mountpoint} is {disk.used_share:.0%} full."
-
-
-def lasting_hold(subject: SubjectStatus | ObjectStatus) -> Held | None:
-    """Return the hold of a subject, unless it is part of a normal change or of a backup."""
-    held = held_in(subject.verdict)
-    if held is None or held.reason in _PASSING_HOLDS:
-        return None
-    if isinstance(subject, SubjectStatus) and subject.is_kept:
-        return None
-    is_in_backup = isinstance(subject, SubjectStatus) and subject.has_backup_task
-    return None if is_in_backup and held.reason is Hold.LOCKED else held
 
 
 def situation_of(
