@@ -14,6 +14,7 @@ from dataclasses import dataclass, field
 from qlop.guests.ownership.lineage import Generations, generations_of
 from qlop.guests.ownership.marks import mark_of
 from qlop.guests.ownership.renames import Renames
+from qlop.model.action.verb import Verb
 from qlop.model.guest.lineage import Turn
 from qlop.model.guest.owner_mark import OwnerMark, is_ours
 from qlop.model.guest.purpose import Purpose, purpose_of
@@ -49,14 +50,17 @@ class Ownership:
     """Temporary copies of guests on the test network, and the VMs of templates."""
     offline: frozenset[str] = field(default=frozenset(), repr=False)
     """The nodes of ``unread`` that are offline."""
+    moving: frozenset[VmId] = field(default=frozenset(), repr=False)
+    """The guests that qlop is migrating. A read fails if it asks the node that they just left."""
 
     @property
     def unreadable(self) -> list[ObservedGuest]:
-        """Return ``unread`` without the new and changed guests, which are being read."""
+        """Return ``unread`` without the new, changed and moving guests, which are being read."""
         return [
             one
             for one in self.unread
-            if one.node in self.offline or one.config not in (CHANGED, NOT_READ)
+            if one.node in self.offline
+            or (one.config not in (CHANGED, NOT_READ) and one.vmid not in self.moving)
         ]
 
 
@@ -109,6 +113,11 @@ def identify(
         unmanaged=tuple(unmanaged),
         copies=copies,
         offline=frozenset(guest.node for guest in unread if not observed.is_online(guest.node)),
+        moving=frozenset(
+            one.intended.vmid
+            for one in history.inflight.values()
+            if one.intended.verb is Verb.MIGRATE
+        ),
     )
 
 

@@ -9,10 +9,12 @@ import pytest
 
 from qlop.guests.ownership.marks import config_of
 from qlop.model.action.action_id import approval_key
+from qlop.model.action.verb import Verb
 from qlop.model.desired.change_policy import PLACEMENT, ChangeMode, ChangePolicy
 from qlop.model.desired.state import Placement
 from qlop.model.features.drain import DrainHistory, DrainState, Home, MoveState
 from qlop.model.guest.guest import GuestKind
+from qlop.model.history.folds.fold import fold
 from qlop.model.ids import GuestName, NodeName, OrderId, VmId
 from qlop.model.observed.migration import MigrationCheck
 from qlop.model.observed.own_machine import OwnMachine
@@ -20,6 +22,7 @@ from qlop.model.orders import Approve, CancelReturn, Freeze, Order, Scope, Scope
 from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Known, Unknown
 from qlop.model.units import GIB
+from qlop.planner import planner
 from qlop.pve.calls.action_calls import call_for
 from qlop.safety.audit import audit
 from tests import builders as b
@@ -64,6 +67,22 @@ def away(home: Home = HOME, orders: Iterable[Order] = (), **more: Any) -> PlanIn
     return replace(
         source, history=replace(source.history, drains=DrainHistory(homes={home.vmid: home}))
     )
+
+
+@pytest.mark.parametrize(
+    ("verb", "state"), [(Verb.MIGRATE, MoveState.WAITING), (Verb.START, MoveState.BLOCKED)]
+)
+def test_failed_read_of_a_guest_that_qlop_is_moving_blocks_no_other_guest(verb, state) -> None:
+    other = theirs()
+    source = cluster(ours(), other)
+    gone = replace(other, node=b.PVE2, config=Unknown("500: the file does not exist"))
+    source = seen(source, guests={**source.observed.guests, other.vmid: gone})
+    action = b.intended(verb, service="other", vmid=other.vmid, target=b.PVE2)
+
+    (drain,) = planner.plan(replace(source, history=fold([action]))).drains
+
+    (web,) = drain.guests
+    assert (web.state, "VM.Audit" in web.remedy) == (state, state is MoveState.BLOCKED)
 
 
 STAYS = {
