@@ -72,7 +72,7 @@ def _resolve(text: str, candidates: Sequence[_Candidate]) -> Named:
     ]
     if exact := [one for one in fitting if one.is_managed and one.name == text]:
         others = ", ".join(one.text() for one in fitting if not one.is_managed)
-        note = f"{text} is the name in the manifests. It does not mean the {others}."
+        note = f"This is about {text} in the manifests. The {others} has the same name in PVE."
         return Named(name=text, vmid=exact[0].vmid, note=note if others else "")
     in_use = [one for one in fitting if not one.is_replaced]
     by_vmid = [one for one in candidates if str(one.vmid) == text]

@@ -57,7 +57,9 @@ def explanation_lines(found: Explanation, *, now: datetime) -> list[Line]:
         if found.backup is not None
         else [],
         _section("Snapshots", _snapshot_rows(found)),
-        _section("Facts that each word needs", evidence_lines(found.evidence, now)),
+        _section(
+            "When qlop last read the facts behind this status", evidence_lines(found.evidence, now)
+        ),
         _section("History", history),
     ]
     lines = [_title(found)]
@@ -77,7 +79,10 @@ def _title(found: Explanation) -> Line:
 
 def _verdict_lines(found: Explanation, *, now: datetime) -> list[Line]:
     if found.verdict is None:
-        return [line("  Unmanaged: qlop never changes this guest.")]
+        lines = [line("  Unmanaged: qlop never changes this guest.")]
+        if found.have is not None and not found.have.template:
+            lines += [line(f"  To write its manifest: `qlop import --vmid {found.have.vmid}`.")]
+        return lines
     what = found.name if parse_subject(found.name) else "The guest"
     match found.verdict.verdict:
         case Converged(note=note):

@@ -93,9 +93,9 @@ def _device_fields(want: DesiredGuest) -> dict[str, str]:
 
 
 def disk_text(disk: DesiredDisk) -> str:
-    """Return a disk as ``at least 32GiB on nas``."""
+    """Return a disk as ``32GiB on nas``."""
     parts = [
-        f"at least {format_size(disk.size_bytes)}" if disk.size_bytes else "",
+        format_size(disk.size_bytes) if disk.size_bytes else "",
         "no limit" if disk.size_bytes == 0 else "",
         f"on {disk.storage}" if disk.storage else "",
         disk.volume or "",

@@ -51,14 +51,14 @@ def ignoring(field):
         (
             {"disks": (DesiredDisk(slot="scsi0", size_bytes=8 * GIB),)},
             "scsi0",
-            "at least 8GiB",
+            "8GiB",
             DISK,
             "differs",
         ),
         (
             {"disks": (DesiredDisk(slot="scsi0", size_bytes=GIB),)},
             "scsi0",
-            "at least 1GiB",
+            "1GiB",
             DISK,
             "matches",
         ),

@@ -120,8 +120,9 @@ class Disk(OptionsModel):
     )
     size: field_types.Size | None = Field(
         None,
-        description="Minimum size. qlop grows disks and never shrinks them. Not needed for a"
-        " disk that comes with the source and keeps its size.",
+        description="The size of the disk. qlop grows a smaller disk. It never shrinks a larger"
+        " one, and asks you to write that size. Not needed for a disk that comes with the source"
+        " and keeps its size.",
     )
     volume: field_types.Volume | None = Field(
         None, description="An [existing volume](changes.md#existing-volumes) instead of a new one."
@@ -170,7 +171,7 @@ class RootFs(OptionsModel):
     )
     size: field_types.SizeOrZero | None = Field(
         None,
-        description="Minimum size. qlop only grows it. `0B` is no limit, on ZFS or in a directory.",
+        description="The size. qlop only grows it. `0B` is no limit, on ZFS or in a directory.",
     )
     acl: bool | None = Field(None, description="Allow access control lists.")
     quota: bool | None = Field(None, description="Allow user quotas (privileged only).")
