@@ -5,6 +5,8 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 
 from qlop.model.action import expect
+from qlop.model.action.traits import TRAITS
+from qlop.model.action.verb import Verb
 from qlop.model.desired.commit import Commit
 from qlop.model.history.commits import CommitActive, CommitDone
 from qlop.model.history.downtime import interruptions
@@ -26,6 +28,8 @@ from qlop.text.markdown import table as markdown_table
 DETAILS_LENGTH_MAX = 30_000
 """Git servers refuse comments with more than 64 KiB."""
 
+_SHUT_DOWN = "shut down by this commit"
+
 _NOT_CAUSED = (expect.HEALING, expect.ORDER)
 """Actions with one of these have another reason than the manifests."""
 
@@ -41,6 +45,8 @@ class GuestReport:
     """Why the guest does not match its manifest yet, or which action has failed."""
     state: str = ""
     """The power and health of the guest now."""
+    was_shut_down: bool = False
+    """The commit has shut the guest down, and has not started it again."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -141,6 +147,13 @@ def _guests(
         if entry.finished is not None and entry.finished.outcome is Outcome.FAILED:
             problems[GuestName(name)] = f"{entry.intended.summary}: {entry.finished.message}"
     states = {subject.name: power_text(subject) for subject in subjects}
+    shut_down = {
+        entry.intended.subject: entry.intended.verb is Verb.SHUTDOWN
+        for entry in attempts
+        if entry.finished is not None and entry.finished.outcome is Outcome.SUCCEEDED
+        if isinstance(entry.intended, Intended)
+        if entry.intended.verb is Verb.SHUTDOWN or TRAITS[entry.intended.verb].brings_up
+    }
     names = {*map(GuestName, last), *(name for name, problem in problems.items() if problem)}
     return tuple(
         GuestReport(
@@ -148,6 +161,7 @@ def _guests(
             downtime=downtimes.get(name, timedelta()),
             problem=problems.get(name, ""),
             state=states.get(name, ""),
+            was_shut_down=shut_down.get(name, False) and name not in downtimes,
         )
         for name in sorted(names)
     )
@@ -159,7 +173,7 @@ def _problem(subject: SubjectStatus) -> str:
         return f"now: {subject.inflight.intended.summary}"
     held = held_in(subject.verdict)
     if held is not None:
-        return held.message
+        return "" if subject.is_kept else held.message
     if subject.is_unhealthy and subject.health is not None:
         return f"unhealthy: {subject.health.message}"
     return "" if subject.is_ready else "is being changed"
@@ -184,6 +198,8 @@ def report_lines(found: CommitReport) -> list[Line]:
             Span(
                 f"down for {duration_text(guest.downtime)}"
                 if guest.downtime
+                else _SHUT_DOWN
+                if guest.was_shut_down
                 else "not interrupted"
             ),
             Span(guest.problem, Tone.WARN),
@@ -222,6 +238,8 @@ def _end(found: CommitReport) -> datetime:
 
 
 def _downtime_text(guest: GuestReport) -> str:
+    if guest.was_shut_down:
+        return _SHUT_DOWN
     return duration_text(guest.downtime) if guest.downtime else "none"
 
 
@@ -237,6 +255,7 @@ def report_document(found: CommitReport) -> Document:
                 "name": guest.name,
                 "downtime_s": guest.downtime.total_seconds(),
                 "state": guest.state,
+                "was_shut_down": guest.was_shut_down,
                 "problem": guest.problem,
             }
             for guest in found.guests

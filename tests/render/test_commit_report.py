@@ -51,6 +51,18 @@ def test_complete_commit_as_text_and_markdown() -> None:
     golden.check("commit-report.md", report_markdown(found))
 
 
+def test_guest_that_stays_off_is_reported_as_shut_down() -> None:
+    shutdown, start = intended(2, Verb.SHUTDOWN), intended(3, Verb.START)
+    records = (active(0, FIRST, SIMRS), shutdown, done(shutdown, 0.5))
+
+    off, back = of(*records), of(*records, start, done(start, 0.5))
+
+    assert "shut down by this commit" in line.plain(report_lines(off))
+    assert "| shut down by this commit |" in report_markdown(off)
+    assert "down for 1m" in line.plain(report_lines(back))
+    assert "by this commit" not in report_markdown(back)
+
+
 def test_later_changes_belong_to_the_later_commit() -> None:
     records = (
         active(0, FIRST, SIMRS, DB),

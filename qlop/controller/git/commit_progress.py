@@ -4,12 +4,13 @@ from collections.abc import Iterator
 
 from qlop.model.desired.commit import Commit
 from qlop.model.desired.state import Desired
+from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition
 from qlop.model.history.commits import CommitActive, CommitDone
 from qlop.model.history.records import CommitRecord, History
 from qlop.model.ids import ServiceName
 from qlop.model.status import Status, SubjectStatus
-from qlop.model.verdict import Held
+from qlop.model.verdict import KEEPING, Held
 
 
 def new_records(
@@ -25,7 +26,8 @@ def new_records(
     ``before`` is the desired state of the last cycle. ``status`` is the result of this cycle.
     """
     if commit is not None and commit.id != history.commit:
-        yield CommitActive(at=status.at, commit=commit, services=changed_services(before, now))
+        services = (*changed_services(before, now), *_newly_pruned(before, now, status))
+        yield CommitActive(at=status.at, commit=commit, services=tuple(dict.fromkeys(services)))
     elif not status.stalled:
         for active in history.incomplete_commits.values():
             if is_complete(active, status):
@@ -38,6 +40,18 @@ def changed_services(before: Desired | None, now: Desired) -> tuple[ServiceName,
         return tuple(now.services)
     names = sorted({*before.services, *now.services})
     return tuple(name for name in names if _content(before, name) != _content(now, name))
+
+
+def _newly_pruned(before: Desired | None, now: Desired, status: Status) -> list[ServiceName]:
+    """Return the services with removed guests for which ``policy.prune`` may have changed."""
+    mode_of = now.cluster.policy.prune.mode_of
+    return [
+        one.service
+        for one in status.subjects
+        if one.orphan
+        if before is None
+        or before.cluster.policy.prune.mode_of(one.service) != mode_of(one.service)
+    ]
 
 
 def is_complete(active: CommitActive, status: Status) -> bool:
@@ -54,8 +68,11 @@ def is_settled(subject: SubjectStatus) -> bool:
     """Return whether a guest matches its manifest and works."""
     if subject.inflight is not None:
         return False
-    if subject.orphan:  # A removed guest may be kept for ever.
-        return isinstance(subject.verdict, Held) or subject.is_ready
+    if subject.orphan and isinstance(subject.verdict, Held):
+        # A removed guest may be kept for ever. With other holds, its shutdown is still to come.
+        return subject.power is Power.STOPPED or subject.verdict.reason in KEEPING
+    if subject.orphan:
+        return subject.is_ready
     is_working = subject.health is None or subject.health.condition is Condition.HEALTHY
     return subject.is_ready and is_working
 

@@ -5,6 +5,8 @@ from dataclasses import replace
 import pytest
 
 from qlop.controller.git.commit_progress import changed_services, is_complete, new_records
+from qlop.model.desired.site_policy import Prune, Pruning
+from qlop.model.desired.state import Desired
 from qlop.model.guest.health import Condition, Health
 from qlop.model.history.commits import CommitActive, CommitDone
 from qlop.model.history.folds.fold import fold
@@ -19,6 +21,7 @@ WEB = ServiceName("web")
 ACTIVE = CommitActive(at=worlds.NOW, commit=COMMIT, services=(WEB,))
 READY = worlds.subject(worlds.WEB, 101, Converged())
 HELD = Held(reason=Hold.ORPHANED, message="removed from the manifests")
+WAITS = Held(reason=Hold.REMOVAL_UNCONFIRMED, message="Not in the manifests")
 
 
 def health(condition: Condition) -> Health:
@@ -35,6 +38,7 @@ def health(condition: Condition) -> Health:
         pytest.param(replace(READY, verdict=Act(actions=())), False, id="is-being-changed"),
         pytest.param(replace(READY, verdict=HELD), False, id="held"),
         pytest.param(replace(READY, verdict=HELD, orphan=True), True, id="removed-and-kept"),
+        pytest.param(replace(READY, verdict=WAITS, orphan=True), False, id="shutdown-to-come"),
         pytest.param(
             worlds.subject(worlds.WEB, 101, Converged(), in_flight=True), False, id="in-flight"
         ),
@@ -62,6 +66,21 @@ def test_new_commit_is_recorded_once() -> None:
     done = CommitDone(at=status.at, commit=ACTIVE.commit)
     assert records(ACTIVE) == [done]
     assert records(ACTIVE, done) == []
+
+
+def test_commit_that_only_retires_a_removed_service_has_this_service() -> None:
+    desired = worlds.INPUT.desired
+    policy = replace(desired.cluster.policy, prune=Pruning(services={WEB: Prune.STOP}))
+    retiring = replace(desired, cluster=replace(desired.cluster, policy=policy))
+    status = replace(worlds.STATUS, subjects=(replace(READY, service=WEB, orphan=True),))
+
+    def services(before: Desired, now: Desired) -> object:
+        (found,) = new_records(
+            history=fold([]), commit=COMMIT, before=before, now=now, status=status
+        )
+        return isinstance(found, CommitActive) and found.services
+
+    assert (services(desired, retiring), services(retiring, retiring)) == ((WEB,), ())
 
 
 def test_nothing_is_complete_while_the_cluster_is_unknown() -> None:
