@@ -76,7 +76,12 @@ def test_demo_creates_all_guests_and_checks_them_in_the_simulator(
     lines = done.stdout.splitlines()
     assert lines[-1] == "converged: 3/3 guests"
     assert "2/3 guests have a good backup: qlop backups" in lines
-    assert any("  started  " in line for line in lines)
+    assert sorted(line.split()[3] for line in lines if "  ready  " in line) == [
+        "report",
+        "web-1",
+        "web-2",
+    ]
+    assert len(lines) <= 30, done.stdout
     assert "scripts/demo --real" in done.stdout
     assert "open Prometheus" in done.stdout
     assert "http_sd" not in (home / "monitoring" / "prometheus.yml").read_text()

@@ -23,6 +23,7 @@ from cryptography.hazmat.primitives.asymmetric.x25519 import X25519PrivateKey
 from qlop.cli import daemon_client, order_options, simulator, terminal
 from qlop.cli.demo import demo_cluster, demo_monitoring, demo_network
 from qlop.cli.demo.demo_monitoring import Changes, Monitoring
+from qlop.cli.demo.demo_story import REASON
 from qlop.cli.terminal import CommandError
 from qlop.controller.manifests import reader_process
 from qlop.journal import order_json
@@ -274,7 +275,7 @@ def order_backups(setup: DemoSetup) -> frozenset[str]:
     if desired is None or not isinstance(status, daemon_client.DaemonReply):
         return frozenset()
     running = order_options.parse_state(status.document).running
-    given = order_options.OrderOptions(reason="the start of the demo")
+    given = order_options.OrderOptions(reason=REASON)
     orders = [
         BackUp(
             **order_options.head(given, default=timedelta(hours=1)),
@@ -294,7 +295,7 @@ def order_backups(setup: DemoSetup) -> frozenset[str]:
 
 def approve(ids: Sequence[str], settings: Path, environment: Mapping[str, str]) -> bool:
     """Run ``qlop approve``, and return whether it has succeeded."""
-    options = ("--config", str(settings), "--reason", "the start of the demo")
+    options = ("--config", str(settings), "--reason", REASON)
     command = [sys.executable, "-m", "qlop", "approve", *ids, *options]
     done = subprocess.run(command, env=environment, capture_output=True, check=False)  # noqa: S603  # our own program
     return done.returncode == 0

@@ -1,4 +1,4 @@
-"""Show the demo: a dashboard on a terminal, a line per event elsewhere."""
+"""Show the demo: a dashboard on a terminal, the lines of its story elsewhere."""
 
 import re
 import sys
@@ -80,29 +80,22 @@ def event_key(document: Plain) -> str:
     return "/".join(str(document.get(name)) for name in ("at", "kind", "subject", "message"))
 
 
-def is_detail(document: Plain) -> bool:
-    """Return whether an event is about a part of a guest. The guest has events of its own."""
-    parts = ("file/", "os-updates/", "route/")
-    return isinstance(document, dict) and str(document.get("subject")).startswith(parts)
-
-
 class EventLines:
-    """Writes a line for each event, and whenever the number of converged guests changes."""
+    """Writes each line of the story."""
 
     def __init__(self, console: Console) -> None:
         self._console = console
-        self._last = ""
+        self._answers = False
 
     def event(self, shown: Line) -> None:
-        """Write an event."""
+        """Write a line."""
         terminal.write(self._console, [shown])
 
     def show(self, status: DemoStatus | None) -> None:
-        """Write how many guests are converged, if that has changed."""
-        headline = status.headline if status else "the daemon does not answer yet"
-        if headline != self._last:
-            terminal.write(self._console, [line(Span(headline, Tone.DIM))])
-        self._last = headline
+        """Write a line if the daemon has stopped to answer."""
+        if status is None and self._answers:
+            self.event(line(Span("The daemon does not answer.", Tone.BAD)))
+        self._answers = status is not None
 
 
 class Dashboard:

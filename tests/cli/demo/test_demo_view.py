@@ -86,21 +86,19 @@ def test_reply_without_a_status_is_none() -> None:
     assert demo_view.parse_status(reply([])) is None
 
 
-def test_lines_are_written_for_events_and_new_counts() -> None:
+def test_lines_are_written_for_events_and_a_daemon_that_stops_to_answer() -> None:
     stream = io.StringIO()
     lines = EventLines(Console(file=stream))
 
     lines.show(None)
     lines.event(event.event_line(worlds.EVENTS[0]))
     lines.show(demo_status())
-    lines.show(demo_status())
-    lines.show(replace(demo_status(), is_converged=True, headline="converged: 4/4 guests"))
+    lines.show(None)
+    lines.show(None)
 
     assert stream.getvalue() == (
-        "the daemon does not answer yet\n"
         "07:58:45 UTC  node offline       pve2  node pve2 is offline\n"
-        "converged: 1/4 guests\n"
-        "converged: 4/4 guests\n"
+        "The daemon does not answer.\n"
     )
 
 

@@ -12,7 +12,8 @@ from qlop.cli import daemon_client, options, terminal
 from qlop.cli.daemon_client import DaemonReply
 from qlop.cli.demo import demo_setup
 from qlop.cli.demo.demo_setup import DemoSetup
-from qlop.cli.demo.demo_view import DemoStatus, View, event_key, is_detail, parse_status, view_for
+from qlop.cli.demo.demo_story import Story
+from qlop.cli.demo.demo_view import DemoStatus, View, event_key, parse_status, view_for
 from qlop.settings.values import DEFAULT_LISTEN_PORT
 from qlop.system import workers
 from qlop.text.json_value import documents_in
@@ -69,6 +70,7 @@ class _Progress:
     started_s: float = field(default_factory=time.monotonic)
     active_s: float = field(default_factory=time.monotonic)
     events: set[str] = field(default_factory=set)
+    story: Story = field(default_factory=Story)
     status: DemoStatus | None = None
     approved: set[str] = field(default_factory=set)
     was_converged: bool = False
@@ -136,7 +138,7 @@ def _run(setup: DemoSetup, view: View, *, once: bool) -> tuple[int, str]:
 
 
 def _update(setup: DemoSetup, view: View, progress: _Progress) -> None:
-    """Show new events and the present status."""
+    """Show the next lines of the story, and the present status."""
     events = daemon_client.ask(setup.socket, "events")
     if isinstance(events, DaemonReply) and isinstance(events.document, list):
         for document, shown in zip(events.document, events.lines, strict=False):
@@ -144,10 +146,13 @@ def _update(setup: DemoSetup, view: View, progress: _Progress) -> None:
             if key not in progress.events:
                 progress.events.add(key)
                 progress.active_s = time.monotonic()
-                if not is_detail(document):
+                if isinstance(document, dict) and progress.story.tells(document):
                     view.event(shown)
     reply = daemon_client.ask(setup.socket, "status")
     progress.status = parse_status(reply) if isinstance(reply, DaemonReply) else None
+    if isinstance(reply, DaemonReply) and isinstance(reply.document, dict):
+        for shown in progress.story.news(reply.document):
+            view.event(shown)
     if progress.status is not None and progress.status.is_acting:
         progress.active_s = time.monotonic()
     view.show(progress.status)
@@ -158,12 +163,12 @@ def _approve_first_rules(setup: DemoSetup, view: View, progress: _Progress) -> N
     if progress.status is None or progress.was_converged:
         return
     progress.was_converged = progress.status.is_converged
+    if progress.was_converged:
+        view.event(line(Span(progress.status.headline, Tone.GOOD)))
     ids = sorted({*progress.status.waiting_rules} - progress.approved)
     if ids and demo_setup.approve(ids, setup.settings, workers.environment()):
         progress.approved.update(ids)
-        view.event(
-            line(f"The demo approves firewall rules or PVE HA: qlop approve {' '.join(ids)}")
-        )
+        view.event(line(f"The demo says yes in your place: qlop approve {' '.join(ids)}"))
 
 
 def _make_first_backups(setup: DemoSetup, view: View, progress: _Progress) -> None:
@@ -179,6 +184,7 @@ def _make_first_backups(setup: DemoSetup, view: View, progress: _Progress) -> No
         if progress.backups <= good or time.monotonic() - progress.active_s > HELD_TIMEOUT_S:
             view.event(line(f"{len(good)}/{len(rows)} guests have a good backup: qlop backups"))
             progress.backups = frozenset()
+    progress.story.is_built = progress.backups == frozenset()
 
 
 def _result(progress: _Progress) -> tuple[int, str] | None:
