@@ -683,7 +683,12 @@ groups:
   - name: qlop-load-balancers
     rules:
       - alert: QlopBalancerHasNoServer
-        expr: haproxy_backend_active_servers{guest!="", proxy!~".*[.].*"} == 0
+        # Except for a service whose guests are all stopped on purpose: none should run, none is down.
+        expr: >-
+          haproxy_backend_active_servers{guest!="", proxy!~".*[.].*"} == 0
+          unless on (proxy) label_replace(qlop_guest_down == 0
+          unless on (instance, service) (qlop_guest_running or qlop_guest_down == 1 or qlop_guest_unseen),
+          "proxy", "$1", "service", "(.*)")
         for: 5m
         labels: {severity: critical}
         annotations:

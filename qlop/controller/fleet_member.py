@@ -17,10 +17,11 @@ from qlop.model.fleet_report import (
     Reports,
 )
 from qlop.model.local_time import utc_text
+from qlop.model.needs import Need, need_of
 from qlop.model.outage import Cause, outages
-from qlop.model.status import Status
+from qlop.model.status import ObjectStatus, Status
 from qlop.model.text import sentence
-from qlop.model.verdict import held_in
+from qlop.model.verdict import Held, held_in
 from qlop.ports import ErrorKind, PortError
 from qlop.settings.settings import Settings
 from qlop.sources.git_command import GitError
@@ -237,9 +238,15 @@ class Soak:
 def _unfinished(status: Status) -> str:
     """Return what does not match the manifests or is not healthy yet, empty if nothing."""
     guests = [guest for guest in status.subjects if not is_settled(guest)]
-    first = next(iter(guests), None) or next((o for o in status.objects if not o.is_ready), None)
+    objects = (one for one in status.objects if not (one.is_ready or _is_only_kept(one)))
+    first = next(iter(guests), None) or next(objects, None)
     if first is None:
         return ""
     held = held_in(first.verdict)
     state = f"is held ({held.reason.value})" if held is not None else "is not ready yet"
     return f"The changes are not complete: {first.name} {state}."
+
+
+def _is_only_kept(one: ObjectStatus) -> bool:
+    """Return whether nothing is left to do for an object, such as the job of a retired service."""
+    return isinstance(one.verdict, Held) and need_of(one.verdict) is Need.INFO

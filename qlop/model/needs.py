@@ -129,6 +129,8 @@ def rule_of(found: Held | State) -> Rule:
         return _INTENDED
     if found.is_stuck or found.is_outage:
         return _PERSON
+    if found.is_intended:
+        return _INFO
     return _WORK if found.is_routine or found.has_task else TABLE[found.reason]
 
 

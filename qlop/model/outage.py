@@ -54,7 +54,8 @@ class Outage:
 def outages(status: Status) -> tuple[Outage, ...]:
     """Return what is down: the cluster, nodes, guests, then routes. Each subject is listed once.
 
-    Planned interruptions are left out: a reboot by qlop, a backup, a new guest, a drained node.
+    Planned interruptions are left out: a reboot by qlop, a backup, a new guest, a drained node,
+    a guest that a person has shut down and that qlop leaves off.
     The caller checks whether the status itself is too old.
     """
     if (unknown := _of_cluster(status)) is not None:

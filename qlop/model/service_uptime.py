@@ -30,7 +30,7 @@ class ServiceState(Enum):
     UNKNOWN = "unknown"
     DOWN = "down"
     PLANNED = "planned"
-    """Down because of a change by qlop or a backup, or stopped by the manifest."""
+    """Down because of a change by qlop or a backup, or stopped on purpose."""
 
 
 States = Mapping[ServiceName, ServiceState]
@@ -58,7 +58,10 @@ def service_states(
             for guest in serving
             if guest.is_in_service
         }
-        is_wanted = any(desired.guests[one].power is Power.RUNNING for one in service.guests)
+        off = {guest.name for guest in serving if guest.is_left_off}
+        is_wanted = any(
+            desired.guests[one].power is Power.RUNNING for one in service.guests if one not in off
+        )
         without_guests = ServiceState.UNKNOWN if is_wanted else ServiceState.PLANNED
         return next((state for state in ServiceState if state in found), without_guests)
 

@@ -70,7 +70,11 @@ class SubjectStatus:
     is_interrupted: bool = False
     """A backup or a change by qlop is under way, so the guest may be stopped for a short time."""
     is_kept: bool = field(default=False, repr=False)
-    """Another guest has taken its place. It is stopped, and kept only for a return to it."""
+    """The guest is retired, or another guest has taken its place. It is only kept."""
+    is_left_off: bool = field(default=False, repr=False)
+    """A person has shut the guest down in PVE, and qlop leaves it off. That is no outage."""
+    off_until: datetime | None = field(default=None, repr=False)
+    """The end of the suspension under which the guest is left off, None without one."""
     waits_for_node: Inflight | None = field(default=None, repr=False)
     """An action whose node is dead. It makes no progress, so it is not in ``inflight``."""
 

@@ -166,6 +166,8 @@ class Held:
     """The hold is a normal step of a change, although its reason usually needs a correction."""
     is_stuck: bool = field(default=False, repr=False, compare=False)
     """Only a person can end this hold, although its reason usually ends by itself."""
+    is_intended: bool = field(default=False, repr=False)
+    """The subject is as people want it: a retired guest, or a route to guests that they stopped."""
     has_task: bool = field(default=False, repr=False, compare=False)
     """A running task has the lock, so the hold may last for hours."""
     waits_for: tuple[str, ...] = field(default=(), repr=False, compare=False)

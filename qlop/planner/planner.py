@@ -38,7 +38,7 @@ from qlop.guests import unmanaged_guests
 from qlop.guests.adoption import claim, release, renaming
 from qlop.guests.builder.decisions import Phase
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.by_hand import detection, question
+from qlop.guests.by_hand import detection, left_off, question
 from qlop.guests.creation import create_guest
 from qlop.guests.existence import (
     journal_gap,
@@ -288,7 +288,8 @@ def _all_held(builder: PlanBuilder, held: Held) -> Plan:
 
 
 def _built(builder: PlanBuilder) -> Plan:
-    return builder.build(unmanaged_guests.unmanaged(builder), unreadable_guest.unknown(builder))
+    built = builder.build(unmanaged_guests.unmanaged(builder), unreadable_guest.unknown(builder))
+    return replace(built, left_off=left_off.find(builder))
 
 
 def _cluster_hold(source: PlanInput) -> Held | None:

@@ -54,6 +54,11 @@ class _Orphan:
     was_replaced: bool
     may_start: bool
 
+    @property
+    def is_protected(self) -> bool:
+        """Return whether PVE refuses to delete the guest."""
+        return self.have.options.get("protection") == "1"
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class _Deletion:
@@ -141,10 +146,11 @@ def _next_step(builder: PlanBuilder, orphan: _Orphan) -> Proposal | _Deletion:
     undelete = builder.orders.undeleted.get(orphan.replica)
     if undelete is not None:
         return _undeleted(orphan, undelete)
-    mode = builder.source.desired.cluster.policy.prune.mode_of(orphan.replica[0])
-    if mode is Prune.NEVER:
-        return _kept(orphan)
-    if orphan.have.options.get("protection") == "1":
+    pruning = builder.source.desired.cluster.policy.prune
+    mode, is_stopped = pruning.mode_of(orphan.replica[0]), orphan.guest.power is Power.STOPPED
+    if mode is Prune.NEVER or (mode is Prune.STOP and is_stopped):
+        return _retired(orphan) if pruning.keeps(orphan.replica[0]) else _undecided(orphan)
+    if orphan.is_protected:
         return Proposal.hold(
             Hold.PROTECTED,
             message=f"The guest was {orphan.why}. Its protection flag is set.",
@@ -156,10 +162,10 @@ def _next_step(builder: PlanBuilder, orphan: _Orphan) -> Proposal | _Deletion:
     )
     if held is not None:
         return Proposal(held=held)
-    if orphan.guest.power is not Power.STOPPED:
+    if not is_stopped:
         held = removal_delay_hold(builder, orphan.replica)
         return Proposal(held=held) if held else Proposal(steps=(_shutdown(orphan),))
-    return _kept(orphan) if mode is Prune.STOP else _deletion(builder, orphan)
+    return _deletion(builder, orphan)
 
 
 def _deletion(builder: PlanBuilder, orphan: _Orphan) -> Proposal | _Deletion:
@@ -288,16 +294,40 @@ def _why_unchangeable(
     return None
 
 
-def _kept(orphan: _Orphan) -> Proposal:
-    remedy = "Restore its manifest, destroy it by hand, or set policy.prune."
+def _undecided(orphan: _Orphan) -> Proposal:
+    """Return the hold of a guest about which ``policy.prune`` says nothing."""
+    message = f"The guest was {orphan.why}. It stays as it is until you decide."
+    remedy = (
+        "If that was a mistake, restore its manifest. To retire it, write"
+        f" `prune: {{services: {{{orphan.replica[0]}: stop}}}}` under `policy` in the Cluster"
+        " document. qlop then shuts it down and keeps it."
+    )
     if orphan.was_replaced:
+        message = f"The guest was {orphan.why}. The policy keeps it (policy.prune)."
         remedy = "Destroy it by hand when it is no longer needed, or set policy.prune."
-    if orphan.have.options.get("protection") == "1":
+    if orphan.is_protected:
         remedy += " Its protection flag in PVE prevents each deletion."
-    return Proposal.hold(
-        Hold.ORPHANED,
-        message=f"The guest was {orphan.why}. The policy keeps it (policy.prune).",
-        remedy=remedy,
+    is_open = not orphan.was_replaced
+    return Proposal(
+        held=Held(reason=Hold.ORPHANED, message=message, remedy=remedy, is_stuck=is_open)
+    )
+
+
+def _retired(orphan: _Orphan) -> Proposal:
+    """Return the hold of a guest that is as ``policy.prune`` says, with the steps to delete it."""
+    guest = orphan.guest
+    steps = ["shut it down"] if guest.power is Power.RUNNING else []
+    steps += ["turn off Options > Protection"] if orphan.is_protected else []
+    steps += ["choose More > Remove"]
+    back = "" if orphan.was_replaced else " To use it again, restore its manifest."
+    return Proposal(
+        held=Held(
+            reason=Hold.ORPHANED,
+            message=f"Retired, {guest.power.value}, kept. The guest was {orphan.why}.",
+            remedy=f"To delete it with its disks, open guest {guest.vmid} in PVE and"
+            f" {', then '.join(steps)}.{back}",
+            is_intended=True,
+        )
     )
 
 

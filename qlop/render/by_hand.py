@@ -5,6 +5,7 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
+from qlop.model.desired.change_policy import POWER
 from qlop.model.history import by_hand_text
 from qlop.model.history.by_hand import NOT_KNOWN, HandChange, HandState, Watched
 from qlop.model.history.records import GuestsSeen, JournalRecord
@@ -84,8 +85,10 @@ def unasked(status: Status) -> Iterator[tuple[Watched, str]]:
         for one in status.awaiting_approval
         if isinstance(one, PlannedAction) and one.is_by_hand
     }
+    suspended = {one.name for one in status.subjects if one.off_until is not None}
     for guest in status.by_hand:
         waiting = [one for one in guest.open if one.approval is None]
+        waiting = [one for one in waiting if one.field != POWER or guest.name not in suspended]
         if waiting and guest.name not in asked:
             keep = f"Keep it: `qlop import {guest.name}`."
             what = sentence(by_hand_text.changed(guest, waiting))

@@ -138,9 +138,11 @@ def summary_line(plan: Plan, later: Sequence[Planned] = ()) -> Line:
 
 
 def _is_kept(one: SubjectVerdict) -> bool:
-    """Return whether a guest was replaced, and is only kept. Its name then ends with its VMID."""
-    is_held = isinstance(one.verdict, Held) and one.verdict.reason in KEEPING
-    return is_held and one.subject.endswith(f"@{one.vmid}")
+    """Return whether a guest is retired or replaced. The name of a replaced one ends with its VMID."""
+    held = one.verdict
+    if not (isinstance(held, Held) and held.reason in KEEPING):
+        return False
+    return held.is_intended or one.subject.endswith(f"@{one.vmid}")
 
 
 def matching_text(ready: int, guests: int, not_adopted: int) -> str:

@@ -67,6 +67,11 @@ def test_problems_of_a_load_balancer_cause_alerts(tmp_path: Path) -> None:
         'haproxy_backend_active_servers{guest="lb-1",proxy="web"}': 0.0,
         'haproxy_backend_active_servers{guest="lb-2",proxy="web"}': 1.0,
         'qlop_objects{kind="route",state="held"}': 1.0,
+        'qlop_guest_down{guest="web-1",service="web"}': 0.0,
+        'qlop_guest_down{guest="web-2",service="web"}': 1.0,
+        # The only guest of this service was stopped on purpose.
+        'haproxy_backend_active_servers{guest="lb-2",proxy="print"}': 0.0,
+        'qlop_guest_down{guest="print",service="print"}': 0.0,
     }
     which = 'ALERTS{alertstate="firing",alertname=~"Qlop(Balancer|Route).*"}'
     alerts = ["BalancerHasNoServer guest=lb-1", "RouteHeld"]

@@ -1,7 +1,7 @@
 """Build the status after a cycle."""
 
 from collections import Counter
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from dataclasses import replace
 from datetime import datetime, timedelta
 from typing import TypeVar, assert_never
@@ -12,7 +12,6 @@ from qlop.model import green_words
 from qlop.model import orders as kind
 from qlop.model.action.verb import Verb
 from qlop.model.active_orders import in_force
-from qlop.model.desired.change_policy import POWER
 from qlop.model.desired.contact_address import static_address
 from qlop.model.desired.state import Desired, DesiredGuest, Exporter
 from qlop.model.evidence import Fact, Facts, patience
@@ -24,7 +23,7 @@ from qlop.model.guest.purpose import Purpose, purpose_of, service_of_copy
 from qlop.model.guest_addresses import present_address
 from qlop.model.history.action_nodes import silent_node
 from qlop.model.history.records import OBSERVATION_TIME_MAX, History
-from qlop.model.ids import CycleId, GuestName, NodeName, ServiceName, SubjectId
+from qlop.model.ids import CycleId, GuestName, NodeName, ReplicaId, ServiceName, SubjectId
 from qlop.model.observed.node import ObservedNode
 from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.orders import Order, Restore, UndoRestore
@@ -48,16 +47,16 @@ def subjects(
     if not any(one.orphan for one in found):
         return found
     wanted = {want.replica for want in desired.guests.values()}
-    return tuple(
-        replace(one, is_kept=True) if (one.service, one.index) in wanted and _rests(one) else one
-        for one in found
-    )
+    return tuple(replace(one, is_kept=True) if _is_kept(one, wanted) else one for one in found)
 
 
-def _rests(guest: SubjectStatus) -> bool:
-    """Return whether a guest without a manifest is stopped, and only waits."""
-    is_held = isinstance(guest.verdict, Held) and guest.verdict.reason in KEEPING
-    return guest.orphan and guest.power is Power.STOPPED and is_held
+def _is_kept(guest: SubjectStatus, wanted: Collection[ReplicaId]) -> bool:
+    """Return whether a guest without a manifest is retired, or was replaced and only waits."""
+    held = guest.verdict
+    if not (guest.orphan and isinstance(held, Held) and held.reason in KEEPING):
+        return False
+    was_replaced = (guest.service, guest.index) in wanted and guest.power is Power.STOPPED
+    return was_replaced or held.is_intended
 
 
 def objects(history: History, observed: Observed, plan: Plan) -> tuple[ObjectStatus, ...]:
@@ -254,6 +253,7 @@ def _subject(
     in_flight = history.inflight.get(name)
     service, index = want.replica if want is not None else _replica_of(name, guest)
     tests = history.restore_tests.get(want.replica, ()) if want is not None else ()
+    is_off = name in plan.left_off
     found = SubjectStatus(
         name=name,
         service=service,
@@ -271,10 +271,10 @@ def _subject(
         warnings=verdict.warnings,
         stray_changes=plan.stray_changes.get(name, ""),
         inflight=in_flight if in_flight is not None and in_flight.ended_at is None else None,
-        health=_health(want, guest, observed) if guest is not None else None,
-        is_in_service=want is not None
-        and _is_in_service(want, guest, history)
-        and not _is_left_off(want, plan),
+        health=_health(want, guest, observed) if guest is not None and not is_off else None,
+        is_in_service=want is not None and _is_in_service(want, guest, history) and not is_off,
+        is_left_off=is_off,
+        off_until=plan.left_off.get(name),
         was_deleted=want is not None and guest is None and _was_deleted(want, observed, history),
         is_interrupted=guest is not None
         and guest.power is not Power.RUNNING
@@ -315,16 +315,6 @@ def _is_new(guest: ObservedGuest | None) -> bool:
     """Return whether a VM has no users yet, because its user data has not succeeded."""
     config = guest.config if guest is not None else None
     return isinstance(config, Known) and is_pending(config.value)
-
-
-def _is_left_off(want: DesiredGuest, plan: Plan) -> bool:
-    """Return whether a person has shut the guest down, and qlop leaves it so."""
-    return want.change_policy.asks_by_hand and any(
-        change.field == POWER and change.approval is None
-        for guest in plan.by_hand
-        if guest.name == want.name
-        for change in guest.open
-    )
 
 
 def _is_in_service(want: DesiredGuest, guest: ObservedGuest | None, history: History) -> bool:

@@ -87,6 +87,15 @@ def of_power(
     return task
 
 
+def has_started_since(builder: PlanBuilder, guest: ObservedGuest, since: datetime) -> bool:
+    """Return whether a person has started a guest that is off now. It has crashed, or can't start."""
+    task = _newest(_tasks(builder).get(guest.vmid, ()), _POWER)
+    if task is None or guest.power is not Power.STOPPED or _POWER[task.verb] is not Power.RUNNING:
+        return False
+    is_later = task.started_at - builder.source.cluster_ahead > since
+    return is_later and is_person(builder, task.user)
+
+
 def outlived_stop(builder: PlanBuilder, guest: ObservedGuest) -> ObservedTask | None:
     """Return the last stop of a guest that runs again without a task for its start.
 

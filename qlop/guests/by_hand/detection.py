@@ -166,7 +166,7 @@ def _of_power(
         return old, None
     differs = guest.power is not want.power and policy.of_field(POWER) is not ChangeMode.IGNORE
     if last is not None and last.state is HandState.OPEN:
-        if power == last.after:
+        if power == last.after and not authors.has_started_since(builder, guest, last.at):
             kept = replace(last, state=HandState.KEPT, ended_at=source.now)
             return power, None if differs else kept
         is_own = before is not None and before.expected.get(POWER) == power

@@ -13,7 +13,7 @@ from dataclasses import replace
 from qlop.guests.builder import approvals
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal, in_sequence
-from qlop.guests.by_hand import detection
+from qlop.guests.by_hand import detection, left_off
 from qlop.guests.by_hand.values import Fields
 from qlop.guests.changes import power
 from qlop.guests.config import (
@@ -26,6 +26,7 @@ from qlop.guests.config import (
 from qlop.guests.creation import swapped_guest
 from qlop.guests.data.disk_data import DiskData
 from qlop.guests.ownership.marks import config_of
+from qlop.guests.preconditions import suspend
 from qlop.guests.reverts.fields import key_of
 from qlop.model.action.action import RebootGuest, ResumeGuest, StartGuest
 from qlop.model.action.action_id import approval_key
@@ -123,6 +124,12 @@ def _ask(builder: PlanBuilder, live: Fields, found: Watched) -> None:
     want, waiting = live.want, _undecided(builder, live, found)
     other, step = held_in(builder.verdicts[want.name].verdict), _undoing(builder, live, waiting)
     if other is not None and other.reason in STOPS_CARE:
+        return
+    is_suspended = left_off.suspended_until(builder, want, live.guest) is not None
+    if is_suspended and all(one.field == POWER for one in waiting):
+        # The suspension says what happens to the guest. The question comes when it has ended.
+        if held := other or suspend.hold_of_guest(builder.orders, want, (live.guest.node,)):
+            builder.reword_hold(want.name, held)
         return
     what = by_hand_text.changed(found, found.open, live.declared)
     force = "" if all(one.is_certain for one in found.open) else " --force"

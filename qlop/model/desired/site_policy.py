@@ -47,6 +47,10 @@ class Pruning:
         """Return the mode for removed guests of ``service``."""
         return self.services.get(service, self.mode)
 
+    def keeps(self, service: ServiceName) -> bool:
+        """Return whether somebody chose to keep the guests of ``service``. The default is no choice."""
+        return self.mode_of(service) is Prune.STOP or self.services.get(service) is Prune.NEVER
+
 
 class Disruption(Enum):
     """The types of interruption that the fuse counts."""

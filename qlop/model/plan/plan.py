@@ -290,6 +290,8 @@ class Plan:
     """The warning of each guest with pending values that no manifest names."""
     by_hand: tuple[Watched, ...] = field(default=(), repr=False)
     """The guests that people have changed in PVE."""
+    left_off: Mapping[GuestName, datetime | None] = field(default_factory=dict, repr=False)
+    """The guests that people have shut down on purpose, each with the end of its suspension."""
     built_at: Mapping[ObjectId, datetime] = field(default_factory=dict, repr=False)
     """When the current version of each template was built."""
     unmanaged: tuple[Unmanaged, ...] = ()

@@ -13,7 +13,9 @@ _STATES = {Converged: "converged", Act: "acting", Held: "held"}
 
 def _objects(status: Status) -> Series:
     counts = Counter(
-        (found.name.partition("/")[0], _STATES[type(found.verdict)]) for found in status.objects
+        (found.name.partition("/")[0], _STATES[type(found.verdict)])
+        for found in status.objects
+        if not (isinstance(found.verdict, Held) and found.verdict.is_intended)
     )
     for kind in (*OBJECT_KINDS, *IN_GUEST_KINDS, SubjectKind.ACCESS):
         for state in _STATES.values():

@@ -121,7 +121,8 @@ GAUGES = (
     of_guests("running", "1 while the guest runs; only for guests that should run.", _running),
     of_guests(
         "ready",
-        "1 while the guest matches its manifest; no series for a guest that was replaced and is kept.",
+        "1 while the guest matches its manifest; no series for a guest that was retired or"
+        " replaced, and is kept.",
         lambda guest: None if guest.is_kept else guest.is_ready,
     ),
     StatusGauge(

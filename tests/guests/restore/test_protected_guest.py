@@ -28,7 +28,7 @@ def test_removed_guest_that_the_policy_keeps_needs_no_correction(tmp_path):
     site = Clinic(tmp_path, PROTECTED + vm("web"))
     site.edit(PROTECTED, "")
 
-    assert "The policy keeps it" in site.qlop("plan --strict")
+    assert "It stays as it is until you decide" in site.qlop("plan --strict")
 
 
 def test_swap_does_not_begin_if_the_flag_keeps_a_volume_from_the_new_guest(tmp_path):

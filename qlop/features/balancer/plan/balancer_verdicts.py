@@ -10,6 +10,7 @@ from http import HTTPStatus
 
 from qlop.features.balancer.plan.balancer_guest import BalancerGuest
 from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.by_hand import left_off
 from qlop.guests.preconditions.readiness import condition_of, readiness_of
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.features.balancer import (
@@ -163,12 +164,13 @@ def _no_server(
             return _waiting(message)
     if not wants:
         remedy = "Write `power: running` in the service, or remove publish."
-        return Held(reason=Hold.LOAD_BALANCER, message=message, remedy=remedy)
+        return Held(reason=Hold.LOAD_BALANCER, message=message, remedy=remedy, is_intended=True)
     return Held(
         reason=Hold.LOAD_BALANCER,
         message=message,
         remedy=f"See `qlop explain {wants[0].name}`.",
         is_outage=not any(want.replica in builder.ownership.owned for want in wants),
+        is_intended={want.name for want in wants} <= left_off.find(builder).keys(),
     )
 
 
