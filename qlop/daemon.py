@@ -54,6 +54,7 @@ from qlop.model.view import OfferedRestore, View
 from qlop.notify.notifier import Notifier
 from qlop.ports import ErrorKind, PortError
 from qlop.render.commit_report import CommitReport
+from qlop.render.event import is_warning
 from qlop.render.preview_markdown import preview_markdown
 from qlop.secrets.rotation import Rotation
 from qlop.settings.settings import Settings
@@ -85,15 +86,6 @@ EVENTS_KEPT = 200
 
 _LOGGED_BY_EXECUTOR = frozenset(
     {EventKind.ACTION_STARTED, EventKind.ACTION_FINISHED, EventKind.ACTION_FAILED}
-)
-
-_WARNINGS = frozenset(
-    {
-        EventKind.BREAK_GLASS,
-        EventKind.DUMP_FAILED,
-        EventKind.GUEST_UNHEALTHY,
-        EventKind.GUESTS_UNREACHABLE,
-    }
 )
 
 log = structlog.get_logger(__name__)
@@ -448,10 +440,9 @@ class Daemon:
         self._metrics.event_seen(event.kind)
         self._events.append(event)
         self._trail.note_event(event)
-        if event.kind in _WARNINGS:
-            log.warning(event.kind.value, subject=event.subject, message=event.message)
-        elif event.kind not in _LOGGED_BY_EXECUTOR:
-            log.info(event.kind.value, subject=event.subject, message=event.message)
+        if event.kind not in _LOGGED_BY_EXECUTOR:
+            write = log.warning if is_warning(event) else log.info
+            write(event.kind.value, subject=event.subject, message=event.message)
 
     def _on_cycle(self, parts: Components, result: CycleResult, seconds: float) -> None:
         socket, port = self._listeners

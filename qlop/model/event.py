@@ -1,10 +1,11 @@
 """Describe the events that qlop reports to people."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import datetime
 from enum import Enum
 
 from qlop.model.ids import ActionId, CycleId
+from qlop.model.needs import Need
 
 
 class EventKind(Enum):
@@ -64,3 +65,5 @@ class Event:
     subject: str
     message: str
     action: ActionId | None = None
+    need: Need | None = field(default=None, repr=False)
+    """What the hold or the state of the backups needs. None for other events."""

@@ -12,6 +12,9 @@ if TYPE_CHECKING:  # The settings need only the topics.
 SLOW: Final = 10
 """Problems that users don't notice yet are reported after this many times the delay."""
 
+DOWN: Final = "down/"
+"""The beginning of the key of an outage. All other problems are under "needs you" in the status."""
+
 
 class Topic(Enum):
     """What a notification is about, the most urgent first."""

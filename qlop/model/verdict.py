@@ -103,7 +103,10 @@ TEMPORARY_HOLDS = frozenset(
         Hold.TASK_RUNNING,
     }
 )
-"""Holds that often end within a minute, without a person."""
+"""Holds that often end within a minute, so commands wait for them before they exit.
+
+Whether a hold needs a person is decided in ``needs.py``.
+"""
 
 STOPS_CARE = frozenset(
     {

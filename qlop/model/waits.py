@@ -37,13 +37,15 @@ def since_in(status: Status, one: Watched) -> datetime | None:
     return wait.since if wait is not None and wait.is_start_known else None
 
 
+def newly_late(before: Status | None, after: Status) -> set[str]:
+    """Return the keys of the waits that have just begun to need a person."""
+    old = before.waits if before is not None else {}
+    late = (key for key, wait in after.waits.items() if wait.is_late)
+    return {key for key in late if key not in old or not old[key].is_late}
+
+
 def _state_of(one: Watched) -> Held | State | None:
-    if not isinstance(one, Subject):
-        return one.state
-    held = held_in(one.verdict)
-    is_kept = isinstance(one, SubjectStatus) and one.is_kept
-    # A person has protected the replaced guest, so nothing has to be corrected.
-    return Hold.ORPHANED if held and is_kept and held.reason is Hold.PROTECTED else held
+    return held_in(one.verdict) if isinstance(one, Subject) else one.state
 
 
 @dataclass(slots=True)

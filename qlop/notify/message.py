@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from typing import Final, Literal
 
 from qlop.model.local_time import local_text, with_local_times
-from qlop.model.problem import Topic
+from qlop.model.problem import DOWN, Topic
 from qlop.model.units import counted
 from qlop.notify.outbox import Notice
 from qlop.text.duration import age_text
@@ -37,7 +37,10 @@ def compose(notices: Sequence[Notice], sender: Sender, forgotten: int = 0) -> Me
     """Return the message, with the worst first. A problem that has already ended is listed once."""
     latest = {(one.problem.key, one.since): one for one in notices}.values()
     topics = [*Topic]
-    ordered = sorted(latest, key=lambda one: (bool(one.ended_at), topics.index(one.problem.topic)))
+    ordered = sorted(
+        latest,
+        key=lambda one: (bool(one.ended_at), one.problem.is_news, topics.index(one.problem.topic)),
+    )
     lines = []
     for number, notice in enumerate(ordered[:LISTED_MAX]):
         lines.append(f"{_headline(notice, sender)} ({_times(notice, sender.zone)})")
@@ -52,13 +55,19 @@ def compose(notices: Sequence[Notice], sender: Sender, forgotten: int = 0) -> Me
     title = f"[{sender.name}] {_headline(ordered[0], sender)}{_others(ordered[1:])}"
     if ordered[0].ended_at is not None:
         return Message(title=title, body=body, kind="success")
+    if ordered[0].problem.is_news:
+        return Message(title=title, body=body, kind="info")
     is_outage = ordered[0].problem.topic is Topic.OUTAGES
     return Message(title=title, body=body, kind="failure" if is_outage else "warning")
 
 
 def _headline(notice: Notice, sender: Sender) -> str:
     title = _local(notice.problem.title, notice, sender)
-    return f"Resolved: {title}" if notice.ended_at else title
+    if notice.ended_at is not None:
+        return f"Resolved: {title}"
+    if notice.problem.is_news:
+        return f"DONE: {title}"
+    return title if notice.problem.key.startswith(DOWN) else f"NEEDS YOU: {title}"
 
 
 def _local(text: str, notice: Notice, sender: Sender) -> str:
@@ -74,6 +83,9 @@ def _times(notice: Notice, zone: str) -> str:
 
 def _others(notices: Sequence[Notice]) -> str:
     ended = sum(one.ended_at is not None for one in notices)
-    parts = [counted(len(notices) - ended, "more problem")] if len(notices) > ended else []
+    done = sum(one.problem.is_news and one.ended_at is None for one in notices)
+    rest = len(notices) - ended - done
+    parts = [counted(rest, "more problem")] if rest else []
+    parts += [f"{done} done"] if done else []
     parts += [f"{ended} resolved"] if ended else []
     return f" (and {', '.join(parts)})" if parts else ""

@@ -10,20 +10,22 @@ from typing import Final, assert_never
 from qlop.features.backups.show.backups import HARMLESS
 from qlop.model import outage
 from qlop.model.action.action_id import approval_key
-from qlop.model.features.drain import DrainState
 from qlop.model.features.survive import SurviveState
 from qlop.model.finding import Severity
 from qlop.model.fleet_report import REPORTS_FAILED
 from qlop.model.guest.value_record import checksum
+from qlop.model.needs import Need, need_of, rule_of
 from qlop.model.orders import BreakGlass, approval_id
 from qlop.model.plan.plan import PlannedAction
-from qlop.model.problem import SLOW, FindProblems, Problem, Problems, Proof, Topic
-from qlop.model.status import STANDBY_NOT_READY, Status, SubjectStatus
+from qlop.model.problem import DOWN, SLOW, FindProblems, Problem, Problems, Proof, Topic
+from qlop.model.status import STANDBY_NOT_READY, ObjectStatus, Status, SubjectStatus
 from qlop.model.text import sentence
 from qlop.model.verdict import Act, Hold, held_in
+from qlop.model.waits import key_of, need_in
 from qlop.render import by_hand
 from qlop.render.action import action_text
 from qlop.render.order import order_text
+from qlop.render.plan import short
 
 _HIDING: Final = frozenset({
     Hold.OBSERVATION_INCOMPLETE, Hold.NO_QUORUM, Hold.NODE_OFFLINE, Hold.CONFIG_UNREAD,
@@ -31,13 +33,13 @@ _HIDING: Final = frozenset({
     Hold.CLOCK_DIFFERS, Hold.SUSPENDED, Hold.FROZEN, Hold.HEALING,
 })  # fmt: skip
 """With these holds the planner does not look for other problems of a guest."""
-_NOT_REPORTED: Final = _HIDING | {
-    Hold.APPROVAL, Hold.FUSE, Hold.MISSING, Hold.UNHEALTHY, Hold.SECRET_UNUSABLE, Hold.WINDOW,
-    Hold.LOAD_TEST, Hold.LOAD_TEST_FAILED,
-    Hold.BUDGET, Hold.ROLLOUT, Hold.DEPENDENCY, Hold.VERIFYING, Hold.ORPHANED, Hold.TOMBSTONED,
-    Hold.REMOVAL_UNCONFIRMED, Hold.JOURNAL_INCOMPLETE, Hold.DRAIN,
-}  # fmt: skip
-"""These holds are intended, or end by themselves, or are reported as another problem."""
+_REPORTED_OTHERWISE: Final = frozenset({
+    Hold.NO_QUORUM, Hold.NODE_OFFLINE, Hold.MISSING, Hold.UNHEALTHY, Hold.APPROVAL, Hold.FUSE,
+    Hold.CLOCK_DIFFERS, Hold.SECRET_UNUSABLE, Hold.JOURNAL_INCOMPLETE, Hold.LOAD_TEST_FAILED,
+    Hold.DRAIN,
+})  # fmt: skip
+"""These holds need a person, and their outage, request, warning or drain is the problem."""
+_TITLE_MAX: Final = 120
 _WARNINGS: Final = {
     STANDBY_NOT_READY: "The standby can't take over.",
     REPORTS_FAILED: "The reports of the clusters can't be exchanged.",
@@ -89,9 +91,7 @@ class Evidence:
             case Proof.VERDICT:
                 if subject is None:
                     return True
-                held = held_in(subject.verdict)
-                is_hidden = held is not None and held.reason in _HIDING
-                return not is_hidden and not isinstance(subject.verdict, Act)
+                return _is_settled(subject, problem)
             case Proof.BACKUP:
                 return problem.subject not in self._bad_backups
             case Proof.GATEWAY:
@@ -103,6 +103,15 @@ class Evidence:
                 return verified_at is not None and verified_at >= since
             case _ as never:
                 assert_never(never)
+
+
+def _is_settled(subject: SubjectStatus | ObjectStatus, problem: Problem) -> bool:
+    held = held_in(subject.verdict)
+    if held is None or isinstance(subject.verdict, Act):
+        return not isinstance(subject.verdict, Act)
+    # After a restart of qlop, a wait that was late looks new.
+    may_be_same = problem.key == key_of(subject) and rule_of(held).patience is not None
+    return held.reason not in _HIDING and not may_be_same
 
 
 def _is_read(status: Status) -> bool:
@@ -118,7 +127,7 @@ def _outages(status: Status) -> Iterator[Problem]:
     for found in outage.outages(status):
         cause = f"/{found.cause.value}" if found.cause in outage.HIDES_OTHERS else ""
         yield Problem(
-            key=f"down/{found.subject}{cause}",
+            key=f"{DOWN}{found.subject}{cause}",
             topic=Topic.OUTAGES,
             title=found.message,
             details=(found.detail, found.remedy),
@@ -170,7 +179,7 @@ def _decisions(status: Status) -> Iterator[Problem]:
             key=f"fuse/{fuse.fingerprint}",
             is_request=True,
             topic=Topic.APPROVALS,
-            title="A fuse holds changes to many guests.",
+            title="Changes to many guests wait for an approval.",
             details=(
                 fuse.message,
                 f"See `qlop plan`, then run `qlop approve {fuse.fingerprint}`.",
@@ -227,21 +236,28 @@ def _errors(status: Status) -> Iterator[Problem]:
 
 def _holds(status: Status) -> Iterator[Problem]:
     for drain in status.drains:
-        if drain.state is DrainState.BLOCKED:
+        if need_of(drain.state) is Need.PERSON:
             yield Problem(
                 key=f"drain/{drain.node}",
                 topic=Topic.HOLDS,
                 title=f"The drain of node {drain.node} is blocked.",
                 details=tuple(f"{one.name}: {one.message}" for one in drain.guests[:3]),
             )
-    for subject in status.everything:
+    down = outage.subjects_down(status)
+    for subject in status.everything if down is not None else ():
         held = held_in(subject.verdict)
-        if held is not None and held.reason not in _NOT_REPORTED:
+        if held is None or held.reason in _REPORTED_OTHERWISE:
+            continue
+        rule = rule_of(held)
+        is_explained = subject.name in (down or ()) and rule.need is Need.WAITS
+        if need_in(status, subject) is Need.PERSON and (rule.is_failure or not is_explained):
+            first = short(held.message.partition(". ")[0], _TITLE_MAX)
+            is_whole = first == held.message
             yield Problem(
-                key=f"held/{subject.name}",
+                key=key_of(subject),
                 topic=Topic.HOLDS,
-                title=f"{subject.name} is held ({held.reason.value}).",
-                details=(held.message, held.remedy),
+                title=sentence(f"{subject.name}: {first}"),
+                details=(held.remedy,) if is_whole else (held.message, held.remedy),
                 subject=subject.name,
                 proof=Proof.VERDICT,
             )
@@ -259,6 +275,6 @@ def _warnings(status: Status) -> Iterator[Problem]:
                 proof=Proof.VERDICT,
             )
     for found in status.findings:
-        if found.code in _WARNINGS:
+        if found.code in _WARNINGS and need_of(found.severity) is Need.PERSON:
             title, details = _WARNINGS[found.code], (found.message, found.hint)
             yield Problem(key=found.code, topic=Topic.DAEMON, title=title, details=details)

@@ -45,6 +45,12 @@ class Tracker:
             if key not in present and key not in reported and problem.topic in topics:
                 new = Notice(problem=problem, since=status.at)
                 first, seen_s = self._begun.setdefault(key, (new, now_s))
+                wait = status.waits.get(key)
+                if (
+                    wait is not None and wait.is_late
+                ):  # The time of its waiting is part of the delay.
+                    first = replace(first, since=wait.since)
+                    seen_s = min(seen_s, now_s - (status.at - wait.since).total_seconds())
                 if now_s - seen_s >= delay.total_seconds():
                     due.append(replace(first, problem=_printable(problem)))
                     del self._begun[key]

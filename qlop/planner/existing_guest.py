@@ -324,12 +324,14 @@ def _hibernated(
     pool_step = config_actions.pool_step(want, guest, have)
     if not (is_misplaced or found.holds or found.changes or found.grow or pool_step):
         return Proposal(note="hibernated")
-    return Proposal.hold(
-        Hold.LOCKED,
+    held = Held(
+        reason=Hold.LOCKED,
         message="The guest is hibernated and differs from its manifest. PVE refuses"
         " changes until it has been started.",
         remedy="Start it in PVE and shut it down, or write power: running in the manifest.",
+        is_stuck=True,
     )
+    return Proposal(held=held)
 
 
 def _cloud_init(

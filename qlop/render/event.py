@@ -4,7 +4,8 @@ from collections.abc import Mapping
 
 from qlop.model.event import Event, EventKind
 from qlop.model.local_time import utc_clock_text
-from qlop.render.plan import MESSAGE_LENGTH_MAX, short
+from qlop.model.needs import Need
+from qlop.render.plan import MESSAGE_LENGTH_MAX, NEED_WORDS, short
 from qlop.text.json_value import Document, json_value
 from qlop.text.line import Line, Span, Tone, line
 
@@ -15,9 +16,9 @@ _SHOWN: Mapping[EventKind, tuple[str, Tone]] = {
     EventKind.ACTION_PROGRESS: ("progress", Tone.DIM),
     EventKind.ACTION_FINISHED: ("finished", Tone.GOOD),
     EventKind.ACTION_FAILED: ("failed", Tone.BAD),
-    EventKind.SUBJECT_HELD: ("held", Tone.WARN),
+    EventKind.SUBJECT_HELD: ("needs you", Tone.WARN),
     EventKind.SUBJECT_CONVERGED: ("matches", Tone.GOOD),
-    EventKind.DRIFT_SEEN: ("differs", Tone.WARN),
+    EventKind.DRIFT_SEEN: ("differs", Tone.CHANGE),
     EventKind.GUEST_UNHEALTHY: ("unhealthy", Tone.BAD),
     EventKind.GUEST_HEALTHY: ("healthy", Tone.GOOD),
     EventKind.GUESTS_UNREACHABLE: ("no guest answers", Tone.BAD),
@@ -46,14 +47,25 @@ _SHOWN: Mapping[EventKind, tuple[str, Tone]] = {
 """The words and the tone of each kind. Logs, JSON and metrics have the value of the kind."""
 
 
+def _shown(event: Event) -> tuple[str, Tone]:
+    if event.need is None or event.need is Need.PERSON:
+        return _SHOWN[event.kind]
+    return NEED_WORDS[event.need]
+
+
 def tone_of(event: Event) -> Tone:
     """Return whether an event is good, bad or neither."""
-    return _SHOWN[event.kind][1]
+    return _shown(event)[1]
+
+
+def is_warning(event: Event) -> bool:
+    """Return whether an event is about something that is down, or needs a person."""
+    return tone_of(event) in {Tone.WARN, Tone.BAD}
 
 
 def event_line(event: Event) -> Line:
     """Return an event as one line: ``08:00:00 UTC  started  web-1  clone …``."""
-    title, tone = _SHOWN[event.kind]
+    title, tone = _shown(event)
     return line(
         Span(f"{utc_clock_text(event.at)}  ", Tone.DIM),
         Span(f"{title:<17}  ", tone),
@@ -68,7 +80,7 @@ def event_document(event: Event) -> Document:
         "at": json_value(event.at),
         "cycle": event.cycle,
         "kind": event.kind.value,
-        "title": _SHOWN[event.kind][0],
+        "title": _shown(event)[0],
         "subject": event.subject,
         "message": event.message,
         "action": event.action,

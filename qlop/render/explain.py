@@ -10,6 +10,7 @@ from qlop.model.evidence import Evidence
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition, Health
 from qlop.model.local_time import utc_text
+from qlop.model.needs import need_of
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.reading import Absent, Known, Unknown
 from qlop.model.subject import (
@@ -23,7 +24,7 @@ from qlop.render.action import action_text
 from qlop.render.explain_manifest import manifest_fields
 from qlop.render.explanation import ENTRIES_SHOWN, Explanation
 from qlop.render.history import entry_lines, history_document
-from qlop.render.plan import action_lines, verdict_document
+from qlop.render.plan import NEED_WORDS, action_lines, verdict_document
 from qlop.render.status_tables import CONDITION_WORDS
 from qlop.text.duration import age_text
 from qlop.text.json_value import Document, json_value
@@ -86,9 +87,12 @@ def _verdict_lines(found: Explanation, *, now: datetime) -> list[Line]:
             return [*_unhealthy_lines(found), line(Span(text, Tone.GOOD))]
         case Act(held=held):
             text = f"  qlop is changing {after_colon(what)} to match its manifest."
-            return [line(Span(text, Tone.CHANGE)), *(_held_lines(held, now=now) if held else [])]
+            return [
+                line(Span(text, Tone.CHANGE)),
+                *(_held_lines(found, held, now) if held else []),
+            ]
         case Held() as held:
-            return _held_lines(held, now=now)
+            return _held_lines(found, held, now)
         case _ as never:
             assert_never(never)
 
@@ -106,9 +110,10 @@ def _unhealthy_lines(found: Explanation) -> list[Line]:
     ]
 
 
-def _held_lines(held: Held, *, now: datetime) -> list[Line]:
+def _held_lines(found: Explanation, held: Held, now: datetime) -> list[Line]:
     reason = Span(f" [{held.reason.value}]", Tone.DIM)
-    lines = [line(Span("  Held: ", Tone.WARN), held.message, reason)]
+    word, tone = NEED_WORDS[need_of(held, is_late=found.is_late)]
+    lines = [line(Span(f"  {word.capitalize()}: ", tone), held.message, reason)]
     if held.until is not None:
         lines.append(line(f"  Ends in {age_text(held.until - now)}."))
     if held.remedy:

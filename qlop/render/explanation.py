@@ -32,6 +32,7 @@ from qlop.model.subject import (
     parse_subject,
 )
 from qlop.model.verdict import Converged, SubjectVerdict
+from qlop.model.waits import key_of
 from qlop.render.explain_manifest import built_from_text
 from qlop.render.history import Entry, entries
 
@@ -59,6 +60,8 @@ class Explanation:
     backup: BackupStatus | None = None
     evidence: tuple[Evidence, ...] = ()
     judged_at: datetime | None = None
+    is_late: bool = False
+    """The hold should have ended by itself, and now needs a person."""
 
 
 def explanations_of(
@@ -92,6 +95,8 @@ def _as_in(status: Status, found: Explanation) -> Explanation:
     shown = next((one for one in status.everything if one.name == found.name), None)
     if shown is None or found.verdict is None:
         return found
+    wait = status.waits.get(key_of(shown))
+    found = replace(found, is_late=wait is not None and wait.is_late)
     if isinstance(found.verdict.verdict, Converged):
         found = replace(found, verdict=replace(found.verdict, verdict=shown.verdict))
     if not isinstance(shown, SubjectStatus):

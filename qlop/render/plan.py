@@ -23,6 +23,7 @@ from qlop.model.guest.build_mark import template_in_name
 from qlop.model.guest.impact import Impact
 from qlop.model.ids import ActionId, SubjectId
 from qlop.model.local_time import before_time
+from qlop.model.needs import Need, need_of
 from qlop.model.orders import approval_id
 from qlop.model.plan.plan import Change, Plan, Planned, PlannedAction, TrippedFuse
 from qlop.model.text import names_text
@@ -54,6 +55,13 @@ IMPACT_TONES: Mapping[Impact, Tone] = {
     Impact.DOWNTIME: Tone.WARN,
     Impact.DATA_LOSS: Tone.BAD,
 }
+NEED_WORDS: Mapping[Need, tuple[str, Tone]] = {
+    Need.PERSON: ("needs you", Tone.WARN),
+    Need.WAITS: ("waits", Tone.DIM),
+    Need.INTENDED: ("waits", Tone.DIM),
+    Need.INFO: ("kept", Tone.DIM),
+}
+"""The word and the tone for a hold."""
 _SYMBOL_TONES = {"+": Tone.ADD, "-": Tone.REMOVE, "~": Tone.CHANGE, "±": Tone.CHANGE}
 
 
@@ -66,7 +74,7 @@ def plan_lines(plan: Plan) -> list[Line]:
     for subject, actions in _by_subject(plan.actions).items():
         lines += _subject_lines(subject, actions, numbers)
         if subject in partly_held:
-            see_below = Span("the remaining changes are held, see below", Tone.WARN)
+            see_below = Span("the remaining changes are held, see below", Tone.DIM)
             lines.append(line("       ", see_below))
         lines.append(line())
     if plan.fuses:
@@ -74,8 +82,10 @@ def plan_lines(plan: Plan) -> list[Line]:
     if plan.awaiting_approval:
         head = line(Span("Waiting for approval", Tone.STRONG), ", each by `qlop approve ID`:")
         lines += [head, *approval_lines(plan.awaiting_approval), line()]
-    if held:
-        lines += [line(Span("Held:", Tone.STRONG)), *_held_lines(held, plan), line()]
+    for word in dict.fromkeys(word for word, _ in NEED_WORDS.values()):
+        if some := [one for one in held if NEED_WORDS[need_of(one[1])][0] == word]:
+            title = line(Span(f"{word.capitalize()}:", Tone.STRONG))
+            lines += [title, *_held_lines(some, plan), line()]
     if plan.drains:
         lines += [line(Span("Maintenance:", Tone.STRONG)), *drain_lines(plan.drains), line()]
     notes = [
@@ -155,7 +165,7 @@ def matching_text(ready: int, guests: int, not_adopted: int) -> str:
 def _held_lines(held: Sequence[tuple[SubjectVerdict, Held]], plan: Plan) -> list[Line]:
     """Return the held guests with the reason and the remedy. Guests with one reason share a line.
 
-    If the approval list above says everything about a guest, its line only refers to that.
+    All holds have the same need. If the approval list above says everything about a guest, its line only refers to that.
     """
     listed = {planned.action.subject for planned in plan.awaiting_approval}
     see_above = Held(reason=Hold.APPROVAL, message="waiting for approval, see above")
@@ -165,11 +175,12 @@ def _held_lines(held: Sequence[tuple[SubjectVerdict, Held]], plan: Plan) -> list
         vmid = f" ({verdict.vmid})" if verdict.vmid is not None else ""
         names = shared.setdefault((shown.reason, shown.message, shown.remedy), [])
         names.append(f"{verdict.subject}{vmid}")
+    is_urgent = need_of(held[0][1]) is Need.PERSON
     lines: list[Line] = []
     for (reason, message, remedy), names in shared.items():
         lines.append(
             line(
-                Span("  ! ", Tone.WARN),
+                Span("  ! ", Tone.WARN) if is_urgent else "    ",
                 Span(names_text(names), Tone.STRONG),
                 f": {message} ",
                 Span(f"[{reason.value}]", Tone.DIM),

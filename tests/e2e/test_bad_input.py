@@ -109,7 +109,7 @@ def test_impossible_guest_is_held_with_the_reason(
     done = site.qlop("apply")
 
     assert done.returncode == 3, done.stdout + done.stderr
-    assert "held: web: " in done.stdout
+    assert "needs you: web: " in done.stdout
     assert [word for word in words if word not in done.stdout] == []
     assert site.cluster.changes == []
 

@@ -105,7 +105,7 @@ def test_manual_changes_are_undone_except_for_the_owner_mark(
     commands.do(server.cluster, f"guest {vmid} set description=mine", server.now())
     code, out, _ = qlop(capsys, "apply")
     assert code == 3, out
-    assert out.startswith("held: bpjs: ")
+    assert out.startswith("needs you: bpjs: ")
 
 
 def test_revoked_token_is_an_error_without_a_traceback(

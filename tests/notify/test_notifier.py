@@ -21,12 +21,14 @@ from qlop.model.plan.plan import TrippedFuse
 from qlop.model.problem import Problem, Topic
 from qlop.model.status import BEFORE_FIRST_CYCLE, Status, SubjectStatus
 from qlop.model.verdict import Held, Hold
+from qlop.model.waits import WaitClock
 from qlop.notify import outbox
 from qlop.notify.destination import Destination
 from qlop.notify.message import Message, Sender, compose
 from qlop.notify.notifier import Notifier
 from qlop.settings.reporting import NotifySettings
 from qlop.wiring import features
+from tests.model.test_needs import timed
 from tests.model.test_outage import RUNNING, STOPPED
 from tests.render.worlds import DB, NOW, REBOOT
 
@@ -72,11 +74,13 @@ class People:
         """Run a new daemon that sees each status for some minutes."""
         chosen = NotifySettings.model_validate({"urls": MAIL, **settings})
         notifier = Notifier(chosen, self.file, features.PROBLEMS, self._receive)
+        clock, now = WaitClock(), NOW
         async with in_background(notifier.run()):
             for status, minutes in phases:
                 for _ in range(int(minutes * 4)):
                     await asyncio.sleep(15)
-                    notifier.note(status, "rs")
+                    now += timedelta(seconds=15)
+                    notifier.note(timed(clock, status, now), "rs")
         return notifier
 
     async def _receive(self, to: Destination, message: Message) -> str:
@@ -116,6 +120,10 @@ async def test_undone_change_by_hand_is_sent_once_with_both_values(people: Peopl
     await people.run((replace(GOOD, by_hand=(guest,)), 5), (GOOD, 5))
 
     (sent,) = people.messages[MAIL]
+    assert (sent.title, sent.kind) == (
+        f"[rs] DONE: qlop undid a change of {DB} that was made in PVE.",
+        "info",
+    )
     assert f"qlop undid what ani@pve changed in {DB}: memory 4GiB -> 8GiB" in sent.body
     assert not outbox.load(people.file).reported
 
@@ -164,6 +172,29 @@ async def test_unknown_is_not_a_recovery(people: People, problem: Status, later:
 
     assert people.titles()
     assert not any("Resolved" in one.body for one in people.messages[MAIL])
+
+
+async def test_hold_is_sent_with_its_cause_in_the_title(people: People) -> None:
+    await people.run((held(Hold.NO_NODE, "No node has the GPU. pve1 lacks it."), 11))
+
+    assert people.titles() == [f"[rs] NEEDS YOU: {DB}: No node has the GPU."]
+
+
+async def test_failure_between_attempts_is_sent_after_ten_minutes(people: People) -> None:
+    attempt = (held(Hold.BACKOFF), 1), (held(Hold.IN_FLIGHT), 1)
+
+    await people.run(*attempt * 5)
+    assert people.titles() == []
+
+    await people.run(*attempt * 6)
+    assert people.titles() == [f"[rs] NEEDS YOU: {DB}: why."]
+
+
+async def test_restart_does_not_resolve_a_late_wait(people: People) -> None:
+    for _ in range(2):
+        await people.run((held(Hold.BACKOFF), 15))
+
+    assert [one.kind for one in people.messages[MAIL]] == ["warning"]
 
 
 async def test_intended_holds_and_other_topics_are_not_sent(people: People) -> None:
@@ -235,4 +266,6 @@ async def test_request_that_was_approved_meanwhile_is_not_sent(people: People) -
     assert people.titles() == []
 
     await people.run((waiting, 1.25), (BEFORE_FIRST_CYCLE, 0.75), (waiting, 5))
-    assert [title.partition(":")[0] for title in people.titles()] == ["[rs] Approval needed"]
+    assert [title.split(": ")[:2] for title in people.titles()] == [
+        ["[rs] NEEDS YOU", "Approval needed"]
+    ]

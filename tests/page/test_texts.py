@@ -13,7 +13,7 @@ from qlop.model.event import EventKind
 from qlop.model.local_time import with_local_times
 from qlop.model.verdict import Hold
 from qlop.render.event import event_document
-from qlop.render.plan import IMPACT_WORDS
+from qlop.render.plan import IMPACT_WORDS, NEED_WORDS
 from qlop.web.page import STATIC
 from tests.render import worlds
 
@@ -35,6 +35,7 @@ def test_each_text_is_in_indonesian_js() -> None:
         *fixed_remedies(),
         *(hold.value for hold in Hold),
         *IMPACT_WORDS.values(),
+        *(word for word, _ in NEED_WORDS.values()),
         *(event_document(replace(worlds.EVENTS[0], kind=kind))["title"] for kind in EventKind),
     }
 

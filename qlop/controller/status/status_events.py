@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Iterator
+from dataclasses import replace
 from typing import assert_never
 
 from qlop.controller import features
@@ -17,9 +18,11 @@ from qlop.model.ids import GuestName
 from qlop.model.orders import BreakGlass, approval_id
 from qlop.model.status import ObjectStatus, Status, SubjectStatus, event_in
 from qlop.model.subject import Subject, SubjectKind
-from qlop.model.verdict import Act, Converged, Held, Hold, Verdict
+from qlop.model.verdict import Act, Converged, Held, Hold, Verdict, held_in
+from qlop.model.waits import key_of, need_in, newly_late
 from qlop.render.commit import commit_text
 from qlop.render.order import order_text, subject_of
+from qlop.text.duration import age_text
 
 GIT_FAILED = "git-failed"
 """The code of the finding about a repository that can't be fetched."""
@@ -154,18 +157,33 @@ def _health(before: Status | None, after: Status) -> Iterator[Event]:
 
 
 def _subjects(before: Status | None, after: Status) -> Iterator[Event]:
-    is_same = before is not None and before.subjects is after.subjects
+    late = newly_late(before, after)
+    is_same = before is not None and before.subjects is after.subjects and not late
     if before is not None and is_same and before.objects == after.objects:
         return
     old = {subject.name: subject for subject in before.everything} if before is not None else {}
     for subject in after.everything:
         then = old.get(subject.name)
-        if then is None or then.verdict != subject.verdict:
-            yield from _subject(after, then, subject)
+        is_changed = then is None or then.verdict != subject.verdict
+        events = [*_subject(after, then, subject)] if is_changed else []
+        yield from events or (_late(after, subject) if key_of(subject) in late else ())
         warnings = _warnings(subject)
         if warnings and (then is None or _warnings(then) != warnings):
             text = "; ".join(warnings)
             yield event_in(after, EventKind.DRIFT_SEEN, subject.name, text)
+
+
+def _late(after: Status, subject: SubjectStatus | ObjectStatus) -> Iterator[Event]:
+    """Yield that a wait now needs a person. An unreadable cluster has one event for all guests."""
+    held = held_in(subject.verdict)
+    if held is not None and after.reconciled_at == after.at:
+        age = age_text(after.at - after.waits[key_of(subject)].since)
+        yield _held(after, subject, f"{held.reason.value}, for {age}: {held.message}")
+
+
+def _held(after: Status, subject: SubjectStatus | ObjectStatus, text: str) -> Event:
+    event = event_in(after, EventKind.SUBJECT_HELD, subject.name, text)
+    return replace(event, need=need_in(after, subject))
 
 
 def _warnings(subject: SubjectStatus | ObjectStatus) -> tuple[str, ...]:
@@ -196,9 +214,7 @@ def _subject(
         case Held(reason=reason, message=message):
             silent = _DURING_ACTIONS | _OF_CLUSTER | {Hold.HEALING}
             if reason not in silent and reason is not held_by:
-                yield event_in(
-                    after, EventKind.SUBJECT_HELD, now.name, f"{reason.value}: {message}"
-                )
+                yield _held(after, now, f"{reason.value}: {message}")
 
 
 def _is_planned_move(status: Status, name: str, verdict: Act) -> bool:

@@ -25,6 +25,10 @@ outage."""
 FREE_REPEATS = 3
 """How often an action may be repeated without a wait, because people may undo it by hand."""
 
+ATTEMPTS_ALONE = 7
+"""After so many attempts in vain, which take ten minutes by default, the hold needs a person. The
+journal has this number, so it also holds after a restart and without a daemon."""
+
 
 def pause_of(
     action: ActionId, history: History, policy: Policy, caller: str = ""
@@ -52,7 +56,7 @@ def pause_of(
             message = f"Fetching {name} failed {_times(failure)}. Last error: {failure.message}"
             remedy = f"{download_remedy(failure)} Next attempt: {utc_seconds_text(at)}."
             if unsent is None or resend_at(unsent, policy) <= at:
-                return _paused(sentence(message), remedy.lstrip()), at
+                return _paused(sentence(message), remedy.lstrip(), failure.count), at
         message = f"{verb} failed {_times(failure)}. Last error: {failure.message}"
         waits.append((retry_at(failure, policy), message))
     if unsent is not None:
@@ -68,7 +72,8 @@ def pause_of(
         )
         remedy = f"{advice} Next attempt: {utc_seconds_text(at)}."
         is_routine = failure is None and unsent is not None and unsent.count == 1
-        return replace(_paused(sentence(message), remedy.lstrip()), is_routine=is_routine), at
+        held = _paused(sentence(message), remedy.lstrip(), failure.count if failure else 0)
+        return replace(held, is_routine=is_routine), at
     repetition = history.repetitions.get(action)
     if repetition is None:
         return None
@@ -77,7 +82,8 @@ def pause_of(
         message = f"{verb} has just ended. qlop is reading the result."
         return Held(reason=Hold.IN_FLIGHT, message=message), at
     message = f"{verb} succeeded {times}, but something undid it each time."
-    return _paused(message, f"Find out what undoes it. Next attempt: {utc_seconds_text(at)}."), at
+    remedy = f"Find out what undoes it. Next attempt: {utc_seconds_text(at)}."
+    return _paused(message, remedy, repetition.count), at
 
 
 def _snippet_remedy(error: str) -> str:
@@ -107,8 +113,9 @@ def snapshot_remedy(error: str) -> str:
     )
 
 
-def _paused(message: str, remedy: str) -> Held:
-    return Held(reason=Hold.BACKOFF, message=message, remedy=remedy)
+def _paused(message: str, remedy: str, attempts: int) -> Held:
+    is_stuck = attempts >= ATTEMPTS_ALONE
+    return Held(reason=Hold.BACKOFF, message=message, remedy=remedy, is_stuck=is_stuck)
 
 
 def _times(failure: Failure) -> str:

@@ -167,6 +167,7 @@ def process_hold(guest: ObservedGuest, observed: Observed) -> Held | None:
         message=f"The VM can't start: a process on {guest.node} still waits for a live migration"
         " that was cut.",
         remedy=f"{first} Run on {guest.node}: `pkill -F /var/run/qemu-server/{guest.vmid}.pid`.",
+        is_stuck=True,
     )
 
 

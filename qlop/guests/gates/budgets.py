@@ -252,12 +252,14 @@ def _service_hold(service: ServiceName, down: set[GuestName], limit: int) -> Hel
             message="The guest would be down during the change, and maxUnavailable of"
             f" {service} is 0.",
             remedy="Make the change by hand at a suitable time, or raise maxUnavailable.",
+            is_stuck=True,
         )
     return Held(
         reason=Hold.BUDGET,
         message=f"Waiting, because {', '.join(sorted(down))} {_are(down)} down or being changed, and"
         f" maxUnavailable of {service} is {limit}.",
         remedy="No action needed: the change continues when these guests run again.",
+        waits_for=tuple(sorted(down)),
     )
 
 
@@ -271,4 +273,5 @@ def _policy_hold(where: str, down: set[GuestName], limit: str) -> Held:
         reason=Hold.BUDGET,
         message=f"Waiting, because {names} {where} {_are(down)} down or being changed, and {limit}.",
         remedy="No action needed: the change continues when these guests run again.",
+        waits_for=tuple(sorted(down)),
     )

@@ -76,6 +76,7 @@ def start_hold(builder: PlanBuilder, needed: ServiceName) -> Held | None:
             reason=Hold.DEPENDENCY,
             message=f"The guest depends on {needed}, whose manifest says power: stopped.",
             remedy=f"Write power: running for {needed}, or remove it from dependsOn.",
+            is_stuck=True,
         )
     not_ready = {
         want.name: message
@@ -90,6 +91,7 @@ def start_hold(builder: PlanBuilder, needed: ServiceName) -> Held | None:
         reason=Hold.DEPENDENCY,
         message=sentence(f"The guest waits for {needed}, because {name} is not healthy: {why}"),
         remedy=f"The guest starts when {needed} is running. For details: `qlop explain {name}`.",
+        waits_for=(name,),
     )
 
 
@@ -105,6 +107,7 @@ def _change_hold(builder: PlanBuilder, needed: ServiceName) -> Held | None:
                 ),
                 remedy=f"The change continues when {needed} is healthy and matches its manifest."
                 f" For details: `qlop explain {name}`.",
+                waits_for=(name,),
             )
     return None
 
@@ -120,5 +123,6 @@ def _stop_hold(builder: PlanBuilder, dependents: frozenset[ServiceName]) -> Held
                     reason=Hold.DEPENDENCY,
                     message=f"{name} depends on this guest and has to be stopped first.",
                     remedy=f"The shutdown continues when {name} is stopped.",
+                    waits_for=(name,),
                 )
     return None

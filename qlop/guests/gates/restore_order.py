@@ -54,7 +54,12 @@ def hold_later(builder: PlanBuilder) -> None:
         first = dict.fromkeys(queues, want) | first
         if before is not None:
             message = f"The restore waits for that of {before.name}, which uses the same storage."
-            held = Held(reason=Hold.DEPENDENCY, message=message, remedy="No action needed.")
+            held = Held(
+                reason=Hold.DEPENDENCY,
+                message=message,
+                remedy="No action needed.",
+                waits_for=(before.name,),
+            )
             builder.hold(want.name, held)
 
 

@@ -92,4 +92,5 @@ def stuck_hold(builder: PlanBuilder, guest: ObservedGuest) -> Held | None:
         remedy="Find the cause in the failed tasks of the guest, and correct it. Then run on a"
         f" node: `ha-manager set {power.ha_id(guest)} --state disabled`. This stops the guest, and"
         " qlop continues.",
+        is_stuck=True,
     )

@@ -7,6 +7,7 @@ from qlop.model.action.action_id import does
 from qlop.model.action.verb import Verb
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.health import Condition
+from qlop.model.history.records import Failure
 from qlop.model.ids import GuestName
 from qlop.model.local_time import utc_clock_text, utc_seconds_text
 from qlop.model.observed.state import Observed, ObservedGuest, ObservedTask
@@ -35,7 +36,8 @@ def why_locked(builder: PlanBuilder, name: GuestName, guest: ObservedGuest) -> H
         message = f"The guest is locked ({guest.lock})"
         if task is not None:
             message = f"{message}: {task.user} is running {task.verb}."
-            return Held(reason=Hold.LOCKED, message=message, remedy="Wait for the task to finish.")
+            remedy = "Wait for the task to finish."
+            return Held(reason=Hold.LOCKED, message=message, remedy=remedy, has_task=True)
         if not builder.source.observed.has_tasks:
             message = f"{message}, and the list of tasks could not be read."
             return Held(reason=Hold.LOCKED, message=message, remedy="Look at the tasks in PVE.")
@@ -43,6 +45,7 @@ def why_locked(builder: PlanBuilder, name: GuestName, guest: ObservedGuest) -> H
             reason=Hold.LOCKED,
             message=f"{message}{_cause(builder, name, guest.lock)}",
             remedy=_remedy(guest),
+            is_stuck=guest.lock != HIBERNATED and _failure(builder, name, guest.lock) is not None,
         )
     if task is None or (not builder.is_busy(guest) and _is_down(builder, guest)):
         return None
@@ -78,14 +81,18 @@ def _cause(builder: PlanBuilder, name: GuestName, lock: str) -> str:
     """Return where a lock without a running task probably comes from, as the end of a message."""
     if lock == HIBERNATED:
         return ". It is hibernated, and its node does not report whether it is running."
-    verb = _VERBS.get(lock)
-    for action, failure in sorted(builder.source.history.failures.items()):
-        if verb is not None and does(action, verb, name):
-            at = utc_seconds_text(failure.at)
-            return (
-                f". The lock was left by a failed {verb.value} of qlop at {at}: {failure.message}"
-            )
-    return ", but no task is working on it."
+    if (failure := _failure(builder, name, lock)) is None:
+        return ", but no task is working on it."
+    at = utc_seconds_text(failure.at)
+    return (
+        f". The lock was left by a failed {_VERBS[lock].value} of qlop at {at}: {failure.message}"
+    )
+
+
+def _failure(builder: PlanBuilder, name: GuestName, lock: str) -> Failure | None:
+    """Return the failed action of qlop that has left a lock behind."""
+    verb, failures = _VERBS.get(lock), sorted(builder.source.history.failures.items())
+    return next((one for action, one in failures if verb and does(action, verb, name)), None)
 
 
 def _remedy(guest: ObservedGuest) -> str:

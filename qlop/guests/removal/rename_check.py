@@ -236,4 +236,5 @@ def pending_hold(builder: PlanBuilder) -> Held | None:
         reason=Hold.DEPENDENCY,
         message=f"Not changed until it is known whether {name} is a new guest or a renamed one.",
         remedy=f"See `qlop explain {name}`.",
+        waits_for=(name,),
     )

@@ -198,6 +198,7 @@ def continue_hold(
             reason=Hold.LOCKED,
             message=f"{who} is hibernated.",
             remedy="Start it in PVE, then shut it down.",
+            is_stuck=True,
         )
     slots = disks_to_move(guest)
     if power.is_in_unmanaged_ha(builder, guest):

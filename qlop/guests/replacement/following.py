@@ -102,7 +102,12 @@ def _why_not_renewed(
     failed = {vm.build.version for vm in vms if vm.build.stage is Stage.FAILED}
     if newer := {vm.build.version for vm in vms if vm.build.version > version} - failed:
         message = f"{title} is not used, because version {max(newer)} is being built."
-        return Held(reason=Hold.DEPENDENCY, message=message, remedy=f"No action needed. {details}")
+        return Held(
+            reason=Hold.DEPENDENCY,
+            message=message,
+            remedy=f"No action needed. {details}",
+            waits_for=(f"template/{name}",),
+        )
     if held := builder.awaited_sources.get(name):
         return held
     found = find_template.find(want, source, guest.node, observed, builder.templates)

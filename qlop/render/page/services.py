@@ -107,7 +107,10 @@ def _states(situation: Situation, desired: Desired) -> Mapping[ServiceName, Gues
         before, own = states.get(guest.service), situation.state_of(guest)
         if before is GuestState.RUNNING and own in PROBLEMS:
             states[guest.service] = GuestState.ATTENTION
-        elif before in {GuestState.STOPPED, GuestState.UNKNOWN} and own is GuestState.CHANGING:
+        elif before in {GuestState.STOPPED, GuestState.UNKNOWN} and own in {
+            GuestState.CHANGING,
+            GuestState.WAITING,
+        }:
             states[guest.service] = own
     return states
 

@@ -56,7 +56,7 @@ async def test_held_guest_is_shown_with_its_remedy() -> None:
 
     assert applied.state is ApplyState.HELD
     assert text(applied) == (
-        "held: apm: no node has 24GiB of memory left; not creating it\n"
+        "needs you: apm: no node has 24GiB of memory left; not creating it\n"
         "  remedy: lower spec.memory, or add a node\n"
         "converged: 1/2 guests\n"
     )

@@ -26,12 +26,14 @@ from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.ids import GuestName, NodeName, VmId
 from qlop.model.reading import Known
 from qlop.model.verdict import held_in
+from qlop.model.waits import need_in
 from qlop.ports import PveApi
 from qlop.pve.calls import read_calls
 from qlop.pve.http.client import ProxmoxerApi
 from qlop.pve.parsers.parse_agent import parse_addresses
 from qlop.pve.reads import api_reads
 from qlop.render.finding import findings_lines
+from qlop.render.plan import NEED_WORDS
 from qlop.render.status import status_document
 from qlop.settings.connections import ApiSettings
 from qlop.settings.settings import Settings
@@ -220,7 +222,8 @@ def result_lines(result: ApplyResult) -> list[Line]:
         held = held_in(subject.verdict)
         if held is None or subject.name in failures:
             continue
-        lines.append(line(Span("held: ", Tone.WARN), f"{subject.name}: {held.message}"))
+        word, tone = NEED_WORDS[need_in(status, subject)]
+        lines.append(line(Span(f"{word}: ", tone), f"{subject.name}: {held.message}"))
         if held.remedy:
             lines.append(line(f"  remedy: {held.remedy}"))
     lines += [line(f"not in the plan, so not done: {text}") for text in result.left_out]

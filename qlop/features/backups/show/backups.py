@@ -1,6 +1,7 @@
 """Show how well each guest is backed up."""
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
+from dataclasses import replace
 from datetime import datetime
 
 from qlop.model.event import Event, EventKind
@@ -19,6 +20,7 @@ from qlop.model.local_time import utc_seconds_text
 from qlop.model.status import Status, event_in
 from qlop.model.text import names_text
 from qlop.model.units import counted, rounded_size
+from qlop.model.waits import key_of, need_in, newly_late
 from qlop.text.duration import age_text
 from qlop.text.json_value import Plain, json_value
 from qlop.text.line import Line, Span, Tone, line, table
@@ -142,13 +144,6 @@ def backup_document(status: Status) -> Plain:
     return json_value(status.backups)
 
 
-def problem_rows(status: Status) -> list[tuple[str, str]]:
-    """Return each guest whose backups need attention, with the reason."""
-    return [
-        (found.guest, found.message) for found in status.backups if found.state not in HARMLESS
-    ]
-
-
 def backup_row(found: BackupStatus, now: datetime) -> tuple[Span, ...]:
     """Return the name of a guest, the state of its backups, and the newest one."""
     newest, size = "not known" if found.is_unread else "no backup", ""
@@ -171,16 +166,18 @@ def backup_row(found: BackupStatus, now: datetime) -> tuple[Span, ...]:
 
 def backup_events(before: Status | None, after: Status) -> Iterator[Event]:
     """Yield an event if the backups of a guest need attention, and when they no longer do."""
-    if before is not None and before.backups is after.backups:
+    late = newly_late(before, after)
+    if before is not None and before.backups is after.backups and not late:
         return
     old = {found.guest: found.state for found in before.backups} if before is not None else {}
     for found in after.backups:
         was = old.get(found.guest, BackupState.GOOD)
-        if found.state is was:
+        if found.state is was and key_of(found) not in late:
             continue
         if found.state not in HARMLESS:
             text = f"{found.state.value}: {found.message}"
-            yield event_in(after, EventKind.BACKUP_PROBLEM, found.guest, text)
+            event = event_in(after, EventKind.BACKUP_PROBLEM, found.guest, text)
+            yield replace(event, need=need_in(after, found))
         elif was not in HARMLESS:
             text = "the newest backup is as expected"
             yield event_in(after, EventKind.BACKUP_GOOD, found.guest, text)

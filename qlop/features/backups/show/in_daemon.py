@@ -7,14 +7,22 @@ from typing import Final
 from qlop.features.backups.show import backups
 from qlop.model.features.backups import BackupState, BackupStatus
 from qlop.model.finding import BACKUPS_LEFT_BEHIND
+from qlop.model.needs import Need
 from qlop.model.problem import SLOW, Problem, Problems, Proof, Topic, of_findings
 from qlop.model.status import Status
 from qlop.model.view import View
+from qlop.model.waits import key_of, need_in
 from qlop.text.gauge import GUEST, StatusGauge, counting, single, timestamp
 from qlop.text.route import Answer, NoAnswerError, Routes
 
-FIRST_BACKUP: Final = timedelta(days=1)
-"""A new guest has no backup until its job runs."""
+_TITLES: Final = {
+    BackupState.LATE: "The newest backup of {} is too old.",
+    BackupState.MISSING: "{} has no backup.",
+    BackupState.DAMAGED: "The newest backup of {} is damaged.",
+    BackupState.SMALL: "The newest backup of {} is much smaller than usual.",
+    BackupState.UNKNOWN: "qlop can't check the backups of {}.",
+    BackupState.HELD: "The backup job of {} is not as its manifest says.",
+}
 
 
 def problems(status: Status, delay: timedelta) -> Problems:
@@ -35,16 +43,16 @@ def problems(status: Status, delay: timedelta) -> Problems:
     yield from of_findings(BACKUPS_LEFT_BEHIND, Topic.BACKUPS, status, delay)
     for found in status.backups:
         # A missing key, or the hold of a job that deletes backups, is one problem for all its guests.
-        if found.state not in backups.HARMLESS and found.state is not BackupState.AT_RISK:
+        if need_in(status, found) is Need.PERSON and found.state is not BackupState.AT_RISK:
             problem = Problem(
-                key=f"backup/{found.guest}/{found.state.value}",
+                key=key_of(found),
                 topic=Topic.BACKUPS,
-                title=f"The backup of {found.guest} is {found.state.value}.",
+                title=_TITLES[found.state].format(found.guest),
                 details=(found.message,),
                 subject=found.guest,
                 proof=Proof.BACKUP,
             )
-            yield problem, FIRST_BACKUP if found.state is BackupState.MISSING else SLOW * delay
+            yield problem, SLOW * delay
 
 
 def _list(view: View) -> Answer:

@@ -61,6 +61,7 @@ def port_hold(builder: PlanBuilder, balancer: BalancerGuest, first: PlannedActio
         reason=Hold.DEPENDENCY,
         message=f"The guest is changed after {balancer.want.name} has the new publish.port.",
         remedy=f"See `qlop explain {balancer.want.name}`.",
+        waits_for=(balancer.want.name,),
     )
 
 

@@ -3,6 +3,7 @@
 from datetime import timedelta
 
 from qlop.features.dumps.show import dumps
+from qlop.model.needs import Need, need_of_dump
 from qlop.model.problem import SLOW, Problem, Problems, Proof, Topic
 from qlop.model.status import Status
 from qlop.model.view import View
@@ -15,9 +16,9 @@ from qlop.text.route import Answer, NoAnswerError, Routes
 def problems(status: Status, delay: timedelta) -> Problems:
     """Yield the dumps that have failed, are too old or are unusually small."""
     for dump in status.dumps:
-        limit = dump.max_data_loss * (2 if dump.doing else 1)  # A step may also hang.
-        is_late = status.at - (dump.verified_at or status.at) > limit
-        if dump.problem or is_late or dump.small:
+        is_late = status.at - (dump.verified_at or status.at) > dump.max_data_loss
+        is_bad = dump.problem or is_late or dump.small
+        if is_bad and need_of_dump(dump, status.at) is Need.PERSON:
             what = "has failed" if dump.problem else "is too old" if is_late else "is small"
             problem = Problem(
                 key=f"dump/{dump.name}",

@@ -133,4 +133,5 @@ def _waiting(route: Route, why: str) -> Held:
         reason=Hold.DEPENDENCY,
         message=f"The file is not changed, because the firewall rules of {route.service} {why}.",
         remedy=f"See `qlop explain access/{route.service}`.",
+        waits_for=(f"access/{route.service}",),
     )

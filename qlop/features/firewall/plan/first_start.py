@@ -24,6 +24,7 @@ def hold_unfiltered(builder: PlanBuilder) -> None:
             reason=Hold.DEPENDENCY,
             message=f"The new guest {start.action.vmid} starts when it has its firewall rule.",
             remedy=f"If this takes more than a minute: `qlop explain {access_of(start.service)}`.",
+            waits_for=(str(access_of(start.service)),),
         )
         stops = (
             one

@@ -73,4 +73,5 @@ def why_group_stays(
         reason=Hold.DEPENDENCY,
         message=f"Security group {group_name(name)} stays until {group} filters all its guests.",
         remedy=f"If this takes more than a few minutes: `qlop explain access/{service.name}`.",
+        waits_for=(f"access/{service.name}",),
     )

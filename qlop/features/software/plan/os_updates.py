@@ -105,6 +105,7 @@ def hold_further_updates(builder: PlanBuilder) -> None:
         reason=Hold.BUDGET,
         message=f"The update waits for {first}: qlop updates one guest at a time.",
         remedy="No action needed.",
+        waits_for=(first,),
     )
     for name in planned.keys() - {first}:
         builder.hold_from(name, planned[name].id, held)

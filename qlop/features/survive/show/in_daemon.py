@@ -5,12 +5,11 @@ from typing import Final
 
 from qlop.features.survive.show.outlook import outlook_text
 from qlop.model.features.survive import SurviveState
+from qlop.model.needs import Need
 from qlop.model.problem import SLOW, Problem, Problems, Proof, Topic
 from qlop.model.status import Status
+from qlop.model.waits import key_of, need_in
 from qlop.text.gauge import GUEST, StatusGauge, of_each
-
-FIRST_COPY: Final = timedelta(hours=12)
-"""The first copy of large disks takes hours."""
 
 CHANGE: Final = 3
 """So many times the delay: during a move or a swap, the rules of PVE HA follow the guest."""
@@ -29,21 +28,19 @@ def problems(status: Status, delay: timedelta) -> Problems:
     delays = {
         SurviveState.BROKEN: (SLOW if is_expected else CHANGE) * delay,
         SurviveState.LATE: timedelta(),
-        SurviveState.UNKNOWN: SLOW * delay,
-        SurviveState.PREPARING: FIRST_COPY,
     }
     is_read = status.quorate and status.reconciled_at == status.at
     for one in status.survive if is_read else ():
-        if one.state in delays:
+        if need_in(status, one) is Need.PERSON:
             problem = Problem(
-                key=f"survive/{one.guest}/{one.state.value}",
+                key=key_of(one),
                 topic=Topic.BACKUPS,
                 title=_TITLES[one.state].format(one.guest),
                 details=(outlook_text(one, status.at), one.remedy),
                 subject=one.guest,
                 proof=Proof.SURVIVE,
             )
-            yield problem, delays[one.state]
+            yield problem, delays.get(one.state, SLOW * delay)
 
 
 _of_guests = of_each(

@@ -94,6 +94,7 @@ class TemplatePlan:
             reason=Hold.DEPENDENCY,
             message=f"Waiting for template {self.name}, which qlop is preparing.",
             remedy=f"No action needed. For details: `qlop explain template/{self.name}`.",
+            waits_for=(f"template/{self.name}",),
         )
         if stuck and not goes_on:
             cause = next(iter(stuck.values()))
