@@ -4,16 +4,21 @@ Messages have UTC, also in the journal and in JSON. The terminal, the web server
 convert them to the time zone of the site.
 """
 
+import contextlib
 import re
 from collections.abc import Callable
 from datetime import MAXYEAR, MINYEAR, UTC, datetime, time, timedelta
 from zoneinfo import ZoneInfo
+
+from qlop.model.units import parse_span
 
 _UTC_TIME = re.compile(r"(?:(\d{4}-\d\d-\d\d) |(?<![\d:…])(?<!\d ))(\d\d:\d\d)(:\d\d)? UTC\b")
 """A time, with or without its date. The rest of a time in a shortened message does not match."""
 _TYPED = re.compile(r"(?P<time>.*?\d)(?: (?P<zone>[A-Za-z]{2,5}))?")
 _TIME_OF_DAY = re.compile(r"\d\d?:\d\d")
 _DAY = re.compile(r"(today|yesterday)(?: +(\d\d?:\d\d))?", re.IGNORECASE)
+_WEEKDAYS = ("monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday")
+_PAST_DAY = re.compile(r"([a-z]{3,9})? *(\d\d?:\d\d)?")
 
 
 def parse_typed(
@@ -57,6 +62,35 @@ def parse_typed(
     if typed.tzinfo is not None:
         raise ValueError("write an offset or the name of a zone, not both")
     return _only_time([at for at in shown if at.replace(tzinfo=None) == typed], name)
+
+
+def parse_since(text: str, zone: ZoneInfo, now: datetime) -> datetime:
+    """Return the past instant that a person has typed: friday, yesterday, 3d, 08:00, 2026-12-24.
+
+    A day means its beginning. A weekday or a time of day means the last one, and the name of
+    today means a week ago.
+
+    Raises:
+        ValueError: if the time is invalid, or in the future.
+    """
+    with contextlib.suppress(ValueError):
+        return within_calendar(now - parse_span(text))
+    local, found = now.astimezone(zone), _PAST_DAY.fullmatch(text.strip().lower())
+    ago = {"today": 0, "yesterday": 1}
+    for number, name in enumerate(_WEEKDAYS):
+        ago[name] = ago[name[:3]] = (local.weekday() - number) % 7 or 7
+    try:
+        if found and (found[1] in ago or (found[2] and not found[1])):
+            clock = time.fromisoformat((found[2] or "00:00").zfill(5))
+            days = ago[found[1]] if found[1] else int(clock > local.time())
+            at = datetime.combine(local.date() - timedelta(days=days), clock, zone)
+        else:
+            at = parse_typed(text, lambda: zone)
+    except ValueError:
+        raise ValueError("write friday, yesterday, 3d, 08:00, or 2026-12-24T08:00") from None
+    if at > now:
+        raise ValueError("this time is in the future")
+    return within_calendar(at.astimezone(UTC))
 
 
 def _only_time(possible: list[datetime], zone_name: str) -> datetime:

@@ -12,6 +12,7 @@ from qlop.model.features.drain import NodeDrain, NodeFailure
 from qlop.model.features.dumps import DumpStatus
 from qlop.model.features.firewall import AccessStatus
 from qlop.model.features.gateways import GatewayStatus
+from qlop.model.features.restore_tests import RestoreTested
 from qlop.model.features.risks import RiskReport
 from qlop.model.features.survive import SurviveStatus
 from qlop.model.finding import Finding
@@ -19,6 +20,7 @@ from qlop.model.guest.build_mark import template_in_name
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.health import Condition, Health
 from qlop.model.history.by_hand import Watched
+from qlop.model.history.deed import Deed
 from qlop.model.history.records import Inflight, ObjectIntended
 from qlop.model.ids import CycleId, GuestName, NodeName, ObjectId, Revision, ServiceName, VmId
 from qlop.model.observed.unmanaged import Unmanaged
@@ -156,6 +158,10 @@ class Status:
     orders: tuple[Order, ...] = ()
     by_hand: tuple[Watched, ...] = field(default=(), repr=False)
     """The guests that people have changed in PVE."""
+    deeds: tuple[Deed, ...] | None = field(default=None, compare=False, repr=False)
+    """What qlop has done, oldest first. None if the journal was not read, or is empty."""
+    restore_tests: tuple[RestoreTested, ...] = field(default=(), compare=False, repr=False)
+    """The last restore test of each guest that says something about its backup."""
     awaiting_approval: tuple[Planned, ...] = ()
     fuses: tuple[TrippedFuse, ...] = ()
     """Changes to many guests at once, held until somebody acknowledges them."""

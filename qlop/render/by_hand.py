@@ -92,13 +92,6 @@ def unasked(status: Status) -> Iterator[tuple[Watched, str]]:
             yield guest, " ".join((what, keep, *by_hand_text.staying(guest)))
 
 
-def status_lines(status: Status, now: datetime) -> list[Line]:
-    """Return the changes by hand that wait for no approval, and those that qlop has undone."""
-    texts = [text for _, text in unasked(status)]
-    texts += (f"{sentence(one.summary)} {one.remedy}".strip() for one in undone(status, now))
-    return [line("  ", text) for text in texts]
-
-
 def detail_lines(event: HandEvent, *, with_notes: bool) -> list[Line]:
     """Return the lines that somebody added to the notes or removed, and the way back."""
     texts = [event.remedy] if event.remedy else []

@@ -9,7 +9,7 @@ from qlop.model.observed.unmanaged import Unmanaged
 from qlop.model.status import NodeStatus, ObjectStatus, Status, SubjectStatus
 from qlop.model.units import GIB, counted
 from qlop.model.verdict import Act, Converged, Held, Hold, held_in
-from qlop.render.page.situation import GuestState, Situation, lasting_hold
+from qlop.render.page.situation import lasting_hold
 from qlop.text.line import Line, Span, Tone, line
 from qlop.text.wrap import narrow_table
 
@@ -18,16 +18,9 @@ CONDITION_WORDS = {
     Condition.UNHEALTHY: "unhealthy",
     Condition.UNKNOWN: "health unknown",
 }
-SHOW_ALL = "`qlop status --all`"
 
 _MAY_EXIST = frozenset({Hold.OBSERVATION_INCOMPLETE, Hold.CONFIG_UNREAD, Hold.AMBIGUOUS})
 """With these holds a guest may exist although it was not seen."""
-_QUIET = frozenset({GuestState.RUNNING, GuestState.STOPPED})
-
-
-def more_lines(count: int, what: str = "more") -> list[Line]:
-    """Return how many rows are left out, and the command that shows them. Empty if none is."""
-    return [line(Span(f"  and {count} {what}: {SHOW_ALL}", Tone.DIM))] if count > 0 else []
 
 
 def _head(*words: str) -> Line:
@@ -77,24 +70,7 @@ def _memory_text(node: NodeStatus) -> str:
     return f"{node.memory_promised_bytes / GIB:.1f} of {node.memory_bytes / GIB:.1f} GiB"
 
 
-def guests_lines(situation: Situation, limit: int) -> list[Line]:
-    """Return a row per guest. Of more than ``limit``, only count those without a problem."""
-    guests = shown = situation.status.subjects
-    if len(guests) > limit:
-        ranks = {state: rank for rank, state in enumerate(GuestState)}
-        rated = [
-            (ranks[state], guest)
-            for guest in guests
-            if (state := situation.state_of(guest)) not in _QUIET or guest.verdict != Converged()
-        ]
-        rated.sort(key=lambda pair: pair[0])
-        shown = tuple(guest for _, guest in rated[:limit])
-    if guests and not shown:
-        return [line(f"  {len(guests)} guests without a problem: {SHOW_ALL}")]
-    return _guest_table(shown) + more_lines(len(guests) - len(shown))
-
-
-def _guest_table(guests: Sequence[SubjectStatus]) -> list[Line]:
+def guests_lines(guests: Sequence[SubjectStatus]) -> list[Line]:
     """Return a row per guest: its VMID, node and power, and whether it matches its manifest."""
     rows = [
         line(
@@ -110,15 +86,10 @@ def _guest_table(guests: Sequence[SubjectStatus]) -> list[Line]:
     return narrow_table([head, *rows]) if rows else []
 
 
-def objects_lines(objects: Sequence[ObjectStatus], limit: int, *, is_whole: bool) -> list[Line]:
-    """Return the objects that differ from their manifests, and count the others."""
-    shown = objects if is_whole else [one for one in objects if not one.is_ready][:limit]
-    verdicts = ((one.name, *verdict_spans(one)) for one in shown)
-    rows = [line(f"  {name}  ", word, "  ", details) for name, word, details in verdicts]
-    if len(shown) == len(objects):
-        return rows
-    ready = sum(one.is_ready for one in objects)
-    return [*rows, line(f"  {ready}/{len(objects)} match their manifests: {SHOW_ALL}")]
+def objects_lines(objects: Sequence[ObjectStatus]) -> list[Line]:
+    """Return a row per object, and whether it matches its manifest."""
+    verdicts = ((one.name, *verdict_spans(one)) for one in objects)
+    return [line(f"  {name}  ", word, "  ", details) for name, word, details in verdicts]
 
 
 def unmanaged_lines(unmanaged: Sequence[Unmanaged]) -> list[Line]:
@@ -146,8 +117,13 @@ def power_text(subject: SubjectStatus) -> str:
         health = subject.health
         condition = f", {CONDITION_WORDS[health.condition]}" if health is not None else ""
         return f"{subject.power.value}{condition}"
+    return "not seen" if is_unseen(subject) else "absent"
+
+
+def is_unseen(subject: SubjectStatus) -> bool:
+    """Return whether a guest may exist, although qlop has not seen it."""
     held = held_in(subject.verdict)
-    return "not seen" if held is not None and held.reason in _MAY_EXIST else "absent"
+    return subject.power is None and held is not None and held.reason in _MAY_EXIST
 
 
 def verdict_spans(subject: SubjectStatus | ObjectStatus) -> tuple[Span, Span]:

@@ -1,9 +1,12 @@
 """Answer the requests of commands that only read. Features have their own."""
 
 from collections.abc import Sequence
+from functools import partial
+from zoneinfo import ZoneInfo
 
 from qlop.model.active_orders import fold, in_force
 from qlop.model.guest_names import AmbiguousNameError
+from qlop.model.local_time import parse_since
 from qlop.model.orders import Order
 from qlop.model.renames import with_new_names
 from qlop.model.view import View
@@ -40,13 +43,20 @@ def _name(view: View, name: str) -> Answer:
     return json_value(found), [line.line(found.name)]
 
 
-def _status(view: View, *, is_whole: bool = False) -> Answer:
+def _status(view: View, since: str | None = None, *, is_whole: bool = False) -> Answer:
     if view.status is None:
         raise NoAnswerError(503)
-    lines = status.status_lines(
-        view.status, now=view.now, stale_after=health.stale_after(view), is_whole=is_whole
+    now, stale_after = view.now, health.stale_after(view)
+    try:
+        begin = None if since is None else parse_since(since, ZoneInfo(view.status.zone), now)
+    except ValueError as error:
+        raise NoAnswerError(400, f"--since {line.printable(since or '')}: {error}\n") from None
+    return (
+        status.briefing_document(view.status, now=now, stale_after=stale_after, since=begin),
+        status.status_lines(
+            view.status, now=now, stale_after=stale_after, is_whole=is_whole, since=begin
+        ),
     )
-    return status.status_document(view.status), lines
 
 
 def _plan(view: View) -> Answer:
@@ -141,7 +151,9 @@ def _fleet(view: View) -> Answer:
 
 ROUTES: Routes = {
     "GET /status": _status,
-    "GET /status/all": lambda view: _status(view, is_whole=True),
+    "GET /status/all": partial(_status, is_whole=True),
+    "GET /status/since/{since}": _status,
+    "GET /status/all/since/{since}": partial(_status, is_whole=True),
     "GET /time-zone": _time_zone,
     "GET /names/{name}": _name,
     "GET /plan": _plan,

@@ -5,6 +5,7 @@ from collections.abc import Mapping
 from qlop.controller.manifests.active import ActiveManifests
 from qlop.controller.status import cycle_warnings, status, working
 from qlop.controller.status.status import with_progress
+from qlop.model.features.restore_tests import RestoreTested
 from qlop.model.ids import CycleId, SubjectId
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.reading import Known
@@ -65,6 +66,8 @@ class StatusBuilder:
             usage=observed.usage,
             orders=status.orders(source),
             by_hand=plan.by_hand,
+            deeds=None if source.history.is_empty else source.history.deeds,
+            restore_tests=_last_restore_tests(source),
             awaiting_approval=plan.awaiting_approval,
             fuses=plan.fuses,
             windows=status.windows(source.desired, source.now),
@@ -73,6 +76,14 @@ class StatusBuilder:
             ),
             commit=active.commit,
         )
+
+
+def _last_restore_tests(source: PlanInput) -> tuple[RestoreTested, ...]:
+    found = (
+        next((one for one in reversed(results) if one.backup_works is not None), None)
+        for results in source.history.restore_tests.values()
+    )
+    return tuple(filter(None, found))
 
 
 def _nodes(source: PlanInput, last: Status | None) -> tuple[NodeStatus, ...]:

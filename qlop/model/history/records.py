@@ -24,6 +24,7 @@ from qlop.model.guest.impact import Impact
 from qlop.model.guest.owner_mark import OwnerMark
 from qlop.model.history.by_hand import Watched
 from qlop.model.history.commits import CommitActive, CommitDone
+from qlop.model.history.deed import Deed
 from qlop.model.history.trial import Changed, Trial, TrialJudged, TrialRole
 from qlop.model.history.uptime import Heartbeat, Run
 from qlop.model.ids import (
@@ -446,6 +447,13 @@ class History:
     gap_confirmed_at: datetime | None = field(default=None, repr=False)
     watched: Mapping[VmId, Watched] = field(default_factory=dict, repr=False)
     """The last values of each managed guest, and its changes by hand."""
+    deeds: tuple[Deed, ...] = field(default=(), compare=False, repr=False)
+    """What qlop has done, oldest first. Only the status shows it, and no plan depends on it."""
+
+    @property
+    def is_empty(self) -> bool:
+        """Return whether qlop has never run with this journal."""
+        return not (self.runs or self.has_seen_guests or self.attempts)
 
     @property
     def all_in_flight(self) -> tuple[Inflight[AnyIntended], ...]:

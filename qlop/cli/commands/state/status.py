@@ -3,14 +3,17 @@
 import contextlib
 import time
 from collections.abc import Callable, Iterator, Sequence
+from datetime import datetime
 from pathlib import Path
 from typing import Annotated
+from zoneinfo import ZoneInfo
 
 import typer
 from rich.text import Text
 
 from qlop.cli import daemon_client, options, terminal
 from qlop.cli.daemon_client import DaemonReply, Refusal
+from qlop.model.local_time import parse_since
 from qlop.text.line import Line, Span, Tone, line
 
 Unmanaged = Annotated[
@@ -18,7 +21,18 @@ Unmanaged = Annotated[
 ]
 Whole = Annotated[
     bool,
-    typer.Option("--all", help="List every guest, object and risk, with all commands."),
+    typer.Option(
+        "--all", help="Shorten no list, and add the tables of guests, nodes, orders and risks."
+    ),
+]
+Since = Annotated[
+    str | None,
+    typer.Option(
+        "--since",
+        metavar="TIME",
+        help="Show what qlop has done since this time: friday, yesterday, 3d, 08:00 or"
+        " 2026-12-24, in the time zone of the site. [default: 24h]",
+    ),
 ]
 Watch = Annotated[
     bool, typer.Option("--watch", help="Show the daemon's status every two seconds, until Ctrl-C.")
@@ -28,6 +42,7 @@ Watch = Annotated[
 def status(
     *,
     is_whole: Whole = False,
+    since: Since = None,
     unmanaged: Unmanaged = False,
     watch: Watch = False,
     fresh: options.Fresh = False,
@@ -35,46 +50,72 @@ def status(
     overrides: options.Overrides = None,
     as_json: options.Json = False,
 ) -> int:
-    """Show whether all is well, and what needs you. Asks the daemon if one is running.
+    """Show what is down, what needs you, what waits, and what qlop has done.
 
-    It also shows which guests have no backup, and which stay down if a node fails. This part
+    It asks the daemon if one is running. The last part shows which guests have no backup, and which
+    stay down if a node fails. That part
     includes unmanaged guests, and needs no manifests and only a token that reads.
     """
-    path = ("status", "all") if is_whole else ("status",)
+    if since is not None and not since.strip("./ "):
+        raise typer.BadParameter("--since needs a time, such as friday or 3d")
     if watch:
         if unmanaged or fresh or as_json:
             raise typer.BadParameter("--watch can't be used with --unmanaged, --fresh or --json")
         socket = options.socket_of(config, overrides)
         with contextlib.suppress(KeyboardInterrupt):
-            watch_status(lambda: daemon_client.ask(socket, *path))
+            watch_status(lambda: _ask(socket, since, is_whole=is_whole))
         return 0
     reply, code = None, 0
     if not fresh:
-        reply = daemon_client.ask(options.socket_of(config, overrides), *path)
+        reply = _ask(options.socket_of(config, overrides), since, is_whole=is_whole)
     if reply is None:
-        reply, code = _status_now(config, overrides, is_whole=is_whole)
+        reply, code = _status_now(config, overrides, since, is_whole=is_whole)
         if not (fresh or as_json):
             terminal.show_note("no daemon answers, so the cluster was read now")
     daemon_client.show(_unmanaged_part(reply) if unmanaged else reply, as_json=as_json)
     return code
 
 
+def _ask(socket: Path, since: str | None, *, is_whole: bool) -> DaemonReply | Refusal | None:
+    path = ("status", "all") if is_whole else ("status",)
+    reply = daemon_client.ask(socket, *path, *(() if since is None else ("since", since)))
+    if since is not None and isinstance(reply, Refusal) and reply.message.startswith("404"):
+        return Refusal(
+            message="The daemon is older than this command, and does not know --since. Run"
+            " `systemctl restart qlop`, or use `qlop history`."
+        )
+    return reply
+
+
+def _begin(since: str, zone: str, now: datetime) -> datetime:
+    try:
+        return parse_since(since, ZoneInfo(zone), now)
+    except ValueError as error:
+        raise typer.BadParameter(f"--since {since}: {error}") from None
+
+
 def _status_now(
-    config: Path | None, overrides: list[str] | None, *, is_whole: bool
+    config: Path | None, overrides: list[str] | None, since: str | None, *, is_whole: bool
 ) -> tuple[DaemonReply, int]:
     """Read the cluster, and return its status and the exit code."""
     from qlop.cli import read_cluster
     from qlop.controller.loop import DEFAULT_INTERVAL
     from qlop.controller.prediction.preview import problem_of
     from qlop.model.guest.health import Condition
-    from qlop.render.status import status_document, status_lines
+    from qlop.render.status import briefing_document, status_lines
 
     result = read_cluster.read_status(options.settings_of(config, overrides))
     found = result.status
     if any(one.health and one.health.condition is Condition.UNKNOWN for one in found.subjects):
         terminal.show_note("this command does not wait for health checks; the daemon runs them")
-    lines = status_lines(found, now=found.at, stale_after=DEFAULT_INTERVAL, is_whole=is_whole)
-    reply = DaemonReply(document=status_document(found), lines=tuple(lines))
+    now, limit = found.at, DEFAULT_INTERVAL
+    begin = None if since is None else _begin(since, found.zone, now)
+    reply = DaemonReply(
+        document=briefing_document(found, now=now, stale_after=limit, since=begin),
+        lines=tuple(
+            status_lines(found, now=now, stale_after=limit, is_whole=is_whole, since=begin)
+        ),
+    )
     return reply, options.ERROR if problem_of(result) else 0
 
 

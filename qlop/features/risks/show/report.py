@@ -24,19 +24,6 @@ _TONES = {
 }
 
 
-def objection(report: RiskReport | None) -> str:
-    """Return why "all is well" may not be said, empty if it may."""
-    if report is None:
-        return ""
-    if without := report.guests_with(RiskKind.NO_RECENT_BACKUP):
-        return f"No recent backup: {counted(len(without), 'guest')}."
-    if locked := report.guests_with(RiskKind.KEY_MISSING):
-        return f"Backups without their key: {counted(len(locked), 'guest')}."
-    if unknown := report.guests_with(RiskKind.BACKUP_UNKNOWN):
-        return f"Backups unknown: {counted(len(unknown), 'guest')}."
-    return "Backups unknown." if report.unread else ""
-
-
 def report_lines(report: RiskReport, *, is_whole: bool) -> list[Line]:
     """Return the backups, and then what each failure of a node would do."""
     if report.unread:

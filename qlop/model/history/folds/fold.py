@@ -23,6 +23,7 @@ from qlop.model.guest.owner_mark import OPEN_HARDWARE_ID
 from qlop.model.guest.purpose import purpose_of
 from qlop.model.history.by_hand import Watched
 from qlop.model.history.commits import CommitActive, CommitDone, CommitFold
+from qlop.model.history.folds.deeds import DeedFold
 from qlop.model.history.folds.drain import DrainFold
 from qlop.model.history.folds.healing import HealingFold
 from qlop.model.history.folds.objects import ObjectFold
@@ -94,6 +95,7 @@ class HistoryFold:
         self._healing = HealingFold()
         self._drains = DrainFold()
         self._commits = CommitFold()
+        self._deeds = DeedFold()
         self._stale_cloud_init: set[GuestName] = set()
         self._trials = Trials()
         self._guest_runs = RunFold()
@@ -220,6 +222,7 @@ class HistoryFold:
                 load_tests=dict(self._copies.load_tests),
                 restore_tests=dict(self._copies.results),
                 drains=self._drains.history(),
+                deeds=self._deeds.deeds(),
                 commit=self._commits.last,
                 incomplete_commits=dict(self._commits.incomplete),
             )
@@ -245,7 +248,9 @@ class HistoryFold:
                 self._revised_at[guest.vmid] = record.at
         self._last_known |= {guest.vmid: guest for guest in record.guests}
         self._sources.update(record.sources)
-        self._watched |= {one.vmid: one for one in record.watched}
+        for one in record.watched:
+            self._deeds.watch(self._watched.get(one.vmid), one)
+            self._watched[one.vmid] = one
         for vmid in record.unwatched:
             self._watched.pop(vmid, None)
         self._cuts.update(record.cuts)
@@ -303,6 +308,7 @@ class HistoryFold:
             if ended is not None:
                 self._outcomes.end(ended.intended, record, self._written_at)
                 self._drains.end_on_object(ended, record)
+                self._deeds.end_on_object(ended.intended, record)
             return
         intended = in_flight.intended
         is_creation = TRAITS[intended.verb].is_creation
@@ -321,7 +327,9 @@ class HistoryFold:
             return
         self._healing.end(intended, record)
         self._drains.end(intended, record)
-        if not self._destroys_predecessor(intended):
+        is_on_predecessor = self._destroys_predecessor(intended)
+        self._deeds.end(intended, record, is_on_predecessor=is_on_predecessor)
+        if not is_on_predecessor:
             self._trials.end(in_flight, record)
         if is_creation:
             self._end_creation(in_flight, record)

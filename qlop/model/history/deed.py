@@ -1,0 +1,21 @@
+"""Describe what qlop has done, for people who were away."""
+
+from dataclasses import dataclass
+from datetime import datetime
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Deed:
+    """Something that qlop has done to a guest or an object. Routine work is no deed.
+
+    ``what`` follows the name, as in "web: restarted". ``detail`` has the values or the reason.
+    """
+
+    at: datetime
+    subject: str
+    service: str
+    """Empty for an object of the cluster, and for an unmanaged guest."""
+    what: str
+    detail: str = ""
+    way_back: str = ""
+    """How a person brings back a change that qlop has undone."""

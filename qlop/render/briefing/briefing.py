@@ -1,0 +1,105 @@
+"""Answer four questions: what needs a person, what waits, what was done, and whether data is safe."""
+
+from collections import Counter
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+
+from qlop.model.guest.guest import Power
+from qlop.model.guest.health import Condition
+from qlop.model.outage import CLUSTER, Cause
+from qlop.model.status import SubjectStatus
+from qlop.model.units import counted
+from qlop.render.briefing.done import done_rows
+from qlop.render.briefing.present import present_rows
+from qlop.render.briefing.rows import Row
+from qlop.render.briefing.safe import Safety, safety_of
+from qlop.render.page.situation import Situation
+from qlop.render.status_tables import is_unseen
+from qlop.text.duration import age_text
+from qlop.text.line import Tone
+
+DONE_FOR = timedelta(hours=24)
+"""How far back the part DONE looks by default."""
+NOTHING_DOWN = "Nothing is down."
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Briefing:
+    """What is down, and the four parts. The fields are keys of the JSON output.
+
+    A name has at most one row in ``down``, ``needs_you`` and ``waits`` together. ``done`` is about
+    the past, and may name it again.
+    """
+
+    headline: str
+    tone: Tone
+    """``GOOD`` only if fresh data shows that nothing is down."""
+    is_current: bool
+    """If False, an empty list means "not read", and not "none"."""
+    down: tuple[Row, ...]
+    """The first message of a row is a whole sentence, which has the name."""
+    needs_you: tuple[Row, ...]
+    waits: tuple[Row, ...]
+    done: tuple[Row, ...] | None
+    """None if no journal was read."""
+    done_since: datetime
+    safe: tuple[Safety, ...]
+
+
+def briefing_of(
+    situation: Situation, *, since: datetime | None = None, stale_after: timedelta = timedelta.max
+) -> Briefing:
+    """Return the briefing. Data older than ``stale_after`` is called old."""
+    status, now = situation.status, situation.now
+    since = since or now - DONE_FOR
+    down, needs_you, waits = present_rows(situation)
+    doubt = _doubt(situation, stale_after)
+    headline, tone = _headline(situation, doubt)
+    return Briefing(
+        headline=headline,
+        tone=tone,
+        is_current=situation.is_current and not doubt,
+        down=down,
+        needs_you=needs_you,
+        waits=waits,
+        done=None if status.deeds is None else done_rows(status.deeds, since),
+        done_since=since,
+        safe=safety_of(status, now),
+    )
+
+
+def _doubt(situation: Situation, stale_after: timedelta) -> str:
+    """Return that the data is old or missing, empty if it is fresh."""
+    observed_at = situation.status.observed_at
+    if observed_at is None:
+        return "The cluster has not been read yet."
+    is_hanging = not situation.is_current and CLUSTER not in situation.outages
+    if (age := situation.now - observed_at) > stale_after or is_hanging:
+        return f"The following data is OLD: the cluster was read {age_text(age)} ago."
+    return ""
+
+
+def _headline(situation: Situation, doubt: str) -> tuple[str, Tone]:
+    if (cluster := situation.outages.get(CLUSTER)) is not None:
+        return f"{doubt} {cluster.message}".strip(), Tone.BAD
+    if situation.outages:
+        nouns = {Cause.NODE_OFFLINE: "node", Cause.ROUTE_DOWN: "route"}
+        down = Counter(nouns.get(one.cause, "guest") for one in situation.outages.values())
+        parts = ", ".join(counted(number, noun) for noun, number in down.items())
+        return f"{doubt} DOWN: {parts}.".strip(), Tone.BAD
+    if doubt:
+        return doubt, Tone.BAD
+    unsure = Counter(filter(None, map(_uncertainty, situation.status.subjects)))
+    if unsure:
+        found = " ".join(f"{word}: {counted(count, 'guest')}." for word, count in unsure.items())
+        return f"{found} Nothing else is down.", Tone.WARN
+    return NOTHING_DOWN, Tone.GOOD
+
+
+def _uncertainty(guest: SubjectStatus) -> str:
+    """Return why a guest that is not down may still not work, empty if there is no such reason."""
+    if guest.power is Power.UNKNOWN or is_unseen(guest):
+        return "State unknown"
+    if guest.health is None or guest.health.condition is Condition.HEALTHY:
+        return ""
+    return "Health unknown" if guest.health.condition is Condition.UNKNOWN else "Not healthy"

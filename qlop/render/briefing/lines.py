@@ -1,0 +1,128 @@
+"""Show a briefing in a terminal. A calm one fits on one screen."""
+
+from collections import Counter
+from collections.abc import Sequence
+from datetime import datetime
+
+from qlop.model.local_time import utc_text
+from qlop.model.text import names_text
+from qlop.render.briefing.briefing import DONE_FOR, Briefing
+from qlop.render.briefing.rows import Note, Row
+from qlop.render.plan import MESSAGE_LENGTH_MAX, short
+from qlop.text.line import Line, Span, Tone, in_zone, line
+from qlop.text.wrap import WIDTH, wrapped
+
+SHOW_ALL = "`qlop status --all`"
+ROWS_OF_A_KIND = 5
+"""More rows of one kind are only counted, so that they don't hide the other kinds."""
+NAME_WIDTH_MAX = 16
+"""Longer names do not widen their column."""
+_DONE_LENGTH_MAX = 120
+
+Block = list[Line]
+"""The lines of one row."""
+
+
+def briefing_lines(
+    briefing: Briefing, *, now: datetime, zone: str, height: int | None
+) -> list[Line]:
+    """Return the lines. WAITS and DONE are shortened to fit ``height``. With None, nothing is.
+
+    What is down or needs a person may take more lines than that.
+    """
+    is_whole, done = height is None, briefing.done or ()
+    layout = _Layout((*briefing.needs_you, *briefing.waits, *done), zone, now, is_whole=is_whole)
+    first = [
+        *wrapped([line(Span(briefing.headline, briefing.tone))]),
+        *layout.each_kind(briefing.down, is_down=True),
+        _title("NEEDS YOU", briefing.needs_you, is_read=briefing.is_current),
+        *layout.each_kind(briefing.needs_you),
+    ]
+    safe = [line("  ", Span(one.text, one.tone)) for one in briefing.safe]
+    last = [line(Span("SAFE?", Tone.STRONG)), *wrapped(in_zone(safe, zone, now))]
+    since = "in the last 24 hours"
+    if briefing.done_since != now - DONE_FOR:
+        since = f"since {utc_text(briefing.done_since)}"
+    past = since if briefing.done is not None else "The journal is missing or empty."
+    done_title = _title("DONE", done, is_read=briefing.done is not None)
+    room = None if height is None else height - len(first) - len(last) - 2
+    waits = layout.within(briefing.waits, room and room - min(3 * len(done), room // 2))
+    return [
+        *first,
+        _title("WAITS", briefing.waits, is_read=briefing.is_current),
+        *waits,
+        *in_zone([line(*done_title, Span(f" {past}", Tone.DIM))], zone, now),
+        *layout.within(done, None if room is None else room - len(waits)),
+        *last,
+    ]
+
+
+def more_lines(count: int, what: str = "more") -> list[Line]:
+    """Return how many rows are left out, and the command that shows them. Empty if none is."""
+    return [line(Span(f"  and {count} {what}: {SHOW_ALL}", Tone.DIM))] if count > 0 else []
+
+
+def _count(rows: Sequence[Row]) -> int:
+    return sum(len(row.names) or 1 for row in rows)
+
+
+def _title(title: str, rows: Sequence[Row], *, is_read: bool) -> Line:
+    return line(Span(f"{title} ({_count(rows) if rows or is_read else 'not read'})", Tone.STRONG))
+
+
+class _Layout:
+    """Puts the names of all rows into one column."""
+
+    def __init__(self, rows: Sequence[Row], zone: str, now: datetime, *, is_whole: bool) -> None:
+        self._zone, self._now, self._is_whole = zone, now, is_whole
+        widths = (len(self._names(row)) for row in rows)
+        self._width = max((one for one in widths if one <= NAME_WIDTH_MAX), default=0)
+
+    def each_kind(self, rows: Sequence[Row], *, is_down: bool = False) -> list[Line]:
+        """Return the first rows of each kind, and count the others."""
+        seen, lines, left_out = Counter[object](), list[Line](), list[Row]()
+        for row in rows:
+            kind = tuple((note.topic, note.hold) for note in row.notes)
+            seen[kind] += 1
+            if self._is_whole or seen[kind] <= ROWS_OF_A_KIND:
+                lines += self._block(row, is_down=is_down)
+            else:
+                left_out.append(row)
+        return lines + more_lines(_count(left_out))
+
+    def within(self, rows: Sequence[Row], room: int | None) -> list[Line]:
+        """Return the rows that fit into ``room`` lines, and count the others. One always fits."""
+        lines: list[Line] = []
+        for number, row in enumerate(rows):
+            block, is_last = self._block(row), number == len(rows) - 1
+            if number and room is not None and len(lines) + len(block) + (not is_last) > room:
+                return lines + more_lines(_count(rows[number:]))
+            lines += block
+        return lines
+
+    def _names(self, row: Row) -> str:
+        return ", ".join(row.names) if self._is_whole else names_text(row.names)
+
+    def _block(self, row: Row, *, is_down: bool = False) -> Block:
+        """Return the names with the first note, and below it the rest."""
+        names = "" if is_down else self._names(row)
+        head = (Span("  "), Span(f"{names:{self._width}}  " if names else "", Tone.STRONG))
+        lines: list[Line] = []
+        for note in row.notes:
+            lines += self._note(head, note, Tone.BAD if is_down else Tone.PLAIN)
+            head = (Span("    "),)
+        return wrapped(lines)
+
+    def _note(self, head: Line, note: Note, tone: Tone) -> list[Line]:
+        length = _DONE_LENGTH_MAX if note.topic == "done" else MESSAGE_LENGTH_MAX
+        is_cut = not self._is_whole and "`" not in note.message
+        message = Span(short(note.message, length) if is_cut else note.message, tone)
+        hold = Span(f" [{note.hold.value}]" if note.hold else "", Tone.DIM)
+        below = [*(note.details if self._is_whole else ()), *note.remedy.splitlines()]
+        lines = [line(*head, message, hold), *(line("    ", text) for text in below)]
+        first, *rest = in_zone(lines, self._zone, self._now)
+        if len(rest) == 1:
+            joined = line(*first, "  " * bool(message.text), rest[0][1])
+            if sum(len(span.text) for span in joined) <= WIDTH:
+                return [joined]
+        return [first, *rest] if message.text else rest

@@ -1,0 +1,55 @@
+"""Collect notes in rows, so that each guest has one row and equal matters share it."""
+
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass, field, replace
+
+from qlop.model.plan.plan import Planned
+from qlop.model.verdict import Hold
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Note:
+    """What is the matter, and what to do. The remedy may be empty, or have several lines."""
+
+    topic: str
+    message: str
+    remedy: str = ""
+    hold: Hold | None = None
+    details: tuple[str, ...] = ()
+    """Lines that only the whole status shows."""
+    request: Planned | None = field(default=None, compare=False, repr=False)
+    """The action that waits for approval. In a shared row, it is that of the first guest."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Row:
+    """Guests, services, nodes or objects with the same notes. The cluster has no name."""
+
+    names: tuple[str, ...]
+    notes: tuple[Note, ...]
+
+
+Entry = tuple[str, Note]
+"""A name, which may be empty, and a note about it."""
+
+
+def rows_by_part(*parts: Iterable[Entry]) -> list[tuple[Row, ...]]:
+    """Return the rows of each part. A name gets all of its notes in the first part that has it."""
+    notes: dict[str | Note, tuple[int, dict[Note, None]]] = {}
+    for number, part in enumerate(parts):
+        for name, note in part:
+            notes.setdefault(name or note, (number, {}))[1][note] = None
+    shared: list[dict[tuple[Note, ...], list[str]]] = [{} for _ in parts]
+    for key, (number, found) in notes.items():
+        shared[number].setdefault(tuple(found), []).extend([key] if isinstance(key, str) else [])
+    return [
+        tuple(Row(names=tuple(names), notes=found) for found, names in part.items())
+        for part in shared
+    ]
+
+
+def about(names: Sequence[str], note: Note) -> list[Entry]:
+    """Return a note for each name. Its row has the name, so the message does not begin with it."""
+    if len(names) == 1:
+        note = replace(note, message=note.message.removeprefix(f"{names[0]} "))
+    return [(name, note) for name in names or ("",)]

@@ -1,0 +1,123 @@
+"""Answer "Are we safe?" in a few lines: backups, restore tests, the failure of a node, the rest."""
+
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+from datetime import datetime
+
+from qlop.features.backups.show.backups import dependent_rows
+from qlop.model.features.risks import GuestAtRisk, RiskKind, RiskReport
+from qlop.model.status import Status
+from qlop.model.text import first_names, names_text, sentence
+from qlop.model.units import counted
+from qlop.text.duration import age_text
+from qlop.text.line import Tone
+from qlop.text.wrap import WIDTH
+
+_OTHER_RISKS = {
+    RiskKind.KEY_MISSING: "with backups that lack their key",
+    RiskKind.UNREAD: "not checked",
+    RiskKind.NO_JOB: "in no backup job",
+    RiskKind.JOB_UNKNOWN: "with unread backup jobs",
+    RiskKind.DISK_LEFT_OUT: "with disks in no backup",
+    RiskKind.BESIDE_BACKUP: "on the storage of the backups",
+    RiskKind.NO_START: "not started at boot",
+}
+_NAMES_MAX = 12
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Safety:
+    """A line of the answer. ``topic`` is ``backups``, ``restore``, ``failure`` or ``other``."""
+
+    topic: str
+    text: str
+    tone: Tone
+
+
+def safety_of(status: Status, now: datetime) -> tuple[Safety, ...]:
+    """Return two to four lines. ``qlop status --all`` has the details and the remedies."""
+    report, tested = status.risks, _restore_tests(status, now)
+    if report is None or report.unread:
+        why = f" {sentence(report.unread[:1].upper() + report.unread[1:])}" if report else ""
+        text = f"Backups and the failure of a node: not read.{why}"
+        return Safety(topic="backups", text=text, tone=Tone.WARN), tested
+    return _backups(report), tested, *_failure(report), *_others(status, report)
+
+
+def _fitting(before: str, guests: Sequence[GuestAtRisk], after: str = "") -> str:
+    """Return a sentence with as many names as fit into a line, and at least one."""
+    names = [one.name for one in guests]
+    counts = range(min(len(names), _NAMES_MAX), 0, -1)
+    texts = [f"{before} {first_names(names, count)}.{after}" for count in counts]
+    return next((text for text in texts if len(text) <= WIDTH - 2), texts[-1])
+
+
+def _backups(report: RiskReport) -> Safety:
+    running = sum(report.running.values())
+    without = report.guests_with(RiskKind.NO_RECENT_BACKUP)
+    unread = report.guests_with(RiskKind.BACKUP_UNKNOWN)
+    logs = ", says the task log" if report.from_task_logs else ""
+    text = f"Backups: {report.backed_up} of {running}{logs}."
+    if without:
+        after = f" Not read: {len(unread)}." if unread else ""
+        text, tone = _fitting(f"{text} No recent one:", without, after), Tone.BAD
+    elif unread:
+        text, tone = _fitting(f"{text} Not read:", unread), Tone.WARN
+    elif not running:
+        text, tone = "Backups: no guest is running.", Tone.PLAIN
+    else:
+        is_doubtful = report.guests_with(RiskKind.KEY_MISSING) or report.backed_up < running
+        tone = Tone.WARN if is_doubtful else Tone.GOOD
+    return Safety(topic="backups", text=text, tone=tone)
+
+
+def _restore_tests(status: Status, now: datetime) -> Safety:
+    guests = {one.name for one in status.subjects}
+    tests = [one for one in status.restore_tests if one.name in guests]
+    text, tone = "not read." if status.deeds is None else "never.", Tone.WARN
+    if tests:
+        age = age_text(now - max(one.at for one in tests))
+        text, tone = f"{len(tests)} of {status.wanted}, the last one {age} ago.", Tone.PLAIN
+    if failed := [one.name for one in tests if not one.backup_works]:
+        text, tone = f"{text} Failed: {names_text(failed)}.", Tone.BAD
+    return Safety(topic="restore", text=f"Restore tested: {text}", tone=tone)
+
+
+def _failure(report: RiskReport) -> Iterator[Safety]:
+    """Yield the result for the node whose failure does the most harm."""
+    down = report.guests_with(RiskKind.STAYS_DOWN)
+    unknown = report.guests_with(RiskKind.FAILOVER_UNKNOWN)
+    if down:
+        counts = Counter(one.node for one in down)
+        node = min(counts, key=lambda one: (-counts[one], one))
+        others = counts.total() - counts[node]
+        after = f" Other nodes: {others}." * bool(others)
+        after += f" Unknown: {len(unknown)}." * bool(unknown)
+        verb = "this stays" if counts[node] == 1 else "these stay"
+        guests = [one for one in down if one.node == node]
+        text, tone = _fitting(f"If {node} fails, {verb} down:", guests, after), Tone.WARN
+    elif unknown:
+        text, tone = _fitting("If a node fails, the result is unknown for", unknown), Tone.WARN
+    elif report.has_hidden_disks or report.guests_with(RiskKind.UNREAD):
+        text = "If a node fails, PVE HA should restart its guests. Not all was checked."
+        tone = Tone.PLAIN
+    else:
+        text, tone = "If a node fails, PVE HA restarts all of its guests.", Tone.GOOD
+    if any(report.running.values()):
+        yield Safety(topic="failure", text=text, tone=tone)
+
+
+def _others(status: Status, report: RiskReport) -> Iterator[Safety]:
+    found = {
+        text: count
+        for kind, text in _OTHER_RISKS.items()
+        if (count := len({one.vmid for one in report.guests_with(kind)}))
+    }
+    parts = [f"{counted(count, 'guest')} {text}" for text, count in found.items()]
+    parts += ["a warning about backups"] if dependent_rows(status) else []
+    if parts:
+        texts = [f"Also: {first_names(parts, count)}." for count in range(len(parts), 0, -1)]
+        text = next((one for one in texts if len(one) <= WIDTH - 2), texts[-1])
+        tone = Tone.BAD if report.guests_with(RiskKind.KEY_MISSING) else Tone.WARN
+        yield Safety(topic="other", text=text, tone=tone)
