@@ -11,6 +11,7 @@ from qlop.features.survive.show.outlook import outlook_document, outlook_lines
 from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import NodeName, VmId
 from qlop.model.local_time import local_text
+from qlop.model.needs import Need
 from qlop.model.observed.unmanaged import Unmanaged
 from qlop.model.outage import outages
 from qlop.model.status import ObjectStatus, Status, SubjectStatus
@@ -22,6 +23,7 @@ from qlop.render.briefing.lines import SHOW_ALL, briefing_lines
 from qlop.render.commit import commit_text, short_revision
 from qlop.render.finding import finding_document, finding_lines
 from qlop.render.order import order_document, order_lines, with_end
+from qlop.render.page.attention import matters
 from qlop.render.page.situation import Situation, situation_of
 from qlop.render.plan import approval_document, matching_text, verdict_document
 from qlop.render.status_tables import unmanaged_lines as unmanaged_lines  # noqa: PLC0414 - for `--unmanaged`
@@ -54,7 +56,7 @@ def status_lines(
     footer = wrapped(_footer(situation, is_whole=is_whole))
     height = None if is_whole else SCREEN_LINES - len(footer)
     lines = briefing_lines(briefing, now=now, zone=status.zone, height=height)
-    for title, section in _tables(status, now).items() if is_whole else ():
+    for title, section in _tables(situation).items() if is_whole else ():
         if section:
             shown = [line(), line(Span(title, Tone.STRONG)), *section]
             lines += wrapped(in_zone(shown, status.zone, now))
@@ -76,10 +78,13 @@ def _without_manifests(status: Status, safe: list[Line]) -> list[Line]:
     ]
 
 
-def _tables(status: Status, now: datetime) -> dict[str, list[Line]]:
+def _tables(situation: Situation) -> dict[str, list[Line]]:
     """Return the sections that describe the cluster, by title."""
+    status, now = situation.status, situation.now
+    kept = [one for one in matters(situation) if one.hold and one.need is Need.INFO]
     return {
         risks.TITLE: risks.report_lines(status.risks, is_whole=True) if status.risks else [],
+        "Kept": [line(f"  {', '.join(one.subjects)}: {one.message} {one.remedy}") for one in kept],
         "Maintenance": drain_lines(status.drains),
         "Orders (to end one: `qlop revoke ID`)": order_lines(with_end(status.orders), now=now),
         "Guests": tables.guests_lines(status.subjects),

@@ -1,15 +1,16 @@
 """Find what is down, what needs a person and what only waits."""
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 
 from qlop.features.drain.show.drain import guest_text, summary_text
 from qlop.model.features.drain import DrainState, MoveState, NodeDrain
+from qlop.model.finding import Severity
 from qlop.model.guest.guest import Power
-from qlop.model.guest.health import Condition
 from qlop.model.local_time import utc_text
+from qlop.model.needs import Need, need_of
 from qlop.model.orders import Approve, BreakGlass, Freeze, Order, ScopeKind, Suspend
 from qlop.model.outage import CLUSTER, with_guests
-from qlop.model.status import ObjectStatus, Status, SubjectStatus
+from qlop.model.status import Status
 from qlop.model.text import names_text, sentence
 from qlop.model.verdict import Act, Hold, held_in
 from qlop.render import by_hand
@@ -21,52 +22,51 @@ from qlop.render.page.attention import Item
 from qlop.render.page.situation import Situation
 from qlop.text.duration import age_text
 
-_WAITING = frozenset({
-    Hold.AMBIGUOUS, Hold.DEPENDENCY, Hold.HEALING, Hold.POWER_UNKNOWN, Hold.REMOVAL_UNCONFIRMED,
-    Hold.TOMBSTONED, Hold.WINDOW,
-})  # fmt: skip
-_ATTENDED_DRAINS = frozenset({DrainState.BLOCKED, DrainState.UNKNOWN})
+_PLACED = frozenset(one.value for one in Severity)
+"""The topics of findings, which have a file and a line."""
 
 
 def present_rows(situation: Situation) -> list[tuple[Row, ...]]:
     """Return the rows of what is down, of what needs a person, and of what waits."""
     status = situation.status
-    items = [one for one in attention.items(situation) if one.hold is not Hold.TOMBSTONED]
+    items = [one for one in attention.matters(situation) if one.need is not Need.INFO]
     down = [*_outages(situation)]
-    needed = [
-        *_stalled(situation, is_leading=True),
-        *_health(situation, is_overdue=True),
-        *(entry for one in items if one.hold not in _WAITING for entry in _of_item(one)),
-        *request_entries(status),
-        *_differences(situation),
-    ]
+    needed = [entry for one in items if one.needs_person for entry in _of_item(one)]
+    needed += request_entries(status)
+    for watched, text in by_hand.unasked(status):
+        needed += about([watched.name], Note(topic="by-hand", message=text))
+    waiting: list[Entry] = []
+    told = {name for one in items for name in one.subjects} | {name for name, _ in needed}
+    for order in status.orders:
+        part = needed if isinstance(order, BreakGlass) else waiting
+        part += _of_order(order, status, told)
     for drain in status.drains:
-        needed += _of_drain(drain, needed) if drain.state in _ATTENDED_DRAINS else []
-    waiting = [
-        *_stalled(situation, is_leading=False),
-        *(entry for one in status.orders for entry in _of_order(one, status)),
-        *(
-            entry
-            for one in status.drains
-            if one.state not in _ATTENDED_DRAINS
-            for entry in _of_drain(one, needed)
-        ),
-        *_deletions(situation),
-        *(entry for one in items if one.hold in _WAITING for entry in _of_item(one)),
-    ]
-    told = {name for name, _ in (*down, *needed, *waiting)} | {*situation.outages}
-    if situation.is_current:
-        waiting += (
-            e for one in status.everything if one.name not in told for e in _of_change(one)
-        )
-        told |= {name for name, _ in waiting}
-        waiting += (one for one in _health(situation, is_overdue=False) if one[0] not in told)
+        part = needed if need_of(drain.state) is Need.PERSON else waiting
+        part += _of_drain(drain, needed)
+    waiting += _deletions(situation)
+    for item in sorted(items, key=lambda one: one.need is not Need.INTENDED):
+        if not item.needs_person and item.hold is not Hold.TOMBSTONED:
+            waiting += _of_item(item)
+    told |= {*situation.outages}
+    waiting += (
+        (one.name, Note(topic="changing", message="a change is planned", remedy="`qlop plan`"))
+        for one in status.everything
+        if isinstance(one.verdict, Act) and one.name not in told and situation.is_current
+    )
     return rows_by_part(down, needed, waiting)
 
 
 def _of_item(item: Item) -> list[Entry]:
-    note = Note(topic=item.topic, message=item.message, remedy=item.remedy, hold=item.hold)
-    return about([item.names], note)
+    message = item.message
+    if item.topic in _PLACED and len(item.subjects) < 2:
+        place = item.names.removeprefix("".join(item.subjects)).strip()
+        message = f"{place}: {message}" if place else message
+    elif item.topic == "health" and not item.needs_person:
+        message = f"health check: {message}"
+    elif item.since and item.needs_person and item.hold and need_of(item.hold) is Need.WAITS:
+        message = f"{message} (since {utc_text(item.since)})"
+    note = Note(topic=item.topic, message=message, remedy=item.remedy, hold=item.hold)
+    return about(item.subjects, note)
 
 
 def _outages(situation: Situation) -> Iterator[Entry]:
@@ -96,42 +96,6 @@ def _outages(situation: Situation) -> Iterator[Entry]:
         yield outage.subject, Note(topic=outage.cause.value, message=message, remedy=remedy)
 
 
-def _stalled(situation: Situation, *, is_leading: bool) -> Iterator[Entry]:
-    """Yield why qlop changes nothing. For a standby, that is the usual state."""
-    status = situation.status
-    if status.stalled and situation.is_current and status.leading == is_leading:
-        yield "", Note(topic="stalled", message=f"Stalled: {status.stalled}")
-
-
-def _health(situation: Situation, *, is_overdue: bool) -> Iterator[Entry]:
-    """Yield the guests that are not down, and not known to be healthy either."""
-    for guest in situation.status.subjects:
-        health = guest.health
-        if health is None or health.condition is Condition.HEALTHY:
-            continue
-        needs_person = guest.is_unhealthy or guest.name in situation.status.unseen
-        if guest.name in situation.outages or needs_person != is_overdue:
-            continue
-        message = f"health unknown: {health.message}"
-        if health.condition is Condition.UNHEALTHY:
-            message = f"not healthy for {age_text(situation.now - health.since)}: {health.message}"
-        remedy = f"`qlop explain {guest.name}`" if guest.is_unhealthy else ""
-        yield guest.name, Note(topic="health", message=message, remedy=remedy)
-
-
-def _differences(situation: Situation) -> Iterator[Entry]:
-    """Yield what qlop only reports, and the parts of the cluster that it could not read."""
-    status = situation.status
-    for guest in status.subjects:
-        if guest.warnings:
-            yield guest.name, Note(topic="drift", message="; ".join(guest.warnings))
-    for watched, text in by_hand.unasked(status):
-        yield from about([watched.name], Note(topic="by-hand", message=text))
-    if not situation.is_current and (cluster := situation.outages.get(CLUSTER)):
-        gaps = (gap for gap in status.gaps if gap not in cluster.detail)
-        yield from (("", Note(topic="unreadable", message=gap)) for gap in gaps)
-
-
 def _of_drain(drain: NodeDrain, needed: list[Entry]) -> list[Entry]:
     """Return a node in maintenance, and its blocked guests unless a request names them."""
     cause = f" ({drain.cause})" if drain.cause else ""
@@ -150,7 +114,7 @@ def _of_drain(drain: NodeDrain, needed: list[Entry]) -> list[Entry]:
     ]
 
 
-def _of_order(order: Order, status: Status) -> Iterator[Entry]:
+def _of_order(order: Order, status: Status, told: Collection[str]) -> Iterator[Entry]:
     """Yield an order that a person has left on. Other orders end when they are carried out."""
     name, until = subject_of(order), f"until {utc_text(order.until)}"
     match order:
@@ -162,7 +126,9 @@ def _of_order(order: Order, status: Status) -> Iterator[Entry]:
             text = f"stays off {until}" if is_off else f"is suspended {until}"
         case Suspend() | BreakGlass():
             name, text = order.scope.name, f"{what_text(order)} {until}"
-        case Approve(since=since) if since is not None:
+        case Approve(since=since) if (
+            since is not None and name not in told
+        ):  # A refusal, or for later.
             text = f"{what_text(order)} {until}"
         case _:
             return
@@ -183,14 +149,3 @@ def _deletions(situation: Situation) -> Iterator[Entry]:
         when = f"is deleted in {age_text(until - now)}, at {utc_text(until)}"
         message = f"guest {guest.vmid} {when}" if held.until else held.message
         yield guest.name, Note(topic="deletion", message=message, remedy=held.remedy)
-
-
-def _of_change(subject: SubjectStatus | ObjectStatus) -> Iterator[Entry]:
-    """Yield a change that is under way, or a hold that no other note explains."""
-    held = held_in(subject.verdict)
-    if subject.inflight is not None or isinstance(subject.verdict, Act):
-        text = "a change is under way" if subject.inflight else "a change is planned"
-        yield subject.name, Note(topic="changing", message=text, remedy="`qlop plan`")
-    elif held is not None and held.reason not in {Hold.FUSE, Hold.SUSPENDED, Hold.FROZEN}:
-        note = Note(topic="held", message=held.message, remedy=held.remedy, hold=held.reason)
-        yield subject.name, note

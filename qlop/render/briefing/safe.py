@@ -114,7 +114,12 @@ def _others(status: Status, report: RiskReport) -> Iterator[Safety]:
         for kind, text in _OTHER_RISKS.items()
         if (count := len({one.vmid for one in report.guests_with(kind)}))
     }
-    parts = [f"{counted(count, 'guest')} {text}" for text, count in found.items()]
+    parts = [
+        f"no room for {names_text([guest.name for guest in one.lacking])} if {one.node} fails"
+        for one in status.node_failures
+        if one.lacking
+    ][:1]
+    parts += [f"{counted(count, 'guest')} {text}" for text, count in found.items()]
     parts += ["a warning about backups"] if dependent_rows(status) else []
     if parts:
         texts = [f"Also: {first_names(parts, count)}." for count in range(len(parts), 0, -1)]
