@@ -6,11 +6,9 @@ from pathlib import Path
 
 import pytest
 
-from qlop.model.verdict import Hold
 from tests.guides.blocks import anchor
 
 ROOT = Path(__file__).parents[2]
-HOLDS = (ROOT / "docs" / "holds.md").read_text()
 LAWS = (ROOT / "tests" / "laws" / "README.md").read_text()
 CLAIMS = (ROOT / "tests" / "claims.md").read_text()
 PAGES = sorted((ROOT / "docs").rglob("*.md"))
@@ -20,7 +18,6 @@ DOCUMENTS = [
     *(ROOT / one for one in ("README.md", "CONTRIBUTING.md", "CHANGELOG.md", "pvesim/README.md")),
     *(ROOT / "tests" / one for one in ("claims.md", "laws/README.md")),
 ]
-ROW = re.compile(r"^\| `([a-z-]+)` \| (.+) \| (.+) \| (.+) \|$", re.MULTILINE)
 NO_STORY = {
     "| A higher impact never needs fewer approvals.",  # covered by a law for all manifests
     "| Address patterns are checked for every replica.",  # such manifests are rejected
@@ -32,20 +29,6 @@ NO_STORY = {
     "| A proxy causes no second write.",
     "| One unreadable entry does not stop qlop.",
 }
-ENDS = {"time", "cluster", "manifest", "hand", "order", "a new release"}
-
-
-def test_holds_page_lists_every_hold_once() -> None:
-    listed = [row[1] for row in ROW.finditer(HOLDS)]
-
-    assert sorted(listed) == sorted(hold.value for hold in Hold)
-
-
-def test_every_hold_has_an_end_and_a_remedy() -> None:
-    for row in ROW.finditer(HOLDS):
-        assert set(row[2].split(", ")) <= ENDS, row[1]
-        assert row[3].endswith("."), row[1]
-        assert row[4].endswith("."), row[1]
 
 
 def test_tests_of_laws_exist() -> None:

@@ -1,0 +1,100 @@
+"""What notifies is down or needs a person in the status. What only waits is no warning anywhere."""
+
+from dataclasses import replace
+from datetime import timedelta
+
+import pytest
+
+from qlop.controller.cycle import CycleResult
+from qlop.controller.status.status_events import events_between
+from qlop.model.features.backups import BackupState, BackupStatus
+from qlop.model.features.survive import SurviveState, SurviveStatus
+from qlop.model.ids import NodeName, ServiceName
+from qlop.model.needs import TABLE, Need, State
+from qlop.model.status import Status
+from qlop.model.verdict import Hold
+from qlop.model.waits import WaitClock
+from qlop.notify import problems
+from qlop.render.briefing.briefing import briefing_of
+from qlop.render.event import is_warning
+from qlop.render.page.situation import situation_of
+from qlop.wiring import features
+from tests.model.test_needs import timed
+from tests.notify.test_notifier import GOOD, held
+from tests.render.worlds import DB, NOW
+from tests.scenarios import stage, story
+from tests.scenarios.invariants import Invariants
+
+WITH_OWN_PROBLEM = {
+    Hold.NO_QUORUM, Hold.NODE_OFFLINE, Hold.UNHEALTHY, Hold.APPROVAL, Hold.FUSE, Hold.DRAIN,
+    Hold.CLOCK_DIFFERS, Hold.SECRET_UNUSABLE, Hold.JOURNAL_INCOMPLETE, Hold.LOAD_TEST_FAILED,
+    BackupState.AT_RISK,
+}  # fmt: skip
+"""These come with an outage, a request, a finding or a hold of a job, which is notified instead."""
+
+
+def notified(status: Status) -> set[str]:
+    """Check the law for one status, and return the keys of its problems."""
+    briefing = briefing_of(situation_of(status, now=status.at, is_old=False))
+    urgent = (*briefing.down, *briefing.needs_you)
+    names = {name for row in urgent for name in row.names}
+    texts = " ".join(f"{one.message} {one.remedy}" for row in urgent for one in row.notes)
+    found = [one for one, _ in problems.find(status, timedelta(), features.PROBLEMS)]
+    for problem in found if briefing.is_current and status.leading else ():
+        is_quoted = any(text and text in texts for text in problem.details)
+        is_named = {problem.subject, problem.key.partition("/")[2]} & names
+        assert problem.is_news or is_named or is_quoted or problem.subject in texts.split(), (
+            problem
+        )
+    return {one.key for one in found if not one.is_news}
+
+
+def having(state: State) -> Status:
+    if isinstance(state, Hold):
+        return held(state)
+    if isinstance(state, BackupState):
+        return replace(GOOD, backups=(BackupStatus(guest=DB, state=state, message="why"),))
+    assert isinstance(state, SurviveState)
+    outlook = SurviveStatus(guest=DB, service=ServiceName(DB), node=NodeName("pve1"), state=state)
+    return replace(GOOD, survive=(outlook,))
+
+
+@pytest.mark.parametrize("state", [*Hold, *BackupState, *SurviveState], ids=str)
+def test_only_what_needs_a_person_notifies_and_warns(state: State) -> None:
+    rule, clock = TABLE[state], WaitClock()
+    before = timed(clock, GOOD, NOW)
+    for age in (timedelta(), timedelta(minutes=9), timedelta(days=2)):
+        shown = replace(having(state), leading=True, observed_at=NOW)
+        status = timed(clock, shown, NOW + age)
+        is_late = rule.patience is not None and age >= rule.patience
+        briefing = briefing_of(situation_of(status, now=status.at, is_old=False))
+        warnings = [*filter(is_warning, events_between(before, status))]
+        if rule.need is not Need.PERSON and not is_late:
+            assert (notified(status), warnings, briefing.needs_you) == (set(), [], ())
+        elif state not in WITH_OWN_PROBLEM:
+            assert len(notified(status)) == 1
+            assert len(warnings) == 1 or not is_late or isinstance(state, SurviveState)
+        before = status
+
+
+@pytest.mark.parametrize(
+    ("name", "expected"),
+    [
+        ("clone-fails-repeatedly", {"held"}),
+        ("fuse-blows", {"fuse"}),
+        ("rolling-reboots", set()),
+        ("backup-runs", set()),
+    ],
+)
+def test_stories_notify_only_of_what_the_status_shows(name: str, expected: set[str]) -> None:
+    kinds = set[str]()
+
+    class Law(Invariants):
+        def record_cycle(self, result: CycleResult) -> None:
+            super().record_cycle(result)
+            kinds.update(key.partition("/")[0] for key in notified(result.status))
+
+    played = stage.play(story.read(name), Law)
+
+    assert not played.broken
+    assert kinds == expected
