@@ -10,7 +10,7 @@ from typing import TypeVar
 
 from qlop.features.backups.show.backups import HARMLESS
 from qlop.features.survive.show.outlook import outlook_document
-from qlop.model.features.backups import BackupState, BackupStatus
+from qlop.model.features.backups import BackupStatus
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest_addresses import desired_addresses, observed_addresses
 from qlop.model.orders import BreakGlass, Freeze, Order, Revoke, Suspend
@@ -100,7 +100,7 @@ def _sort_value(situation: Situation, guest: SubjectStatus, column: str) -> floa
     if column == "backup" and backup is not None and backup.newest_at is not None:
         return backup.newest_at.timestamp()
     if column == "backup" and backup is not None:
-        return 0 if backup.state in {BackupState.MISSING, BackupState.DAMAGED} else None
+        return None if backup.is_unread else 0
     loads = {"cpu": load.cpu, "memory": load.memory_share} if load is not None else {}
     return guest.vmid if column == "vmid" else loads.get(column)
 
@@ -192,15 +192,18 @@ def guest_row(situation: Situation, guest: SubjectStatus) -> Fields:
         "why": short(_reason(situation, guest), REASON_LENGTH_MAX),
         "cpu": round(load.cpu, 3) if load else None,
         "memory": round(load.memory_share, 3) if load else None,
-        "backup": _backup_state(backup) if backup else None,
-        "backup_at": backup.newest_at if backup else None,
+        "is_off": guest.power in {None, Power.STOPPED},
+        "backup": backup_cell(backup) if backup or guest.power is not None else None,
     }
 
 
-def _backup_state(backup: BackupStatus) -> BackupState:
-    """Return the state for a list, in which no time must not look like no backup."""
-    is_unread = backup.state is BackupState.UNDECLARED and backup.is_unread
-    return BackupState.UNKNOWN if is_unread else backup.state
+def backup_cell(backup: BackupStatus | None) -> Fields:
+    """Return the time of the newest backup, whoever has made it, or why there is no time."""
+    return {
+        "at": backup.newest_at if backup is not None else None,
+        "is_read": backup is not None and not backup.is_unread,
+        "has_problem": backup is not None and backup.state not in HARMLESS,
+    }
 
 
 def _verdict(guest: SubjectStatus) -> str:

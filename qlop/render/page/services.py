@@ -14,7 +14,7 @@ from qlop.model.units import format_span
 from qlop.model.verdict import Converged, held_in
 from qlop.model.view import View
 from qlop.render.page.approvals import approval_rows, order_rows
-from qlop.render.page.guests import GUESTS_SHOWN, Filter, applies_to, guest_row
+from qlop.render.page.guests import GUESTS_SHOWN, Filter, applies_to, backup_cell, guest_row
 from qlop.render.page.situation import PROBLEMS, Fields, GuestState, Situation, first_rows
 
 Published = Mapping[ServiceName, tuple[DesiredService, Route]]
@@ -191,7 +191,11 @@ def _backup(situation: Situation, service: DesiredService) -> Fields:
             "keep": policy.keep.pve_text(),
             "data_loss_max": _span(policy.data_loss_max),
         },
-        "guests": first_rows(found, limit=GUESTS_SHOWN),
+        "guests": first_rows(
+            found,
+            lambda one: {"guest": one.guest, "message": one.message, **backup_cell(one)},
+            GUESTS_SHOWN,
+        ),
     }
 
 

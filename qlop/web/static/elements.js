@@ -122,7 +122,7 @@ export function Meter({ label, share, text, mayBeFull }) {
   const tone = mayBeFull || share < 0.85 ? "change" : share < 0.95 ? "warn" : "bad";
   return html`<div class="meter ${tone}">
     ${label && html`<span class="minor">${label}</span>`}
-    <span class="value">${isKnown ? (text ?? percent(share)) : "–"}</span>
+    ${isKnown ? html`<span class="value">${text ?? percent(share)}</span>` : html`<span class="minor">${t("Not read")}</span>`}
     <div class="bar">${isKnown && html`<div style=${{ width: `${Math.min(share, 1) * 100}%` }} />`}</div>
   </div>`;
 }

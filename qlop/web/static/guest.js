@@ -3,7 +3,7 @@
 import { Comparison } from "./comparison.js";
 import { Badge, Fact, Message, Meter, Reason, Remedy, Section, Spans, html, serviceLink } from "./elements.js";
 import { size, t, time } from "./format.js";
-import { backupAge, verdictText } from "./guest_list.js";
+import { backupAge } from "./guest_list.js";
 import { Approvals, OrderButton, Orders } from "./orders.js";
 import { Patch } from "./patch.js";
 import { Plots } from "./plots.js";
@@ -51,8 +51,12 @@ function card(title, tone, value, details) {
 }
 
 function verdictCard(guest, { messages, remedy }) {
-  const tone = { converged: "good", acting: "change", held: "warn" }[guest.verdict];
-  return card(t("Verdict"), tone, verdictText(guest), html`
+  const words = {
+    converged: ["good", t("Matches its manifest")],
+    acting: ["change", t("qlop is changing it")],
+    held: ["warn", t("Held")],
+  }[guest.verdict];
+  return card(t("Verdict"), ...words, html`
     ${messages.map((text, index) => html`<p><${Reason} hold=${index ? null : guest.hold} text=${text} /></p>`)}
     <${Remedy} text=${remedy} />
   `);
@@ -70,8 +74,8 @@ function healthCard(health) {
 }
 
 function backupCard(guest, backup) {
-  if (!backup || (backup.state === "undeclared" && !backup.newest_at)) return card(t("Last backup"), "dim", t("Not in the manifest"));
-  return card(t("Last backup"), backup.state === "good" ? "good" : "dim", backupAge(guest), html`
+  if (!guest.backup) return null;
+  return card(t("Last backup"), backup?.state === "good" ? "good" : "plain", backupAge(guest.backup), backup && html`
     ${backup.newest_at && html`<p class="minor">${time(backup.newest_at)} · ${backup.storage} · ${size(backup.size_bytes)}</p>`}
     <p><${Message} text=${backup.message} /></p>
     ${backup.needs_qlop && html`<p>${t("No backup is made while qlop is off.")}</p>`}

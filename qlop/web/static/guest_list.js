@@ -62,18 +62,17 @@ function row(guest) {
     <th scope="row"><a href=${guestLink(guest.name)}>${guest.name}</a></th>
     <td class="vmid minor">${guest.vmid}</td>
     <td class="state"><${Badge} of=${guest.state} /></td>
-    <td class="where">${guest.node ?? "–"}</td>
-    <td class="load"><${Meter} share=${guest.cpu} /></td>
-    <td class="load"><${Meter} share=${guest.memory} mayBeFull /></td>
-    <td class="backup" data-label=${t("Backup")}>${backupAge(guest)}</td>
-    <td class="why">${guest.why ? html`<${Reason} hold=${guest.hold} text=${guest.why} />` : verdictText(guest)}</td>
+    <td class="where">${guest.node}</td>
+    <td class="load">${!guest.is_off && html`<${Meter} share=${guest.cpu} />`}</td>
+    <td class="load">${!guest.is_off && html`<${Meter} share=${guest.memory} mayBeFull />`}</td>
+    <td class="backup" data-label=${t("Backup")}>${guest.backup && backupAge(guest.backup)}</td>
+    <td class="why">${guest.why && html`<${Reason} hold=${guest.hold} text=${guest.why} />`}</td>
   </tr>`;
 }
 
-export function backupAge({ backup_at: at, backup }) {
-  const isHarmless = [null, "good", "undeclared"].includes(backup);
-  const without = { unknown: t("Unknown"), missing: t("No backup"), damaged: t("No backup"), undeclared: t("No backup") }[backup] ?? "–";
-  return html`<span class=${isHarmless ? "" : "text warn"} title=${at && time(at)}>${at ? ago(at) : without}</span>`;
+export function backupAge({ at, is_read: isRead, has_problem: hasProblem }) {
+  const tone = hasProblem ? "text warn" : isRead ? "" : "text dim";
+  return html`<span class=${tone} title=${at && time(at)}>${at ? ago(at) : isRead ? t("None") : t("Not read")}</span>`;
 }
 
 export function pages({ first, step, rows, total }) {
@@ -83,8 +82,4 @@ export function pages({ first, step, rows, total }) {
     <button disabled=${!first} onClick=${() => filter({ first: first - step })}>${t("Previous")}</button>
     <button disabled=${last >= total} onClick=${() => filter({ first: last })}>${t("Next")}</button>
   </div>`;
-}
-
-export function verdictText({ verdict }) {
-  return { converged: t("Matches its manifest"), acting: t("qlop is changing it"), held: t("Held") }[verdict];
 }

@@ -119,7 +119,7 @@ export default {
   "{title}, descending": "{title}, menurun",
   "{count} guest is not adopted yet|{count} guests are not adopted yet": "{count} guest belum diadopsi",
   "Only problems": "Hanya masalah",
-  "No backup": "Tidak ada cadangan",
+  "None": "Tidak ada",
   "{first}–{last} of {total}": "{first}–{last} dari {total}",
   "Previous": "Sebelumnya",
   "Next": "Berikutnya",
@@ -191,6 +191,7 @@ export default {
   "Read": "Baca",
   "Written": "Tulis",
   "Peak {value}": "Puncak {value}",
+  "No data": "Tidak ada data",
   "No data for this period.": "Tidak ada data untuk periode ini.",
 
   // The manifest beside PVE

@@ -89,7 +89,7 @@ function options({ times, lines, scale }) {
     stroke: color(`plot-${number}`),
     fill: `${color(`plot-${number}`)}1c`,
     width: 1.5,
-    value: (_plot, _value, _series, index) => (points.at(index ?? -1) === null ? "–" : scale.text(points.at(index ?? -1))),
+    value: (_plot, _value, _series, index) => (points.at(index ?? -1) === null ? t("No data") : scale.text(points.at(index ?? -1))),
   }));
   return {
     tzDate: (at) => uPlot.tzDate(new Date(at * 1000), state.site.zone),

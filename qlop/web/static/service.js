@@ -88,12 +88,12 @@ function dependencyCard({ needs, needed_by: neededBy }) {
 }
 
 function backupCard({ policy, guests }) {
-  const isGood = guests.total > 0 && guests.total === guests.rows.filter((one) => one.state === "good").length;
+  const isGood = guests.total > 0 && guests.total === guests.rows.filter((one) => one.at && !one.has_problem).length;
   const value = policy ? `${policy.schedule} → ${policy.storage}` : t("Not in the manifest");
   return html`<${Fact} title=${t("Backups")} tone=${policy ? (isGood ? "good" : "warn") : "dim"} value=${value}>
     ${policy && html`<p class="minor">${t("Kept:")} ${policy.keep}${lossText(policy, " · ")}</p>`}
     ${guests.rows.map((one) => html`<p>
-      <a href=${guestLink(one.guest)}>${one.guest}</a>: ${backupAge({ backup: one.state, backup_at: one.newest_at })} <${Message} text=${one.message} />
+      <a href=${guestLink(one.guest)}>${one.guest}</a>: ${backupAge(one)} <${Message} text=${one.message} />
     </p>`)}
     ${guests.total > guests.rows.length && html`<p class="minor">${moreText(guests)}: <code>qlop backups</code></p>`}
   <//>`;

@@ -12,9 +12,7 @@ const sums = (days) => parts().map((_, index) => days.reduce((sum, seconds) => s
 const dayOf = ({ first_day: first }, index) => date(Date.parse(first) + index * DAY_MS);
 
 // The share is rounded down, so that no outage disappears in 100%.
-function shareText([up, , down]) {
-  return up + down ? `${number(Math.floor((up * 10_000) / (up + down)) / 100, 2)}%` : "–";
-}
+const shareText = (up, down) => `${number(Math.floor((up * 10_000) / (up + down)) / 100, 2)}%`;
 
 function describe(seconds) {
   return parts().flatMap(([, word], index) => (seconds[index] ? `${word} ${duration(seconds[index])}` : [])).join(", ");
@@ -31,8 +29,9 @@ function bars(uptime, point) {
 
 // A percentage alone would hide that qlop has watched for only a minute.
 function share(days) {
-  const [up, , down] = sums(days);
-  return html`<p><b class="value">${shareText(sums(days))}</b> ${up + down > 0 && html`<span class="minor">${t("of {time}", { time: duration(up + down) })}</span>`}</p>`;
+  const [up, planned, down] = sums(days);
+  if (!(up + down)) return html`<p class="minor">${planned ? t("Planned downtime") : t("No data")}</p>`;
+  return html`<p><b class="value">${shareText(up, down)}</b> <span class="minor">${t("of {time}", { time: duration(up + down) })}</span></p>`;
 }
 
 export function SmallUptime({ of }) {
