@@ -251,7 +251,8 @@ def _filter_in(query: Mapping[str, str]) -> guests.Filter:
 
 def _overview(view: View, situation: Situation, query: Mapping[str, str]) -> Fields:
     wanted = _filter_in(query)
-    return overview.overview(situation, replace(wanted, search=_searched(view, wanted.search)))
+    wanted = replace(wanted, search=_searched(view, wanted.search))
+    return overview.overview(situation, wanted, query.get("since", ""))
 
 
 def _services(view: View, situation: Situation, query: Mapping[str, str]) -> Fields:

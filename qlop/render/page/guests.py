@@ -10,13 +10,15 @@ from typing import TypeVar
 
 from qlop.features.backups.show.backups import HARMLESS
 from qlop.features.survive.show.outlook import outlook_document
-from qlop.model.features.backups import BackupStatus
+from qlop.model.features.backups import BackupState, BackupStatus
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest_addresses import desired_addresses, observed_addresses
+from qlop.model.needs import Need
 from qlop.model.orders import BreakGlass, Freeze, Order, Revoke, Suspend
 from qlop.model.status import SubjectStatus
 from qlop.model.verdict import Converged, Held, held_in
 from qlop.model.view import View
+from qlop.model.waits import need_in
 from qlop.render import history
 from qlop.render.order import subject_of
 from qlop.render.page.approvals import approval_rows, order_rows
@@ -187,29 +189,35 @@ def guest_row(situation: Situation, guest: SubjectStatus) -> Fields:
         "vmid": guest.vmid,
         "node": guest.node,
         "state": situation.state_of(guest),
-        "verdict": _verdict(guest),
+        "verdict": _verdict(situation, guest),
         "hold": held.reason if held else None,
         "why": short(_reason(situation, guest), REASON_LENGTH_MAX),
         "cpu": round(load.cpu, 3) if load else None,
         "memory": round(load.memory_share, 3) if load else None,
         "is_off": guest.power in {None, Power.STOPPED},
-        "backup": backup_cell(backup) if backup or guest.power is not None else None,
+        "backup": backup_cell(situation, backup) if backup or guest.power is not None else None,
     }
 
 
-def backup_cell(backup: BackupStatus | None) -> Fields:
+def backup_cell(situation: Situation, backup: BackupStatus | None) -> Fields:
     """Return the time of the newest backup, whoever has made it, or why there is no time."""
     return {
         "at": backup.newest_at if backup is not None else None,
         "is_read": backup is not None and not backup.is_unread,
-        "has_problem": backup is not None and backup.state not in HARMLESS,
+        "is_good": backup is not None and backup.state is BackupState.GOOD,
+        "needs_person": backup is not None and need_in(situation.status, backup) is Need.PERSON,
     }
 
 
-def _verdict(guest: SubjectStatus) -> str:
+def _verdict(situation: Situation, guest: SubjectStatus) -> str:
     if isinstance(guest.verdict, Converged):
         return "converged"
-    return "held" if isinstance(guest.verdict, Held) and guest.inflight is None else "acting"
+    need = need_in(situation.status, guest)
+    if need is Need.PERSON:
+        return "person"
+    if not isinstance(guest.verdict, Held) or guest.inflight is not None:
+        return "acting"
+    return "kept" if need is Need.INFO else "waits"
 
 
 def _messages(guest: SubjectStatus) -> list[str]:

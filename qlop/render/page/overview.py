@@ -2,27 +2,25 @@
 
 from collections import defaultdict
 from collections.abc import Sequence
-from datetime import datetime, timedelta
 from functools import partial
 
 from qlop.features.dumps.show.dumps import summary_rows
 from qlop.features.gateways.show import gateways
-from qlop.model.features.backups import BackupState, BackupStatus
-from qlop.model.features.drain import DrainState, MoveState, NodeDrain
+from qlop.model.features.drain import DrainState, NodeDrain
 from qlop.model.guest.guest import Power
 from qlop.model.observed.usage import StorageUsage
 from qlop.model.outage import CLUSTER, Cause, Outage, with_guests
 from qlop.model.status import NodeStatus
+from qlop.render.briefing.briefing import Briefing, briefing_of
 from qlop.render.commit import commit_text, short_revision
-from qlop.render.page import attention
-from qlop.render.page.approvals import approval_rows, order_rows, tonight
+from qlop.render.page.approvals import order_rows, tonight
 from qlop.render.page.guests import Filter, RatedGuest, by_urgency, guest_list
+from qlop.render.page.parts import DONE_PERIODS, four_parts, notes_beside_outage
 from qlop.render.page.situation import PROBLEMS, Fields, GuestState, Situation, first_rows
 from qlop.text import line
 
 NAMES_ON_NODE_MAX = 24
 """A node with more guests only counts them."""
-BLOCKED_SHOWN = 2
 STORAGES_SHOWN = 12
 
 
@@ -47,8 +45,12 @@ def headline(situation: Situation) -> Fields:
     }
 
 
-def overview(situation: Situation, wanted: Filter) -> Fields:
-    """Return the overview, with the ``wanted`` guests."""
+def overview(situation: Situation, wanted: Filter, since: str = "") -> Fields:
+    """Return the overview, with the ``wanted`` guests. ``since`` is a key of ``DONE_PERIODS``."""
+    period = DONE_PERIODS.get(since, DONE_PERIODS[""])
+    briefing = briefing_of(situation, since=situation.now - period)
+    rows = (*briefing.down, *briefing.needs_you, *briefing.waits)
+    told = {note.order for row in rows for note in row.notes}
     status, guests = situation.status, by_urgency(situation)
     on_node = defaultdict[str | None, list[RatedGuest]](list)
     for state, guest in guests:
@@ -63,12 +65,11 @@ def overview(situation: Situation, wanted: Filter) -> Fields:
     ]
     return {
         "outages": first_rows(
-            with_guests(situation.outages.values()), partial(_outage, situation)
+            with_guests(situation.outages.values()), partial(_outage, situation, briefing)
         ),
         "totals": _totals(situation),
-        "approvals": approval_rows(situation, status.awaiting_approval),
-        "warnings": first_rows(attention.items(situation)),
-        "orders": order_rows(status.orders),
+        "parts": four_parts(situation, briefing),
+        "orders": order_rows([one for one in status.orders if one.id not in told]),
         "nodes": [_node(situation, node, on_node[node.name]) for node in status.nodes],
         "guests": guest_list(situation, guests, wanted),
         "storages": first_rows(storages, _storage, STORAGES_SHOWN),
@@ -78,7 +79,7 @@ def overview(situation: Situation, wanted: Filter) -> Fields:
     }
 
 
-def _outage(situation: Situation, group: tuple[Outage, Sequence[str]]) -> Fields:
+def _outage(situation: Situation, briefing: Briefing, group: tuple[Outage, Sequence[str]]) -> Fields:
     outage, guests = group
     return {
         "subject": outage.subject,
@@ -89,6 +90,7 @@ def _outage(situation: Situation, group: tuple[Outage, Sequence[str]]) -> Fields
         "detail": outage.detail,
         "remedy": outage.remedy,
         "since": outage.since,
+        "notes": notes_beside_outage(briefing, outage.subject),
         "may_restore": situation.may_restore(outage.subject),
         "guests": first_rows(guests),
         "groups": first_rows(
@@ -103,22 +105,13 @@ def _totals(situation: Situation) -> Fields:
     status = situation.status
     serving = [guest for guest in status.subjects if guest.is_in_service]
     up = sum(one.power is Power.RUNNING and one.name not in situation.outages for one in serving)
-    good = sum(_is_backed_up(one, situation.now) for one in status.backups)
     not_adopted = len(situation.not_adopted())
     return {
         "up": (up, len(serving)),
         "online": (sum(node.online for node in status.nodes), len(status.nodes)),
         "converged": (status.ready, status.wanted - not_adopted),
         "not_adopted": not_adopted,
-        "backed_up": (good, len(status.backups)),
     }
-
-
-def _is_backed_up(found: BackupStatus, now: datetime) -> bool:
-    """Return whether a guest has a good backup. Without a manifest, a weekly one is enough."""
-    if found.state is BackupState.UNDECLARED and found.newest_at is not None:
-        return now - found.newest_at <= timedelta(days=8)
-    return found.state is BackupState.GOOD
 
 
 def _node(situation: Situation, node: NodeStatus, guests: Sequence[RatedGuest]) -> Fields:
@@ -139,14 +132,12 @@ def _node(situation: Situation, node: NodeStatus, guests: Sequence[RatedGuest]) 
 
 
 def _drain(drain: NodeDrain) -> Fields:
-    blocked = [guest for guest in drain.guests if guest.state is MoveState.BLOCKED]
     return {
         "state": drain.state,
         "cause": drain.cause,
         "warning": drain.warning,
         "moved": drain.moved,
         "total": drain.moved + len(drain.guests),
-        "blocked": first_rows(blocked, limit=BLOCKED_SHOWN),
     }
 
 

@@ -4,7 +4,7 @@ import { Icon, Message, Section, html } from "./elements.js";
 import { ago, t } from "./format.js";
 import { isCurrent } from "./state.js";
 
-export function Comparison({ origin, problem, read_at: readAt, rows, rules }) {
+export function Comparison({ origin, problem, read_at: readAt, rows, rules, isWaiting }) {
   const heads = [t("Setting"), t("Manifest"), t("In PVE"), t("Result")];
   return html`<${Section} title=${t("Manifest and PVE")}>
     <div class="card comparison">
@@ -15,7 +15,7 @@ export function Comparison({ origin, problem, read_at: readAt, rows, rules }) {
       </p>
       <table>
         <thead><tr>${heads.map((head) => html`<th>${head}</th>`)}</tr></thead>
-        <tbody>${rows.map(row)}</tbody>
+        <tbody>${rows.map((one) => row(one, isWaiting))}</tbody>
       </table>
       <details>
         <summary>${t("More settings of the manifest")}</summary>
@@ -25,9 +25,9 @@ export function Comparison({ origin, problem, read_at: readAt, rows, rules }) {
   <//>`;
 }
 
-function row({ name, declared, live, pending, result }) {
+function row({ name, declared, live, pending, result }, isWaiting) {
   const [tone, word] = {
-    differs: ["warn", t("Differs")],
+    differs: [isWaiting ? "change" : "warn", t("Differs")],
     pending: ["change", t("Pending")],
     ignored: ["dim", t("Differs, ignored")],
     matches: ["good", t("Matches")],

@@ -12,6 +12,7 @@ const ICONS = {
   bad: "M6.5 6.5l11 11m0-11l-11 11",
   warn: "M12 5v9m0 5v.01",
   change: "M5 12h14m-6-6l6 6-6 6",
+  waits: "M12 4.5V12l5.5 3.5",
   dim: "M7 12h10",
   unknown: "M8.5 8.5a3.5 3.5 0 1 1 5.5 2.9c-1.2.8-2 1.4-2 3.1m0 4.5v.01",
   ascending: "M12 19V5m-6 6l6-6 6 6",
@@ -27,8 +28,9 @@ export function Icon({ name }) {
 export function describe(name) {
   return {
     down: ["bad", t("Down")],
-    attention: ["warn", t("Needs attention")],
+    attention: ["warn", t("Needs you")],
     changing: ["change", t("Changing")],
+    waiting: ["waits", t("Waits")],
     running: ["good", t("Running")],
     stopped: ["dim", t("Stopped")],
     unknown: ["unknown", t("Unknown")],
@@ -97,7 +99,7 @@ export function ListSection({ title, list, row, tone = "" }) {
   return html`<${Section} title=${title} count=${list.total}>
     <ul class="card rows ${tone}">
       ${list.rows.map((item, index) => html`<li key=${item.id ?? index}>${row(item)}</li>`)}
-      ${list.total > list.rows.length && html`<li class="minor">${moreText(list)}: <code>qlop status</code></li>`}
+      ${list.total > list.rows.length && html`<li class="minor">${moreText(list)}: <code>qlop status --all</code></li>`}
     </ul>
   <//>`;
 }

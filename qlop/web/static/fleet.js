@@ -18,7 +18,7 @@ export function Fleet({ clusters, problem }) {
 function row(cluster) {
   const [tone, word] = {
     ok: ["good", t("Nothing is down")],
-    attention: ["warn", t("Needs attention")],
+    attention: ["warn", t("Needs you")],
     down: ["bad", t("Something is down")],
     unknown: ["unknown", t("Unknown")],
   }[state.isLost ? "unknown" : cluster.state];

@@ -35,7 +35,7 @@ export function Guest({ guest, outage, verdict, health, backup, survive, disks, 
     <${Approvals} list=${approvals} />
     <${Orders} list=${orders} />
     ${patch && html`<${Patch} key=${patch.version} name=${name} ...${patch} />`}
-    ${comparison && html`<${Comparison} ...${comparison} />`}
+    ${comparison && html`<${Comparison} ...${comparison} isWaiting=${["changing", "waiting"].includes(guest.state)} />`}
     ${node && html`<${Plots} key=${vmid} name=${name} />`}
     ${disks.length > 0 && html`<${Section} title=${t("Disk space")}>
       <div class="card grid storages">
@@ -54,7 +54,9 @@ function verdictCard(guest, { messages, remedy }) {
   const words = {
     converged: ["good", t("Matches its manifest")],
     acting: ["change", t("qlop is changing it")],
-    held: ["warn", t("Held")],
+    person: ["warn", t("Needs you")],
+    waits: ["waits", t("Waits")],
+    kept: ["dim", t("Kept")],
   }[guest.verdict];
   return card(t("Verdict"), ...words, html`
     ${messages.map((text, index) => html`<p><${Reason} hold=${index ? null : guest.hold} text=${text} /></p>`)}
@@ -75,7 +77,7 @@ function healthCard(health) {
 
 function backupCard(guest, backup) {
   if (!guest.backup) return null;
-  return card(t("Last backup"), backup?.state === "good" ? "good" : "plain", backupAge(guest.backup), backup && html`
+  return card(t("Last backup"), guest.backup.is_good ? "good" : "plain", backupAge(guest.backup), backup && html`
     ${backup.newest_at && html`<p class="minor">${time(backup.newest_at)} · ${backup.storage} · ${size(backup.size_bytes)}</p>`}
     <p><${Message} text=${backup.message} /></p>
     ${backup.needs_qlop && html`<p>${t("No backup is made while qlop is off.")}</p>`}
@@ -86,7 +88,7 @@ function backupCard(guest, backup) {
 export function surviveWords(state) {
   return {
     ready: ["good", t("Ready")],
-    preparing: ["warn", t("Not ready yet")],
+    preparing: ["waits", t("Not ready yet")],
     unknown: ["warn", t("Unknown")],
     late: ["bad", t("The copy is old")],
     broken: ["bad", t("Not ready")],

@@ -70,8 +70,8 @@ function row(guest) {
   </tr>`;
 }
 
-export function backupAge({ at, is_read: isRead, has_problem: hasProblem }) {
-  const tone = hasProblem ? "text warn" : isRead ? "" : "text dim";
+export function backupAge({ at, is_read: isRead, needs_person: needsPerson }) {
+  const tone = needsPerson ? "text warn" : isRead ? "" : "text dim";
   return html`<span class=${tone} title=${at && time(at)}>${at ? ago(at) : isRead ? t("None") : t("Not read")}</span>`;
 }
 

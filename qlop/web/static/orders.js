@@ -34,8 +34,8 @@ export function OrderButton(order) {
     aria-label="${label}: ${order.name ?? order.target}" onClick=${() => update({ order, notice: "" })}>${label}</button>`;
 }
 
-export function Approvals({ list }) {
-  const row = (approval) => html`
+export function approvalRow(approval) {
+  return html`
     ${change(approval)}
     <span class="buttons">
       ${["approve", "tonight", "refuse"].map((kind) => html`<${OrderButton} kind=${kind} target=${approval.action}
@@ -43,7 +43,10 @@ export function Approvals({ list }) {
       ${!state.caller.may_order && html`<code>qlop approve ${approval.id}</code>`}
     </span>
   `;
-  return html`<${ListSection} title=${t("Waiting for approval")} list=${list} row=${row} tone="change" />`;
+}
+
+export function Approvals({ list }) {
+  return html`<${ListSection} title=${t("Waiting for approval")} list=${list} row=${approvalRow} tone="warn" />`;
 }
 
 function change({ summary, impact, tone, reason, changes, commit, hints = [] }) {
@@ -66,7 +69,7 @@ function offeredBackup(offer) {
   </div>`;
 }
 
-export function Orders({ list }) {
+export function Orders({ list, title = t("Orders in force") }) {
   const row = (order) => html`
     <div>
       <b lang="en" class=${order.kind === "break-glass" ? "text bad" : ""}>${order.text}</b>
@@ -74,7 +77,7 @@ export function Orders({ list }) {
     </div>
     <${OrderButton} kind="revoke" target=${order.id} name=${order.text} />
   `;
-  return html`<${ListSection} title=${t("Orders in force")} list=${list} row=${row} />`;
+  return html`<${ListSection} title=${title} list=${list} row=${row} />`;
 }
 
 export class OrderDialog extends Component {

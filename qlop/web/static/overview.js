@@ -1,24 +1,18 @@
-// Show the whole cluster: what is down, what waits for a person, the guests and the nodes.
+// Show the whole cluster: what is down, the four parts of the status, the nodes and the guests.
 
-import { Badge, Chip, ListSection, Message, Meter, Reason, Remedy, Section, Spans, html, moreText } from "./elements.js";
-import { number, size, t } from "./format.js";
+import { Badge, Chip, ListSection, Message, Meter, Section, Spans, html, moreText } from "./elements.js";
+import { size, t } from "./format.js";
 import { GuestList, showGuests } from "./guest_list.js";
-import { Approvals, OrderButton, Orders } from "./orders.js";
+import { OrderButton, Orders } from "./orders.js";
+import { Parts } from "./parts.js";
 import { isCurrent } from "./state.js";
 import { Summary } from "./summary.js";
 
-export function Overview({ outages, totals, approvals, warnings, orders, nodes, storages, guests, dumps, gateways, unmanaged }) {
-  const tone = outages.total ? "bad" : "warn";
-  const notAdopted = totals.not_adopted > 0 && t("{count} guest is not adopted yet|{count} guests are not adopted yet", { count: totals.not_adopted });
+export function Overview({ outages, totals, parts, orders, nodes, storages, guests, dumps, gateways, unmanaged }) {
   return html`
-    <${Summary} outages=${outages} open=${warnings.total + approvals.total} />
-    <dl class="totals">
-      ${total(html`<button class="link" onClick=${() => showGuests({})}>${t("Guests up")}</button>`, totals.up, tone)} ${total(t("Nodes online"), totals.online, tone)}
-      ${total(t("Match their manifests"), totals.converged, "warn", notAdopted)} ${total(t("Backed up"), totals.backed_up, "warn")}
-    </dl>
-    <${Approvals} list=${approvals} />
-    <${ListSection} title=${t("Needs attention")} list=${warnings} row=${warningRow} tone="warn" />
-    <${Orders} list=${orders} />
+    <${Summary} outages=${outages} totals=${totals} />
+    <${Parts} ...${parts} />
+    <${Orders} title=${t("Other orders in force")} list=${orders} />
     <${Section} title=${t("Nodes")} count=${nodes.length}>
       <div class="grid ${nodes.length > 6 ? "dense" : ""}">${nodes.map(nodeCard)}</div>
     <//>
@@ -33,33 +27,6 @@ export function Overview({ outages, totals, approvals, warnings, orders, nodes, 
     <${GuestList} list=${guests} nodes=${nodes} />
     <${ListSection} title=${t("Not managed by qlop")} list=${unmanaged} row=${unmanagedRow} />
   `;
-}
-
-function total(label, [part, whole], toneIfLess, note) {
-  const value = html`<b class=${part < whole ? `text ${toneIfLess}` : ""}>${number(part)}</b> ${t("of {count}", { count: whole })}`;
-  return html`<div class="card">
-    <dt>${label}</dt><dd>${isCurrent() && whole ? value : html`<b>–</b>`}</dd>${note && html`<dd class="minor">${note}</dd>`}
-  </div>`;
-}
-
-function warningRow({ topic, names, hold, message, remedy }) {
-  const topics = {
-    fuse: t("Fuse"),
-    survive: t("If its node dies"),
-    spare: t("No room for a failure"),
-    unreadable: t("Could not be read"),
-    error: t("Error"),
-    warning: t("Warning"),
-    held: t("Held"),
-    backup: t("Backup"),
-    space: t("Disk space"),
-    dump: t("Database dumps"),
-  };
-  return html`<div>
-    <p><span class="badge ${["fuse", "error"].includes(topic) ? "bad" : "warn"}">${topics[topic]}</span> <b>${names}</b></p>
-    <p><${Reason} hold=${hold} text=${message} /></p>
-    <${Remedy} text=${remedy} />
-  </div>`;
 }
 
 function usedMeter(label, space) {
@@ -85,7 +52,7 @@ function nodeCard(node) {
   </article>`;
 }
 
-function drainProgress({ state, cause, warning, moved, total, blocked }) {
+function drainProgress({ state, cause, warning, moved, total }) {
   const [tone, word] = {
     draining: ["change", t("Draining")],
     blocked: ["warn", t("The drain is blocked")],
@@ -96,8 +63,6 @@ function drainProgress({ state, cause, warning, moved, total, blocked }) {
   return html`
     <p><span class="badge ${tone}">${word}</span> ${total > 0 && t("{moved} of {total} guests moved", { moved, total })}</p>
     ${(cause || warning) && html`<p class="minor"><${Message} text="${cause} ${warning}" /></p>`}
-    ${blocked.rows.map((guest) => html`<p><b>${guest.name}:</b> <${Message} text="${guest.message} ${guest.remedy}" /></p>`)}
-    ${blocked.total > blocked.rows.length && html`<p class="minor">${moreText(blocked)}: <code>qlop status</code></p>`}
   `;
 }
 

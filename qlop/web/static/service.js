@@ -88,9 +88,10 @@ function dependencyCard({ needs, needed_by: neededBy }) {
 }
 
 function backupCard({ policy, guests }) {
-  const isGood = guests.total > 0 && guests.total === guests.rows.filter((one) => one.at && !one.has_problem).length;
+  const isGood = guests.total > 0 && guests.total === guests.rows.filter((one) => one.is_good).length;
+  const tone = guests.rows.some((one) => one.needs_person) ? "warn" : isGood ? "good" : policy ? "plain" : "dim";
   const value = policy ? `${policy.schedule} → ${policy.storage}` : t("Not in the manifest");
-  return html`<${Fact} title=${t("Backups")} tone=${policy ? (isGood ? "good" : "warn") : "dim"} value=${value}>
+  return html`<${Fact} title=${t("Backups")} tone=${tone} value=${value}>
     ${policy && html`<p class="minor">${t("Kept:")} ${policy.keep}${lossText(policy, " · ")}</p>`}
     ${guests.rows.map((one) => html`<p>
       <a href=${guestLink(one.guest)}>${one.guest}</a>: ${backupAge(one)} <${Message} text=${one.message} />
@@ -107,6 +108,6 @@ function surviveCard(survive) {
   return html`<${Fact} title=${t("If its node dies")} tone=${tone} value=${value}>
     ${survive.data_loss_max && html`<p class="minor">${lossText(survive)}</p>`}
     ${guests.rows.map(({ message, remedy }) => html`<p><${Message} text=${message} /></p><${Remedy} text=${remedy} />`)}
-    ${guests.total > guests.rows.length && html`<p class="minor">${moreText(guests)}: <code>qlop status</code></p>`}
+    ${guests.total > guests.rows.length && html`<p class="minor">${moreText(guests)}: <code>qlop status --all</code></p>`}
   <//>`;
 }

@@ -1,9 +1,10 @@
 // Say at the top of the page what is down, and why.
 
 import { Chip, Icon, Message, Remedy, guestLink, html, moreText } from "./elements.js";
-import { t, time } from "./format.js";
+import { number, t, time } from "./format.js";
 import { showGuests } from "./guest_list.js";
 import { OrderButton } from "./orders.js";
+import { note } from "./parts.js";
 import { isCurrent, state } from "./state.js";
 
 // Return the most important fact. Problems of qlop itself come first: they make all else doubtful.
@@ -56,7 +57,7 @@ function daemonProblem(remedy) {
   </div></li>`;
 }
 
-export function Summary({ outages, open }) {
+export function Summary({ outages, totals }) {
   const { tone, title, remedy } = headline();
   const problem = daemonProblem(remedy);
   const unknown = isCurrent() && unknownRow(state.site.guests_unknown);
@@ -64,7 +65,7 @@ export function Summary({ outages, open }) {
     <div class="headline">
       <${Icon} name=${tone} />
       <div><h1 aria-live="polite">${title}</h1><p>${checkedText()}</p></div>
-      ${tone === "good" && open > 0 && html`<span class="badge warn">${t("{count} item needs attention|{count} items need attention", { count: open })}</span>`}
+      ${isCurrent() && figures(totals)}
     </div>
     ${(problem || unknown || outages.total > 0) && html`<ul class="rows">
       ${problem} ${outages.rows.map(outageRow)}
@@ -72,6 +73,14 @@ export function Summary({ outages, open }) {
       ${unknown}
     </ul>`}
   </div>`;
+}
+
+function figures({ up, online, converged, not_adopted: notAdopted }) {
+  const figure = (label, [part, whole]) => whole > 0 && html`<div><dt>${label}</dt><dd><b>${number(part)}</b> ${t("of {count}", { count: whole })}</dd></div>`;
+  return html`<dl class="totals">
+    ${figure(t("Guests up"), up)} ${figure(t("Nodes online"), online)} ${figure(t("Match their manifests"), converged)}
+    ${notAdopted > 0 && html`<div><dt>${t("Not adopted yet")}</dt><dd><b>${number(notAdopted)}</b></dd></div>`}
+  </dl>`;
 }
 
 function unknownRow(guests) {
@@ -98,6 +107,7 @@ function outageRow(outage) {
       ${title !== headline().title && html`<h2>${isGuest ? html`<a href=${guestLink(outage.subject)}>${title}</a>` : title}</h2>`}
       ${outage.detail && html`<p><${Message} text=${outage.detail} /></p>`}
       <${Remedy} text=${isGuest ? outage.remedy : t(outage.remedy)} lang=${isGuest ? "en" : state.language} />
+      ${outage.notes.map((one) => note(one, outage.subject))}
       ${groups.rows.map((group) => guestGroup(group, outage.node))}
       ${groups.total > groups.rows.length && html`<button class="chip" onClick=${() => showGuests({ node: outage.node })}>${moreText(groups)}</button>`}
     </div>

@@ -1,0 +1,102 @@
+"""Shorten the four parts of the status for the page, so that an update is small."""
+
+from collections import Counter
+from collections.abc import Collection, Iterable, Sequence
+from dataclasses import replace
+from datetime import timedelta
+from typing import Final
+
+from qlop.features.risks.show.report import COMMAND_LENGTH_MAX
+from qlop.model.features.risks import Risk
+from qlop.model.outage import Cause
+from qlop.render.briefing.briefing import DONE_FOR, Briefing
+from qlop.render.briefing.rows import Note, Row
+from qlop.render.page.approvals import approval_rows
+from qlop.render.page.situation import ROWS_MAX, Fields, Situation, first_rows
+from qlop.render.plan import MESSAGE_LENGTH_MAX, short
+
+DONE_PERIODS: Final = {"": DONE_FOR, "3d": timedelta(days=3), "7d": timedelta(days=7)}
+"""The choices of the part "Done". Each key is also a value of ``qlop status --since``."""
+NAMES_SHOWN = 6
+COMMANDS_SHOWN = 3
+
+_CAUSES = frozenset(cause.value for cause in Cause)
+
+
+def four_parts(situation: Situation, briefing: Briefing) -> Fields:
+    """Return the parts. Each request for approval is a row of its own, because it has buttons."""
+    status, guests = situation.status, {one.name for one in situation.status.subjects}
+    waiting = status.awaiting_approval
+    needed = _with_notes(briefing.needs_you)
+    asked = {one.action.subject for one in waiting}.difference(*(row.names for row in needed))
+
+    def listed(rows: Sequence[Row]) -> Fields:
+        shown = first_rows(_each_kind_first(rows), lambda row: _row(row, guests))
+        return {**shown, "count": _count(rows)}
+
+    risks = status.risks.risks if status.risks is not None else ()
+    return {
+        "approvals": approval_rows(situation, waiting),
+        "needs_you": {**listed(needed), "count": _count(needed) + len(asked)},
+        "waits": listed(_with_notes(briefing.waits)),
+        "done": None if briefing.done is None else listed(briefing.done),
+        "safe": briefing.safe,
+        "risks": listed([*map(_of_risk, risks)]),
+    }
+
+
+def notes_beside_outage(briefing: Briefing, subject: str) -> list[Fields]:
+    """Return what else is the matter with a subject that is down. No other part names it."""
+    rows = _with_notes(row for row in briefing.down if subject in row.names)
+    return [_note(note) for row in rows for note in row.notes]
+
+
+def _with_notes(rows: Iterable[Row]) -> list[Row]:
+    """Return the rows without the outages and requests, which the page draws in its own way."""
+    kept = (
+        replace(row, notes=tuple(n for n in row.notes if not n.request and n.topic not in _CAUSES))
+        for row in rows
+    )
+    return [row for row in kept if row.notes]
+
+
+def _count(rows: Sequence[Row]) -> int:
+    return sum(len(row.names) or 1 for row in rows)
+
+
+def _each_kind_first(rows: Sequence[Row]) -> list[Row]:
+    """Return the rows so that many of one kind don't push another kind out of the list."""
+    seen, first, rest = Counter[object](), list[Row](), list[Row]()
+    for row in rows:
+        kind = tuple((note.topic, note.hold) for note in row.notes)
+        seen[kind] += 1
+        (first if seen[kind] <= ROWS_MAX // 3 else rest).append(row)
+    return first + rest if len(rows) > ROWS_MAX else [*rows]
+
+
+def _row(row: Row, guests: Collection[str]) -> Fields:
+    return {
+        "names": first_rows(row.names, lambda name: (name, name in guests), NAMES_SHOWN),
+        "notes": [*map(_note, row.notes[:ROWS_MAX])],
+    }
+
+
+def _note(note: Note) -> Fields:
+    """Return a note. A message with a command stays whole, so that the command works."""
+    message = note.message if "`" in note.message else short(note.message, MESSAGE_LENGTH_MAX)
+    return {
+        "topic": note.topic,
+        "hold": note.hold,
+        "message": message,
+        "remedy": note.remedy.splitlines(),
+        "order": note.order,
+    }
+
+
+def _of_risk(risk: Risk) -> Row:
+    commands = risk.commands
+    if len(commands) > COMMANDS_SHOWN or any(len(one) > COMMAND_LENGTH_MAX for one in commands):
+        commands = ("qlop status --all",)
+    remedy = "\n".join((risk.remedy, *(f"`{one}`" for one in commands)))
+    note = Note(topic=risk.kind.value, message=risk.message, remedy=remedy)
+    return Row(names=tuple(one.name for one in risk.guests), notes=(note,))

@@ -1,0 +1,101 @@
+// Show the four parts of `qlop status`: what needs a person, what waits, what was done, and whether data is safe.
+
+import { Icon, Message, guestLink, html, moreText } from "./elements.js";
+import { number, t } from "./format.js";
+import { OrderButton, approvalRow } from "./orders.js";
+import { filter, isCurrent, state } from "./state.js";
+
+export function Parts({ approvals, needs_you: needsYou, waits, done, safe, risks }) {
+  const since = state.route.query.get("since") ?? "";
+  return html`<div class="card parts">
+    <${Part} title=${t("Needs you")} count=${needsYou.count} tone="warn" none=${t("Nothing needs you.")}>
+      ${approvals.rows.map((approval) => html`<li key=${approval.id} class="approval">${approvalRow(approval)}</li>`)}
+      ${more(approvals, "qlop status --all")} ${rows(needsYou)}
+    <//>
+    <${Part} title=${t("Waits")} count=${waits.count} none=${t("Nothing waits.")}>${rows(waits)}<//>
+    <${Part} title=${t("Done")} count=${done?.count ?? 0} none=${done && t("qlop has changed nothing.")} choice=${periods(since)}>
+      ${done && rows(done, `qlop status --all${since && ` --since ${since}`}`)}
+    <//>
+    <${Part} title=${t("Safe?")}>
+      <li><div>
+        ${safe.map(safety)}
+        ${risks.total > 0 && html`<details><summary>${t("Reasons, and what to do")}</summary><ul class="rows">${rows(risks)}</ul></details>`}
+      </div></li>
+    <//>
+  </div>`;
+}
+
+// An empty part says "nothing" only if qlop knows that.
+function Part({ title, count, tone = "", none, choice, children }) {
+  return html`<section aria-label=${title} class=${count > 0 ? tone : ""}>
+    <div class="head"><h2>${title} ${count > 0 && html`<span class="count">${number(count)}</span>`}</h2>${choice}</div>
+    <ul class="rows">${count === 0 ? html`<li class="none">${(isCurrent() && none) || t("Not read")}</li>` : children}</ul>
+  </section>`;
+}
+
+function periods(since) {
+  const days = (count) => t("{count} days", { count });
+  const choices = [["", t("{count} hour|{count} hours", { count: 24 })], ["3d", days(3)], ["7d", days(7)]];
+  return html`<select aria-label=${t("Period")} value=${since} onChange=${(event) => filter({ since: event.target.value })}>
+    ${choices.map(([value, label]) => html`<option value=${value}>${label}</option>`)}
+  </select>`;
+}
+
+function more(list, command) {
+  return list.total > list.rows.length && html`<li key="more" class="minor"><span>${moreText(list)}: <code>${command}</code></span></li>`;
+}
+
+function rows(list, command = "qlop status --all") {
+  return html`
+    ${list.rows.map((row, index) => html`<li key=${row.notes.find((one) => one.order)?.order ?? index}>
+      ${row.names.total > 0 && names(row.names)}
+      <div>${row.notes.map((one) => note(one, row.names.rows[0]?.[0]))}</div>
+    </li>`)}
+    ${more(list, command)}
+  `;
+}
+
+function names(list) {
+  const name = ([text, isGuest], index) => html`${index > 0 && ", "}${isGuest ? html`<a href=${guestLink(text)}>${text}</a>` : text}`;
+  return html`<p class="names">${list.rows.map(name)}${list.total > list.rows.length && html` <span class="minor">${moreText(list)}</span>`}</p>`;
+}
+
+// The messages are English. In another language, their topic comes first.
+function topicOf(topic) {
+  const word = {
+    fuse: t("Fuse"),
+    survive: t("If its node dies"),
+    spare: t("No room for a failure"),
+    unreadable: t("Could not be read"),
+    error: t("Error"),
+    warning: t("Warning"),
+    backup: t("Backup"),
+    space: t("Disk space"),
+    dump: t("Database dumps"),
+    health: t("Health"),
+    drift: t("Differs"),
+    drain: t("In maintenance"),
+    order: t("Orders in force"),
+    changing: t("Changing"),
+    backups: t("Backups"),
+    restore: t("Restore tests"),
+    failure: t("If a node fails"),
+  }[topic];
+  return word && state.language !== "en" && `${word}. `;
+}
+
+export function note({ topic, hold, message, remedy, order }, name = "") {
+  const hasButton = order && state.caller.may_order;
+  return html`<div class="note">
+    <div>
+      <p>${hold && state.language !== "en" ? `${t(hold)}. ` : topicOf(topic)}<${Message} text=${message} /></p>
+      ${!hasButton && remedy.map((text) => html`<p class="remedy"><${Message} text=${text} /></p>`)}
+    </div>
+    ${order && html`<${OrderButton} kind="revoke" target=${order} name=${`${name} ${message}`.trim()} />`}
+  </div>`;
+}
+
+function safety({ topic, text, tone }) {
+  const icon = !isCurrent() ? "unknown" : ["good", "warn", "bad"].includes(tone) ? tone : "dim";
+  return html`<p class="safety ${icon}"><${Icon} name=${icon} /><span>${topicOf(topic)}<${Message} text=${text} /></span></p>`;
+}
