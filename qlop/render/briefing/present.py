@@ -134,7 +134,8 @@ def _of_order(order: Order, status: Status, told: Collection[str]) -> Iterator[E
             return
     why = f": {order.reason}" if order.reason else ""
     remedy = f"To end it: `qlop revoke {order.id}`."
-    yield name, Note(topic="order", message=f"{text}, by {order.by}{why}", remedy=remedy)
+    message = f"{text}, by {order.by}{why}"
+    yield name, Note(topic="order", message=message, remedy=remedy, order=order.id)
 
 
 def _deletions(situation: Situation) -> Iterator[Entry]:

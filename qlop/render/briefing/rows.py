@@ -3,6 +3,7 @@
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field, replace
 
+from qlop.model.ids import OrderId
 from qlop.model.plan.plan import Planned
 from qlop.model.verdict import Hold
 
@@ -19,6 +20,8 @@ class Note:
     """Lines that only the whole status shows."""
     request: Planned | None = field(default=None, compare=False, repr=False)
     """The action that waits for approval. In a shared row, it is that of the first guest."""
+    order: OrderId | None = field(default=None, compare=False, repr=False)
+    """The order that the remedy ends."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
