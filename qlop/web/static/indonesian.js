@@ -45,7 +45,6 @@ export default {
   "Run `systemctl status qlop`. Guests keep running without qlop.": "Jalankan `systemctl status qlop`. Guest tetap berjalan tanpa qlop.",
   "{count} node is offline|{count} nodes are offline": "{count} node offline",
   "{count} guest is down|{count} guests are down": "{count} guest terganggu",
-  "{count} item needs attention|{count} items need attention": "{count} hal perlu perhatian",
   "The state of the cluster is unknown": "Kondisi klaster tidak diketahui",
   "The state of {name} is unknown|The state of {count} guests is unknown": "Kondisi {name} tidak diketahui|Kondisi {count} guest tidak diketahui",
   "The cluster has no quorum": "Klaster tidak memiliki kuorum",
@@ -64,9 +63,23 @@ export default {
   "Check that qlop can reach the networks of the guests.": "Pastikan qlop dapat menjangkau jaringan guest.",
   "Check the power and the network of the node.": "Periksa listrik dan jaringan node tersebut.",
 
+  // The four parts
+  "Needs you": "Perlu tindakan",
+  "Waits": "Menunggu",
+  "Done": "Selesai",
+  "Safe?": "Aman?",
+  "Nothing needs you.": "Tidak ada yang perlu tindakan Anda.",
+  "Nothing waits.": "Tidak ada yang menunggu.",
+  "qlop has changed nothing.": "qlop tidak mengubah apa pun.",
+  "Period": "Periode",
+  "{count} days": "{count} hari",
+  "Restore tests": "Uji pemulihan",
+  "If a node fails": "Jika satu node mati",
+  "Reasons, and what to do": "Alasan dan yang perlu dilakukan",
+  "Other orders in force": "Perintah lain yang berlaku",
+
   // The overview
   "Down": "Gangguan",
-  "Needs attention": "Perlu perhatian",
   "Changing": "Sedang diubah",
   "Running": "Berjalan",
   "Stopped": "Berhenti",
@@ -76,7 +89,6 @@ export default {
   "Guests up": "Guest aktif",
   "Nodes online": "Node online",
   "Match their manifests": "Sesuai manifes",
-  "Backed up": "Sudah dicadangkan",
   "of {count}": "dari {count}",
   "Nodes": "Node",
   "Node": "Node",
@@ -96,7 +108,6 @@ export default {
   "Could not be read": "Tidak dapat dibaca",
   "Error": "Kesalahan",
   "Warning": "Peringatan",
-  "Held": "Ditahan",
   "Backup": "Cadangan",
   "Memory": "Memori",
   "{count} guest|{count} guests": "{count} guest",
@@ -117,13 +128,14 @@ export default {
   "Sort by": "Urutkan menurut",
   "{title}, ascending": "{title}, menaik",
   "{title}, descending": "{title}, menurun",
-  "{count} guest is not adopted yet|{count} guests are not adopted yet": "{count} guest belum diadopsi",
+  "Not adopted yet": "Belum diadopsi",
   "Only problems": "Hanya masalah",
-  "No backup": "Tidak ada cadangan",
+  "None": "Tidak ada",
   "{first}–{last} of {total}": "{first}–{last} dari {total}",
   "Previous": "Sebelumnya",
   "Next": "Berikutnya",
   "Matches its manifest": "Sesuai manifes",
+  "Kept": "Dipertahankan",
   "qlop is changing it": "Sedang diubah oleh qlop",
 
   // Services
@@ -191,6 +203,7 @@ export default {
   "Read": "Baca",
   "Written": "Tulis",
   "Peak {value}": "Puncak {value}",
+  "No data": "Tidak ada data",
   "No data for this period.": "Tidak ada data untuk periode ini.",
 
   // The manifest beside PVE
