@@ -84,4 +84,5 @@ def event_document(event: Event) -> Document:
         "subject": event.subject,
         "message": event.message,
         "action": event.action,
+        "need": json_value(event.need),
     }

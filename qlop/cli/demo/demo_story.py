@@ -108,7 +108,7 @@ class Story:
         for outage in documents_in(status["down"]):
             name = str(outage["subject"])
             self._down.add(name)
-            if name in self._ready and name not in before:
+            if name in self._ready - self._disturbed - before:
                 self._disturbed.add(name)
                 if outage["cause"] in _DOWN:
                     yield "down", name, str(outage["message"])

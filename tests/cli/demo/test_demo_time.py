@@ -103,7 +103,6 @@ def test_example_site_needs_less_time_than_one_interval_and_80_lines(
     assert sum("  approval needed  " in one for one in built) == 5
     assert [re.split("  +", one)[1:3] for one in accident] == [
         ["differs", "spk"],
-        ["down", "spk"],
         ["started", "spk"],
         ["ready again", "spk"],
     ], accident

@@ -2,6 +2,7 @@
 
 import io
 import json
+import re
 import subprocess
 from dataclasses import replace
 from pathlib import Path
@@ -13,11 +14,16 @@ from rich.live import Live
 from qlop.cli.daemon_client import DaemonReply
 from qlop.cli.demo import demo_view
 from qlop.cli.demo.demo_setup import DemoSetup
+from qlop.cli.demo.demo_story import Story
 from qlop.cli.demo.demo_view import Dashboard, DemoStatus, EventLines
+from qlop.model.event import EventKind
+from qlop.model.guest.guest import Power
+from qlop.model.needs import Need
 from qlop.model.verdict import Act
 from qlop.render import event, status
 from qlop.settings.values import Address
 from qlop.text.json_value import Plain
+from qlop.text.line import plain
 from tests.render import worlds
 
 
@@ -156,3 +162,25 @@ def test_event_key_identifies_an_event() -> None:
         "2026-03-01T07:58:45.000Z/node-lost/pve2/node pve2 is offline"
     )
     assert demo_view.event_key("x") == "x"
+
+
+def test_story_tells_of_a_guest_that_goes_down_without_an_action_of_qlop() -> None:
+    up = replace(worlds.STATUS.subjects[2], is_in_service=True, health=None)
+    off, story = replace(up, power=Power.STOPPED), Story()
+    calm = replace(worlds.STATUS, objects=(), quorate=True, reconciled_at=worlds.STATUS.at)
+
+    told = [
+        plain(story.news(status.status_document(replace(calm, subjects=(one,)))))
+        for one in (up, up, off, off, up)
+    ]
+
+    titles = [re.split("  +", one)[1] if one else "" for one in told]
+    assert titles == ["ready", "", "down", "", "ready again"]
+
+
+@pytest.mark.parametrize(("need", "is_told"), [(Need.PERSON, True), (Need.WAITS, False)])
+def test_story_of_the_build_has_only_the_holds_that_need_a_person(need, is_told) -> None:
+    held = replace(worlds.EVENTS[0], kind=EventKind.SUBJECT_HELD, subject="web", need=need)
+
+    assert Story().tells(event.event_document(held)) is is_told
+    assert Story(is_built=True).tells(event.event_document(held))
