@@ -55,6 +55,7 @@ class WaitClock:
     _first: datetime | None = None
     _begun: dict[str, dict[tuple[object, Rule], datetime]] = field(default_factory=dict)
     """For each key: its present state, and the failures since the subject last matched."""
+    _last: Mapping[str, Wait] = field(default_factory=dict)
 
     def waits(self, status: Status) -> Mapping[str, Wait]:
         """Return ``Status.waits`` for the status of a new cycle."""
@@ -80,13 +81,15 @@ class WaitClock:
             since = known.get(what, status.at)
             is_late = rule.patience is not None and status.at - since >= rule.patience
             if isinstance(state, Held):
-                is_moving = is_busy and not is_late
+                # Any action may be progress for a queue. It does not end a problem, though.
+                is_moving = is_busy and not (key in self._last and self._last[key].is_late)
                 if rule.follows and (is_moving or _is_explained(state, unsettled, status)):
                     since, is_late = status.at, False
                 is_late = is_late and (state.until is None or state.until <= status.at)
             begun[what] = since
             is_known = since > self._first and (is_late or not rule.follows)
             found[key] = Wait(since=since, is_late=is_late, is_start_known=is_known)
+        self._last = found
         return found
 
 

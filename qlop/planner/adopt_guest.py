@@ -249,6 +249,7 @@ def _identity_hold(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGues
             message=f"{who} can't be adopted: it is hibernated, and PVE refuses"
             " changes until it has been started.",
             remedy="Start it in PVE, then shut it down.",
+            is_stuck=True,
         )
     in_flight = builder.source.history.inflight.values()
     if any(action.intended.vmid == guest.vmid for action in in_flight):

@@ -95,10 +95,10 @@ def _as_in(status: Status, found: Explanation) -> Explanation:
     shown = next((one for one in status.everything if one.name == found.name), None)
     if shown is None or found.verdict is None:
         return found
-    wait = status.waits.get(key_of(shown))
-    found = replace(found, is_late=wait is not None and wait.is_late)
     if isinstance(found.verdict.verdict, Converged):
         found = replace(found, verdict=replace(found.verdict, verdict=shown.verdict))
+    wait = status.waits.get(key_of(shown))
+    found = replace(found, is_late=wait is not None and wait.is_late)
     if not isinstance(shown, SubjectStatus):
         return found
     return replace(

@@ -54,6 +54,7 @@ def why_not_writable(builder: PlanBuilder, guest: ObservedGuest, change: str = "
             reason=Hold.LOCKED,
             message=f"{change} when the guest is no longer locked ({guest.lock or 'suspended'}).",
             remedy="Wait for the task that locked the guest. If it is hibernated, start it.",
+            has_task=guest.vmid in builder.tasks or guest.lock == "backup",
         )
     task = builder.tasks.get(guest.vmid)
     if task is None:
