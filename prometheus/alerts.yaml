@@ -36,7 +36,7 @@ groups:
         annotations:
           summary: qlop has changed nothing for 10 minutes, because something prevents it.
           description: >-
-            Run `qlop status`. The line "stalled" gives the reason, for example a cluster without
+            Run `qlop status`. The part NEEDS YOU gives the reason, for example a cluster without
             quorum or an error in the manifests.
 
       - alert: QlopJournalFailing
@@ -696,7 +696,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: A load balancer has a problem with a server or a certificate.
-          description: Run `qlop status`, and read the lines that begin with route.
+          description: Run `qlop status --all`, and read the lines that begin with route.
 
   - name: qlop-exporters
     rules:

@@ -47,7 +47,7 @@ def compose(notices: Sequence[Notice], sender: Sender, forgotten: int = 0) -> Me
                 "",
             ]
     if left_out := len(ordered[LISTED_MAX:]) + forgotten:
-        lines.append(f"Not listed: {left_out} more. See `qlop status`.")
+        lines.append(f"Not listed: {left_out} more. See `qlop status --all`.")
     body = "\n\n".join(filter(None, ("\n".join(lines).strip(), sender.page_url)))
     title = f"[{sender.name}] {_headline(ordered[0], sender)}{_others(ordered[1:])}"
     if ordered[0].ended_at is not None:

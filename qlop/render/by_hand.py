@@ -15,7 +15,7 @@ from qlop.text.json_value import Document, json_value
 from qlop.text.line import Line, Span, Tone, line
 
 UNDONE_SHOWN = timedelta(days=3)
-"""How long the status says what qlop has undone. On Monday it still shows the weekend."""
+"""How long qlop reminds people of the way back to an undone change."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -136,18 +136,18 @@ def verdict_spans(subject: SubjectStatus | ObjectStatus) -> tuple[Span, Span]:
             is_sick = isinstance(subject, SubjectStatus) and subject.is_unhealthy
             return Span("matches", Tone.PLAIN if is_sick else Tone.GOOD), Span(note, Tone.DIM)
         case Act(actions=actions, held=held):
-            rest = f"; other changes are held: {_hold_text(subject, held)}" if held else ""
+            rest = f"; other changes are held: {_hold_text(held)}" if held else ""
             planned = f"{counted(len(actions), 'action')} planned"
             return Span("changing", Tone.CHANGE), Span(f"{running or planned}{rest}")
         case Held() as held if isinstance(subject, SubjectStatus) and subject.is_kept:
             return Span("kept", Tone.DIM), Span(f"{held.message} {held.remedy}", Tone.DIM)
         case Held() as held:
             word = Span("changing", Tone.CHANGE) if running else Span("held", Tone.WARN)
-            return word, Span(running or _hold_text(subject, held))
+            return word, Span(running or _hold_text(held))
         case _ as never:
             assert_never(never)
 
 
-def _hold_text(subject: SubjectStatus | ObjectStatus, held: Held) -> str:
+def _hold_text(held: Held) -> str:
     name = f"[{held.reason.value}]"
     return name if need_of(held) is Need.PERSON else f"{held.message} {name}"

@@ -29,4 +29,6 @@ def hint(name: str, known: tuple[str, ...]) -> str:
     if len(known) <= NAMES_MAX:
         return f"known: {', '.join(known)}"
     close = get_close_matches(name, known, n=3)
-    return f"did you mean {' or '.join(close)}?" if close else "`qlop status` shows all names"
+    return (
+        f"did you mean {' or '.join(close)}?" if close else "`qlop status --all` shows all names"
+    )

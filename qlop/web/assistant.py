@@ -68,7 +68,8 @@ def _status(view: View, _: str) -> list[Line]:
     if view.status is None:
         raise _no_data(view)
     shown = replace(view.status, awaiting_approval=_without_notes(view.status.awaiting_approval))
-    return status.status_lines(shown, now=view.now, stale_after=health.stale_after(view))
+    limit = health.stale_after(view)
+    return status.status_lines(shown, now=view.now, stale_after=limit, is_whole=True)
 
 
 def _plan(view: View, _: str) -> list[Line]:

@@ -20,11 +20,11 @@ ROOT = Path(__file__).parents[2]
 @pytest.mark.parametrize(
     ("typed", "right"),
     [
-        ("list", "`qlop status`"),
+        ("list", "`qlop status --all`"),
         ("diff", "`qlop plan`"),
         ("logs web", "`qlop history`"),
         ("stop web", "`power: stopped` and `onBoot: false`"),
-        ("vm list", "`qlop status`"),
+        ("vm list", "`qlop status --all`"),
         ("delete web", "remove its manifest"),
         ("destory web", "remove its manifest"),
         ("rollback", "`git revert`"),

@@ -58,7 +58,7 @@ def test_backups_of_a_guest_from_the_manifest_to_the_report(
         _, out, err = qlop(capsys, "apply")
         assert "keep-last=1 also applies to 2 backups that qlop did not make" in out, out + err
         code, out, _ = qlop(capsys, "status")
-        found = re.search(r"qlop approve (\w+)", out)
+        found = re.search(r"`qlop approve (\S+)`", out)
         assert found is not None, out
         shell = Shell(directory=tmp_path, replace={"75e74607": found[1]})
         guide.run(shell, "approve")

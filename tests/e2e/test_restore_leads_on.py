@@ -156,9 +156,9 @@ def test_swap_to_yesterday_uses_the_shown_backup_and_asks_only_for_a_new_one(sit
 
     assert swapped.returncode == 0, swapped
     assert [one for one in site.cluster.changes if older in one.params]
-    shown = " ".join(site.qlop("status").stdout.split())
+    shown = " ".join(site.qlop("status", "--all").stdout.split())
     status = json.loads(site.qlop("status", "--json").stdout)
-    assert shown.startswith("Needs attention: 1 problem."), shown
+    assert "NEEDS YOU (1)" in shown, shown
     assert "have not followed it to VMID 10001: it has no backup yet" in shown
     assert "kept The guest was replaced by guest 10001" in shown
     assert (status["ready"], status["wanted"], len(status["guests"])) == (1, 1, 2)

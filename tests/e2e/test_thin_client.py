@@ -49,7 +49,7 @@ def test_answer_is_that_of_the_complete_command_line(site, words):
 def test_colors_are_only_for_a_terminal(site, words):
     code, text, heavy = started(site, *words.split(), "-c", site.environment["QLOP_CONFIG"])
 
-    assert (code, heavy, "web" in text, "\x1b" in text) == (0, set(), True, False)
+    assert (code, heavy, "match" in text, "\x1b" in text) == (0, set(), True, False)
     assert "\x1b[" in started(site, *words.split(), FORCE_COLOR="1")[1]
 
 

@@ -105,4 +105,4 @@ def test_daemon_gives_the_answer_without_and_with_manifests(tmp_path: Path) -> N
             served.wait_until(daemon.is_converged)
 
             served.wait_until(lambda: without_backup() == ["erp", "web"])
-            assert "Are we safe?\n  Recent backups: 0 of 2" in site.qlop("status").stdout
+            assert "SAFE?\n  Backups: 0 of 2" in site.qlop("status").stdout

@@ -76,7 +76,8 @@ def _maintain(guide: Guide, shell: Shell, node: SimulatedNode) -> None:
     output = shell.run(script, typed="yes\npve3\n", code=1)  # Ctrl-D at the second node.
     assert "Node pve3 is done" in output
     assert "To continue: `qlop maintain --all --include-unmanaged`" in output
-    assert "The maintenance of node pve2 was interrupted" in shell.run("qlop status --fresh")
+    status = " ".join(shell.run("qlop status --fresh").split())
+    assert "The maintenance of node pve2 was interrupted" in status
     assert "Done: pve3." in shell.run(f"{script} --dry-run")
     shell.run("qlop maintain --cancel")
     assert "Continuing" not in shell.run(f"{script} --dry-run", code=3)

@@ -82,7 +82,8 @@ def test_tutorial_needs_no_cluster(guide: Guide, tmp_path: Path) -> None:
             assert "not interrupted" in report
             assert "by Ani: Describe the web server" in " ".join(report.split())
             status = guide.take("qlop status")
-            wait_until(lambda: "running, healthy" in run(status), why=lambda: run(status))
+            wait_until(lambda: "Nothing is down." in run(status), why=lambda: run(status))
+            assert "running, healthy" in run("qlop status --all")
             (page,) = re.findall(r"http://127\S+", terminal.text)
             with urllib.request.urlopen(f"{page}page/overview") as answer:
                 assert b'"web"' in answer.read()

@@ -125,7 +125,7 @@ def test_reboot_is_refused_then_approved_for_tonight_then_made_now(
 
     order(page, "Refuse: simrs", "not in this week")
     wait_until(lambda: "ani has refused" in hospital.site.qlop("explain", "simrs").stdout)
-    assert "refuse reboot of simrs" in hospital.site.qlop("status").stdout
+    assert "refuse reboot of simrs" in hospital.site.qlop("status", "--all").stdout
     revoke_decision(hospital, "refuse")
 
     order(page, "Tonight, 01:00 WIB: simrs", "after the late shift")
@@ -220,7 +220,7 @@ def test_watch_follows_the_daemon(hospital: Hospital, guide: Guide) -> None:
     with PseudoTerminal(clean_environment(settings), *arguments) as terminal:
         terminal.wait_for("No daemon answers")
         link.hardlink_to(socket)
-        assert "Are we safe?" in terminal.wait_for(" WIB")
+        assert "SAFE?" in terminal.wait_for(" WIB")
         terminal.process.send_signal(signal.SIGINT)
 
         assert terminal.exit_code() == 0

@@ -7,6 +7,7 @@ from datetime import timedelta
 import pytest
 
 from qlop.model.features.drain import NodeFailure
+from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition, Health
 from qlop.model.ids import GuestName, ObjectId
 from qlop.model.status import ObjectStatus
@@ -20,6 +21,7 @@ from tests.render import worlds
 from tests.scenarios import stage, story
 
 SCREEN = 40
+CALM = "Nothing is down.\nNEEDS YOU "
 LONG = "The reason is long, and each of its words matters. " * 6 + "This is its end."
 GOOD = replace(
     worlds.STATUS,
@@ -79,13 +81,14 @@ def test_unknown_health_is_not_called_bad() -> None:
         with_last(health=Health(condition=Condition.UNKNOWN, since=worlds.NOW, message="?"))
     )
 
-    assert ("\nHealth unknown\n  app-299: ?" in text, "Not healthy" in text) == (True, False)
+    assert ("app-299  health unknown: ?" in text, "healthy" in text) == (True, False)
 
 
 def test_good_day_is_short_and_the_whole_status_has_the_rest() -> None:
     short, whole = text_of(GOOD), text_of(GOOD, is_whole=True)
 
-    assert short.startswith("All is well. 300/300 guests match their manifests.\n")
+    assert short.startswith("Nothing is down.\nNEEDS YOU (0)\nWAITS (0)\n")
+    assert "300/300 guests match their manifests." in short
     assert short.count("\n") < SCREEN // 2
     for left_out in ("app-299", "If a node fails", "haproxy.cfg"):
         assert (left_out in short, left_out in whole) == (False, True)
@@ -96,18 +99,23 @@ def test_good_day_is_short_and_the_whole_status_has_the_rest() -> None:
     [
         (with_last(is_in_service=True, was_deleted=True), "DOWN: 1 guest."),
         (replace(GOOD, nodes=worlds.STATUS.nodes), "DOWN: 1 node."),
-        (with_last(verdict=worlds.HELD), "Needs attention: 1 problem. 299/300"),
-        (with_last(warnings=("memory differs",)), "Needs attention: 1 problem."),
+        (with_last(verdict=worlds.HELD), CALM + "(1)"),
+        (with_last(warnings=("memory differs",)), CALM + "(1)"),
         (
             with_last(health=Health(condition=Condition.UNKNOWN, since=worlds.NOW, message="?")),
             "Health unknown: 1 guest.",
         ),
-        (replace(GOOD, findings=(worlds.FINDING,)), "Needs attention: 1 problem."),
-        (replace(GOOD, fuses=(worlds.FUSE,)), "Needs attention: 1 problem."),
-        (replace(GOOD, dumps=worlds.DUMPS), "Needs attention: 3 problems."),
-        (replace(GOOD, awaiting_approval=(worlds.REBOOT,)), "Needs attention: 1 approval."),
-        (with_last(verdict=Held(reason=Hold.WINDOW, message="x")), "Changes are under way"),
-        (replace(GOOD, stalled="the journal is full"), "Stalled: the journal"),
+        (with_last(power=Power.UNKNOWN), "State unknown: 1 guest."),
+        (replace(GOOD, observed_at=None), "The cluster has not been read yet."),
+        (replace(GOOD, findings=(worlds.FINDING,)), CALM + "(1)"),
+        (replace(GOOD, fuses=(worlds.FUSE,)), CALM + "(1)"),
+        (replace(GOOD, dumps=worlds.DUMPS), CALM + "(2)"),
+        (replace(GOOD, awaiting_approval=(worlds.REBOOT,)), CALM + "(1)"),
+        (with_last(verdict=Held(reason=Hold.WINDOW, message="x")), CALM + "(0)\nWAITS (1)"),
+        (
+            replace(GOOD, stalled="the journal is full"),
+            CALM + "(1)\n  qlop can't make changes: the",
+        ),
         (replace(GOOD, stalled="no lease", nodes=worlds.STATUS.nodes), "DOWN: 1 node."),
         (replace(GOOD, quorate=False), "The state of the cluster is unknown."),
         (replace(GOOD, at=GOOD.at + timedelta(hours=1)), "The following data is OLD"),
@@ -128,7 +136,7 @@ def test_long_message_and_name_are_whole() -> None:
     text = text_of(with_last(name=name, verdict=held))
 
     assert too_long(text) == []
-    assert f"{name}: {LONG}" in " ".join(text.split())
+    assert f"{name} {LONG}" in " ".join(text.split())
     assert command in text
 
 
@@ -142,7 +150,7 @@ def test_many_problems_of_one_kind_do_not_hide_another() -> None:
 
     text = text_of(status)
 
-    assert "and 294 more of this kind: `qlop status --all`" in text
+    assert "and 294 more: `qlop status --all`" in text
     assert worlds.HELD.remedy in text
     assert text.count("\n") <= SCREEN + 10
     assert "Guest 398 waits." in text_of(status, is_whole=True)
@@ -152,7 +160,7 @@ def test_node_has_the_same_number_of_guests_as_on_the_page() -> None:
     page = overview(situation_of(GOOD, now=GOOD.at, is_old=False), Filter())
 
     assert page["nodes"][0]["guests"]["total"] == 300 != GOOD.nodes[0].guests
-    assert "pve1  online  300 " in text_of(GOOD)
+    assert "pve1  online  300 " in text_of(GOOD, is_whole=True)
 
 
 @pytest.mark.parametrize(
@@ -161,5 +169,6 @@ def test_node_has_the_same_number_of_guests_as_on_the_page() -> None:
 def test_bad_day_of_a_story_fits(name) -> None:
     text = text_of(stage.play(story.read(name)).last.status)
 
-    assert text.startswith(("DOWN", "Needs attention"))
+    assert text.startswith(("DOWN", CALM))
+    assert "NEEDS YOU (0)" not in text or text.startswith("DOWN")
     assert too_long(text) == []

@@ -71,7 +71,9 @@ def test_plan_as_json() -> None:
 def test_status_as_text() -> None:
     golden.check(
         "status.txt",
-        line.plain(status.status_lines(worlds.STATUS, now=worlds.NOW, stale_after=STALE)),
+        line.plain(
+            status.status_lines(worlds.STATUS, now=worlds.NOW, stale_after=STALE, is_whole=True)
+        ),
     )
 
 
@@ -110,7 +112,9 @@ def test_guest_and_node_that_were_not_seen_are_not_shown_as_absent() -> None:
         worlds.STATUS, at=worlds.NOW, subjects=(worlds.subject(worlds.APM, None, held),)
     )
 
-    text = line.plain(status.status_lines(unseen, now=worlds.NOW, stale_after=STALE))
+    text = line.plain(
+        status.status_lines(unseen, now=worlds.NOW, stale_after=STALE, is_whole=True)
+    )
 
     assert "pve2  not seen" in text
     assert "apm - - not seen held" in " ".join(text.split())
@@ -122,7 +126,9 @@ def test_node_that_was_not_seen_is_not_shown_as_online() -> None:
     nodes = tuple(replace(node, online=True, seen=False) for node in worlds.STATUS.nodes)
     unseen = replace(worlds.STATUS, at=worlds.NOW, nodes=nodes)
 
-    text = line.plain(status.status_lines(unseen, now=worlds.NOW, stale_after=STALE))
+    text = line.plain(
+        status.status_lines(unseen, now=worlds.NOW, stale_after=STALE, is_whole=True)
+    )
 
     assert "pve1  not seen" in text
     assert "online" not in text
@@ -499,12 +505,11 @@ def test_unhealthy_guests_come_first() -> None:
     lis = replace(worlds.subject(GuestName("lis"), 10009, Converged()), health=health)
     sick = replace(worlds.STATUS, subjects=(*worlds.STATUS.subjects, lis))
 
-    text = line.plain(status.status_lines(sick, now=worlds.NOW, stale_after=STALE))
+    text = line.plain(status.status_lines(sick, now=worlds.NOW, stale_after=STALE, is_whole=True))
 
-    assert not text.startswith("All is well")
-    assert "lis: no answer, for 3m" in text
+    assert "lis not healthy for 3m: no answer" in " ".join(text.split())
     assert "lis    10009  pve1  running, unhealthy  matches" in text
-    assert text.index("Not healthy") < text.index("Nodes")
+    assert text.index("not healthy") < text.index("Nodes")
 
 
 def test_explanation_of_an_unhealthy_guest_begins_with_the_failure() -> None:

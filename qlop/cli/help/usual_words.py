@@ -6,10 +6,10 @@ from qlop.model.text import misspelled
 _RECIPES = "docs/recipes.md#stop-move-or-roll-back-a-guest"
 _ADVICE = {
     "list ls ps get guest guests vm vms ct qm pct nodes services top watch state stat": (
-        "`qlop status` lists the nodes and guests.",
+        "`qlop status --all` lists the nodes and guests.",
     ),
     "show describe info why health": (
-        "`qlop explain NAME` shows one guest with its health, and `qlop status` shows all.",
+        "`qlop explain NAME` shows one guest with its health, and `qlop status --all` shows all.",
     ),
     "diff preview dry-run changes drift": ("`qlop plan` shows what would change.",),
     "log logs events audit journal tasks": (
@@ -60,7 +60,7 @@ _ADVICE = {
     ),
     "pause hold lock": ("`qlop suspend NAME --for 2h` stops changes. The guest keeps running.",),
     "cancel abort continue unapprove uncordon unfreeze unpause unsuspend": (
-        "`qlop revoke NAME` ends an approval, a suspension or a drain. `qlop status` lists them.",
+        "`qlop revoke NAME` ends an approval, a suspension or a drain. `qlop status --all` lists them.",
     ),
     "forget unadopt unmanage": ("`qlop release NAME` stops managing a guest.",),
     "export": ("`qlop import --all` writes manifests for existing guests.",),

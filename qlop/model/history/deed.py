@@ -17,5 +17,3 @@ class Deed:
     """Empty for an object of the cluster, and for an unmanaged guest."""
     what: str
     detail: str = ""
-    way_back: str = ""
-    """How a person brings back a change that qlop has undone."""

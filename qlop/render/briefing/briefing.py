@@ -62,7 +62,7 @@ def briefing_of(
         down=down,
         needs_you=needs_you,
         waits=waits,
-        done=None if status.deeds is None else done_rows(status.deeds, since),
+        done=None if status.deeds is None else done_rows(status, since),
         done_since=since,
         safe=safety_of(status, now),
     )

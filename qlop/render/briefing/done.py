@@ -4,27 +4,32 @@ from collections.abc import Sequence
 from datetime import datetime
 
 from qlop.model.history.deed import Deed
+from qlop.model.status import Status
+from qlop.render import by_hand
 from qlop.render.briefing.rows import Note, Row
 
 DETAILS_SHOWN = 2
 """A guest that was changed more often shows only the last changes. Its history has all."""
 
 
-def done_rows(deeds: Sequence[Deed], since: datetime) -> tuple[Row, ...]:
+def done_rows(status: Status, since: datetime) -> tuple[Row, ...]:
     """Return the rows, the newest first. Guests to which the same was done share a row."""
+    undone = [*by_hand.undone(status, status.at)]
     by_service: dict[str, list[Deed]] = {}
-    for deed in reversed(deeds):
+    for deed in reversed(status.deeds or ()):
         if deed.at >= since:
             by_service.setdefault(deed.service or deed.subject, []).append(deed)
     shared: dict[tuple[str, tuple[str, ...]], list[str]] = {}
     for service, found in by_service.items():
         name = found[0].subject if len({one.subject for one in found}) == 1 else service
-        ways_back = tuple(dict.fromkeys(one.way_back for one in found if one.way_back))
+        ways_back = tuple({one.remedy: 0 for one in undone if one.guest.service == service})
         shared.setdefault((_text(found[::-1]), ways_back), []).append(name)
     rows = []
     for (text, ways_back), names in shared.items():
         command = f"`qlop history {names[0]}`" if len(names) == 1 else "`qlop history`"
-        note = Note(topic="done", message=text, remedy=command, details=ways_back)
+        note = Note(
+            topic="done", message=text, remedy=command, details=tuple(filter(None, ways_back))
+        )
         rows.append(Row(names=tuple(sorted(names)), notes=(note,)))
     return tuple(rows)
 

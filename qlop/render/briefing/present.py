@@ -31,7 +31,7 @@ def present_rows(situation: Situation) -> list[tuple[Row, ...]]:
     status = situation.status
     items = [one for one in attention.matters(situation) if one.need is not Need.INFO]
     down = [*_outages(situation)]
-    needed = [entry for one in items if one.needs_person for entry in _of_item(one)]
+    needed = [entry for one in items if one.needs_person for entry in _of_item(one, situation)]
     needed += request_entries(status)
     for watched, text in by_hand.unasked(status):
         needed += about([watched.name], Note(topic="by-hand", message=text))
@@ -46,7 +46,7 @@ def present_rows(situation: Situation) -> list[tuple[Row, ...]]:
     waiting += _deletions(situation)
     for item in sorted(items, key=lambda one: one.need is not Need.INTENDED):
         if not item.needs_person and item.hold is not Hold.TOMBSTONED:
-            waiting += _of_item(item)
+            waiting += _of_item(item, situation)
     told |= {*situation.outages}
     waiting += (
         (one.name, Note(topic="changing", message="a change is planned", remedy="`qlop plan`"))
@@ -56,13 +56,16 @@ def present_rows(situation: Situation) -> list[tuple[Row, ...]]:
     return rows_by_part(down, needed, waiting)
 
 
-def _of_item(item: Item) -> list[Entry]:
+def _of_item(item: Item, situation: Situation) -> list[Entry]:
     message = item.message
     if item.topic in _PLACED and len(item.subjects) < 2:
         place = item.names.removeprefix("".join(item.subjects)).strip()
         message = f"{place}: {message}" if place else message
     elif item.topic == "health" and not item.needs_person:
-        message = f"health check: {message}"
+        guest = situation.status.guest_named(item.subjects[0])
+        age = age_text(situation.now - (item.since or situation.now))
+        state = f"not healthy for {age}" if guest and guest.is_unhealthy else "health unknown"
+        message = f"{state}: {message}"
     elif item.since and item.needs_person and item.hold and need_of(item.hold) is Need.WAITS:
         message = f"{message} (since {utc_text(item.since)})"
     note = Note(topic=item.topic, message=message, remedy=item.remedy, hold=item.hold)

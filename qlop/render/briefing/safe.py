@@ -5,7 +5,6 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 
-from qlop.features.backups.show.backups import dependent_rows
 from qlop.model.features.risks import GuestAtRisk, RiskKind, RiskReport
 from qlop.model.status import Status
 from qlop.model.text import first_names, names_text, sentence
@@ -110,17 +109,19 @@ def _failure(report: RiskReport) -> Iterator[Safety]:
 
 def _others(status: Status, report: RiskReport) -> Iterator[Safety]:
     found = {
-        text: count
+        text: len({one.vmid for one in report.guests_with(kind)})
         for kind, text in _OTHER_RISKS.items()
-        if (count := len({one.vmid for one in report.guests_with(kind)}))
     }
+    found[_OTHER_RISKS[RiskKind.BESIDE_BACKUP]] += sum(
+        bool(one.shared_storage) for one in status.backups
+    )
+    found["backed up only while qlop runs"] = sum(one.needs_qlop for one in status.backups)
     parts = [
         f"no room for {names_text([guest.name for guest in one.lacking])} if {one.node} fails"
         for one in status.node_failures
         if one.lacking
     ][:1]
-    parts += [f"{counted(count, 'guest')} {text}" for text, count in found.items()]
-    parts += ["a warning about backups"] if dependent_rows(status) else []
+    parts += [f"{counted(count, 'guest')} {text}" for text, count in found.items() if count]
     if parts:
         texts = [f"Also: {first_names(parts, count)}." for count in range(len(parts), 0, -1)]
         text = next((one for one in texts if len(one) <= WIDTH - 2), texts[-1])

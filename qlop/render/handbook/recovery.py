@@ -66,7 +66,7 @@ def failovers(facts: Facts, names: Sequence[ServiceName]) -> Iterator[str]:
     found = [one for one in facts.survive.values() if one.service in names]
     if found:
         yield "## A node dies"
-        yield "`qlop status` shows the present state. `qlop history` lists each failover."
+        yield "`qlop status --all` shows the present state. `qlop history` lists each failover."
         yield cells.table(
             ("Guest", "Data loss at most", "State when this was written"),
             ([one.guest, _strictest([one.data_loss_max]), _outlook(facts, one)] for one in found),

@@ -126,5 +126,5 @@ def test_outcome_has_a_reason_for_each_guest_that_is_not_adopted() -> None:
     lines = adopt.outcome_lines("adopted", ["files"], ["web", "mail"], result(held))
 
     assert plain(lines) == (
-        "adopted: files\nnot adopted yet: web: siti froze everything\nnot adopted yet: mail: the order stays in force; `qlop status` shows it\n"
+        "adopted: files\nnot adopted yet: web: siti froze everything\nnot adopted yet: mail: the order stays in force; `qlop status --all` shows it\n"
     )

@@ -289,15 +289,15 @@ def edit(office: Office, name: str, line: str) -> None:
     file.write_text(file.read_text().replace("\nspec:\n", f"\nspec:\n  {line}\n"))
 
 
-def test_all_is_not_well_while_an_adopted_guest_has_no_backup(tmp_path):
+def test_adopted_guest_without_backup_is_named(tmp_path):
     office = adopted(tmp_path, reads_only=False)
     assert office.run("adopt", "--all").code == 0
     office.wait(60)
-    assert office.text().startswith("No recent backup: 1 guest. 2/2 guests match")
-    assert 'Write `backup: {schedule: "02:30", storage: pbs}`' in office.text()
+    assert "SAFE? Backups: 1 of 2. No recent one: web." in office.text()
+    assert 'Write `backup: {schedule: "02:30", storage: pbs}`' in office.text("--all")
 
     office.follow("/vzdump")
-    assert office.text().startswith("All is well.")
+    assert "SAFE? Backups: 2 of 2." in office.text()
     edit(office, "web", 'backup: {schedule: "02:30", storage: pbs}')
 
     assert office.names("no-job") == []
@@ -310,7 +310,7 @@ def test_keys_that_the_report_names_end_the_risks_of_a_managed_guest(tmp_path):
     office.run("import", "--all", "--out", str(tmp_path / "desired"))
     office.run("adopt", "--all")
     office.wait(DAY_S)
-    keys = re.findall(r"Write `(.+?)`", office.text())
+    keys = re.findall(r"Write `(.+?)`", office.text("--all"))
     assert keys == ["backup: true", "onBoot: true", "survive: {maxDataLoss: 5m}"]
     file = next(tmp_path.rglob("erp.yaml"))
 

@@ -150,11 +150,11 @@ def test_backups_of_a_deleted_guest_are_not_shown_for_an_adopted_one_with_its_vm
 def test_change_that_a_commit_has_brought_back_is_no_longer_offered(tmp_path):
     site = Clinic(tmp_path, vm(more=KEYS))
     site.configure(10000, tags="qlop;a;b"), site.qlop("apply")
-    assert "--undone" in site.qlop("status", None)
+    assert "--undone" in site.qlop("status --all", None)
 
     site.qlop("import db --undone"), site.qlop("apply")
 
-    assert "--undone" not in site.qlop("status", None)
+    assert "--undone" not in site.qlop("status --all", None)
 
 
 def test_first_commit_after_an_adoption_is_no_change_by_hand(tmp_path):

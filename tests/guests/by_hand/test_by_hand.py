@@ -66,7 +66,7 @@ def test_memory_and_disk_are_named_and_one_approval_undoes_the_memory(site):
     site.qlop("apply")
     assert (guest(site).config["memory"], guest(site).pending) == ("1024", {})
     assert "scsi2" in guest(site).config
-    assert "qlop undid what" in site.qlop("status")
+    assert f"changed in PVE by {PERSON}, and undone" in site.qlop("status")
 
 
 def test_nothing_is_written_before_the_answer_not_even_as_pending(site):
@@ -254,10 +254,10 @@ def test_without_the_key_the_change_is_undone_and_the_history_has_both_values(un
         ("memory", "1024", "2048", PERSON),
     ]
     assert "+call Budi first" in undoing.qlop("history db")
-    status = undoing.qlop("status")
-    assert "description changed; memory 1GiB -> 2GiB. To bring it back" in status
+    status = undoing.qlop("status --all")
+    assert "(description changed; memory 1GiB -> 2GiB) To bring it back" in status
     undoing.wait(4 * 86400)
-    assert "Changed in PVE" not in undoing.qlop("status")
+    assert "undone" not in undoing.qlop("status")
 
 
 def test_audit_trail_has_the_values_and_the_user_but_not_the_notes(undoing, monkeypatch):

@@ -18,7 +18,7 @@ Names = Annotated[
     list[str],
     typer.Argument(
         metavar="NAME",
-        help="Guests that `qlop status` lists as waiting for deletion, or their service.",
+        help="Guests that `qlop status` says will be deleted, or their service.",
     ),
 ]
 

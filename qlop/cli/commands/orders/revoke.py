@@ -19,7 +19,7 @@ from qlop.text.line import line
 Name = Annotated[
     str | None,
     typer.Argument(
-        help="The id of the order, as `qlop status` lists it. Or its guest, service or node."
+        help="The id of the order, as `qlop status --all` lists it. Or its guest, service or node."
         " Or `freeze`, which ends `qlop suspend --all`."
     ),
 ]
@@ -52,7 +52,7 @@ def revoke(
     Exit codes: 0 done, 3 some guests can't return, 1 error.
     """
     if everything == (name is not None) or (everything and stay):
-        raise typer.BadParameter("give either NAME or --all: `qlop status` lists the orders")
+        raise typer.BadParameter("give either NAME or --all: `qlop status --all` lists the orders")
     active = [*order_options.active_orders(given)]
     if name is None:
         return _revoke(_only_freezes(active, given), given, as_json=as_json)

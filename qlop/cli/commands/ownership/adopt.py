@@ -259,6 +259,6 @@ def outcome_lines(
     for name in waiting:
         verdict = verdicts.get(GuestName(name))
         held = held_in(verdict) if verdict is not None else None
-        reason = held.message if held else "the order stays in force; `qlop status` shows it"
+        reason = held.message if held else "the order stays in force; `qlop status --all` shows it"
         lines.append(line(Span(f"not {verb} yet: ", Tone.WARN), f"{name}: {reason}"))
     return lines

@@ -232,7 +232,7 @@ def _managed(settings: Settings, name: str) -> LiveGuest | None:
 def _vmid_of(name: str, observed: Observed) -> VmId:
     found = sorted(import_selection.vmids_named(name, observed))
     if not found:
-        raise CommandError(f"no guest has the name or VMID {name}", "qlop status")
+        raise CommandError(f"no guest has the name or VMID {name}", "qlop status --all")
     if len(found) > 1:
         listed = ", ".join(map(str, found))
         raise CommandError(f"{name} fits the guests {listed}", "write the VMID instead")

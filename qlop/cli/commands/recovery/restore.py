@@ -199,7 +199,7 @@ def _copy(
         ) from None
     terminal.show_note(
         f"{want.name} exists and stays unchanged. Its backup is restored as a copy on the test"
-        f" network. To see the result of the checks: `qlop status`. {to_swap}"
+        f" network. To see the result of the checks: `qlop status --all`. {to_swap}"
     )
     return order
 

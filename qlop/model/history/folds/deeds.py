@@ -138,7 +138,6 @@ class DeedFold:
                 service=guest.service,
                 what=f"changed in PVE{f' by {users}' if users else ''}, and undone",
                 detail=by_hand_text.differences(guest.kind, undone),
-                way_back=by_hand_text.way_back(guest, undone),
             )
         )
 

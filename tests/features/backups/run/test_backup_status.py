@@ -128,7 +128,7 @@ def test_status_says_if_backups_depend_on_qlop() -> None:
         seen = replace(BEFORE_FIRST_CYCLE, backups=backups(plan_input, planner.plan(plan_input)))
         shown = (
             backup_lines(seen, now=b.NOW),
-            status_lines(seen, now=b.NOW, stale_after=timedelta()),
+            status_lines(seen, now=b.NOW, stale_after=timedelta(), is_whole=True),
         )
 
         texts = [" ".join(plain(lines).split()) for lines in shown]

@@ -45,7 +45,7 @@ def restart(
     if not running:
         raise CommandError(
             f"{name} is not a running guest that qlop manages",
-            "`qlop status` lists all guests. A stopped guest is started by itself, unless its"
+            "`qlop status --all` lists all guests. A stopped guest is started by itself, unless its"
             " manifest says power: stopped, or a person has stopped it: then `qlop status` asks.",
         )
     if stopped := [one for one in named if one not in running]:

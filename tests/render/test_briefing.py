@@ -1,0 +1,188 @@
+"""``qlop status`` answers four questions on one screen, and its remedies work."""
+
+import json
+import re
+from dataclasses import replace
+from datetime import UTC, datetime, timedelta
+from zoneinfo import ZoneInfo
+
+import pytest
+
+from qlop.model.features.restore_tests import RestoreTested, TestResult
+from qlop.model.features.risks import GuestAtRisk, Risk, RiskKind, RiskReport
+from qlop.model.guest.guest import Power
+from qlop.model.history.deed import Deed
+from qlop.model.local_time import parse_since
+from qlop.model.orders import Freeze, Scope, ScopeKind, Suspend
+from qlop.model.verdict import Held, Hold
+from tests.laws.recovery.clinic import DAY_S, Clinic, vm
+from tests.render import worlds
+from tests.render.test_status import GOOD, text_of, too_long
+
+NOW = GOOD.at
+
+
+def at_risk(kind, guests):
+    found = (
+        GuestAtRisk(name=one.name, vmid=one.vmid, node=one.node, is_managed=True) for one in guests
+    )
+    return Risk(kind=kind, message="At risk", remedy="Mend it.", guests=tuple(found))
+
+
+def monday(count, *, deeds=3):
+    """Return a calm status with guests without a backup, unmanaged guests, orders and deeds."""
+    guests = [replace(one, service=one.name) for one in GOOD.subjects[:count]]
+    guests[0] = replace(guests[0], power=Power.STOPPED)
+    head = {"at": NOW, "by": "ani@desk", "until": NOW + timedelta(days=1)}
+    return replace(
+        GOOD,
+        subjects=tuple(guests),
+        unmanaged=worlds.STATUS.unmanaged * 9,
+        orders=(
+            Suspend(id="0f01", scope=Scope(kind=ScopeKind.GUEST, name="app-0"), **head),
+            Suspend(id="0f02", scope=Scope(kind=ScopeKind.SERVICE, name="app-1"), **head),
+            Freeze(id="0f03", reason="audit", **head),
+        ),
+        deeds=tuple(
+            Deed(at=NOW, subject=one.name, service=one.name, what="changed", detail=f"cores {n}")
+            for n, one in enumerate(guests[2 : 2 + deeds])
+        ),
+        risks=RiskReport(
+            running={worlds.PVE1: count - 1},
+            backed_up=count - 5,
+            risks=(
+                at_risk(RiskKind.NO_RECENT_BACKUP, guests[-4:]),
+                at_risk(RiskKind.NO_JOB, guests[-4:]),
+                at_risk(RiskKind.NO_START, guests),
+                at_risk(RiskKind.STAYS_DOWN, guests),
+            ),
+        ),
+    )
+
+
+def part(text, title):
+    """Return the lines below a title as one line."""
+    return " ".join(re.search(rf"^{title}.*\n((?: .*\n)*)", text, re.MULTILINE)[1].split())
+
+
+@pytest.mark.parametrize("count", [25, 300])
+@pytest.mark.parametrize("deeds", [0, 3, 298])
+def test_calm_status_fits_on_one_screen(count, deeds):
+    status = monday(count, deeds=deeds)
+
+    text = text_of(status)
+
+    assert text.startswith("Nothing is down.\nNEEDS YOU (0)\nWAITS (3)\n")
+    assert (len(text.splitlines()) <= 23, too_long(text)) == (True, []), text
+    assert "app-0 stays off until 2026-03-02 08:00 UTC" in part(text, "WAITS")
+    assert f"DONE ({len(status.deeds)}) in the last 24 hours" in text
+    assert (" more: `qlop status --all`" in text) == (deeds > 3)
+    assert f"Backups: {count - 5} of {count - 1}. No recent one: app-{count - 4}," in text
+    assert text_of(status, is_whole=True).count("`qlop history app-") == len(status.deeds)
+
+
+def test_guest_has_one_row_with_all_its_remedies():
+    status = monday(25, deeds=0)
+    held = Held(reason=Hold.NO_BRIDGE, message="No bridge.", remedy="Create it.")
+    guests = [replace(one, verdict=held) for one in status.subjects[1:4]]
+
+    text = text_of(replace(status, subjects=tuple(guests), risks=None))
+
+    assert "NEEDS YOU (3)" in text
+    assert [text.count(one.name) for one in guests] == [1, 1, 1]
+    assert "app-2, app-3 No bridge. [no-bridge] Create it." in part(text, "NEEDS YOU")
+    assert "`qlop revoke 0f02`" in part(text, "NEEDS YOU")
+
+
+def test_what_was_not_read_is_not_called_none():
+    unread = replace(
+        monday(25), quorate=False, orders=(), deeds=None, risks=RiskReport(unread="x")
+    )
+
+    text = text_of(unread)
+
+    for words in ("NEEDS YOU (not read)", "WAITS (not read)", "DONE (not read)"):
+        assert words in text
+    assert part(text, "SAFE") == (
+        "Backups and the failure of a node: not read. X. Restore tested: not read."
+    )
+
+
+def test_safe_names_a_failed_restore_test():
+    times = dict.fromkeys(("at", "taken_at", "begun_at"), NOW - timedelta(days=2))
+    same = {"service": "app", "index": 1, "vmid": 9900, "run": "", "backup": "b", **times}
+    tests = (
+        RestoreTested(name="app-1", result=TestResult.PASSED, **same),
+        RestoreTested(name="app-2", result=TestResult.FAILED, **same),
+    )
+
+    assert "Restore tested: never." in text_of(monday(25))
+    assert "Restore tested: 2 of 25, the last one 2d ago. Failed: app-2." in text_of(
+        replace(monday(25), restore_tests=tests)
+    )
+
+
+MONDAY = datetime(2026, 12, 28, 2, tzinfo=UTC)
+"""09:00 in Jakarta."""
+
+
+@pytest.mark.parametrize(
+    ("typed", "local"),
+    [
+        ("friday", "12-25 00:00"),
+        ("Fri 17:00", "12-25 17:00"),
+        ("monday", "12-21 00:00"),
+        ("today", "12-28 00:00"),
+        ("yesterday", "12-27 00:00"),
+        ("3d", "12-25 09:00"),
+        ("08:00", "12-28 08:00"),
+        ("9:30", "12-27 09:30"),
+        ("2026-12-24", "12-24 00:00"),
+        ("2026-12-24 10:00 UTC", "12-24 17:00"),
+    ],
+)
+def test_since_is_a_past_time_in_the_zone_of_the_site(typed, local):
+    zone = ZoneInfo("Asia/Jakarta")
+
+    assert f"{parse_since(typed, zone, MONDAY).astimezone(zone):%m-%d %H:%M}" == local
+
+
+@pytest.mark.parametrize("typed", ["", "fryday", "25:00", "3", "2027-01-01", "today 23:00"])
+def test_invalid_or_future_since_is_refused(typed):
+    with pytest.raises(ValueError, match=r"write friday|future"):
+        parse_since(typed, ZoneInfo("Asia/Jakarta"), MONDAY)
+
+
+@pytest.mark.slow(reason="runs commands against the simulated cluster")
+def test_week_of_a_site_is_told_and_its_commands_work(tmp_path):
+    site = Clinic(tmp_path, vm() + vm("web", "replicas: 2,"))
+    assert "DONE (3) in the last 24 hours" in site.qlop("status")
+    site.days("Monday", "Tuesday")
+    assert "NEEDS YOU (0) WAITS (0) DONE (0)" in site.qlop("status")
+
+    site.edit("memory: 1GiB", "memory: 2GiB")
+    site.qlop("apply", 3)
+    asked = site.qlop("status")
+    assert "NEEDS YOU (3)" in asked
+    site.follow(asked, "approve web", ""), site.follow(asked, "approve db", "")
+    site.qlop("apply")
+    site.configure(10000, onboot="0", memory="4096")
+    site.qlop("apply", None), site.qlop("apply", None), site.qlop("suspend web --for 2h")
+
+    told = site.qlop("status")
+    print(site.machine.run(["status"]).output, asked)
+    assert "web is suspended until" in told
+    assert "rebooted; changed in PVE by root@pam, and undone (memory 2GiB -> 4GiB)" in told
+    assert "reboot web-2" in site.follow(told, "history web", "")
+    site.follow(told, "revoke", "")
+    site.wait(2 * DAY_S)
+    assert "WAITS (0) DONE (0)" in site.qlop("status")
+    done = json.loads(site.machine.run(["status", "--json", "--since", "9d"]).output)["briefing"]
+    assert {name for row in done["done"] for name in row["names"]} == {
+        "backup-job/db",
+        "db",
+        "web",
+    }
+    assert "write friday" in site.qlop("status --since fryday", 64)
+    site.lose_journal()
+    assert "DONE (not read)" in site.qlop("status", None)
