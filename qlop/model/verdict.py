@@ -103,7 +103,10 @@ TEMPORARY_HOLDS = frozenset(
         Hold.TASK_RUNNING,
     }
 )
-"""Holds that often end within a minute, without a person."""
+"""Holds that often end within a minute, so commands wait for them before they exit.
+
+Whether a hold needs a person is decided in ``needs.py``.
+"""
 
 STOPS_CARE = frozenset(
     {
@@ -166,6 +169,8 @@ class Held:
     """The hold is a normal step of a change, although its reason usually needs a correction."""
     is_stuck: bool = field(default=False, repr=False, compare=False)
     """Only a person can end this hold, although its reason usually ends by itself."""
+    is_intended: bool = field(default=False, repr=False)
+    """The subject is as people want it: a retired guest, or a route to guests that they stopped."""
     has_task: bool = field(default=False, repr=False, compare=False)
     """A running task has the lock, so the hold may last for hours."""
     waits_for: tuple[str, ...] = field(default=(), repr=False, compare=False)
