@@ -1,7 +1,7 @@
 """Build the journal record of an action, with the data that identifies its effect later.
 
 After a crash, only this record is known about an action. It has no parameters of guests, because
-these may be secrets.
+these may be secrets. Its texts name only the values that are not secret.
 """
 
 from collections.abc import Mapping, Sequence
@@ -20,11 +20,12 @@ from qlop.model.history.records import AnyIntended, Intended, ObjectIntended
 from qlop.model.ids import CycleId
 from qlop.model.plan import write_group
 from qlop.model.plan.plan import Planned, PlannedObject
-from qlop.render.action import action_text
+from qlop.render.action import summary_and_reason
 
 
 def intended_for(planned: Planned, *, cycle: CycleId, attempt: int, at: datetime) -> AnyIntended:
     """Return the record to write before ``planned`` is sent."""
+    summary, reason = summary_and_reason(planned)
     if isinstance(planned, PlannedObject):
         return ObjectIntended(
             at=at,
@@ -33,8 +34,8 @@ def intended_for(planned: Planned, *, cycle: CycleId, attempt: int, at: datetime
             attempt=attempt,
             verb=verb_of(planned.action),
             subject=planned.action.subject,
-            reason=planned.reason,
-            summary=action_text(planned.action),
+            reason=reason,
+            summary=summary,
             options=dict(planned.action.options),
         )
     action = planned.action
@@ -51,8 +52,8 @@ def intended_for(planned: Planned, *, cycle: CycleId, attempt: int, at: datetime
         kind=action.kind,
         node=action.node,
         target=destination(action),
-        reason=planned.reason,
-        summary=action_text(action),
+        reason=reason,
+        summary=summary,
         hardware_id=planned.hardware_id,
         source=action.source if isinstance(action, CloneGuest) else None,
         expects={**_expected_effect(action), **planned.expects},

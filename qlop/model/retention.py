@@ -39,6 +39,12 @@ class Retention:
         rules = [(rule.name, getattr(self, rule.name)) for rule in fields(self)]
         return ",".join(f"keep-{name}={count}" for name, count in rules if count) or "keep-all=1"
 
+    def text(self) -> str:
+        """Return the rules as a manifest has them: ``{daily: 7, monthly: 12}``."""
+        rules = [(rule.name, getattr(self, rule.name)) for rule in fields(self)]
+        listed = ", ".join(f"{name}: {count}" for name, count in rules if count)
+        return f"{{{listed}}}" if listed else "all"
+
     def at_least(self, other: "Retention") -> "Retention":
         """Return the retention with the higher count for each rule."""
         if self.keeps_everything or other.keeps_everything:
@@ -75,7 +81,7 @@ class RetentionPolicy:
         """Return for a message what the policy does."""
         if self.keep.keeps_everything:
             return f"all {noun}s are kept"
-        return f"{noun}s continue with {self.keep.pve_text()}"
+        return f"{noun}s continue with the retention {self.keep.text()}"
 
 
 @functools.cache

@@ -1,7 +1,12 @@
 """Compose messages for people."""
 
 from collections.abc import Iterable, Sequence
+from itertools import takewhile
 
+from qlop.model.local_time import before_time
+
+VALUE_LENGTH_MAX = 60
+"""Longer values, such as keys and notes, lose their end. JSON has the full value."""
 NAMES_SHOWN_MAX = 4
 """If a line has more guests than this, the rest is only counted."""
 
@@ -15,6 +20,24 @@ def first_names(names: Sequence[str], shown: int) -> str:
     """Return the first ``shown`` names in one line, and the number of the others."""
     more = f" and {len(names) - shown} more" if len(names) > shown else ""
     return ", ".join(names[:shown]) + more
+
+
+def short(value: str, length_max: int = VALUE_LENGTH_MAX) -> str:
+    """Return ``value`` on one line. A long value loses its end."""
+    text = "\\n".join(value.splitlines())
+    if len(text) <= length_max:
+        return text
+    # A part of a time would stay in UTC, and not say so.
+    return f"{text[: before_time(text, length_max)]}…"
+
+
+def short_pair(old: str, new: str) -> tuple[str, str]:
+    """Return both values in short form. If they differ only late, leave out their beginning."""
+    same = sum(1 for _ in takewhile(bool, map(str.__eq__, old, new)))
+    if max(len(old), len(new)) <= VALUE_LENGTH_MAX or same < VALUE_LENGTH_MAX // 2:
+        return short(old), short(new)
+    start = same - VALUE_LENGTH_MAX // 4
+    return short(f"…{old[start:]}"), short(f"…{new[start:]}")
 
 
 def sentence(text: str) -> str:

@@ -22,7 +22,7 @@ from qlop.model.status import STANDBY_NOT_READY, Status, SubjectStatus
 from qlop.model.text import sentence
 from qlop.model.verdict import Act, Hold, held_in
 from qlop.render import by_hand
-from qlop.render.action import action_text
+from qlop.render.action import summary_and_reason
 from qlop.render.order import order_text
 
 _HIDING: Final = frozenset({
@@ -153,13 +153,14 @@ def _decisions(status: Status) -> Iterator[Problem]:
                 proof=Proof.VERDICT,
             )
             continue
+        summary, reason = summary_and_reason(planned)
         yield Problem(
             key=f"approval/{key}",
             is_request=True,
             topic=Topic.APPROVALS,
-            title=f"Approval needed: {action_text(planned.action)}.",
+            title=f"Approval needed: {summary}.",
             details=(
-                sentence(f"Reason: {planned.reason}"),
+                sentence(f"Reason: {reason}"),
                 f"See `qlop plan`, then run `qlop approve {approval_id(key)}`.",
             ),
             subject=planned.action.subject,

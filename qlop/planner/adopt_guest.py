@@ -24,6 +24,7 @@ from qlop.model.guest.impact import Impact
 from qlop.model.guest.owner_mark import OWN_TAG, OwnerMark, parse_mark, signed_description
 from qlop.model.ids import ClusterName, GuestName
 from qlop.model.observed.state import GuestConfig, ObservedGuest
+from qlop.model.plan import change_text
 from qlop.model.plan.plan import PlanInput, PlannedAction, ProposedAction
 from qlop.model.plan.preview import AdoptionPreview
 from qlop.model.reading import Known
@@ -171,7 +172,7 @@ def _preview(
     elif lost := lost_mark.hold(builder, want):
         held, reasons = lost, (*reasons, lost.message)
     else:
-        texts = [change.difference for change in changes]
+        texts = change_text.mismatches(want.kind, changes)
         held = _differs(want, guest, [*texts, *reasons])
     return replace(preview, held=held, changes=changes, reasons=reasons), None
 

@@ -49,6 +49,7 @@ from qlop.model.guest.impact import Impact
 from qlop.model.ids import VmId
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.orders import Restore
+from qlop.model.plan import change_text
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.reading import Known
 from qlop.model.verdict import Held, Hold, merged
@@ -243,7 +244,9 @@ def _reboot(
         return proposal
     builder.waiting_writes[want.name] = tuple(parts.with_reboot)
     writes = reboot.with_restart(parts.with_reboot)
-    changes = tuple(one.difference for write in writes for one in write.changes)
+    changes = tuple(
+        change_text.changes_text(want.kind, [one]) for write in writes for one in write.changes
+    )
     is_new = bool(changes) and not builder.has_seen_revision(want, guest)
     return replace(proposal, held=replace(held, with_restart=changes, is_new_change=is_new))
 

@@ -1,6 +1,6 @@
 """Show an action and its result in one line.
 
-Only the names of changed options are shown, not their values: some values are secrets.
+An action has only new values, and some are secrets. So ``action_text`` names only the keys.
 """
 
 from typing import assert_never
@@ -10,14 +10,19 @@ from qlop.model.action.action import Action
 from qlop.model.action.verb import verb_of
 from qlop.model.cluster_object import HA_MODE
 from qlop.model.desired.source_name import source_text
-from qlop.model.guest import source_file
+from qlop.model.guest import source_file, wording
 from qlop.model.guest.build_mark import template_in_name
 from qlop.model.guest.guest import GuestKind, MigrationMode
 from qlop.model.history.records import AnyIntended, Finished, Intended, Outcome
 from qlop.model.observed.ha_objects import RUN_ON
+from qlop.model.plan import change_text
+from qlop.model.plan.plan import Planned
 from qlop.model.subject import service_of_access
 from qlop.model.units import format_size
 from qlop.text.duration import duration_text
+
+SUMMARY_VALUES_MAX = 100
+"""Many messages repeat a summary. So longer values go into the reason."""
 
 _KINDS = {GuestKind.VM: "VM", GuestKind.CONTAINER: "container"}
 _MODES = {
@@ -46,9 +51,7 @@ def action_text(action: Action) -> str:  # noqa: C901, PLR0912 - one case for ea
     if isinstance(action, act.EditObject) and RUN_ON in action.options:
         return f"run {action.subject} again"
     if isinstance(action, act.AddObject | act.EditObject | act.RemoveObject):
-        is_edit = isinstance(action, act.EditObject)
-        written = f": {', '.join(sorted(action.options))}" if is_edit else ""
-        return f"{verb_of(action).value} {action.subject}{written}"
+        return f"{verb_of(action).value} {action.subject}{_keys_text(action)}"
     guest = f"{action.subject} ({action.vmid})"
     match action:
         case act.CreateGuest():
@@ -59,8 +62,7 @@ def action_text(action: Action) -> str:  # noqa: C901, PLR0912 - one case for ea
         case act.RestoreGuest():
             return f"restore {guest} on {action.node} from {action.volume}"
         case act.ConfigureGuest():
-            names = [*sorted(action.set), *(f"without {name}" for name in action.delete)]
-            return f"configure {guest}: {', '.join(names)}"
+            return f"configure {guest}{_keys_text(action)}"
         case act.ResizeDisk():
             return f"grow {action.slot} of {guest} to {format_size(action.size_bytes)}"
         case act.RegenerateCloudInit():
@@ -122,6 +124,18 @@ def action_text(action: Action) -> str:  # noqa: C901, PLR0912 - one case for ea
             assert_never(never)
 
 
+def _keys_text(action: Action) -> str:
+    """Return the keys that an action writes, after a colon. Empty if it is no such write."""
+    if isinstance(action, act.ConfigureGuest):
+        keys = sorted(wording.option_names(action.kind, action.set))
+        keys += (f"without {one}" for one in wording.option_names(action.kind, action.delete))
+    elif isinstance(action, act.EditObject):
+        keys = sorted(change_text.object_key(action.about.kind, one) for one in action.options)
+    else:
+        return ""
+    return f": {', '.join(keys)}"
+
+
 def _run_text(action: act.RunAction, guest: str) -> str:
     provision, is_check = action.provision, isinstance(action, act.CheckSoftware)
     if provision is None:
@@ -130,6 +144,27 @@ def _run_text(action: act.RunAction, guest: str) -> str:
         return f"compare {guest} with {provision.title}"
     version = "" if action.basis == provision.digest else "the previous version of "
     return f"run {version}{provision.title} in {guest}"
+
+
+def planned_text(planned: Planned) -> str:
+    """Return an action with its values: ``configure web (10000): memory 2GiB -> 4GiB``."""
+    text, values = action_text(planned.action), change_text.values_text(planned)
+    if not values:
+        return text
+    return f"{text.removesuffix(_keys_text(planned.action))}: {values}"
+
+
+def short_text(planned: Planned) -> str:
+    """Return an action for a row that names its guest: ``net0 vlan 20 -> 30``."""
+    return change_text.values_text(planned) or action_text(planned.action)
+
+
+def summary_and_reason(planned: Planned) -> tuple[str, str]:
+    """Return the two texts that the journal keeps of an action. One of them has the values."""
+    is_write = isinstance(planned.action, act.ConfigureGuest | act.EditObject)
+    if is_write and len(change_text.values_text(planned)) <= SUMMARY_VALUES_MAX:
+        return planned_text(planned), planned.reason
+    return action_text(planned.action), change_text.full_reason(planned)
 
 
 def started_text(intended: AnyIntended) -> str:

@@ -5,6 +5,7 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
+from qlop.model.guest import wording
 from qlop.model.history import by_hand_text
 from qlop.model.history.by_hand import NOT_KNOWN, HandChange, HandState, Watched
 from qlop.model.history.records import GuestsSeen, JournalRecord
@@ -127,7 +128,7 @@ def event_document(event: HandEvent, *, with_notes: bool = True) -> Document:
         "changes": [
             {
                 "field": one.field,
-                "key": by_hand_text.key_text(event.guest.kind, one.field),
+                "key": wording.key_text(event.guest.kind, one.field),
                 "before": shown(one, one.before),
                 "after": shown(one, one.after),
                 "at": json_value(one.at),

@@ -4,7 +4,8 @@ from collections.abc import Mapping
 
 from qlop.model.event import Event, EventKind
 from qlop.model.local_time import utc_clock_text
-from qlop.render.plan import MESSAGE_LENGTH_MAX, short
+from qlop.model.text import short
+from qlop.render.plan import MESSAGE_LENGTH_MAX
 from qlop.text.json_value import Document, json_value
 from qlop.text.line import Line, Span, Tone, line
 

@@ -20,9 +20,9 @@ from qlop.model.guest.owner_mark import OwnerMark, is_ours
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Known
+from qlop.model.text import short
 from qlop.model.units import format_size, format_span
 from qlop.render.change_policy import change_policy_text, mode_word, window_text
-from qlop.render.plan import short
 from qlop.text.json_value import MASK, SECRET_KEYS
 
 VALUE_LENGTH_MAX = 200
@@ -63,7 +63,7 @@ def rule_fields(want: DesiredGuest, service: DesiredService | None) -> dict[str,
 def _snapshots_text(snapshots: Snapshots) -> str:
     parts = [f"keep {', '.join(snapshots.keep)}"] if snapshots.keep else []
     if snapshots.schedule is not None:
-        parts.append(f"{snapshots.schedule.text} ({snapshots.retain.pve_text()})")
+        parts.append(f"{snapshots.schedule.text}, retain {snapshots.retain.text()}")
     return "; ".join(parts)
 
 

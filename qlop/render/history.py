@@ -299,7 +299,7 @@ def notice_text(notice: Notice) -> str:  # noqa: C901, PLR0912 - one case for ea
                 else f"{name} was on {node} before the drain"
             )
         case RetentionApproved(name=about, policy=policy):
-            return f"{about} is {policy.keep.pve_text()} at '{policy.cron}', as approved"
+            return f"{about} is {policy.keep.text()} at '{policy.cron}', as approved"
         case Recovered(subject=name, was_restarted=was_restarted):
             return f"{name} is healthy again{', after a restart' if was_restarted else ''}"
         case _ as never:

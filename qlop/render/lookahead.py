@@ -7,6 +7,7 @@ from qlop.model.action import action as act
 from qlop.model.action.action import Action, Creation, SetServers
 from qlop.model.action.verb import verb_of
 from qlop.model.guest.build_mark import template_in_name
+from qlop.model.plan import change_text
 from qlop.model.plan.plan import Plan, Planned
 from qlop.render.action import action_text
 from qlop.render.plan import change_lines, impact_span
@@ -35,7 +36,7 @@ def lookahead_lines(plan: Plan, later: Sequence[Planned], *, whole: bool) -> lis
             lines.append(line("    ", text, impact_span(planned)))
             continue
         lines.append(line("    ", action_text(planned.action), impact_span(planned)))
-        lines += change_lines(planned.changes, indent="       ")
+        lines += change_lines(change_text.of_step(planned), indent="       ")
     if not whole:
         more = "and more actions after these, which can't be predicted yet: run `qlop plan` again later"
         lines.append(line("    ", Span(more, Tone.WARN)))

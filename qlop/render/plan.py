@@ -3,7 +3,6 @@
 import hashlib
 import json
 from collections.abc import Iterable, Mapping, Sequence
-from itertools import takewhile
 from typing import assert_never
 
 from qlop.features.drain.show.drain import drain_lines
@@ -19,13 +18,15 @@ from qlop.model.action.action import (
 from qlop.model.action.action_id import action_name, approval_key
 from qlop.model.action.traits import destination
 from qlop.model.action.verb import verb_of
+from qlop.model.guest import wording
 from qlop.model.guest.build_mark import template_in_name
 from qlop.model.guest.impact import Impact
+from qlop.model.guest.wording import Wording
 from qlop.model.ids import ActionId, SubjectId
-from qlop.model.local_time import before_time
 from qlop.model.orders import approval_id
+from qlop.model.plan import change_text
 from qlop.model.plan.plan import Change, Plan, Planned, PlannedAction, TrippedFuse
-from qlop.model.text import names_text
+from qlop.model.text import names_text, short, short_pair
 from qlop.model.units import counted
 from qlop.model.verdict import KEEPING, Act, Converged, Held, Hold, SubjectVerdict, held_in
 from qlop.render.action import action_text
@@ -33,9 +34,6 @@ from qlop.render.finding import finding_document, findings_lines
 from qlop.text.json_value import Document, json_value
 from qlop.text.line import Line, Span, Tone, line, table
 
-EMPTY = "(not set)"
-VALUE_LENGTH_MAX = 60
-"""Longer values, such as keys and notes, lose their end. JSON has the full value."""
 MESSAGE_LENGTH_MAX = 2000
 """Only text of other programs makes a message longer. It loses its end."""
 IMPACT_WORDS: Mapping[Impact, str] = {
@@ -54,6 +52,8 @@ IMPACT_TONES: Mapping[Impact, Tone] = {
     Impact.DOWNTIME: Tone.WARN,
     Impact.DATA_LOSS: Tone.BAD,
 }
+_UNSET = frozenset({"", wording.NONE})
+_DEVICE_LENGTH_MAX = 120
 _SYMBOL_TONES = {"+": Tone.ADD, "-": Tone.REMOVE, "~": Tone.CHANGE, "±": Tone.CHANGE}
 
 
@@ -219,12 +219,24 @@ def approval_lines(waiting: Iterable[Planned]) -> list[Line]:
 def approval_details(planned: Planned, *, indent: str) -> list[Line]:
     """Return the values that an action changes if it is approved."""
     lines: list[Line] = []
-    if isinstance(planned.action, RebootGuest) and planned.action.applies:
-        applied = ", ".join(map(short, planned.action.applies))
-        lines.append(line(f"{indent}in effect then: {applied}"))
+    if applied := other_applied(planned):
+        lines.append(line(f"{indent}in effect then: {', '.join(applied)}"))
     if not isinstance(planned.action, MarkForReplacement):  # Its reason has all changes.
-        lines += change_lines(planned.changes, indent=indent)
+        lines += change_lines(change_text.of_step(planned), indent=indent)
     return lines + _hint_lines(planned, indent)
+
+
+def other_applied(planned: Planned) -> list[str]:
+    """Return what a reboot applies besides its changes. The old values of these are unknown."""
+    action = planned.action
+    if not isinstance(action, RebootGuest):
+        return []
+    listed = {change.field for change, _ in change_text.of_step(planned)}
+    return [
+        wording.setting_text(action.kind, key, value) if has_value else key
+        for key, has_value, value in (one.partition("=") for one in action.applies)
+        if key not in listed
+    ]
 
 
 def _hints(planned: Planned) -> tuple[str, ...]:
@@ -249,39 +261,21 @@ def approval_document(planned: Planned) -> Document:
     }
 
 
-def change_lines(changes: Sequence[Change], indent: str) -> list[Line]:
-    """Return a row per changed field: its old and new value, and the impact."""
+def change_lines(changes: Iterable[tuple[Change, Wording]], indent: str) -> list[Line]:
+    """Return a row per changed key: its old and new value, and the impact."""
     rows = []
-    for change in changes:
-        symbol = "+" if not change.old else "-" if not change.new else "~"
-        old, new = _differing(change.old, change.new)
+    for change, one in changes:
+        symbol = "+" if one.old in _UNSET else "-" if one.new in _UNSET else "~"
+        old, new = short_pair(one.old, one.new) if one.old and one.new else (one.old, one.new)
         rows.append(
             (
                 Span(symbol, _SYMBOL_TONES[symbol]),
-                Span(change.field),
-                Span(f"{old} -> {new or EMPTY}" if old else new),
+                Span(one.key),
+                Span(f"{old} -> {new}" if old and new else short(old or new, _DEVICE_LENGTH_MAX)),
                 Span(IMPACT_WORDS[change.impact], IMPACT_TONES[change.impact]),
             )
         )
     return table(rows, indent=indent)
-
-
-def short(value: str, length_max: int = VALUE_LENGTH_MAX) -> str:
-    """Return ``value`` on one line. A long value loses its end."""
-    text = "\\n".join(value.splitlines())
-    if len(text) <= length_max:
-        return text
-    # A part of a time would stay in UTC, and not say so.
-    return f"{text[: before_time(text, length_max)]}…"
-
-
-def _differing(old: str, new: str) -> tuple[str, str]:
-    """Return both values in short form. If they differ only late, leave out their beginning."""
-    same = sum(1 for _ in takewhile(bool, map(str.__eq__, old, new)))
-    if max(len(old), len(new)) <= VALUE_LENGTH_MAX or same < VALUE_LENGTH_MAX // 2:
-        return short(old), short(new)
-    start = same - VALUE_LENGTH_MAX // 4
-    return short(f"…{old[start:]}"), short(f"…{new[start:]}")
 
 
 def impact_span(planned: Planned) -> Span:
@@ -295,7 +289,7 @@ def action_lines(planned: Planned, head: Span | str, indent: str, after: str = "
     return [
         line(head, action_text(planned.action), impact_span(planned), Span(after, Tone.DIM)),
         *([line(indent, reason)] if planned.reason else []),
-        *change_lines(planned.changes, indent=indent),
+        *change_lines(change_text.of_step(planned), indent=indent),
         *_hint_lines(planned, indent),
     ]
 

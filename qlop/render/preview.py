@@ -4,6 +4,7 @@ from collections.abc import Iterable
 
 from qlop.features.drain.show.drain import failure_warnings
 from qlop.model.finding import Severity
+from qlop.model.plan import change_text
 from qlop.model.plan.preview import AdoptionPreview, Preview, refused
 from qlop.render.finding import finding_document, findings_lines
 from qlop.render.lookahead import lookahead_lines
@@ -73,10 +74,12 @@ def adoption_lines(previews: Iterable[AdoptionPreview]) -> list[Line]:
         where = f": {preview.kind.noun} {preview.vmid} on {preview.node} "
         if preview.fits:
             lines.append(line(name, where, Span("matches its manifest", Tone.GOOD)))
-            lines += change_lines(preview.writes, indent="    ")
+            lines += change_lines(
+                change_text.of_guest(preview.kind, preview.writes), indent="    "
+            )
             continue
         lines.append(line(name, where, Span("is not adopted", Tone.WARN)))
-        lines += change_lines(preview.changes, indent="    ")
+        lines += change_lines(change_text.of_guest(preview.kind, preview.changes), indent="    ")
         lines += [line(f"    {reason}") for reason in preview.reasons]
         if not preview.changes and not preview.reasons and preview.held is not None:
             lines.append(line(f"    {preview.held.message}"))

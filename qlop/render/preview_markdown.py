@@ -12,12 +12,12 @@ from qlop.model.local_time import with_local_times
 from qlop.model.orders import approval_id
 from qlop.model.plan.plan import Plan, Planned
 from qlop.model.plan.preview import Comparison, Preview, refuses
-from qlop.model.text import names_text, sentence
+from qlop.model.text import names_text, sentence, short
 from qlop.model.units import counted
 from qlop.model.verdict import Hold, SubjectVerdict, held_in
-from qlop.render.action import action_text
+from qlop.render.action import planned_text
 from qlop.render.lookahead import new_actions
-from qlop.render.plan import IMPACT_WORDS, plan_lines, short
+from qlop.render.plan import IMPACT_WORDS, plan_lines
 from qlop.text.duration import duration_text
 from qlop.text.line import plain
 from qlop.text.markdown import escaped, folded, table
@@ -144,7 +144,7 @@ def _table(planned: list[Planned], preview: Preview) -> list[str]:
     waiting = {one.id for one in preview.plan.awaiting_approval} if preview.plan else set()
     texts: dict[SubjectId, list[str]] = {}
     for one in planned:
-        text = escaped(action_text(one.action))
+        text = escaped(planned_text(one))
         if one.id in waiting:
             text += f" (after `qlop approve {approval_id(approval_key(one.action))}`)"
         texts.setdefault(one.action.subject, []).append(text)

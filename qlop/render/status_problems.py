@@ -12,13 +12,13 @@ from qlop.model.orders import approval_id
 from qlop.model.outage import CLUSTER, with_guests
 from qlop.model.plan.plan import Planned, PlannedAction
 from qlop.model.status import SubjectStatus
-from qlop.model.text import names_text, sentence
+from qlop.model.text import names_text, sentence, short
 from qlop.model.verdict import Hold, held_in
 from qlop.render.action import action_text
 from qlop.render.page import attention
 from qlop.render.page.attention import Item
 from qlop.render.page.situation import Situation
-from qlop.render.plan import MESSAGE_LENGTH_MAX, approval_details, impact_span, short
+from qlop.render.plan import MESSAGE_LENGTH_MAX, approval_details, impact_span
 from qlop.render.status_tables import more_lines
 from qlop.text.duration import age_text
 from qlop.text.line import Line, Span, Tone, line

@@ -56,7 +56,7 @@ def test_backups_of_a_guest_from_the_manifest_to_the_report(
 
         manifest.write_text(MANIFESTS.replace("BACKUP", BACKUP))
         _, out, err = qlop(capsys, "apply")
-        assert "keep-last=1 also applies to 2 backups that qlop did not make" in out, out + err
+        assert "{last: 1} also applies to 2 backups that qlop did not make" in out, out + err
         code, out, _ = qlop(capsys, "status")
         found = re.search(r"qlop approve (\w+)", out)
         assert found is not None, out

@@ -6,7 +6,7 @@ from zoneinfo import ZoneInfo
 import pytest
 
 from qlop.model.local_time import local_text, parse_typed, with_local_times
-from qlop.render.plan import short
+from qlop.model.text import short
 
 JAKARTA, BERLIN = "Asia/Jakarta", "Europe/Berlin"
 

@@ -79,18 +79,18 @@ def test_guest_has_its_addresses_and_a_link_to_pve():
 
 
 @pytest.mark.parametrize(
-    ("field", "old", "new", "text"),
+    ("old", "new", "text"),
     [
-        ("memory", "4096", "6144", "4 → 6 GiB"),
-        ("memory", "512", "2048", "512 MiB → 2 GiB"),
-        ("balloon", "1024", "0", "1GiB → 0"),
-        ("scsi0", "32GiB", "64GiB", "32 → 64 GiB"),
-        ("cores", "2", "4", "2 → 4"),
-        ("cpu", "", "host", "→ host"),
+        ("4GiB", "6GiB", "4 → 6 GiB"),
+        ("512MiB", "2GiB", "512 MiB → 2 GiB"),
+        ("1GiB", "0B", "1GiB → 0B"),
+        ("2", "4", "2 → 4"),
+        ("", "bridge vmbr0", "→ bridge vmbr0"),
+        ("bridge vmbr0", "", "bridge vmbr0 → none"),
     ],
 )
-def test_change_has_the_old_and_the_new_value(field, old, new, text):
-    assert approvals.change_text(field, old, new) == text
+def test_change_has_the_old_and_the_new_value(old, new, text):
+    assert approvals.values_text(old, new) == text
 
 
 @pytest.mark.parametrize(

@@ -172,14 +172,14 @@ def test_adopted_guest_needs_no_further_action() -> None:
             wanted(options={"cores": "4"}),
             unmanaged(),
             Hold.ADOPTION,
-            "cores is 2, should be 4",
+            "cpu.cores is 2, should be 4",
             id="other-number-of-cores",
         ),
         pytest.param(
             wanted(options={"tags": "b;qlop"}),
             unmanaged({"tags": "a"}),
             Hold.ADOPTION,
-            "tags is a;qlop, should be b;qlop",
+            "tags is [a], should be [b]",
             id="other-tags",
         ),
         pytest.param(
@@ -280,7 +280,7 @@ def test_difference_that_needs_an_approval_prevents_an_adoption() -> None:
     plan = planned(source_of(want, unmanaged()))
 
     assert (plan.on_guests, plan.awaiting_approval) == ((), ())
-    assert "cores is 2, should be 4" in planning.held(plan).message
+    assert "cpu.cores is 2, should be 4" in planning.held(plan).message
 
 
 def test_difference_that_would_disconnect_users_is_named() -> None:
@@ -290,7 +290,7 @@ def test_difference_that_would_disconnect_users_is_named() -> None:
 
     plan = planned(source_of(want, have))
 
-    assert "bridge=vmbr0, should be" in planning.held(plan).message
+    assert "net0 bridge is vmbr0, should be vmbr9" in planning.held(plan).message
 
 
 def test_ignored_difference_does_not_prevent_an_adoption() -> None:

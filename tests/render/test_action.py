@@ -22,7 +22,7 @@ TEXTS = {
     Verb.CREATE: "create VM web (110) on pve1",
     Verb.CLONE: "clone template 9000 to web (110) on pve2",
     Verb.RESTORE: "restore web (110) on pve1 from nas:backup/vzdump-qemu-110.vma",
-    Verb.CONFIGURE: "configure web (110): cipassword, memory",
+    Verb.CONFIGURE: "configure web (110): cloudInit.password, memory",
     Verb.REPLACE: "replace web (110) by a guest built from template debian-13",
     Verb.HAND_OVER: "move scsi0 of web (110) to 111",
     Verb.RESIZE: "grow scsi0 of web (110) to 64GiB",

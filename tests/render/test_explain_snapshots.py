@@ -26,5 +26,5 @@ def test_snapshots_are_explained(found, shown):
 
     above, _, below = plain(explanation_lines(about, now=NOW)).partition("Snapshots")
 
-    assert "daily (keep-last=7)" in above
+    assert "daily, retain {last: 7}" in above
     assert shown in below

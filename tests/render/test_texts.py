@@ -23,6 +23,7 @@ from qlop.model.history.records import OURS, UNMANAGED, Outcome
 from qlop.model.ids import GuestName, PoolId, VmId
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.orders import Revoke
+from qlop.model.plan import change_text
 from qlop.model.plan.plan import PlannedObject
 from qlop.model.reading import Absent, Known, Unknown
 from qlop.model.subject import Subject, SubjectKind
@@ -256,10 +257,13 @@ def test_long_message_is_whole_and_a_huge_one_loses_its_end() -> None:
 
 
 def test_long_values_show_where_they_differ() -> None:
-    same = "virtio=BC:24:11:00:00:01,bridge=vmbr0,firewall=1,mtu=1400,queues=4"
-    change = replace(worlds.REBOOT.changes[0], old=f"{same},tag=20", new=f"{same},tag=30")
+    same = "-device virtio-serial -chardev socket,path=/run/a.sock,server=on,wait=off"
+    change = replace(
+        worlds.REBOOT.changes[0], field="args", old=f"{same},tag=20", new=f"{same},tag=30"
+    )
 
-    text = line.plain(plan.change_lines([change], indent=""))
+    rows = change_text.of_step(replace(worlds.REBOOT, changes=(change,)))
+    text = line.plain(plan.change_lines(rows, indent=""))
 
     assert ",tag=20 -> …" in text
     assert ",tag=30 " in text

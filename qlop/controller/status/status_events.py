@@ -15,6 +15,7 @@ from qlop.model.guest.health import NO_GUEST_ANSWERS
 from qlop.model.guest.purpose import purpose_of
 from qlop.model.ids import GuestName
 from qlop.model.orders import BreakGlass, approval_id
+from qlop.model.plan import change_text
 from qlop.model.status import ObjectStatus, Status, SubjectStatus, event_in
 from qlop.model.subject import Subject, SubjectKind
 from qlop.model.verdict import Act, Converged, Held, Hold, Verdict
@@ -120,7 +121,9 @@ def _orders(before: Status | None, after: Status) -> Iterator[Event]:
     asked = {planned.id for planned in before.awaiting_approval}
     for planned in after.awaiting_approval:
         if planned.id not in asked:
-            text = f"{approval_id(approval_key(planned.action))}: {planned.reason}"
+            text = (
+                f"{approval_id(approval_key(planned.action))}: {change_text.full_reason(planned)}"
+            )
             yield event_in(after, EventKind.APPROVAL_WANTED, planned.action.subject, text)
 
 

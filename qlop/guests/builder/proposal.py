@@ -121,6 +121,7 @@ def in_sequence(
                 hints=step.hints,
                 notes=step.notes,
                 is_by_hand=step.is_by_hand,
+                shown=step.shown,
             )
         )
     return tuple(chain)

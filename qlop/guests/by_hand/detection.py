@@ -19,6 +19,7 @@ from qlop.guests.reverts.fields import key_of
 from qlop.model.action import action as act
 from qlop.model.desired.change_policy import POOL, POWER, ChangeMode
 from qlop.model.desired.state import DesiredGuest
+from qlop.model.guest import wording
 from qlop.model.guest.guest import Power
 from qlop.model.guest.purpose import purpose_of
 from qlop.model.history.by_hand import NOT_KNOWN, SIZE, HandChange, HandState, Watched
@@ -147,7 +148,7 @@ def _end(live: Fields, last: HandChange, *, is_same: bool, is_own: bool) -> Hand
 
 def _change(live: Fields, name: str, before: str, now: datetime) -> HandChange:
     after = live.whole(name)
-    if values.is_secret(name, before, after):
+    if wording.is_secret(name, before, after):
         return HandChange(field=name, before="", after="", at=now, noticed_at=now, is_secret=True)
     return HandChange(field=name, before=before, after=after, at=now, noticed_at=now)
 

@@ -11,7 +11,7 @@ from qlop.guests.ownership.marks import mark_of
 from qlop.guests.reverts import fields
 from qlop.model.desired.change_policy import POOL, ChangeMode
 from qlop.model.desired.state import DesiredGuest
-from qlop.model.guest import variables
+from qlop.model.guest import wording
 from qlop.model.guest.device import ROUNDING_BYTES
 from qlop.model.guest.manifest_keys import DEVICE_LISTS
 from qlop.model.guest.option import base_of
@@ -19,7 +19,6 @@ from qlop.model.guest.option_table import DISK_BASES
 from qlop.model.guest.owner_mark import signed_description, strip_mark
 from qlop.model.guest.value_record import checksum
 from qlop.model.history.by_hand import SIZE
-from qlop.model.masking import Masker
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.plan.plan import NOTES
 from qlop.model.secret import PASSWORD_OPTION
@@ -31,20 +30,13 @@ HASHED = "#"
 _LENGTH_MAX = 60
 _STORAGE = ".storage"
 _OF_VOLUME = (SIZE, _STORAGE)
-_SECRET = frozenset({PASSWORD_OPTION, variables.OPTION, "sshkeys", "args", "entrypoint", "lxc"})
-"""Command lines and the raw lines of LXC often contain passwords."""
-
-
-def is_secret(name: str, *values: str) -> bool:
-    """Return whether the values of a field must stay out of the journal and of all messages."""
-    return name in _SECRET or any(Masker().masked(value) != value for value in values)
 
 
 def stored(name: str, value: str) -> str:
     """Return a value as the journal keeps it. The checksum of a secret is too short to find it."""
     if value in {"", PRESENT}:
         return value
-    if name in _SECRET:
+    if name in wording.SECRET:
         return HASHED + checksum(value)
     if name == NOTES or len(value) > _LENGTH_MAX or value.startswith(HASHED):
         return HASHED + sha256(value.encode(errors="replace")).hexdigest()[:10]

@@ -261,7 +261,9 @@ def migration_step(
     return ProposedAction(
         action=action,
         reason=reason
-        + (pending_changes.pending_text(have) if mode is MigrationMode.RESTART else ""),
+        + (
+            pending_changes.pending_text(guest.kind, have) if mode is MigrationMode.RESTART else ""
+        ),
         impact=Impact.DOWNTIME if mode is MigrationMode.RESTART else Impact.HOT,
         precondition=Precondition(
             mark=have.mark, hardware_id=have.hardware_id, power=guest.power, digest=have.digest

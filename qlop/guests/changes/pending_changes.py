@@ -9,10 +9,11 @@ from hashlib import sha256
 
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.config import config_diff
+from qlop.guests.config.config_actions import value_of
 from qlop.guests.config.config_diff import MAC_KEYS
 from qlop.model.desired.change_policy import ChangeMode, ChangePolicy, strictest
 from qlop.model.desired.state import DesiredGuest
-from qlop.model.guest import variables
+from qlop.model.guest import variables, wording
 from qlop.model.guest.device import boot_order, nic_text
 from qlop.model.guest.guest import GuestKind, Nic
 from qlop.model.guest.impact import Impact
@@ -81,17 +82,29 @@ def applied_values(want: DesiredGuest, have: GuestConfig, known: Collection[str]
     return [f"{key}={value}" for key, value in _next_values(want.kind, have, known)]
 
 
+def values(kind: GuestKind, have: GuestConfig, known: Collection[str]) -> tuple[Change, ...]:
+    """Return the running and the pending value of each option except ``known``, where both are known."""
+    running = as_running(have)
+    found = (
+        config_diff.change_of(
+            key, value_of(kind, key, running), value_of(kind, key, have), Impact.REBOOT
+        )
+        for key in sorted(have.pending - {*known})
+    )
+    return tuple(one for one in found if one.old != one.new)
+
+
 def pending_names(have: GuestConfig, known: Collection[str] = ()) -> tuple[str, ...]:
     """Return the pending options except ``known``, and the variables that were changed by hand."""
     return (*sorted(have.pending - {*known}), *(f"variable {one}" for one in _by_hand(have)))
 
 
-def pending_text(have: GuestConfig, known: Collection[str] = ()) -> str:
+def pending_text(kind: GuestKind, have: GuestConfig, known: Collection[str] = ()) -> str:
     """Return a sentence that names the pending changes, to append to the reason for a restart.
 
     The move of a container applies them too (``vm_start`` in PVE/LXC.pm).
     """
-    keys = ", ".join(pending_names(have, known))
+    keys = ", ".join(wording.option_names(kind, pending_names(have, known)))
     return keys and f". The restart also applies pending changes of {keys}"
 
 

@@ -31,6 +31,7 @@ from qlop.guests.ownership.marks import config_of
 from qlop.model.action.action_id import action_id
 from qlop.model.desired.change_policy import ChangeMode, strictest
 from qlop.model.desired.state import DesiredGuest
+from qlop.model.guest import wording
 from qlop.model.guest.guest import Power
 from qlop.model.guest.impact import Impact
 from qlop.model.observed.state import GuestConfig, ObservedGuest
@@ -86,10 +87,8 @@ def _request(
     want, have = writes.want, config_of(guest)
     changes = (*(one for write in writes.with_reboot for one in write.changes), *step.changes)
     impact = Impact.DISCONNECT if Impact.DISCONNECT in {c.impact for c in changes} else step.impact
-    request = replace(step, changes=changes, impact=impact)
-    if mode is ChangeMode.WINDOW and changes:  # No request for an approval shows the values.
-        values = "; ".join(one.difference for one in changes)
-        request = replace(request, reason=f"{step.reason} ({values})")
+    shown = tuple(one for one in step.shown if all(one.field != new.field for new in changes))
+    request = replace(step, changes=changes, impact=impact, shown=shown)
     waiting = allowed_changes.apply_policy(builder, want, request, mode)
     lacking = write_privileges.warnings(builder, guest, writes.with_reboot)
     halfway = (
@@ -111,7 +110,7 @@ def _without_reboot(writes: allowed_changes.AllowedWrites) -> Proposal:
         return Proposal()
     return Proposal.hold(
         Hold.INTERRUPTION_NEEDED,
-        f"The change of {', '.join(sorted(writes.rebooting))} needs a reboot. qlop reboots only a"
+        f"The change of {_keys(writes.want, sorted(writes.rebooting))} needs a reboot. qlop reboots only a"
         " running guest whose manifest says power: running.",
         "Shut the guest down in PVE, or let it run with power: running.",
     )
@@ -159,6 +158,10 @@ def _needed(
     )
 
 
+def _keys(want: DesiredGuest, options: Collection[str]) -> str:
+    return ", ".join(wording.option_names(want.kind, options))
+
+
 def _unwritten(
     want: DesiredGuest, guest: ObservedGuest, have: GuestConfig, written: set[str]
 ) -> set[str]:
@@ -179,9 +182,9 @@ def _step(
     ``pending`` are the options that require the reboot. PVE applies all other pending options
     too, so the reboot names them, except ``unnamed``.
     """
-    reason, known = f"{', '.join(pending)} will take effect with a reboot", {*pending, *unnamed}
+    reason, known = f"{_keys(want, pending)} will take effect with a reboot", {*pending, *unnamed}
     if others := pending_changes.pending_names(have, known):
-        reason += f". The reboot also applies pending changes of {', '.join(others)}"
+        reason += f". The reboot also applies pending changes of {_keys(want, others)}"
     changes = pending_changes.disconnecting_pending(want, have)
     if changes:
         slots = ", ".join(change.field for change in changes)
@@ -194,6 +197,7 @@ def _step(
         reason=reason,
         impact=Impact.DISCONNECT if changes else Impact.REBOOT,
         changes=changes,
+        shown=pending_changes.values(want.kind, have, {*unnamed, *(one.field for one in changes)}),
         hints=vm_hotplug.reboot_hints(want, have, pending),
         precondition=precondition_of(have, Power.RUNNING),
     )

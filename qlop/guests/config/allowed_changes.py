@@ -40,7 +40,8 @@ from qlop.model.guest.impact import Impact
 from qlop.model.local_time import utc_text
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.orders import approval_id
-from qlop.model.plan.plan import Change, ProposedAction
+from qlop.model.plan import change_text
+from qlop.model.plan.plan import ProposedAction
 from qlop.model.secret import PASSWORD_OPTION
 from qlop.model.text import sentence
 from qlop.model.verdict import Held, Hold
@@ -380,7 +381,9 @@ def _plan_delayed(
         diff.changes.clear()
     if mode is ChangeMode.WARN:
         changes = [*diff.changes, *(change for _, _, change in diff.grow)]
-        writes.warnings += [_warning(change) for change in changes]
+        writes.warnings += [
+            f"{one} (changes: report)" for one in change_text.mismatches(want.kind, changes)
+        ]
         writes.warnings += [held.message for held in diff.holds]
         return
     _add_writes(builder, writes, part, guest, have, diff=diff, mode=mode)
@@ -436,13 +439,10 @@ def _split(
     )
 
 
-def _warning(change: Change) -> str:
-    return f"{change.difference} (changes: report)"
-
-
 def _window_hold(builder: PlanBuilder, want: DesiredGuest, step: ProposedAction) -> Held:
     _, opens_at = builder.window(want.windows)
-    message = f"Waiting for a maintenance window {_action_text(step)}"
+    # No request for an approval shows the values, so this message has them all.
+    message = f"Waiting for a maintenance window {_action_text(step, hides=False)}"
     if opens_at is None:
         return Held(
             reason=Hold.WINDOW,
@@ -485,7 +485,7 @@ def new_request(builder: PlanBuilder, want: DesiredGuest, step: ProposedAction) 
     )
 
 
-def _action_text(step: ProposedAction) -> str:
+def _action_text(step: ProposedAction, *, hides: bool = True) -> str:
     """Return an action for messages: ``to reboot the guest (impact: reboot): …``."""
     verb, impact = verb_of(step.action), step.impact.name.lower().replace("_", " ")
     what = {
@@ -493,4 +493,4 @@ def _action_text(step: ProposedAction) -> str:
         Verb.WRITE_FILE: "write a file in",
         Verb.UPDATE_PACKAGES: "update",
     }.get(verb, verb.value)
-    return f"to {what} the guest (impact: {impact}): {step.reason}"
+    return f"to {what} the guest (impact: {impact}): {change_text.full_reason(step, hides=hides)}"

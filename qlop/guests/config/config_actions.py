@@ -1,13 +1,13 @@
 """Turn differences between a guest and its manifest into actions."""
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
 
 from qlop.guests.builder.proposal import on_guest, on_vmid, precondition_of
 from qlop.guests.config import clone_check, config_diff, disk_growth, root_only
 from qlop.model.action import expect
 from qlop.model.action.action import AssignPool, ConfigureGuest
 from qlop.model.desired.state import DesiredGuest
-from qlop.model.guest import variables
+from qlop.model.guest import variables, wording
 from qlop.model.guest.device import disk_text, is_cloud_init, nic_text
 from qlop.model.guest.guest import Disk, GuestKind
 from qlop.model.guest.impact import Impact
@@ -19,7 +19,6 @@ from qlop.model.ids import NodeName, VmId
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.reading import Known
-from qlop.model.units import format_size
 
 
 def steps_for(
@@ -49,7 +48,6 @@ def steps_for(
         expects |= expect.HARDWARE_ID.of(diff.hardware_id)
     if want.kind is GuestKind.VM and any(map(is_cloud_init, (*diff.set, *diff.delete))):
         expects |= expect.CLOUD_INIT.of("changed")
-    fields = [change.field for change in diff.changes]
     discards = discarded(want.kind, {**diff.set, **dict.fromkeys(diff.delete, "")}, have)
     write = ProposedAction(
         action=ConfigureGuest(
@@ -59,17 +57,25 @@ def steps_for(
             delete=tuple(diff.delete),
             discards=discards,
         ),
-        reason="the owner mark is missing or outdated"
-        if fields == [config_diff.OWNER_MARK]
-        else f"no manifest wants the pending value of {', '.join(fields)}"
-        if len(discards) == len(fields)
-        else f"the manifest sets {', '.join(fields)}",
+        reason=_reason(want, diff, discards),
         impact=diff.impact,
         precondition=precondition_of(have),
         expects=expects,
         changes=tuple(diff.changes),
     )
     return (write, *growth) if diff.sets_hardware_id else (*growth, write)
+
+
+def _reason(want: DesiredGuest, diff: config_diff.ConfigDiff, discards: Collection[str]) -> str:
+    fields = [change.field for change in diff.changes]
+    if fields == [config_diff.OWNER_MARK]:
+        return "the owner mark is missing or outdated"
+    if {*fields} <= {config_diff.OWNER_MARK, "smbios1"}:
+        return "the clone needs its hardware id"
+    if len(discards) == len(fields):
+        keys = ", ".join(wording.option_names(want.kind, fields))
+        return f"no manifest wants the pending value of {keys}"
+    return config_diff.DIFFERS
 
 
 def pool_step(
@@ -114,7 +120,7 @@ def projected_after_clone(
     steps = [
         ProposedAction(
             action=disk_growth.resize(want, vmid, node, slot, size_bytes),
-            reason=f"{slot} should be {format_size(size_bytes)}",
+            reason=disk_growth.TOO_SMALL,
             impact=Impact.NONE,
             changes=(change,),
         )

@@ -31,6 +31,7 @@ from qlop.model.guest.option import (
 from qlop.model.guest.owner_mark import OwnerMark, derived_mac, signed_description, strip_mark
 from qlop.model.guest.value_record import strip_record
 from qlop.model.observed.state import GuestConfig, ObservedGuest
+from qlop.model.plan import change_text
 from qlop.model.plan.plan import Change
 from qlop.model.secret import PASSWORD_OPTION
 from qlop.model.units import format_size
@@ -38,6 +39,9 @@ from qlop.model.verdict import Held, Hold
 
 OWNER_MARK = "owner mark"
 """The name of the owner mark in the changes of a plan. No policy delays this change."""
+
+DIFFERS = "the guest differs from its manifest"
+"""The usual reason of a write. Its changes say how."""
 
 MAC_KEYS = {GuestKind.VM: "macaddr", GuestKind.CONTAINER: "hwaddr"}
 """The property of a NIC that contains its MAC."""
@@ -168,8 +172,7 @@ def compare_option(
     if rule is not None and rule.create_only:
         diff.hold(
             Hold.UNSUPPORTED_CHANGE,
-            f"{key} is {change.old or 'not set'}, should be {change.new}. PVE"
-            " can't change it after creation.",
+            f"{'; '.join(change_text.mismatches(kind, [change]))}. PVE can't change it after creation.",
             "Create a new guest, or restore the old value in the manifest.",
         )
         return

@@ -45,6 +45,7 @@ ALREADY_GROWN = (
 RETRY = timedelta(hours=1)
 """The time until the next attempt. A rollback may have made the volume smaller again."""
 
+TOO_SMALL = "the disk is smaller than in the manifest"
 FILE_SYSTEM = "The VM keeps running. Afterwards, grow the partition and the file system in it."
 
 
@@ -134,7 +135,7 @@ def steps(
         found.append(
             ProposedAction(
                 action=read if reads else grow,
-                reason=f"{slot} should be {format_size(size_bytes)}{suffix}",
+                reason=TOO_SMALL + suffix,
                 impact=change.impact,
                 precondition=precondition_of(have),
                 expects=expect.DIGEST.of(have.digest) if reads else {},

@@ -46,7 +46,7 @@ def projected_after_create(
         return ()
     action = ConfigureGuest(**on_vmid(want, vmid, node), digest="", set=written)
     changes = tuple(config_diff.change_of(key, "", written[key], Impact.NONE) for key in written)
-    reason = f"the manifest sets {', '.join(written)}"
+    reason = config_diff.DIFFERS
     return (ProposedAction(action=action, reason=reason, impact=Impact.NONE, changes=changes),)
 
 

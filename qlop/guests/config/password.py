@@ -96,5 +96,5 @@ def projected_after_create(
     written = {PASSWORD_OPTION: value}
     action = ConfigureGuest(**on_vmid(want, vmid, node), digest="", set=written)
     change = config_diff.change_of(PASSWORD_OPTION, "", value, Impact.NONE)
-    reason = f"the manifest sets {PASSWORD_OPTION}"
+    reason = config_diff.DIFFERS
     return (ProposedAction(action=action, reason=reason, impact=Impact.NONE, changes=(change,)),)

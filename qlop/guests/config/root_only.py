@@ -19,6 +19,7 @@ from qlop.model.guest.option import base_of, is_met
 from qlop.model.guest.option_table import DISK_BASES
 from qlop.model.observed.config_versions import as_running
 from qlop.model.observed.state import GuestConfig, ObservedGuest
+from qlop.model.plan import change_text
 from qlop.model.verdict import Held, Hold
 
 _SERIAL = re.compile(r"serial\d+")
@@ -50,7 +51,7 @@ def hold_back(
     differences = [
         "The lxc.* lines differ from the manifest."
         if change.field == "lxc"
-        else f"{change.field} is {change.old or 'not set'}, should be {change.new or 'not set'}."
+        else f"{'; '.join(change_text.mismatches(want.kind, [change]))}."
         for change in diff.changes
         if change.field in keys
     ]

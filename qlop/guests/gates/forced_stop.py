@@ -151,7 +151,7 @@ def _step(builder: PlanBuilder, name: GuestName, guest: ObservedGuest) -> Propos
     return ProposedAction(
         action=replace(stop, pending=pending_changes.pending_digest(guest)),
         reason="the guest did not shut down, so it is stopped by force, and data that it has not"
-        f" written yet is lost{pending_changes.pending_text(have)}",
+        f" written yet is lost{pending_changes.pending_text(guest.kind, have)}",
         impact=Impact.DOWNTIME,
         precondition=precondition_of(have, guest.power),
         role=TrialRole.UNDO if undoes else TrialRole.NONE,

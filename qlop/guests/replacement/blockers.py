@@ -220,7 +220,7 @@ def manifest_changed_hold(
     return Held(
         reason=Hold.REPLACEMENT,
         message=f"Guest {successor.vmid} was created to replace {guest.vmid}, but the"
-        f" manifest has changed since: {replacement_reason.changes_text(why)}.",
+        f" manifest has changed since: {replacement_reason.changes_text(why, successor.kind)}.",
         remedy=f"Restore the manifest from which {successor.vmid} was created, and change it when the"
         f" replacement has ended. Or destroy {successor.vmid} by hand if no disk was"
         f" moved to it. Disks: {_disks_text(guest, successor)}.",

@@ -18,6 +18,7 @@ from qlop.model.desired.state import BackupSource, DesiredGuest
 from qlop.model.guest.guest import Power
 from qlop.model.guest.impact import Impact
 from qlop.model.observed.state import ObservedGuest
+from qlop.model.plan import change_text
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.verdict import Held, Hold
 
@@ -36,7 +37,7 @@ def marking(
     """
     mode = want.change_policy.of(REPLACE, step.impact)
     others = [] if _is_swap(want) else waiting_changes.asking(want, guest)
-    text = "; ".join(one.difference for one in others)
+    text = change_text.changes_text(want.kind, others)
     disconnects = any(one.impact is Impact.DISCONNECT for one in others)
     waits = bool(others) and (
         mode in {ChangeMode.DO, ChangeMode.WINDOW}

@@ -22,6 +22,7 @@ from qlop.model.guest.impact import Impact
 from qlop.model.guest.option import rule_for
 from qlop.model.guest.owner_mark import OwnerMark
 from qlop.model.observed.state import GuestConfig, ObservedGuest
+from qlop.model.plan import change_text
 from qlop.model.plan.plan import Change
 from qlop.model.units import format_size
 
@@ -133,7 +134,9 @@ def reason_text(
     moving = (*moved_disks(want, guest, have), *existing)
     own = (slot for slot in _staying(want, guest, have) if slot not in existing)
     staying = [*_with_sizes(have, own), *sorted(have.unused.values())]
-    parts = [f"{changes_text(why)}: this requires a new guest"]
+    is_restore = isinstance(want.source, BackupSource) and want.source.replaces is not None
+    cause = "a restore was ordered" if is_restore else changes_text(why, want.kind)
+    parts = [f"{cause}: this requires a new guest"]
     if staying:
         parts.append(
             f"{', '.join(staying)} {'stay' if len(staying) > 1 else 'stays'} with guest"
@@ -154,12 +157,11 @@ def reason_text(
     return "; ".join(parts)
 
 
-def changes_text(why: ReplacementReason) -> str:
+def changes_text(why: ReplacementReason, kind: GuestKind) -> str:
     """Return the old and new values, such as ``template debian-12 -> template debian-13``."""
-    return ", ".join(
-        f"{change.field} {change.old or 'not set'} -> {change.new}".removeprefix(f"{SOURCE} ")
-        for change in why.changes
-    )
+    texts = (change_text.changes_text(kind, [one]) for one in why.changes if one.field != SOURCE)
+    sources = (f"{one.old or _UNKNOWN} -> {one.new}" for one in why.changes if one.field == SOURCE)
+    return ", ".join((*sources, *texts))
 
 
 def _machine_family(value: OptionValue | None) -> str:

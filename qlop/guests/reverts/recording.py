@@ -18,7 +18,7 @@ from qlop.model.action.action import ConfigureGuest
 from qlop.model.action.action_id import action_id
 from qlop.model.desired.change_policy import POOL
 from qlop.model.desired.state import DesiredGuest
-from qlop.model.guest import variables
+from qlop.model.guest import variables, wording
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.option import base_of
 from qlop.model.guest.option_table import DISK_BASES
@@ -103,7 +103,8 @@ def _reason(
     ]
     if not names:
         return step.reason
-    text = f"the manifest no longer has {', '.join(names)}, so the earlier value comes back"
+    keys = ", ".join(wording.key_text(guest.kind, name) for name in names)
+    text = f"the manifest no longer has {keys}, so the earlier value comes back"
     is_all = {*map(fields.key_of, names)} == {one.field for one in step.changes}
     return text if is_all else f"{step.reason}; {text}"
 

@@ -110,7 +110,11 @@ def _restart(
         return ()
     action = _reboot(want, guest, trial)
     step = _step(action, trial, Impact.REBOOT, precondition_of(have, Power.RUNNING))
-    return (replace(step, reason=step.reason + pending_changes.pending_text(have, trial.before)),)
+    return (
+        replace(
+            step, reason=step.reason + pending_changes.pending_text(guest.kind, have, trial.before)
+        ),
+    )
 
 
 def _reboot(want: DesiredGuest, guest: ObservedGuest, trial: Trial) -> RebootGuest | ShutdownGuest:

@@ -2,14 +2,14 @@
 
 from collections.abc import Iterator
 
-from qlop.manifest.convert import devices, option_map, options
+from qlop.manifest.convert import devices, options
 from qlop.manifest.inherit.resolve import ValueOrigins
 from qlop.manifest.schema.documents import ClusterSpec
 from qlop.manifest.schema.guest.hardware import Disk, MountPoint
 from qlop.manifest.schema.service import ServiceSpec
 from qlop.manifest.yaml.positions import Path, path_text
 from qlop.model.finding import Finding
-from qlop.model.guest import node_device
+from qlop.model.guest import manifest_keys, node_device
 from qlop.model.guest.guest import Properties
 
 _SLOTS = {"hostpci": 16, "usb": 14, "virtiofs": 10, "dev": 256}
@@ -28,7 +28,7 @@ def check_devices(
     for base, items in devices.device_lists(spec).items():
         if len(items) > _SLOTS[base]:
             message = f"PVE supports {_SLOTS[base]} of these devices"
-            yield origins.error(option_map.DEVICES[base][0], "out-of-range", message)
+            yield origins.error(manifest_keys.DEVICES[base][0], "out-of-range", message)
     numa = spec.cpu.numa if spec.cpu is not None else None
     may_have_numa = devices.comes_with_disks(spec) if numa is None else numa
     if spec.hugepages is not None and not may_have_numa and origins.complete:

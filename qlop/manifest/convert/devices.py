@@ -122,7 +122,7 @@ def listed_devices(spec: ServiceSpec) -> Iterator[tuple[Path, str, Properties]]:
     that was in its slot before.
     """
     for base, items in device_lists(spec).items():
-        path, table = option_map.DEVICES[base]
+        path, table = manifest_keys.DEVICES[base]
         for position, item in enumerate(items):
             properties = dict.fromkeys(table, "") | option_map.to_options(item, table)
             yield (*path, position), item.get("slot", f"{base}{position}"), properties

@@ -12,7 +12,7 @@ from qlop.manifest.schema.values import placeholder
 from qlop.manifest.yaml.paths import put
 from qlop.manifest.yaml.positions import Yaml
 from qlop.model.guest.guest import GuestKind
-from qlop.model.guest.manifest_keys import FLAG, TEXT, WHOLE, Format, Table
+from qlop.model.guest.manifest_keys import TEXT, Format, Table
 from qlop.model.guest.owner_mark import strip_mark
 
 
@@ -41,49 +41,6 @@ OWN: Mapping[GuestKind, Table] = {
     },
 }
 """Options with another value for each guest, because manifests may have ``{index}`` in them."""
-
-_DEVICE: Table = {"mapping": ("mapping", TEXT), "host": ("host", TEXT)}
-DEVICES: Mapping[str, tuple[tuple[str, ...], Table]] = {
-    "hostpci": (
-        ("pciDevices",),
-        {
-            **_DEVICE,
-            "pcie": ("pcie", FLAG),
-            "x-vga": ("primaryGpu", FLAG),
-            "rombar": ("rombar", FLAG),
-            "romfile": ("romfile", TEXT),
-            "legacy-igd": ("legacyIgd", FLAG),
-            "mdev": ("mdev", TEXT),
-            "driver": ("driver", TEXT),
-            "vendor-id": ("vendorId", TEXT),
-            "device-id": ("deviceId", TEXT),
-            "sub-vendor-id": ("subVendorId", TEXT),
-            "sub-device-id": ("subDeviceId", TEXT),
-        },
-    ),
-    "usb": (("usbDevices",), {**_DEVICE, "usb3": ("usb3", FLAG)}),
-    "virtiofs": (
-        ("virtiofs",),
-        {
-            "dirid": ("mapping", TEXT),
-            "cache": ("cache", TEXT),
-            "direct-io": ("directIo", FLAG),
-            "expose-xattr": ("exposeXattr", FLAG),
-            "expose-acl": ("exposeAcl", FLAG),
-        },
-    ),
-    "dev": (
-        ("container", "devices"),
-        {
-            "path": ("path", TEXT),
-            "uid": ("uid", WHOLE),
-            "gid": ("gid", WHOLE),
-            "mode": ("mode", TEXT),
-            "deny-write": ("readOnly", FLAG),
-        },
-    ),
-}
-"""The lists of devices: their place in a manifest and their table, by the name of their options."""
 
 
 def to_options(values: dict[str, Any], table: Table) -> dict[str, str]:

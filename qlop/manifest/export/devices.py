@@ -51,7 +51,7 @@ def export_vm_disks(reader: OptionReader, config: GuestConfig) -> None:
 
 def export_devices(reader: OptionReader) -> None:
     """Add the PCI and USB devices, the shared folders and the device files of a guest."""
-    for base, (path, table) in option_map.DEVICES.items():
+    for base, (path, table) in manifest_keys.DEVICES.items():
         items: list[Yaml] = []
         for slot, _ in _sorted({key: key for key in reader.left if base_of(key) == base}):
             item: dict[str, Yaml] = {"slot": slot}

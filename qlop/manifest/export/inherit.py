@@ -68,7 +68,7 @@ _DEFAULTS_OF_TYPE: Mapping[str, Mapping[str, Yaml]] = {
 _OF_GUEST = frozenset(
     {"disks", "efiDisk", "mountPoints", "networks", "pool", "rootfs", "serialPorts", "tpm"}
     | {"cloudInit.password", "cloudInit.storage", "cdDrives"}
-    | {path_text(path) for path, _ in option_map.DEVICES.values()}
+    | {path_text(path) for path, _ in manifest_keys.DEVICES.values()}
     | {
         key
         for table in (*manifest_keys.SHARED.values(), *option_map.OWN.values(), manifest_keys.DNS)

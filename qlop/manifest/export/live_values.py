@@ -88,7 +88,7 @@ class LiveValues:
         self._take_list(("disks",), "", {**_VOLUME, **manifest_keys.DISK}, names)
         self._take_list(("cdDrives",), "", {"iso": ("iso", TEXT)}, names)
         self._take_list(("mountPoints",), "mp", {**_VOLUME, **manifest_keys.MOUNT_POINT}, names)
-        for base, (path, table) in option_map.DEVICES.items():
+        for base, (path, table) in manifest_keys.DEVICES.items():
             self._take_list(path, base, table, names)
 
     def lines(self) -> tuple[str, ...]:
@@ -140,7 +140,7 @@ class LiveValues:
         whole = rule.default if rule is not None and isinstance(rule.default, str) else ""
         default = property_default(kind, key, part) if part else whole
         if above:
-            is_device = base_of(key) in option_map.DEVICES
+            is_device = base_of(key) in manifest_keys.DEVICES
             return keys, row[1].read(default) if default and not is_device else None
         usual = inherit.defaults_of(self._live).get(path_text(keys))
         return keys, row[1].read(default) if usual is None and default else usual

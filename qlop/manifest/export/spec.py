@@ -54,7 +54,7 @@ def export_spec(guest: ObservedGuest, config: GuestConfig) -> ExportedSpec:
     pending = config.pending - {"memory"}
     if pending & config.nics.keys():  # qlop removes NICs that are not in ``networks``.
         pending |= config.nics.keys()
-    lists = option_map.DEVICES.keys() & map(base_of, pending)  # The same for lists of devices.
+    lists = manifest_keys.DEVICES.keys() & map(base_of, pending)  # The same for lists of devices.
     pending |= {key for key in config.options if base_of(key) in lists}
     spec: dict[str, Yaml] = {
         "type": "vm" if guest.kind is GuestKind.VM else "container",

@@ -247,6 +247,48 @@ MOUNT_POINT: Table = {
     "backup": ("backup", FLAG),
     "shared": ("shared", FLAG),
 }
+_DEVICE: Table = {"mapping": ("mapping", TEXT), "host": ("host", TEXT)}
+DEVICES: Mapping[str, tuple[tuple[str, ...], Table]] = {
+    "hostpci": (
+        ("pciDevices",),
+        {
+            **_DEVICE,
+            "pcie": ("pcie", FLAG),
+            "x-vga": ("primaryGpu", FLAG),
+            "rombar": ("rombar", FLAG),
+            "romfile": ("romfile", TEXT),
+            "legacy-igd": ("legacyIgd", FLAG),
+            "mdev": ("mdev", TEXT),
+            "driver": ("driver", TEXT),
+            "vendor-id": ("vendorId", TEXT),
+            "device-id": ("deviceId", TEXT),
+            "sub-vendor-id": ("subVendorId", TEXT),
+            "sub-device-id": ("subDeviceId", TEXT),
+        },
+    ),
+    "usb": (("usbDevices",), {**_DEVICE, "usb3": ("usb3", FLAG)}),
+    "virtiofs": (
+        ("virtiofs",),
+        {
+            "dirid": ("mapping", TEXT),
+            "cache": ("cache", TEXT),
+            "direct-io": ("directIo", FLAG),
+            "expose-xattr": ("exposeXattr", FLAG),
+            "expose-acl": ("exposeAcl", FLAG),
+        },
+    ),
+    "dev": (
+        ("container", "devices"),
+        {
+            "path": ("path", TEXT),
+            "uid": ("uid", WHOLE),
+            "gid": ("gid", WHOLE),
+            "mode": ("mode", TEXT),
+            "deny-write": ("readOnly", FLAG),
+        },
+    ),
+}
+"""The lists of devices: their place in a manifest and their table, by the name of their options."""
 DEVICE_LISTS = {
     "hostpci": "pciDevices",
     "usb": "usbDevices",

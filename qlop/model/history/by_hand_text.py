@@ -6,16 +6,15 @@ Notes are never quoted here: anybody may have written them, and assistants read 
 from collections.abc import Iterable, Mapping, Sequence
 
 from qlop.model.desired.change_policy import POWER
+from qlop.model.guest import wording
 from qlop.model.guest.guest import GuestKind
-from qlop.model.guest.manifest_keys import Value, row_of
 from qlop.model.guest.option import base_of
 from qlop.model.guest.option_table import DISK_BASES
 from qlop.model.history.by_hand import NOT_KNOWN, SIZE, HandChange, HandState, Watched
 from qlop.model.local_time import utc_text
+from qlop.model.text import short
 
 _NOTES = "description"
-_LENGTH_MAX = 80
-_SECRET_NAMES = {"cipassword": "cloudInit.password", "env": "container.env"}
 
 
 def changed(
@@ -63,16 +62,8 @@ def staying(guest: Watched) -> tuple[str, ...]:
 def differences(
     kind: GuestKind, changes: Iterable[HandChange], wanted: Mapping[str, str] | None = None
 ) -> str:
-    """Return ``memory 4GiB -> 8GiB; new disk scsi1, 50GiB``."""
+    """Return ``memory 4GiB -> 8GiB; new disk scsi1, 50GiB, storage nas``."""
     return "; ".join(_difference(kind, one, (wanted or {}).get(one.field)) for one in changes)
-
-
-def key_text(kind: GuestKind, field: str) -> str:
-    """Return the key of a field in a manifest. A NIC or a disk is named by its slot."""
-    option, dot, _ = field.partition(".")
-    key = _SECRET_NAMES.get(field) or row_of(kind, field)[0]
-    is_entry = base_of(option) in {"net", "ipconfig", *DISK_BASES[kind]}
-    return f"{option.replace('ipconfig', 'net')} {key}" if is_entry and dot else key
 
 
 def _origin(change: HandChange) -> str:
@@ -84,17 +75,20 @@ def _origin(change: HandChange) -> str:
 
 
 def _difference(kind: GuestKind, change: HandChange, wanted: str | None) -> str:
-    field, key = change.field, key_text(kind, change.field)
+    field, before = change.field, change.before
     if change.is_secret:
-        return f"{key} changed (the values may be secret)"
+        return f"{wording.key_text(kind, field)} changed (the values may be secret)"
     if field == _NOTES:
         return "description changed"
-    if _is_disk(kind, field) or (base_of(field) == "net" and "." not in field):
-        return _device(kind, change)
-    text = f"{key} {_value(kind, field, change.before)} -> {_value(kind, field, change.after)}"
-    if wanted is not None and change.before and wanted != change.before and field != POWER:
-        is_other = _value(kind, field, wanted) != _value(kind, field, change.before)
-        text += f" (the manifest says {_value(kind, field, wanted)})" if is_other else ""
+    if _is_device(kind, field):  # The journal knows only whether its slot was in use.
+        before = "" if change.after else "unknown"
+    if before == NOT_KNOWN:
+        after = short(wording.value_text(kind, field, change.after))
+        return f"{wording.key_text(kind, field)} {NOT_KNOWN} -> {after}"
+    text = "; ".join(one.text for one in wording.translate(kind, field, before, change.after))
+    if wanted is not None and before and field != POWER and not _is_device(kind, field):
+        old, new = (wording.value_text(kind, field, raw) for raw in (before, wanted))
+        text += f" (the manifest says {short(new)})" if old != new else ""
     return text
 
 
@@ -102,31 +96,5 @@ def _is_disk(kind: GuestKind, field: str) -> bool:
     return "." not in field and base_of(field) in DISK_BASES[kind]
 
 
-def _device(kind: GuestKind, change: HandChange) -> str:
-    noun = "disk" if _is_disk(kind, change.field) else "NIC"
-    if not change.after:
-        return f"{noun} {change.field} removed"
-    found = dict(part.partition("=")[::2] for part in change.after.split(","))
-    details = [found[key] for key in ("bridge", "mp") if key in found]
-    details += [f"vlan {found['tag']}"] if "tag" in found else []
-    details += [_size(found["size"])] if "size" in found else []
-    return ", ".join((f"new {noun} {change.field}", *details))
-
-
-def _size(text: str) -> str:
-    """Return PVE's ``50G`` as ``50GiB``."""
-    return f"{text}iB" if text.endswith(("K", "M", "G", "T")) else text
-
-
-def _value(kind: GuestKind, field: str, raw: str) -> str:
-    if raw in {"", NOT_KNOWN}:
-        return raw or "none"
-    read = row_of(kind, field)[1].read(raw)
-    text = raw if read is None else _plain(read)
-    return text if len(text) <= _LENGTH_MAX else f"{text[: _LENGTH_MAX - 1]}…"
-
-
-def _plain(value: Value) -> str:
-    if isinstance(value, list):
-        return f"[{', '.join(map(_plain, value))}]"
-    return str(value).lower() if isinstance(value, bool) else str(value)
+def _is_device(kind: GuestKind, field: str) -> bool:
+    return _is_disk(kind, field) or (base_of(field) == "net" and "." not in field)

@@ -92,19 +92,15 @@ class PlanInput:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Change:
-    """A change of one field. ``old`` and ``new`` are for people (empty: not set)."""
+    """A change of one field. ``old`` and ``new`` are PVE's values (empty: not set).
+
+    Plan files have a digest of them. ``change_text`` translates them for people.
+    """
 
     field: str
     old: str
     new: str
     impact: Impact
-
-    @property
-    def difference(self) -> str:
-        """Return the change for a message. Notes are not quoted: anybody may have written them."""
-        if self.field == NOTES:
-            return f"{NOTES} differs from the manifest"
-        return f"{self.field} is {self.old or 'not set'}, should be {self.new or 'not set'}"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -182,6 +178,8 @@ class ProposedAction:
     """The notes with a new value record, to send in the same call. No id or approval depends on it."""
     is_by_hand: bool = field(default=False, repr=False)
     """The request to undo changes by hand. Its reason names them, and its hints have the choice."""
+    shown: tuple[Change, ...] = field(default=(), repr=False)
+    """Changes that are only shown, such as the pending values of a reboot. No rule or digest has them."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

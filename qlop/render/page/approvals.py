@@ -1,7 +1,7 @@
 """Describe the orders in force, and the changes that wait for an approval."""
 
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from datetime import UTC, datetime, time, timedelta
 from zoneinfo import ZoneInfo
 
@@ -10,18 +10,16 @@ from qlop.model.action.traits import Aim, traits_of
 from qlop.model.desired.commit import Commit
 from qlop.model.guest.guest import Power
 from qlop.model.guest.impact import Impact
-from qlop.model.guest.option import render_properties
+from qlop.model.guest.wording import NONE
 from qlop.model.ids import ServiceName
 from qlop.model.orders import Order, kind_of
+from qlop.model.plan.change_text import of_step
 from qlop.model.plan.plan import PlanInput, Planned, PlannedAction
-from qlop.model.reading import Known
-from qlop.model.units import MIB, format_size
 from qlop.render.order import what_text, with_end
 from qlop.render.page.situation import Fields, Situation, first_rows
-from qlop.render.plan import EMPTY, IMPACT_TONES, IMPACT_WORDS, approval_document
+from qlop.render.plan import IMPACT_TONES, IMPACT_WORDS, approval_document, other_applied
 
 NIGHT_BEGINS, NIGHT_ENDS = time(1), time(5)
-_IN_MIB = frozenset({"memory", "balloon", "swap"})
 _SIZE = re.compile(r"([\d.]+) ?([KMGT]iB)")
 
 
@@ -39,32 +37,26 @@ def approval_rows(situation: Situation, waiting: Sequence[Planned]) -> Fields:
     return first_rows(waiting, lambda planned: _approval(planned, situation.source))
 
 
-def change_text(field: str, old: str, new: str) -> str:
-    """Return the old and the new value of a field: ``4 → 6 GiB``."""
-    if field in _IN_MIB:
-        old, new = (_size(one) for one in (old, new))
+def values_text(old: str, new: str) -> str:
+    """Return the old and the new value of a key: ``4 → 6 GiB``."""
     before, after = _SIZE.fullmatch(old), _SIZE.fullmatch(new)
     if before and after:
         old = before[1] if before[2] == after[2] else f"{before[1]} {before[2]}"
         new = f"{after[1]} {after[2]}"
-    return f"{old} → {new or EMPTY}".lstrip()
-
-
-def _size(mib: str) -> str:
-    return format_size(int(mib) * MIB) if mib.isdecimal() and int(mib) else mib
+    return f"{old} → {new or NONE}".lstrip()
 
 
 def _approval(planned: Planned, source: PlanInput | None) -> Fields:
     commit = _commit(planned, source) if source is not None else None
-    values = {field: (old, new) for field, old, new in _applied_values(planned, source)}
-    values |= {change.field: (change.old, change.new) for change in planned.changes}
+    changes = [(one.key, values_text(one.old, one.new)) for _, one in of_step(planned)]
+    changes += (("", text) for text in other_applied(planned))
     return {
         **approval_document(planned),
         "impact": IMPACT_WORDS[planned.impact],
         "tone": IMPACT_TONES[planned.impact],
         "loses_data": planned.impact is Impact.DATA_LOSS,
         "is_pending": _is_pending(planned),
-        "changes": [(field, change_text(field, *both)) for field, both in values.items()],
+        "changes": changes,
         "commit": commit and (commit.short_id, commit.author, commit.subject),
     }
 
@@ -96,18 +88,6 @@ def _follows_manifest(planned: PlannedAction, source: PlanInput) -> bool:
     if isinstance(action, RebootGuest):
         return any(not one.startswith("update=") for one in action.applies)
     return traits_of(action).aim is Aim.MANIFEST and not isinstance(action, UpdatePackages)
-
-
-def _applied_values(planned: Planned, source: PlanInput | None) -> Iterator[tuple[str, str, str]]:
-    """Yield each option that a reboot applies, its running value if that is known, and the new one."""
-    action = planned.action
-    if not isinstance(action, RebootGuest):
-        return
-    guest = source.observed.guests.get(action.vmid) if source is not None else None
-    running = guest.config.value.in_effect if guest and isinstance(guest.config, Known) else {}
-    for field, _, new in (applied.partition("=") for applied in action.applies):
-        old = running.get(field, "")
-        yield field, old if isinstance(old, str) else render_properties(old), new
 
 
 # Describe the orders in force for the page.

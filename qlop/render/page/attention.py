@@ -9,10 +9,10 @@ from qlop.features.dumps.show.dumps import summary_rows
 from qlop.features.survive.show.outlook import outlook_text, worst_first
 from qlop.model.features.survive import SurviveState
 from qlop.model.finding import Finding, Severity
-from qlop.model.text import names_text
+from qlop.model.text import names_text, short
 from qlop.model.verdict import Hold
 from qlop.render.page.situation import FULL_SHARE, Situation, lasting_hold
-from qlop.render.plan import held_by, short
+from qlop.render.plan import held_by
 from qlop.text.line import Tone
 
 FUSE_LENGTH_MAX = 600

@@ -15,13 +15,13 @@ from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest_addresses import desired_addresses, observed_addresses
 from qlop.model.orders import BreakGlass, Freeze, Order, Revoke, Suspend
 from qlop.model.status import SubjectStatus
+from qlop.model.text import short
 from qlop.model.verdict import Converged, Held, held_in
 from qlop.model.view import View
 from qlop.render import history
 from qlop.render.order import subject_of
 from qlop.render.page.approvals import approval_rows, order_rows
 from qlop.render.page.situation import PROBLEMS, Fields, GuestState, Situation
-from qlop.render.plan import short
 from qlop.text import line
 
 GUESTS_SHOWN = 50

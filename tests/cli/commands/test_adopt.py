@@ -66,7 +66,7 @@ def test_names_select_guests_services_and_vmids(
 
 def test_preview_shows_the_written_mark_or_the_differences() -> None:
     assert plain(adoption_lines([FITS, DIFFERS, UNREAD])) == (
-        "web-1: VM 100 on pve1 matches its manifest\n    +  owner mark  uuid:1  no impact\nfiles: container 101 on pve1 is not adopted\n    ~  cores  2 -> 4  hot\n    the guest is running, should be stopped\n    remedy: change the manifest\nfiles: container 101 on pve1 is not adopted\n    not read\n"
+        "web-1: VM 100 on pve1 matches its manifest\n    +  owner mark  uuid:1  no impact\nfiles: container 101 on pve1 is not adopted\n    ~  cpu.cores  2 -> 4  hot\n    the guest is running, should be stopped\n    remedy: change the manifest\nfiles: container 101 on pve1 is not adopted\n    not read\n"
     )
     assert adoption_document(FITS)["fits"] is True
 

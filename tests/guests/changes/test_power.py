@@ -218,7 +218,7 @@ def test_reboot_that_applies_a_manual_network_change_needs_an_approval(
     assert [text.partition("=")[0] for text in reboot.action.applies] == ["cores", "net0", "vga"]
     assert reboot.impact is (Impact.DISCONNECT if disconnects else Impact.REBOOT)
     assert [change.field for change in reboot.changes] == ["net0"] * disconnects
-    assert "vga" in reboot.reason
+    assert "display" in reboot.reason
 
 
 def test_all_options_that_a_reboot_applies_must_allow_it() -> None:
@@ -237,7 +237,7 @@ def test_reboot_follows_the_write_that_requires_it() -> None:
     assert planning.verbs(plan) == ("configure", "reboot")
     assert planning.actions(plan)[1] == REBOOT
     assert plan.on_guests[1].after == (plan.on_guests[0].id,)
-    assert plan.on_guests[1].reason == "cores will take effect with a reboot"
+    assert plan.on_guests[1].reason == "cpu.cores will take effect with a reboot"
 
 
 @pytest.mark.parametrize(

@@ -150,8 +150,13 @@ def test_option_that_is_fixed_at_creation_is_held(
 
     assert plan.on_guests == ()
     assert planning.held(plan).reason is Hold.UNSUPPORTED_CHANGE
-    assert planning.held(plan).message == (
-        f"{key} is {have or 'not set'}, should be {want}. PVE can't change it after creation."
+    differences = {
+        "unprivileged": "container.unprivileged is false, should be true",
+        "ostype": "osType is debian, should be alpine",
+        "arch": "container.arch is amd64, should be arm64",
+    }
+    assert (
+        planning.held(plan).message == f"{differences[key]}. PVE can't change it after creation."
     )
 
 
@@ -196,7 +201,7 @@ def test_several_options_are_written_together_with_the_highest_impact() -> None:
         set={"onboot": "1", "cpulimit": "4", "tags": "a"},
     )
     assert configure.impact is Impact.HOT
-    assert configure.reason == "the manifest sets onboot, cpulimit, tags"
+    assert [one.field for one in configure.changes] == ["onboot", "cpulimit", "tags"]
     assert configure.expects == {"digest": "d1"}
     assert (configure.precondition, configure.queues) == (
         planning.precondition(b.mark()),

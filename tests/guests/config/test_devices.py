@@ -278,7 +278,7 @@ def test_disk_grows_to_the_size_in_the_manifest(power: Power, impact: Impact) ->
         size_bytes=8 * GIB,
         digest="d1",
     )
-    assert (resize.impact, resize.reason) == (impact, "scsi0 should be 8GiB")
+    assert (resize.impact, resize.reason) == (impact, "the disk is smaller than in the manifest")
 
 
 def test_each_disk_grows_with_its_own_action() -> None:

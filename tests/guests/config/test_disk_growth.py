@@ -60,7 +60,10 @@ def test_disk_that_can_not_grow_is_written_so_that_pve_reads_its_size(message: s
     assert isinstance(read.action, ConfigureGuest)
     assert read.action.set == {"scsi0": "nas:vm-10000-disk-0,cache=none,size=8G"}
     assert (read.action.delete, read.action.digest) == ((), "d1")
-    assert read.reason == "scsi0 should be 8GiB; PVE has to read the size of the volume first"
+    assert (
+        read.reason
+        == "the disk is smaller than in the manifest; PVE has to read the size of the volume first"
+    )
 
 
 def test_growth_that_failed_for_another_reason_is_repeated() -> None:

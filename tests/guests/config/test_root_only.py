@@ -124,7 +124,7 @@ def test_other_options_are_written_and_the_hold_names_the_command_for_root() -> 
     held = planning.held(plan)
     assert held.reason is Hold.DENIED
     assert held.message == (
-        "hookscript is not set, should be nas:snippets/hook.pl. PVE allows this change to root@pam only, not to API tokens."
+        "hookScript is none, should be nas:snippets/hook.pl. PVE allows this change to root@pam only, not to API tokens."
     )
     assert held.remedy == (
         f"As root on pve1: `qm set {b.WEB_VMID} --hookscript nas:snippets/hook.pl`. Or remove it"
@@ -147,7 +147,7 @@ def test_new_guest_is_created_without_the_option_and_not_started(want: DesiredGu
     (creation,) = planning.actions(plan)
     assert isinstance(creation, CloneGuest | CreateGuest)
     assert "hookscript" not in getattr(creation, "params", {})
-    assert "Not started: hookscript is not set yet" in planning.held(plan).message
+    assert "Not started: hookScript is none yet" in planning.held(plan).message
 
 
 def test_new_guest_is_started_after_somebody_has_set_the_option() -> None:

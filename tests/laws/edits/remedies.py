@@ -108,7 +108,7 @@ def _present_values(site: Site, vmid: int, found: re.Match[str]) -> bool:
     """Write what the guest has in this option."""
     guest, edits = site.guests[vmid], []
     for row in ROWS[guest.kind]:
-        if row.fact.partition(".")[0] == found[1]:
+        if row.fact.partition(".")[0] == found[1].lower():
             has = guest.now.get(row.fact, row.default)
             same = (one for one in manifests.choices(row) if manifests.stored(row, one) == has)
             edits.append(f"set {row.key} {next(same, has)}")

@@ -274,7 +274,7 @@ def _deletions(  # noqa: PLR0917 - the parameters of every rule, and two more
             action=DeleteBackup(
                 **on_guest(want.name, guest), volume=backup.volume, holder=backup.node
             ),
-            reason=f"the manifest keeps {policy.keep.pve_text()}",
+            reason=f"the manifest keeps {policy.keep.text()}",
             impact=Impact.NONE,
             precondition=precondition_of(have),
         )

@@ -112,7 +112,7 @@ def _deletions(
             have,
             found,
             impact=Impact.NONE,
-            reason=f"the manifest keeps {want.snapshots.retain.pve_text()}",
+            reason=f"the manifest keeps {want.snapshots.retain.text()}",
         )
         for found in own
         if found.taken_at is not None

@@ -51,7 +51,7 @@ def _steps(
 ) -> tuple[ProposedAction, ...]:
     """Return the restart, after the writes that wait only for a reboot unless they would prevent it."""
     reason = f"ordered by {order.by}" + (f": {order.reason}" if order.reason else "")
-    pending = "" if order.reset else pending_changes.pending_text(config_of(guest))
+    pending = "" if order.reset else pending_changes.pending_text(guest.kind, config_of(guest))
     restart = restart_action(
         want,
         guest,

@@ -29,6 +29,7 @@ from qlop.model.guest.impact import Impact
 from qlop.model.guest.option import base_of, rule_for
 from qlop.model.guest.option_table import DISK_BASES
 from qlop.model.ids import GuestName
+from qlop.model.plan import change_text
 from qlop.model.plan.plan import PlannedAction
 from qlop.model.verdict import Converged
 
@@ -153,7 +154,7 @@ def hold_new_guests(builder: PlanBuilder, service: DesiredService) -> list[Guest
 
 
 def text(change: PlannedAction) -> str:
-    """Return a change in a few words: ``cores 2 -> 1``."""
+    """Return a change in a few words: ``cpu.cores 2 -> 1``."""
     if isinstance(change.action, ProvisionGuest):
         return "provision"
     if isinstance(change.action, WriteFile):
@@ -161,6 +162,4 @@ def text(change: PlannedAction) -> str:
     if not isinstance(change.action, ConfigureGuest):
         return change.reason
     shown = (one for one in change.changes if one.field in _noticeable(change.action))
-    return ", ".join(
-        f"{one.field} {one.old or 'not set'} -> {one.new or 'not set'}" for one in shown
-    )
+    return change_text.changes_text(change.action.kind, shown)

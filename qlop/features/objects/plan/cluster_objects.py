@@ -131,7 +131,7 @@ def _plan_write(
         _propose(builder, add, f"{want.subject} does not exist", None)
     elif options:
         edit = EditObject(about=want.subject, options=options)
-        _propose(builder, edit, f"{', '.join(options)} differs", have)
+        _propose(builder, edit, f"{want.subject} differs from the manifest", have)
     else:
         builder.set_object_verdict(want.subject.object_id, Converged(note=note))
 

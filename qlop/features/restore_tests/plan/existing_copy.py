@@ -7,6 +7,7 @@ from qlop.features.restore_tests.plan import closed, recoveries, restore_copy, r
 from qlop.features.restore_tests.plan.wanted import WantedCopy
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal, on_guest, precondition_of
+from qlop.guests.config.config_actions import value_of
 from qlop.guests.config.config_diff import change_of
 from qlop.guests.creation import root_restore
 from qlop.guests.ownership.marks import config_of, mark_of
@@ -244,6 +245,13 @@ def _closing(copy: ExistingCopy, change: closed.Closing) -> ProposedAction:
         expects=expect.DIGEST.of(have.digest),
         changes=tuple(
             change_of(field, "", change.set.get(field, ""), Impact.NONE) for field in fields
+        ),
+        shown=tuple(
+            change_of(
+                slot, value_of(guest.kind, slot, have), change.set.get(slot, ""), Impact.NONE
+            )
+            for slot in fields
+            if slot in have.nics or slot in have.disks
         ),
     )
 

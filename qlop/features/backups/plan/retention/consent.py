@@ -90,7 +90,7 @@ def _reason(
         return f"{text}. Only the daemon can list the {noun}s that it deletes"
     text += f", and applies to {counted(count, noun)}"
     if foreign == count and affected[0].before.keep.keeps_everything:
-        text = f"{wanted.keep.pve_text()} also applies to {counted(count, noun)} that qlop did not make"
+        text = f"the retention {wanted.keep.text()} also applies to {counted(count, noun)} that qlop did not make"
     elif foreign:
         text += f" ({foreign} not made by qlop)"
     if not first:
@@ -101,7 +101,7 @@ def _reason(
 def _change(
     before: RetentionPolicy, wanted: RetentionPolicy, verb: str = "is shorter than"
 ) -> str:
-    old, new = before.keep.pve_text(), wanted.keep.pve_text()
+    old, new = before.keep.text(), f"the retention {wanted.keep.text()}"
     if before.keep.keeps_everything:
         return f"{new} was not approved yet"
     if before.cron == wanted.cron:

@@ -74,8 +74,8 @@ def test_added_weekly_rule_deletes_the_last_backup_of_a_month_and_names_it() -> 
 
     assert shortens(names, before, after, "UTC", now)
     assert planned.reason == (
-        "keep-last=2,keep-weekly=1,keep-monthly=6 keeps other backups than"
-        " keep-last=2,keep-monthly=6. It deletes 1 backup sooner: nov-30"
+        "the retention {last: 2, weekly: 1, monthly: 6} keeps other backups than"
+        " {last: 2, monthly: 6}. It deletes 1 backup sooner: nov-30"
     )
     assert [change.old for change in planned.changes] == ["nov-30"]
 

@@ -1,0 +1,121 @@
+"""Describe the changes of a planned action in the words of the manifests.
+
+Tables show all values. Sentences never quote notes, because anybody may have written them. Those
+that reach the journal or a notification also leave out the values that may be secret.
+"""
+
+import re
+from collections.abc import Iterable, Iterator, Mapping
+
+from qlop.model.action import action as act
+from qlop.model.guest import wording
+from qlop.model.guest.guest import GuestKind
+from qlop.model.guest.wording import NONE, Wording
+from qlop.model.plan.plan import NOTES, Change, PlannedObject, ProposedAction
+from qlop.model.retention import parse_retention
+from qlop.model.subject import SubjectKind
+
+Step = ProposedAction | PlannedObject
+
+_OWN_FIELDS = frozenset({"owner mark", "smbios1"})
+"""qlop recognizes its guests by these fields. They tell people nothing."""
+_OBJECT_KEYS: Mapping[SubjectKind, Mapping[str, str]] = {
+    SubjectKind.BACKUP_JOB: {
+        "prune-backups": "backup.keep",
+        **{key: f"backup.{key}" for key in ("schedule", "storage", "mode")},
+    },
+    SubjectKind.HA_RESOURCE: {"max_restart": "ha.maxRestart", "max_relocate": "ha.maxRelocate"},
+    SubjectKind.REPLICATION: {"schedule": "replication.every", "rate": "replication.rate"},
+    SubjectKind.ACCESS: {"mode": "access.mode"},
+}
+_INTERVAL = re.compile(r"\*/(\d+)(:00)?")
+
+
+def of_guest(kind: GuestKind, changes: Iterable[Change]) -> Iterator[tuple[Change, Wording]]:
+    """Yield each key that differs in a guest, with the change that it belongs to."""
+    for one in changes:
+        if " " in one.field or one.field == "source":  # No option of PVE.
+            yield one, Wording(one.field, one.old, one.new)
+        else:
+            yield from ((one, key) for key in wording.translate(kind, one.field, one.old, one.new))
+
+
+def of_step(step: Step) -> list[tuple[Change, Wording]]:
+    """Return each key that an action changes, with the change that it belongs to."""
+    action = step.action
+    if isinstance(step, PlannedObject):
+        return [(one, _of_object(step.action, one)) for one in step.changes]
+    if isinstance(action, act.WriteFile):
+        return [(one, Wording(one.field, one.old, one.new)) for one in step.changes]
+    changes = {one.field: one for one in (*step.changes, *step.shown)}
+    return [*of_guest(step.action.kind, changes.values())]
+
+
+def object_key(kind: SubjectKind, option: str) -> str:
+    """Return the key of a manifest for an option of a backup job or another object."""
+    if kind is SubjectKind.ACCESS and option.startswith("from "):
+        return f"allowFrom {option.removeprefix('from ')}"
+    return _OBJECT_KEYS.get(kind, {}).get(option, option)
+
+
+def _of_object(action: act.ObjectAction, change: Change) -> Wording:
+    key = object_key(action.about.kind, change.field)
+    old, new = (_object_value(key, raw) for raw in (change.old, change.new))
+    if isinstance(action, act.EditObject) and change.field in action.options:
+        return Wording(key, old or NONE, new or NONE)
+    return Wording(key, old, new)
+
+
+def _object_value(key: str, raw: str) -> str:
+    if raw and key in {"backup.keep", "keep"}:
+        return parse_retention(raw).text()
+    if key == "replication.every" and (found := _INTERVAL.fullmatch(raw)):
+        return f"{found[1]}{'h' if found[2] else 'm'}"
+    return "24h" if (key, raw) == ("replication.every", "00:00") else raw
+
+
+def changes_text(kind: GuestKind, changes: Iterable[Change]) -> str:
+    """Return ``memory 2GiB -> 4GiB; net0 vlan 20 -> 30``."""
+    return _sentence(of_guest(kind, changes), hides=False)
+
+
+def mismatches(kind: GuestKind, changes: Iterable[Change]) -> list[str]:
+    """Return ``memory is 2GiB, should be 4GiB`` for each change that qlop does not make."""
+    return [
+        f"{NOTES} differs from the manifest" if change.field == NOTES else one.mismatch
+        for change, one in of_guest(kind, changes)
+    ]
+
+
+def values_text(step: Step, *, hides: bool = True) -> str:
+    """Return the old and new values of an action. Empty if it has none, or its reason has them."""
+    if isinstance(step, PlannedObject):
+        if not isinstance(step.action, act.EditObject) or step.shortens:
+            return ""
+        is_marked = step.action.about.kind is not SubjectKind.POOL
+        own = {"comment"} if is_marked else set[str]()
+    elif step.is_by_hand or not isinstance(
+        step.action, act.ConfigureGuest | act.ResizeDisk | act.AssignPool | act.RebootGuest
+    ):
+        return ""
+    else:
+        own = {*_OWN_FIELDS}
+    return _sentence((one for one in of_step(step) if one[0].field not in own), hides=hides)
+
+
+def full_reason(step: Step, *, hides: bool = True) -> str:
+    """Return the reason of an action with its values, for a text that has no table of them."""
+    values = values_text(step, hides=hides)
+    first, stop, rest = step.reason.partition(". ")
+    return f"{first} ({values}){stop}{rest}" if values and first else step.reason or values
+
+
+def _sentence(rows: Iterable[tuple[Change, Wording]], *, hides: bool) -> str:
+    texts = []
+    for change, one in rows:
+        is_text = change.field in {NOTES, "comment"}
+        if is_text or (hides and wording.is_secret(change.field, change.old, change.new)):
+            texts.append(f"{one.key} changed")
+        else:
+            texts.append(one.text)
+    return "; ".join(texts)
