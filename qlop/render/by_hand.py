@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 
 from qlop.model.desired.change_policy import POWER
+from qlop.model.guest import wording
 from qlop.model.history import by_hand_text
 from qlop.model.history.by_hand import NOT_KNOWN, HandChange, HandState, Watched
 from qlop.model.history.records import GuestsSeen, JournalRecord
@@ -16,7 +17,7 @@ from qlop.text.json_value import Document, json_value
 from qlop.text.line import Line, Span, Tone, line
 
 UNDONE_SHOWN = timedelta(days=3)
-"""How long the status says what qlop has undone. On Monday it still shows the weekend."""
+"""How long qlop reminds people of the way back to an undone change."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -123,7 +124,7 @@ def event_document(event: HandEvent, *, with_notes: bool = True) -> Document:
         "changes": [
             {
                 "field": one.field,
-                "key": by_hand_text.key_text(event.guest.kind, one.field),
+                "key": wording.key_text(event.guest.kind, one.field),
                 "before": shown(one, one.before),
                 "after": shown(one, one.after),
                 "at": json_value(one.at),

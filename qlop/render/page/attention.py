@@ -12,11 +12,11 @@ from qlop.model.finding import Severity
 from qlop.model.guest.health import Condition
 from qlop.model.needs import Need, need_of, need_of_dump
 from qlop.model.outage import CLUSTER, unseen_guests
-from qlop.model.text import names_text, sentence
+from qlop.model.text import names_text, sentence, short
 from qlop.model.verdict import Hold, held_in
 from qlop.model.waits import need_in, since_in
 from qlop.render.page.situation import FULL_SHARE, Situation
-from qlop.render.plan import held_by, short
+from qlop.render.plan import held_by
 from qlop.text.line import Tone
 
 FUSE_LENGTH_MAX = 600
