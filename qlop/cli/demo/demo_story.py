@@ -79,7 +79,7 @@ class Story:
             return is_watched
         return kind is not EventKind.ORDER_GIVEN or not message.endswith(REASON)
 
-    def _is_step(self, name: str, verb: Verb) -> bool:
+    def _is_step(self, name: str, verb: Verb | None) -> bool:
         """Return whether the start of an action is told. Each VM of a template has one line."""
         if template_in_name(name):
             is_first = name not in self._begun
