@@ -81,8 +81,8 @@ def test_only_what_needs_a_person_notifies_and_warns(state: State) -> None:
     ("name", "expected"),
     [
         ("clone-fails-repeatedly", {"held"}),
-        ("fuse-blows", {"fuse"}),
-        ("rolling-reboots", set()),
+        ("fuse-blows", {"fuse", "by-hand"}),
+        ("rollout-waits-for-dependencies", set()),
         ("backup-runs", set()),
     ],
 )
