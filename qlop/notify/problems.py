@@ -19,13 +19,12 @@ from qlop.model.orders import BreakGlass, approval_id
 from qlop.model.plan.plan import PlannedAction
 from qlop.model.problem import DOWN, SLOW, FindProblems, Problem, Problems, Proof, Topic
 from qlop.model.status import STANDBY_NOT_READY, ObjectStatus, Status, SubjectStatus
-from qlop.model.text import sentence
+from qlop.model.text import sentence, short
 from qlop.model.verdict import Act, Hold, held_in
 from qlop.model.waits import key_of, need_in
 from qlop.render import by_hand
 from qlop.render.action import summary_and_reason
 from qlop.render.order import order_text
-from qlop.render.plan import short
 
 _HIDING: Final = frozenset({
     Hold.OBSERVATION_INCOMPLETE, Hold.NO_QUORUM, Hold.NODE_OFFLINE, Hold.CONFIG_UNREAD,

@@ -32,8 +32,8 @@ def at_risk(kind, guests):
 def monday(count, *, deeds=3):
     """Return a calm status with guests without a backup, unmanaged guests, orders and deeds."""
     guests = [replace(one, service=one.name) for one in GOOD.subjects[:count]]
-    guests[0] = replace(guests[0], power=Power.STOPPED)
-    head = {"at": NOW, "by": "ani@desk", "until": NOW + timedelta(days=1)}
+    guests[0] = replace(guests[0], power=Power.STOPPED, off_until=NOW + timedelta(days=1))
+    head = {"at": NOW, "by": "ani@desk", "reason": "audit", "until": NOW + timedelta(days=1)}
     return replace(
         GOOD,
         subjects=tuple(guests),
@@ -41,7 +41,7 @@ def monday(count, *, deeds=3):
         orders=(
             Suspend(id="0f01", scope=Scope(kind=ScopeKind.GUEST, name="app-0"), **head),
             Suspend(id="0f02", scope=Scope(kind=ScopeKind.SERVICE, name="app-1"), **head),
-            Freeze(id="0f03", reason="audit", **head),
+            Freeze(id="0f03", **head),
         ),
         deeds=tuple(
             Deed(at=NOW, subject=one.name, service=one.name, what="changed", detail=f"cores {n}")
@@ -74,7 +74,7 @@ def test_calm_status_fits_on_one_screen(count, deeds):
 
     assert text.startswith("Nothing is down.\nNEEDS YOU (0)\nWAITS (3)\n")
     assert (len(text.splitlines()) <= 23, too_long(text)) == (True, []), text
-    assert "app-0 stays off until 2026-03-02 08:00 UTC" in part(text, "WAITS")
+    assert "app-0 stays off until 2026-03-02 07:59 UTC" in part(text, "WAITS")
     assert f"DONE ({len(status.deeds)}) in the last 24 hours" in text
     assert (" more: `qlop status --all`" in text) == (deeds > 3)
     assert f"Backups: {count - 5} of {count - 1}. No recent one: app-{count - 4}," in text
@@ -164,13 +164,14 @@ def test_week_of_a_site_is_told_and_its_commands_work(tmp_path):
     site.qlop("apply", 3)
     asked = site.qlop("status")
     assert "NEEDS YOU (3)" in asked
+    assert "db reboot for memory 1GiB -> 2GiB [reboot] `qlop approve db`" in asked
     site.follow(asked, "approve web", ""), site.follow(asked, "approve db", "")
     site.qlop("apply")
     site.configure(10000, onboot="0", memory="4096")
     site.qlop("apply", None), site.qlop("apply", None), site.qlop("suspend web --for 2h")
 
     told = site.qlop("status")
-    print(site.machine.run(["status"]).output, asked)
+    print(site.machine.run(["status"]).output)
     assert "web is suspended until" in told
     assert "rebooted; changed in PVE by root@pam, and undone (memory 2GiB -> 4GiB)" in told
     assert "reboot web-2" in site.follow(told, "history web", "")

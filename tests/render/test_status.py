@@ -164,11 +164,15 @@ def test_node_has_the_same_number_of_guests_as_on_the_page() -> None:
 
 
 @pytest.mark.parametrize(
-    "name", ["guest-destroyed-by-hand", "missing-bridge", "drain-guest-fits-nowhere"]
+    ("name", "first"),
+    [
+        ("guest-destroyed-by-hand", "DOWN"),
+        ("missing-bridge", CALM + "(1)"),
+        ("drain-guest-fits-nowhere", CALM + "(0)\nWAITS (1)"),
+    ],
 )
-def test_bad_day_of_a_story_fits(name) -> None:
+def test_bad_day_of_a_story_fits(name, first) -> None:
     text = text_of(stage.play(story.read(name)).last.status)
 
-    assert text.startswith(("DOWN", CALM))
-    assert "NEEDS YOU (0)" not in text or text.startswith("DOWN")
+    assert text.startswith(first)
     assert too_long(text) == []

@@ -493,7 +493,7 @@ def test_guest_may_be_named_with_its_kind() -> None:
     ("name", "text"),
     [
         ("app-21", "did you mean app-2 or app-1 or app-20?"),
-        ("printer", "`qlop status` shows all names"),
+        ("printer", "`qlop status --all` shows all names"),
     ],
 )
 def test_unknown_name_gets_similar_ones_of_many(name: str, text: str) -> None:

@@ -38,6 +38,8 @@ from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.verdict import Hold
 
+WITH_REBOOT = "will take effect with a reboot"
+
 
 def plan_reboot(
     builder: PlanBuilder,
@@ -182,7 +184,7 @@ def _step(
     ``pending`` are the options that require the reboot. PVE applies all other pending options
     too, so the reboot names them, except ``unnamed``.
     """
-    reason, known = f"{_keys(want, pending)} will take effect with a reboot", {*pending, *unnamed}
+    reason, known = f"{_keys(want, pending)} {WITH_REBOOT}", {*pending, *unnamed}
     if others := pending_changes.pending_names(have, known):
         reason += f". The reboot also applies pending changes of {_keys(want, others)}"
     changes = pending_changes.disconnecting_pending(want, have)

@@ -32,6 +32,7 @@ class Briefing:
     """
 
     headline: str
+    """If the data is old or missing, a line that says so comes first."""
     tone: Tone
     """``GOOD`` only if fresh data shows that nothing is down."""
     is_current: bool
@@ -81,12 +82,12 @@ def _doubt(situation: Situation, stale_after: timedelta) -> str:
 
 def _headline(situation: Situation, doubt: str) -> tuple[str, Tone]:
     if (cluster := situation.outages.get(CLUSTER)) is not None:
-        return f"{doubt} {cluster.message}".strip(), Tone.BAD
+        return f"{doubt}\n{cluster.message}".strip(), Tone.BAD
     if situation.outages:
         nouns = {Cause.NODE_OFFLINE: "node", Cause.ROUTE_DOWN: "route"}
         down = Counter(nouns.get(one.cause, "guest") for one in situation.outages.values())
         parts = ", ".join(counted(number, noun) for noun, number in down.items())
-        return f"{doubt} DOWN: {parts}.".strip(), Tone.BAD
+        return f"{doubt}\nDOWN: {parts}.".strip(), Tone.BAD
     if doubt:
         return doubt, Tone.BAD
     unsure = Counter(filter(None, map(_uncertainty, situation.status.subjects)))

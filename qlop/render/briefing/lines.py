@@ -18,6 +18,8 @@ ROWS_OF_A_KIND = 5
 NAME_WIDTH_MAX = 16
 """Longer names do not widen their column."""
 _DONE_LENGTH_MAX = 120
+_ROOM_MIN = 10
+"""The lines for WAITS and DONE on a day that is not calm, and need not fit on the screen."""
 
 Block = list[Line]
 """The lines of one row."""
@@ -33,7 +35,7 @@ def briefing_lines(
     is_whole, done = height is None, briefing.done or ()
     layout = _Layout((*briefing.needs_you, *briefing.waits, *done), zone, now, is_whole=is_whole)
     first = [
-        *wrapped([line(Span(briefing.headline, briefing.tone))]),
+        *wrapped(line(Span(text, briefing.tone)) for text in briefing.headline.splitlines()),
         *layout.each_kind(briefing.down, is_down=True),
         _title("NEEDS YOU", briefing.needs_you, is_read=briefing.is_current),
         *layout.each_kind(briefing.needs_you),
@@ -46,6 +48,8 @@ def briefing_lines(
     past = since if briefing.done is not None else "The journal is missing or empty."
     done_title = _title("DONE", done, is_read=briefing.done is not None)
     room = None if height is None else height - len(first) - len(last) - 2
+    if room is not None and (briefing.down or briefing.needs_you):
+        room = max(room, _ROOM_MIN)
     waits = layout.within(briefing.waits, room and room - min(3 * len(done), room // 2))
     return [
         *first,
@@ -106,23 +110,23 @@ class _Layout:
     def _block(self, row: Row, *, is_down: bool = False) -> Block:
         """Return the names with the first note, and below it the rest."""
         names = "" if is_down else self._names(row)
-        head = (Span("  "), Span(f"{names:{self._width}}  " if names else "", Tone.STRONG))
+        head: Line = (Span("  "), Span(f"{names:{self._width}}  " if names else "", Tone.STRONG))
         lines: list[Line] = []
         for note in row.notes:
             lines += self._note(head, note, Tone.BAD if is_down else Tone.PLAIN)
-            head = (Span("    "),)
+            head = (Span("    Also: "),)
         return wrapped(lines)
 
     def _note(self, head: Line, note: Note, tone: Tone) -> list[Line]:
         length = _DONE_LENGTH_MAX if note.topic == "done" else MESSAGE_LENGTH_MAX
-        is_cut = not self._is_whole and "`" not in note.message
+        is_cut = not (self._is_whole or note.request or "`" in note.message)
         message = Span(short(note.message, length) if is_cut else note.message, tone)
         hold = Span(f" [{note.hold.value}]" if note.hold else "", Tone.DIM)
-        below = [*(note.details if self._is_whole else ()), *note.remedy.splitlines()]
+        below = [*note.remedy.splitlines(), *(note.details if self._is_whole else ())]
         lines = [line(*head, message, hold), *(line("    ", text) for text in below)]
         first, *rest = in_zone(lines, self._zone, self._now)
-        if len(rest) == 1:
-            joined = line(*first, "  " * bool(message.text), rest[0][1])
+        if note.remedy and head[-1].text:  # Without a name, the remedy is always below.
+            joined = line(*first, "  ", rest[0][1])
             if sum(len(span.text) for span in joined) <= WIDTH:
-                return [joined]
+                return [joined, *rest[1:]]
         return [first, *rest] if message.text else rest

@@ -1,11 +1,11 @@
 """Find what is down, what needs a person and what only waits."""
 
 from collections.abc import Collection, Iterator
+from datetime import datetime
 
 from qlop.features.drain.show.drain import guest_text, summary_text
 from qlop.model.features.drain import DrainState, MoveState, NodeDrain
 from qlop.model.finding import Severity
-from qlop.model.guest.guest import Power
 from qlop.model.local_time import utc_text
 from qlop.model.needs import Need, need_of
 from qlop.model.orders import Approve, BreakGlass, Freeze, Order, ScopeKind, Suspend
@@ -105,7 +105,8 @@ def _of_drain(drain: NodeDrain, needed: list[Entry]) -> list[Entry]:
     remedy = f"To end it: `qlop revoke {drain.node}`."
     if drain.is_declared or drain.state is DrainState.RETURNING:
         remedy = "To end it, change the Cluster document." if drain.is_declared else ""
-    note = Note(topic="drain", message=summary_text(drain) + cause, remedy=remedy)
+    message = summary_text(drain).removeprefix(f"Node {drain.node} ") + cause
+    note = Note(topic="drain", message=message, remedy=remedy)
     told = {name for name, one in needed if one.request or one.hold is Hold.DRAIN}
     return [
         (drain.node, note),
@@ -125,18 +126,19 @@ def _of_order(order: Order, status: Status, told: Collection[str]) -> Iterator[E
             name, text = "", f"All changes are frozen {until}"
         case Suspend(scope=scope) if scope.kind is not ScopeKind.ALL:
             guests = [one for one in status.subjects if name in {one.name, one.service}]
-            is_off = guests and all(one.power is Power.STOPPED for one in guests)
+            is_off = guests and all(one.off_until is not None for one in guests)
             text = f"stays off {until}" if is_off else f"is suspended {until}"
         case Suspend() | BreakGlass():
             name, text = order.scope.name, f"{what_text(order)} {until}"
-        case Approve(since=since) if (
-            since is not None and name not in told
-        ):  # A refusal, or for later.
+        case Approve(since=datetime()) if name not in told:  # A refusal, or one for later.
             text = f"{what_text(order)} {until}"
         case _:
             return
     why = f": {order.reason}" if order.reason else ""
     remedy = f"To end it: `qlop revoke {order.id}`."
+    if isinstance(order, Suspend) and order.is_for_restore:  # Its end would create an empty guest.
+        holds = (held_in(one.verdict) for one in status.subjects if one.name == name)
+        remedy = next((one.remedy for one in holds if one and one.remedy), remedy)
     message = f"{text}, by {order.by}{why}"
     yield name, Note(topic="order", message=message, remedy=remedy, order=order.id)
 

@@ -3,15 +3,18 @@
 from collections import Counter
 from collections.abc import Iterator
 
-from qlop.model.action.action import ConfigureGuest
+from qlop.guests.changes.reboot import WITH_REBOOT
+from qlop.guests.config.config_diff import DIFFERS
+from qlop.model.action.action import RebootGuest
 from qlop.model.action.action_id import approval_key
 from qlop.model.guest.impact import Impact
 from qlop.model.orders import approval_id
+from qlop.model.plan.change_text import values_text
 from qlop.model.plan.plan import Planned, PlannedAction
 from qlop.model.status import Status
 from qlop.render.action import action_text
 from qlop.render.briefing.rows import Entry, Note, about
-from qlop.render.plan import approval_details, impact_span
+from qlop.render.plan import approval_details, impact_span, other_applied
 from qlop.text.line import plain
 
 
@@ -36,12 +39,12 @@ def request_entries(status: Status) -> Iterator[Entry]:
         elif service and service not in services and len(messages[service]) > 1:
             typed = service if {*messages[service]} == {message} else name
         command = () if _is_by_hand(planned) else (f"`qlop approve {typed}`",)
-        shown = () if _is_by_hand(planned) else plain(approval_details(planned, indent=""))
+        shown = "" if _is_by_hand(planned) else plain(approval_details(planned, indent=""))
         note = Note(
             topic="approval",
             message=message,
-            remedy="\n".join((*hints, *command)),
-            details=tuple(one for one in "".join(shown).splitlines() if one[:5] != "hint:"),
+            remedy="\n".join((*command, *hints)),
+            details=tuple(one for one in shown.splitlines() if one[:5] != "hint:"),
             request=planned,
         )
         yield from about([name], note)
@@ -53,7 +56,15 @@ def _is_by_hand(planned: Planned) -> bool:
 
 
 def _message(planned: Planned) -> str:
-    impact = impact_span(planned).text.strip()
-    if _is_by_hand(planned) or isinstance(planned.action, ConfigureGuest):
-        return f"{planned.reason} {impact}"
-    return f"{action_text(planned.action)}: {planned.reason} {impact}"
+    """Return the values that change, or else the action. A reason that adds nothing is left out."""
+    values, reason = values_text(planned), planned.reason
+    if _is_by_hand(planned):
+        text = reason
+    elif not values:
+        text = f"{action_text(planned.action)}: {reason}"
+    elif isinstance(planned.action, RebootGuest):
+        is_plain = reason.endswith(WITH_REBOOT) and not other_applied(planned)
+        text = f"reboot for {values}" if is_plain else f"reboot for {values}: {reason}"
+    else:
+        text = values if reason == DIFFERS else f"{values}: {reason}"
+    return f"{text} {impact_span(planned).text.strip()}"

@@ -1,6 +1,5 @@
 """Answer "Are we safe?" in a few lines: backups, restore tests, the failure of a node, the rest."""
 
-from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from datetime import datetime
@@ -84,18 +83,13 @@ def _restore_tests(status: Status, now: datetime) -> Safety:
 
 
 def _failure(report: RiskReport) -> Iterator[Safety]:
-    """Yield the result for the node whose failure does the most harm."""
     down = report.guests_with(RiskKind.STAYS_DOWN)
     unknown = report.guests_with(RiskKind.FAILOVER_UNKNOWN)
     if down:
-        counts = Counter(one.node for one in down)
-        node = min(counts, key=lambda one: (-counts[one], one))
-        others = counts.total() - counts[node]
-        after = f" Other nodes: {others}." * bool(others)
-        after += f" Unknown: {len(unknown)}." * bool(unknown)
-        verb = "this stays" if counts[node] == 1 else "these stay"
-        guests = [one for one in down if one.node == node]
-        text, tone = _fitting(f"If {node} fails, {verb} down:", guests, after), Tone.WARN
+        node = down[0].node if len({one.node for one in down}) == 1 else "their node"
+        guests = "1 guest stays" if len(down) == 1 else f"{len(down)} guests stay"
+        after = f" Unknown: {len(unknown)}." if unknown else ""
+        text, tone = _fitting(f"If {node} fails, {guests} down:", down, after), Tone.WARN
     elif unknown:
         text, tone = _fitting("If a node fails, the result is unknown for", unknown), Tone.WARN
     elif report.has_hidden_disks or report.guests_with(RiskKind.UNREAD):
@@ -123,7 +117,12 @@ def _others(status: Status, report: RiskReport) -> Iterator[Safety]:
     ][:1]
     parts += [f"{counted(count, 'guest')} {text}" for text, count in found.items() if count]
     if parts:
-        texts = [f"Also: {first_names(parts, count)}." for count in range(len(parts), 0, -1)]
+        texts = [_also(parts, count) for count in range(len(parts), 0, -1)]
         text = next((one for one in texts if len(one) <= WIDTH - 2), texts[-1])
         tone = Tone.BAD if report.guests_with(RiskKind.KEY_MISSING) else Tone.WARN
         yield Safety(topic="other", text=text, tone=tone)
+
+
+def _also(parts: Sequence[str], shown: int) -> str:
+    more = [counted(len(parts) - shown, "more risk")] if len(parts) > shown else []
+    return f"Also: {'; '.join((*parts[:shown], *more))}."

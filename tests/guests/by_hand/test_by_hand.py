@@ -255,7 +255,9 @@ def test_without_the_key_the_change_is_undone_and_the_history_has_both_values(un
     ]
     assert "+call Budi first" in undoing.qlop("history db")
     status = undoing.qlop("status --all")
-    assert "(description changed; memory 1GiB -> 2GiB) To bring it back" in status
+    assert (
+        "(description changed; memory 1GiB -> 2GiB) `qlop history db` To bring it back" in status
+    )
     undoing.wait(4 * 86400)
     assert "undone" not in undoing.qlop("status")
 
