@@ -7,11 +7,11 @@ from pathlib import Path
 
 import pytest
 
-from qlop.cli import daemon_client
+from qlop.cli import daemon_client, main
 from qlop.cli.daemon_client import DaemonReply, Refusal
 from qlop.render import plan
 from qlop.text import line
-from qlop.web import local_socket
+from qlop.web import local_socket, queries
 from tests.cli.daemon import served
 from tests.render import worlds
 from tests.web.views import Obedient
@@ -105,6 +105,27 @@ def test_invalid_answer_is_a_refusal(tmp_path: Path, content: bytes, reason: str
     reply = asyncio.run(run())
     assert isinstance(reply, Refusal)
     assert reason in reply.message
+
+
+@pytest.mark.parametrize(
+    ("typed", "is_older", "code", "said"),
+    [
+        ("fri 17:00", False, 0, "SAFE?"),
+        ("fryday", False, 64, "write friday"),
+        ("friday", True, 1, "The daemon is older"),
+    ],
+)
+def test_status_passes_since_to_the_daemon(
+    tmp_path, monkeypatch, capsys, typed, is_older, code, said
+) -> None:
+    if is_older:
+        monkeypatch.delitem(queries.ROUTES, "GET /status/since/{since}")
+
+    def run(path: Path) -> int:
+        return main.outcome(["status", "--since", typed, "--set", f"socket={path}"])
+
+    assert with_daemon(tmp_path, run) == code
+    assert said in "".join(capsys.readouterr())
 
 
 def test_paused_daemon_gets_no_long_request(

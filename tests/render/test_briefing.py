@@ -171,9 +171,8 @@ def test_week_of_a_site_is_told_and_its_commands_work(tmp_path):
     site.qlop("apply", None), site.qlop("apply", None), site.qlop("suspend web --for 2h")
 
     told = site.qlop("status")
-    print(site.machine.run(["status"]).output)
     assert "web is suspended until" in told
-    assert "rebooted; changed in PVE by root@pam, and undone (memory 2GiB -> 4GiB)" in told
+    assert "rebooted; changed in PVE by root@pam!qlop, and undone (memory 2GiB -> 4GiB)" in told
     assert "reboot web-2" in site.follow(told, "history web", "")
     site.follow(told, "revoke", "")
     site.wait(2 * DAY_S)

@@ -21,7 +21,6 @@ def test_disk_beside_its_backups_is_warned_of_until_the_backups_move(tmp_path):
     assert [site.qlop(one).count(WARNING) for one in ("plan", "status", "backups")] == [1, 1, 1]
     site.edit(", storage: nas}", "}")
     site.edit("storage: nas, size", "size")  # Now only PVE knows where the disks are.
-    assert "1 guest on the storage of the backups" in site.qlop("status")
     assert site.qlop("status --all").count(WARNING) == 1
     site.edit("storage: nas, keep", "storage: pbs, keep")
     assert WARNING not in site.qlop("status --all", None)

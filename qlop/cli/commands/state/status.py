@@ -79,7 +79,11 @@ def status(
 def _ask(socket: Path, since: str | None, *, is_whole: bool) -> DaemonReply | Refusal | None:
     path = ("status", "all") if is_whole else ("status",)
     reply = daemon_client.ask(socket, *path, *(() if since is None else ("since", since)))
-    if since is not None and isinstance(reply, Refusal) and reply.message.startswith("404"):
+    if since is None or not isinstance(reply, Refusal):
+        return reply
+    if reply.message.startswith("--since"):
+        raise typer.BadParameter(reply.message)
+    if reply.message.startswith("404"):
         return Refusal(
             message="The daemon is older than this command, and does not know --since. Run"
             " `systemctl restart qlop`, or use `qlop history`."
