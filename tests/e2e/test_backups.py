@@ -91,4 +91,8 @@ def test_daemon_shows_backups_that_no_manifest_declares(tmp_path: Path) -> None:
                 why=daemon.log,
             )
 
-            assert '"backed_up":[1,2]' in daemon.get("/page/overview")[1]
+            rows = json.loads(daemon.get("/page/overview")[1])["content"]["guests"]["rows"]
+            cells = {
+                row["name"]: (bool(row["backup"]["at"]), row["backup"]["is_read"]) for row in rows
+            }
+            assert cells == {"saved": (True, True), "unsaved": (False, True)}

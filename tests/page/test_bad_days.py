@@ -91,13 +91,13 @@ def test_all_problems_and_hostile_text_fit_a_phone(browser: Browser) -> None:
     daemon = Obedient(seen=replace(VIEW, status=replace(worlds.ORDERED, subjects=(held,))))
     with serving(daemon) as url, visiting(browser, url, **PHONE, color_scheme="dark") as visit:
         page, main = visit.page, visit.page.get_by_role("main")
-        for text in ("freeze everything", "qlop approve ab12cd34", "no verified dump"):
+        for text in ("All changes are frozen", "qlop approve ab12cd34", "no verified dump"):
             expect(main).to_contain_text(text)
         expect(main).to_contain_text("<script>alert(1)</script>\\u202e\\x1b[2J")
         expect(main.locator("img, script")).to_have_count(0)
         visit.check_accessibility()
 
-        page.get_by_role("link", name="db", exact=True).tap()
+        page.locator("table").get_by_role("link", name="db", exact=True).tap()
         expect(main).to_contain_text("The statistics can't be read")
         visit.check_accessibility()
         page.goto(f"{url}#/guest/%E0%<b>")

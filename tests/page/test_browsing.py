@@ -126,8 +126,8 @@ def test_focus_survives_an_approval(browser, tmp_path):
         page.keyboard.press("Enter")
         expect(page.get_by_role("dialog")).to_contain_text("Approve now: lab-2")
         show(page, daemon, view, awaiting_approval=())  # A colleague was faster.
-        expect(page.locator(".rows.change")).to_have_count(0)
+        expect(page.locator(".approval")).to_have_count(0)
         expect(page.get_by_label("Reason")).to_be_focused()
         page.keyboard.press("Escape")
-        expect(page.get_by_role("region", name="Nodes")).to_be_focused()
+        expect(page.get_by_role("region", name="Waits")).to_be_focused()
         assert len(daemon.given) == 1

@@ -91,7 +91,7 @@ def test_guest_is_found_and_restarted_by_keyboard(ani: Visit, hospital: Hospital
 
     page.keyboard.type("/intra")
     expect(page.get_by_role("rowheader")).to_have_count(1)
-    press_by_keyboard(page, page.get_by_role("link", name="intranet", exact=True))
+    press_by_keyboard(page, page.locator("table").get_by_role("link", name="intranet", exact=True))
     expect(restart).to_be_visible()
     press_by_keyboard(page, restart)
     ani.check_accessibility()
@@ -145,7 +145,7 @@ def test_reboot_is_refused_then_approved_for_tonight_then_made_now(
 
 def test_suspended_guest_stays_down_until_the_order_ends(ani: Visit, hospital: Hospital) -> None:
     page, vmid = ani.page, VMIDS["documents"]
-    page.get_by_role("link", name="documents", exact=True).click()
+    page.locator("table").get_by_role("link", name="documents", exact=True).click()
     order(page, "Suspend changes: documents", "new scanner")
     expect(page.get_by_role("region", name="Orders in force")).to_contain_text("by ani, until")
 

@@ -50,7 +50,7 @@ def test_guests_are_sorted_with_unknown_values_last(sort, numbers):
         usage=Usage(guests=loads),
         backups=(
             BackupStatus(guest="web-2", state=BackupState.GOOD, newest_at=b.NOW),
-            BackupStatus(guest="web-10", state=BackupState.MISSING),
+            BackupStatus(guest="web-10", state=BackupState.DAMAGED),
         ),
     )
 
@@ -64,10 +64,11 @@ def test_equal_warnings_do_not_hide_other_problems():
     findings = tuple(replace(warning, service=f"app{n}") for n in range(12))
     status = replace(QUIET, findings=(*findings, Finding.warning("other", "Slow.")), gaps=("nas",))
 
-    rows = overview(situation(replace(VIEW, status=status)), Filter())["warnings"]["rows"]
+    found = overview(situation(replace(VIEW, status=status)), Filter())
 
-    assert [row.message for row in rows] == ["No backup.", "Slow.", "nas"]
-    assert rows[0].names.startswith("app0, app1")
+    rows = found["parts"]["needs_you"]["rows"]
+    assert [row["notes"][0]["message"] for row in rows] == ["No backup.", "Slow.", "nas"]
+    assert rows[0]["names"]["total"] == 12
 
 
 def test_guest_before_its_adoption_does_not_count_as_different():
@@ -101,7 +102,7 @@ def test_move_has_a_commit_only_if_the_manifest_asks_for_it(is_drain):
     source = b.plan_input(b.desired(want), observed, history)
     view = view_of(ordered(source, Drain(**ORDER, node=b.PVE1)) if is_drain else source)
 
-    (row,) = overview(situation(view), Filter())["approvals"]["rows"]
+    (row,) = overview(situation(view), Filter())["parts"]["approvals"]["rows"]
 
     assert (row["commit"] is None) is is_drain
 

@@ -47,7 +47,8 @@ def test_page_follows_a_day_without_a_reload(
         expect(title).to_have_text("Nothing is down")
         expect(page.get_by_role("cell", name="Running")).to_have_count(12)
         expect(page.get_by_role("cell", name="4 hours ago")).to_have_count(12)
-        expect(page.get_by_role("region", name="Needs attention")).to_have_count(0)
+        expect(page.get_by_role("region", name="Needs you")).to_contain_text("Nothing needs you.")
+        expect(page.get_by_role("region", name="Safe?")).to_contain_text("Backups: 12 of 12.")
         save_screenshot(visit, images / "page-light.png")
 
         declare(hospital.site, simrs=6)
@@ -56,7 +57,7 @@ def test_page_follows_a_day_without_a_reload(
         save_screenshot(visit, tmp_path / "dark.png")
         page.get_by_role("button", name="Dark colors").click()
 
-        page.get_by_role("link", name="simrs", exact=True).click()
+        page.locator("table").get_by_role("link", name="simrs", exact=True).click()
         expect(page.locator("canvas")).to_have_count(3)
         expect(page.get_by_role("region", name="Last changes")).to_contain_text("succeeded")
         expect(page.get_by_role("link", name="Open in PVE")).to_have_attribute(
@@ -83,7 +84,7 @@ def test_page_follows_a_day_without_a_reload(
             phone.sign_in(hospital.reader)
             expect(phone.page).to_have_title("1 node offline, 4 guest terganggu · hospital")
             save_screenshot(phone, images / "page-phone.png", height=844)
-            phone.page.get_by_role("link", name="simrs", exact=True).tap()
+            phone.page.locator("table").get_by_role("link", name="simrs", exact=True).tap()
             expect(phone.page.locator("canvas")).to_have_count(3)
             save_screenshot(phone, tmp_path / "phone-guest.png")
 

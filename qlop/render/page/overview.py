@@ -79,7 +79,9 @@ def overview(situation: Situation, wanted: Filter, since: str = "") -> Fields:
     }
 
 
-def _outage(situation: Situation, briefing: Briefing, group: tuple[Outage, Sequence[str]]) -> Fields:
+def _outage(
+    situation: Situation, briefing: Briefing, group: tuple[Outage, Sequence[str]]
+) -> Fields:
     outage, guests = group
     return {
         "subject": outage.subject,

@@ -193,7 +193,11 @@ def _backup(situation: Situation, service: DesiredService) -> Fields:
         },
         "guests": first_rows(
             found,
-            lambda one: {"guest": one.guest, "message": one.message, **backup_cell(situation, one)},
+            lambda one: {
+                "guest": one.guest,
+                "message": one.message,
+                **backup_cell(situation, one),
+            },
             GUESTS_SHOWN,
         ),
     }

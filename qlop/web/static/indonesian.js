@@ -69,6 +69,7 @@ export default {
   "Done": "Selesai",
   "Safe?": "Aman?",
   "Nothing needs you.": "Tidak ada yang perlu tindakan Anda.",
+  "Nothing else needs you.": "Tidak ada hal lain yang perlu tindakan Anda.",
   "Nothing waits.": "Tidak ada yang menunggu.",
   "qlop has changed nothing.": "qlop tidak mengubah apa pun.",
   "Period": "Periode",

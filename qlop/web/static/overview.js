@@ -6,12 +6,12 @@ import { GuestList, showGuests } from "./guest_list.js";
 import { OrderButton, Orders } from "./orders.js";
 import { Parts } from "./parts.js";
 import { isCurrent } from "./state.js";
-import { Summary } from "./summary.js";
+import { Summary, headline } from "./summary.js";
 
 export function Overview({ outages, totals, parts, orders, nodes, storages, guests, dumps, gateways, unmanaged }) {
   return html`
     <${Summary} outages=${outages} totals=${totals} />
-    <${Parts} ...${parts} />
+    <${Parts} ...${parts} isCalm=${headline().tone === "good"} />
     <${Orders} title=${t("Other orders in force")} list=${orders} />
     <${Section} title=${t("Nodes")} count=${nodes.length}>
       <div class="grid ${nodes.length > 6 ? "dense" : ""}">${nodes.map(nodeCard)}</div>

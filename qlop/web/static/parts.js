@@ -5,10 +5,10 @@ import { number, t } from "./format.js";
 import { OrderButton, approvalRow } from "./orders.js";
 import { filter, isCurrent, state } from "./state.js";
 
-export function Parts({ approvals, needs_you: needsYou, waits, done, safe, risks }) {
+export function Parts({ approvals, needs_you: needsYou, waits, done, safe, risks, isCalm }) {
   const since = state.route.query.get("since") ?? "";
   return html`<div class="card parts">
-    <${Part} title=${t("Needs you")} count=${needsYou.count} tone="warn" none=${t("Nothing needs you.")}>
+    <${Part} title=${t("Needs you")} count=${needsYou.count} tone="warn" none=${isCalm ? t("Nothing needs you.") : t("Nothing else needs you.")}>
       ${approvals.rows.map((approval) => html`<li key=${approval.id} class="approval">${approvalRow(approval)}</li>`)}
       ${more(approvals, "qlop status --all")} ${rows(needsYou)}
     <//>

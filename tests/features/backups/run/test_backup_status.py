@@ -18,9 +18,6 @@ from qlop.model.reading import Unknown
 from qlop.model.schedule import parse_schedule
 from qlop.model.status import BEFORE_FIRST_CYCLE
 from qlop.planner import planner
-from qlop.render.page import situation
-from qlop.render.page.guests import Filter
-from qlop.render.page.overview import overview
 from qlop.render.status import status_lines
 from qlop.text.line import plain
 from tests import builders as b
@@ -141,20 +138,6 @@ def test_age_of_a_backup_is_by_the_clock_of_the_cluster() -> None:
     seen = replace(BEFORE_FIRST_CYCLE, backups=found, cluster_ahead=ahead)
 
     assert " 1h ago" in plain(backup_lines(seen, now=LAST.taken_at - timedelta(hours=1)))
-
-
-def test_page_counts_guests_without_declared_backups() -> None:
-    guests = (
-        status(LAST),
-        status(policy=None),
-        status(LAST, policy=None),
-        status(archive(9), policy=None),
-    )
-    seen = situation.situation_of(
-        replace(BEFORE_FIRST_CYCLE, backups=guests), now=b.NOW, is_old=False
-    )
-
-    assert "'backed_up': (2, 4)" in str(overview(seen, Filter()))
 
 
 def test_backups_of_a_missing_guest_are_listed_with_reasons_and_tests() -> None:

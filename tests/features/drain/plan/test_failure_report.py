@@ -22,4 +22,4 @@ def test_guest_on_a_bridge_of_one_node_has_no_place(tmp_path: Path) -> None:
             served.wait_until(daemon.is_converged)
 
             assert "no bridge vmbr7" in " ".join(daemon.get("/status?as=text")[1].split())
-            assert "If pve1 fails: no place for pacs." in daemon.get("/page/overview")[1]
+            served.wait_until(lambda: "no bridge vmbr7" in daemon.get("/page/overview")[1])
