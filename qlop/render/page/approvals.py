@@ -62,6 +62,7 @@ def _approval(planned: Planned, source: PlanInput | None) -> Fields:
         **approval_document(planned),
         "impact": IMPACT_WORDS[planned.impact],
         "tone": IMPACT_TONES[planned.impact],
+        "is_guest": isinstance(planned, PlannedAction),
         "loses_data": planned.impact is Impact.DATA_LOSS,
         "is_pending": _is_pending(planned),
         "changes": [(field, change_text(field, *both)) for field, both in values.items()],

@@ -72,6 +72,7 @@ export default {
   "Nothing else needs you.": "Tidak ada hal lain yang perlu tindakan Anda.",
   "Nothing waits.": "Tidak ada yang menunggu.",
   "qlop has changed nothing.": "qlop tidak mengubah apa pun.",
+  "Order": "Perintah",
   "Period": "Periode",
   "{count} days": "{count} hari",
   "Restore tests": "Uji pemulihan",

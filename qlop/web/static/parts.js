@@ -1,25 +1,29 @@
 // Show the four parts of `qlop status`: what needs a person, what waits, what was done, and whether data is safe.
 
-import { Icon, Message, guestLink, html, moreText } from "./elements.js";
+import { Icon, Message, Remedy, guestLink, html, moreText } from "./elements.js";
 import { number, t } from "./format.js";
 import { OrderButton, approvalRow } from "./orders.js";
 import { filter, isCurrent, state } from "./state.js";
+
+const SHOW_ALL = "qlop status --all";
 
 export function Parts({ approvals, needs_you: needsYou, waits, done, safe, risks, isCalm }) {
   const since = state.route.query.get("since") ?? "";
   return html`<div class="card parts">
     <${Part} title=${t("Needs you")} count=${needsYou.count} tone="warn" none=${isCalm ? t("Nothing needs you.") : t("Nothing else needs you.")}>
-      ${approvals.rows.map((approval) => html`<li key=${approval.id} class="approval">${approvalRow(approval)}</li>`)}
-      ${more(approvals, "qlop status --all")} ${rows(needsYou)}
+      ${approvals.rows.map((approval) => html`<li key=${approval.id} class="approval">
+        ${names({ rows: [[approval.subject, approval.is_guest]], total: 1 })} ${approvalRow(approval)}
+      </li>`)}
+      ${more(approvals, SHOW_ALL)} ${rows(needsYou, { isUrgent: true })}
     <//>
     <${Part} title=${t("Waits")} count=${waits.count} none=${t("Nothing waits.")}>${rows(waits)}<//>
     <${Part} title=${t("Done")} count=${done?.count ?? 0} none=${done && t("qlop has changed nothing.")} choice=${periods(since)}>
-      ${done && rows(done, `qlop status --all${since && ` --since ${since}`}`)}
+      ${done && rows(done, { command: `${SHOW_ALL}${since && ` --since ${since}`}` })}
     <//>
     <${Part} title=${t("Safe?")}>
       <li><div>
         ${safe.map(safety)}
-        ${risks.total > 0 && html`<details><summary>${t("Reasons, and what to do")}</summary><ul class="rows">${rows(risks)}</ul></details>`}
+        ${risks.total > 0 && html`<details><summary>${t("Reasons, and what to do")}</summary><ul class="rows">${rows(risks, { isUrgent: true })}</ul></details>`}
       </div></li>
     <//>
   </div>`;
@@ -45,11 +49,11 @@ function more(list, command) {
   return list.total > list.rows.length && html`<li key="more" class="minor"><span>${moreText(list)}: <code>${command}</code></span></li>`;
 }
 
-function rows(list, command = "qlop status --all") {
+function rows(list, { command = SHOW_ALL, isUrgent = false } = {}) {
   return html`
     ${list.rows.map((row, index) => html`<li key=${row.notes.find((one) => one.order)?.order ?? index}>
       ${row.names.total > 0 && names(row.names)}
-      <div>${row.notes.map((one) => note(one, row.names.rows[0]?.[0]))}</div>
+      <div>${row.notes.map((one) => note(one, row.names.rows[0]?.[0], isUrgent))}</div>
     </li>`)}
     ${more(list, command)}
   `;
@@ -75,21 +79,22 @@ function topicOf(topic) {
     health: t("Health"),
     drift: t("Differs"),
     drain: t("In maintenance"),
-    order: t("Orders in force"),
+    order: t("Order"),
     changing: t("Changing"),
     backups: t("Backups"),
     restore: t("Restore tests"),
     failure: t("If a node fails"),
   }[topic];
-  return word && state.language !== "en" && `${word}. `;
+  return word && state.language !== "en" && html`<span class="minor">${word}: </span>`;
 }
 
-export function note({ topic, hold, message, remedy, order }, name = "") {
+export function note({ topic, hold, message, remedy, order }, name = "", isUrgent = true) {
   const hasButton = order && state.caller.may_order;
-  return html`<div class="note">
+  const advice = (text, index) => (isUrgent && !index ? html`<${Remedy} text=${text} />` : html`<p class="remedy"><${Message} text=${text} /></p>`);
+  return html`<div class="note ${topic === "done" ? "brief" : ""}">
     <div>
       <p>${hold && state.language !== "en" ? `${t(hold)}. ` : topicOf(topic)}<${Message} text=${message} /></p>
-      ${!hasButton && remedy.map((text) => html`<p class="remedy"><${Message} text=${text} /></p>`)}
+      ${!hasButton && remedy.map(advice)}
     </div>
     ${order && html`<${OrderButton} kind="revoke" target=${order} name=${`${name} ${message}`.trim()} />`}
   </div>`;
