@@ -37,13 +37,15 @@ def since_in(status: Status, one: Watched) -> datetime | None:
     return wait.since if wait is not None and wait.is_start_known else None
 
 
+def newly_late(before: Status | None, after: Status) -> set[str]:
+    """Return the keys of the waits that have just begun to need a person."""
+    old = before.waits if before is not None else {}
+    late = (key for key, wait in after.waits.items() if wait.is_late)
+    return {key for key in late if key not in old or not old[key].is_late}
+
+
 def _state_of(one: Watched) -> Held | State | None:
-    if not isinstance(one, Subject):
-        return one.state
-    held = held_in(one.verdict)
-    is_kept = isinstance(one, SubjectStatus) and one.is_kept
-    # A person has protected the replaced guest, so nothing has to be corrected.
-    return Hold.ORPHANED if held and is_kept and held.reason is Hold.PROTECTED else held
+    return held_in(one.verdict) if isinstance(one, Subject) else one.state
 
 
 @dataclass(slots=True)
@@ -53,6 +55,7 @@ class WaitClock:
     _first: datetime | None = None
     _begun: dict[str, dict[tuple[object, Rule], datetime]] = field(default_factory=dict)
     """For each key: its present state, and the failures since the subject last matched."""
+    _last: Mapping[str, Wait] = field(default_factory=dict)
 
     def waits(self, status: Status) -> Mapping[str, Wait]:
         """Return ``Status.waits`` for the status of a new cycle."""
@@ -78,13 +81,15 @@ class WaitClock:
             since = known.get(what, status.at)
             is_late = rule.patience is not None and status.at - since >= rule.patience
             if isinstance(state, Held):
-                is_moving = is_busy and not is_late
+                # Any action may be progress for a queue. It does not end a problem, though.
+                is_moving = is_busy and not (key in self._last and self._last[key].is_late)
                 if rule.follows and (is_moving or _is_explained(state, unsettled, status)):
                     since, is_late = status.at, False
                 is_late = is_late and (state.until is None or state.until <= status.at)
             begun[what] = since
             is_known = since > self._first and (is_late or not rule.follows)
             found[key] = Wait(since=since, is_late=is_late, is_start_known=is_known)
+        self._last = found
         return found
 
 
