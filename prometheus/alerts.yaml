@@ -36,7 +36,7 @@ groups:
         annotations:
           summary: qlop has changed nothing for 10 minutes, because something prevents it.
           description: >-
-            Run `qlop status`. The line "stalled" gives the reason, for example a cluster without
+            Run `qlop status`. The part NEEDS YOU gives the reason, for example a cluster without
             quorum or an error in the manifests.
 
       - alert: QlopJournalFailing
@@ -683,7 +683,12 @@ groups:
   - name: qlop-load-balancers
     rules:
       - alert: QlopBalancerHasNoServer
-        expr: haproxy_backend_active_servers{guest!="", proxy!~".*[.].*"} == 0
+        # Except for a service whose guests are all stopped on purpose: none should run, none is down.
+        expr: >-
+          haproxy_backend_active_servers{guest!="", proxy!~".*[.].*"} == 0
+          unless on (proxy) label_replace(qlop_guest_down == 0
+          unless on (instance, service) (qlop_guest_running or qlop_guest_down == 1 or qlop_guest_unseen),
+          "proxy", "$1", "service", "(.*)")
         for: 5m
         labels: {severity: critical}
         annotations:
@@ -696,7 +701,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: A load balancer has a problem with a server or a certificate.
-          description: Run `qlop status`, and read the lines that begin with route.
+          description: Run `qlop status --all`, and read the lines that begin with route.
 
   - name: qlop-exporters
     rules:

@@ -23,7 +23,7 @@ from qlop.model.text import sentence
 from qlop.model.verdict import Act, Hold, held_in
 from qlop.model.waits import key_of, need_in
 from qlop.render import by_hand
-from qlop.render.action import action_text
+from qlop.render.action import summary_and_reason
 from qlop.render.order import order_text
 from qlop.render.plan import short
 
@@ -162,13 +162,14 @@ def _decisions(status: Status) -> Iterator[Problem]:
                 proof=Proof.VERDICT,
             )
             continue
+        summary, reason = summary_and_reason(planned)
         yield Problem(
             key=f"approval/{key}",
             is_request=True,
             topic=Topic.APPROVALS,
-            title=f"Approval needed: {action_text(planned.action)}.",
+            title=f"Approval needed: {summary}.",
             details=(
-                sentence(f"Reason: {planned.reason}"),
+                sentence(f"Reason: {reason}"),
                 f"See `qlop plan`, then run `qlop approve {approval_id(key)}`.",
             ),
             subject=planned.action.subject,

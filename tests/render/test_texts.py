@@ -23,6 +23,7 @@ from qlop.model.history.records import OURS, UNMANAGED, Outcome
 from qlop.model.ids import GuestName, PoolId, VmId
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.orders import Revoke
+from qlop.model.plan import change_text
 from qlop.model.plan.plan import PlannedObject
 from qlop.model.reading import Absent, Known, Unknown
 from qlop.model.subject import Subject, SubjectKind
@@ -71,7 +72,9 @@ def test_plan_as_json() -> None:
 def test_status_as_text() -> None:
     golden.check(
         "status.txt",
-        line.plain(status.status_lines(worlds.STATUS, now=worlds.NOW, stale_after=STALE)),
+        line.plain(
+            status.status_lines(worlds.STATUS, now=worlds.NOW, stale_after=STALE, is_whole=True)
+        ),
     )
 
 
@@ -110,7 +113,9 @@ def test_guest_and_node_that_were_not_seen_are_not_shown_as_absent() -> None:
         worlds.STATUS, at=worlds.NOW, subjects=(worlds.subject(worlds.APM, None, held),)
     )
 
-    text = line.plain(status.status_lines(unseen, now=worlds.NOW, stale_after=STALE))
+    text = line.plain(
+        status.status_lines(unseen, now=worlds.NOW, stale_after=STALE, is_whole=True)
+    )
 
     assert "pve2  not seen" in text
     assert "apm - - not seen held" in " ".join(text.split())
@@ -122,7 +127,9 @@ def test_node_that_was_not_seen_is_not_shown_as_online() -> None:
     nodes = tuple(replace(node, online=True, seen=False) for node in worlds.STATUS.nodes)
     unseen = replace(worlds.STATUS, at=worlds.NOW, nodes=nodes)
 
-    text = line.plain(status.status_lines(unseen, now=worlds.NOW, stale_after=STALE))
+    text = line.plain(
+        status.status_lines(unseen, now=worlds.NOW, stale_after=STALE, is_whole=True)
+    )
 
     assert "pve1  not seen" in text
     assert "online" not in text
@@ -256,10 +263,13 @@ def test_long_message_is_whole_and_a_huge_one_loses_its_end() -> None:
 
 
 def test_long_values_show_where_they_differ() -> None:
-    same = "virtio=BC:24:11:00:00:01,bridge=vmbr0,firewall=1,mtu=1400,queues=4"
-    change = replace(worlds.REBOOT.changes[0], old=f"{same},tag=20", new=f"{same},tag=30")
+    same = "-device virtio-serial -chardev socket,path=/run/a.sock,server=on,wait=off"
+    change = replace(
+        worlds.REBOOT.changes[0], field="args", old=f"{same},tag=20", new=f"{same},tag=30"
+    )
 
-    text = line.plain(plan.change_lines([change], indent=""))
+    rows = change_text.of_step(replace(worlds.REBOOT, changes=(change,)))
+    text = line.plain(plan.change_lines(rows, indent=""))
 
     assert ",tag=20 -> …" in text
     assert ",tag=30 " in text
@@ -499,12 +509,11 @@ def test_unhealthy_guests_come_first() -> None:
     lis = replace(worlds.subject(GuestName("lis"), 10009, Converged()), health=health)
     sick = replace(worlds.STATUS, subjects=(*worlds.STATUS.subjects, lis))
 
-    text = line.plain(status.status_lines(sick, now=worlds.NOW, stale_after=STALE))
+    text = line.plain(status.status_lines(sick, now=worlds.NOW, stale_after=STALE, is_whole=True))
 
-    assert not text.startswith("All is well")
-    assert "lis: no answer, for 3m" in text
+    assert "lis not healthy for 3m: no answer" in " ".join(text.split())
     assert "lis    10009  pve1  running, unhealthy  matches" in text
-    assert text.index("Not healthy") < text.index("Nodes")
+    assert text.index("not healthy") < text.index("Nodes")
 
 
 def test_explanation_of_an_unhealthy_guest_begins_with_the_failure() -> None:

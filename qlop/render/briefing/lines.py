@@ -5,10 +5,10 @@ from collections.abc import Sequence
 from datetime import datetime
 
 from qlop.model.local_time import utc_text
-from qlop.model.text import names_text
+from qlop.model.text import names_text, short
 from qlop.render.briefing.briefing import DONE_FOR, Briefing
 from qlop.render.briefing.rows import Note, Row
-from qlop.render.plan import MESSAGE_LENGTH_MAX, short
+from qlop.render.plan import MESSAGE_LENGTH_MAX
 from qlop.text.line import Line, Span, Tone, in_zone, line
 from qlop.text.wrap import WIDTH, wrapped
 
