@@ -9,15 +9,16 @@ from typing import Final
 from qlop.features.risks.show.report import COMMAND_LENGTH_MAX
 from qlop.model.features.risks import Risk
 from qlop.model.outage import Cause
+from qlop.model.text import short
 from qlop.render.briefing.briefing import DONE_FOR, Briefing
 from qlop.render.briefing.rows import Note, Row
 from qlop.render.page.approvals import approval_rows
 from qlop.render.page.situation import ROWS_MAX, Fields, Situation, first_rows
-from qlop.render.plan import MESSAGE_LENGTH_MAX, short
+from qlop.render.plan import MESSAGE_LENGTH_MAX
 
 DONE_PERIODS: Final = {"": DONE_FOR, "3d": timedelta(days=3), "7d": timedelta(days=7)}
 """The choices of the part "Done". Each key is also a value of ``qlop status --since``."""
-NAMES_SHOWN = 6
+NAMES_SHOWN = 3
 COMMANDS_SHOWN = 3
 
 _CAUSES = frozenset(cause.value for cause in Cause)
