@@ -18,7 +18,7 @@ from qlop.render.plan import MESSAGE_LENGTH_MAX
 
 DONE_PERIODS: Final = {"": DONE_FOR, "3d": timedelta(days=3), "7d": timedelta(days=7)}
 """The choices of the part "Done". Each key is also a value of ``qlop status --since``."""
-NAMES_SHOWN = 6
+NAMES_SHOWN = 3
 COMMANDS_SHOWN = 3
 
 _CAUSES = frozenset(cause.value for cause in Cause)
