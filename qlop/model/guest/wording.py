@@ -39,7 +39,7 @@ _NOUNS = {
     "virtiofs": "shared folder",
     "dev": "device",
 }
-_FIRST = ("size", "storage", "bridge", "tag", "mp")
+_FIRST = ("size", "storage", "bridge", "tag", "ip", "gw", "ip6", "gw6", "mp")
 """These properties tell people which device it is."""
 _NEW_VOLUME = re.compile(r"[\w.-]+:(\d{1,9}(?:\.\d+)?)")
 _OWN_VOLUME = re.compile(r"[\w.-]+:.*\b(?:vm|subvol)-\d+-.*")
@@ -224,7 +224,6 @@ def _volume(volume: str, size: str, *, is_cd: bool) -> Iterator[tuple[str, str]]
         yield "storage", storage
         yield "size", _size(f"{new[1]}G")
     elif size and _OWN_VOLUME.fullmatch(volume):
-        yield "storage", storage
         yield "size", _size(size)
     else:
         yield "hostPath" if volume.startswith("/") else "volume", volume

@@ -62,7 +62,7 @@ def staying(guest: Watched) -> tuple[str, ...]:
 def differences(
     kind: GuestKind, changes: Iterable[HandChange], wanted: Mapping[str, str] | None = None
 ) -> str:
-    """Return ``memory 4GiB -> 8GiB; new disk scsi1, 50GiB, storage nas``."""
+    """Return ``memory 4GiB -> 8GiB; new disk scsi1, 50GiB``."""
     return "; ".join(_difference(kind, one, (wanted or {}).get(one.field)) for one in changes)
 
 

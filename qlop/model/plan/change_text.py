@@ -8,9 +8,11 @@ import re
 from collections.abc import Iterable, Iterator, Mapping
 
 from qlop.model.action import action as act
+from qlop.model.cluster_object import HA_MODE
 from qlop.model.guest import wording
 from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.wording import NONE, Wording
+from qlop.model.observed.ha_objects import RUN_ON
 from qlop.model.plan.plan import NOTES, Change, PlannedObject, ProposedAction
 from qlop.model.retention import parse_retention
 from qlop.model.subject import SubjectKind
@@ -28,6 +30,8 @@ _OBJECT_KEYS: Mapping[SubjectKind, Mapping[str, str]] = {
     SubjectKind.REPLICATION: {"schedule": "replication.every", "rate": "replication.rate"},
     SubjectKind.ACCESS: {"mode": "access.mode"},
 }
+_GUESTS = "guests"
+"""The guests that get firewall rules. A plan has no old value for them."""
 _INTERVAL = re.compile(r"\*/(\d+)(:00)?")
 
 
@@ -61,7 +65,8 @@ def object_key(kind: SubjectKind, option: str) -> str:
 def _of_object(action: act.ObjectAction, change: Change) -> Wording:
     key = object_key(action.about.kind, change.field)
     old, new = (_object_value(key, raw) for raw in (change.old, change.new))
-    if isinstance(action, act.EditObject) and change.field in action.options:
+    is_option = change.field in action.options or action.about.kind is SubjectKind.ACCESS
+    if isinstance(action, act.EditObject) and is_option and key != _GUESTS:
         return Wording(key, old or NONE, new or NONE)
     return Wording(key, old, new)
 
@@ -69,6 +74,8 @@ def _of_object(action: act.ObjectAction, change: Change) -> Wording:
 def _object_value(key: str, raw: str) -> str:
     if raw and key in {"backup.keep", "keep"}:
         return parse_retention(raw).text()
+    if key == "enabled":
+        return {"0": "false", "1": "true"}.get(raw, raw)
     if key == "replication.every" and (found := _INTERVAL.fullmatch(raw)):
         return f"{found[1]}{'h' if found[2] else 'm'}"
     return "24h" if (key, raw) == ("replication.every", "00:00") else raw
@@ -92,8 +99,10 @@ def values_text(step: Step, *, hides: bool = True) -> str:
     if isinstance(step, PlannedObject):
         if not isinstance(step.action, act.EditObject) or step.shortens:
             return ""
+        if step.action.options.keys() & {RUN_ON, HA_MODE}:  # These are commands, not values.
+            return ""
         is_marked = step.action.about.kind is not SubjectKind.POOL
-        own = {"comment"} if is_marked else set[str]()
+        own = {_GUESTS, "comment"} if is_marked else set[str]()
     elif step.is_by_hand or not isinstance(
         step.action, act.ConfigureGuest | act.ResizeDisk | act.AssignPool | act.RebootGuest
     ):

@@ -38,7 +38,7 @@ def test_question_names_the_changes_that_the_move_applies(site):
     site.qlop("drain pve2 --no-wait", None)
     asked = site.qlop("apply", 3) + site.qlop("status", None)
 
-    assert "The restart also applies pending changes of tty" in asked
+    assert "The restart also applies pending changes of container.tty" in asked
     site.call("POST", "/nodes/pve2/lxc/10000/migrate", target="pve3", restart="1"), site.wait(60)
     assert [(one.node, one.config["tty"]) for one in site.guests()] == [("pve3", "3")]
 
@@ -60,7 +60,7 @@ def test_policy_for_moves_does_not_approve_other_changes(site, cause, state):
     asked = site.qlop("apply", None) + site.qlop("status", None)
 
     assert [(one.node, one.config.get("tty", "2")) for one in site.guests()] == [("pve2", "2")]
-    assert "pending changes of tty" in asked
+    assert "pending changes of container.tty" in asked
 
 
 def test_plan_of_a_maintenance_names_the_changes(site):
@@ -105,4 +105,4 @@ def test_approval_of_a_move_covers_only_the_changes_that_it_named(site, value):
 def test_history_of_an_ordered_restart_names_the_changes_that_it_applied(site):
     site.qlop("restart db --wait")
 
-    assert "also applies pending changes of tty" in site.qlop("history db --json")
+    assert "also applies pending changes of container.tty" in site.qlop("history db --json")

@@ -68,7 +68,7 @@ def test_rollback_names_other_pending_changes():
 
     played, _ = play(steps, manifests={"site.yaml": SITE}, until=700)
 
-    assert "answers 500. The restart also applies pending changes of vga" in played.transcript
+    assert "answers 500. The restart also applies pending changes of display" in played.transcript
 
 
 WITH_DISK = SITE + "  disks: [{slot: scsi1, storage: local-lvm, size: 1GiB, cache: none}]\n"

@@ -210,7 +210,7 @@ def _shutdown(move: Move, want: DesiredGuest, later: ProposedAction) -> Proposed
     return ProposedAction(
         action=replace(stop, pending=move.pending_digest),
         reason=f"{later.reason}, and the guest can't move live: {move.not_live}"
-        + pending_changes.pending_text(guest.kind, have),
+        + pending_changes.pending_text(want.kind, have),
         impact=Impact.DOWNTIME,
         precondition=precondition_of(have, Power.RUNNING),
     )

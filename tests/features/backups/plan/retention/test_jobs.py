@@ -64,7 +64,7 @@ def test_typo_in_keep_waits_and_lists_what_would_go(history: History) -> None:
     assert (plan.actions, plan.journal_notes) == ((), ())
     assert request.impact is Impact.DATA_LOSS
     assert [change.old for change in request.changes] == [KEEP, "6", "5", "4", "3", "2"]
-    assert f"backups continue with {KEEP}" in held(plan_input).message
+    assert "backups continue with the retention {daily: 7}" in held(plan_input).message
     assert written(with_approvals(plan_input)) == [{"prune-backups": "keep-daily=3"}]
 
 
