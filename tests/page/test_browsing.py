@@ -122,6 +122,7 @@ def test_focus_survives_an_approval(browser, tmp_path):
         show(page, daemon, view, awaiting_approval=(second,))
         expect(page.locator("li:focus")).to_contain_text("lab-2")
 
+        page.keyboard.press("Tab")  # The name of the guest.
         page.keyboard.press("Tab")
         page.keyboard.press("Enter")
         expect(page.get_by_role("dialog")).to_contain_text("Approve now: lab-2")
