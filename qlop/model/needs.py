@@ -15,6 +15,7 @@ from qlop.model.features.drain import DrainState
 from qlop.model.features.dumps import DumpStatus
 from qlop.model.features.survive import SurviveState
 from qlop.model.finding import Severity
+from qlop.model.guest.health import Condition
 from qlop.model.verdict import Held, Hold
 
 
@@ -70,7 +71,7 @@ _NEEDING_A_PERSON: Final = (
     Hold.RUN_FAILED, Hold.SOFTWARE_DRIFT, Hold.UNHEALTHY, Hold.ACCESS_WRONG,
 )  # fmt: skip
 
-State = Hold | BackupState | SurviveState | DrainState | Severity
+State = Hold | BackupState | SurviveState | DrainState | Condition | Severity
 
 TABLE: Final[Mapping[State, Rule]] = {
     **dict.fromkeys(_NEEDING_A_PERSON, _PERSON),
@@ -115,6 +116,9 @@ TABLE: Final[Mapping[State, Rule]] = {
     DrainState.RETURNING: Rule(Need.WAITS),
     DrainState.UNKNOWN: Rule(Need.WAITS),
     DrainState.DRAINED: _INTENDED,
+    Condition.UNKNOWN: _MOMENT,  # The time runs while the guest is in ``Status.unseen``.
+    Condition.UNHEALTHY: Rule(Need.WAITS),  # It is an outage, unless the guest is starting.
+    Condition.HEALTHY: _INFO,
     Severity.ERROR: _PERSON,
     Severity.WARNING: _PERSON,
     Severity.INFO: _INFO,

@@ -170,7 +170,7 @@ class Held:
     is_stuck: bool = field(default=False, repr=False, compare=False)
     """Only a person can end this hold, although its reason usually ends by itself."""
     has_task: bool = field(default=False, repr=False, compare=False)
-    """A running task has the lock, so the hold may last for hours."""
+    """The hold ends with a task that runs or is planned, such as a backup. That may take hours."""
     waits_for: tuple[str, ...] = field(default=(), repr=False, compare=False)
     """The subjects that are the cause of the hold, as far as they are known."""
     with_restart: tuple[str, ...] = field(default=(), repr=False)

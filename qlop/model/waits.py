@@ -6,18 +6,30 @@ from datetime import datetime
 
 from qlop.model.features.backups import BackupStatus
 from qlop.model.features.survive import SurviveStatus
+from qlop.model.guest.health import Condition
 from qlop.model.needs import Need, Rule, State, need_of, rule_of
 from qlop.model.status import ObjectStatus, Status, SubjectStatus, Wait
 from qlop.model.verdict import Converged, Held, Hold, held_in
 
+
+@dataclass(frozen=True, slots=True)
+class Unseen:
+    """A guest that should work, and was not seen working in time."""
+
+    guest: str
+    state: Condition = Condition.UNKNOWN
+
+
 Subject = SubjectStatus | ObjectStatus
-Watched = Subject | BackupStatus | SurviveStatus
+Watched = Subject | BackupStatus | SurviveStatus | Unseen
 
 
 def key_of(one: Watched) -> str:
     """Return the key in ``Status.waits``. Notifications have stored it as the key of the problem."""
     if isinstance(one, Subject):
         return f"held/{one.name}"
+    if isinstance(one, Unseen):
+        return f"unseen/{one.guest}"
     kind = "backup" if isinstance(one, BackupStatus) else "survive"
     return f"{kind}/{one.guest}/{one.state.value}"
 
@@ -67,7 +79,7 @@ class WaitClock:
         }
         is_busy = any(one.inflight is not None for one in unsettled.values())
         found = {}
-        for one in (*unsettled.values(), *_problems(status)):
+        for one in (*unsettled.values(), *_problems(status), *map(Unseen, status.unseen)):
             key, state = key_of(one), _state_of(one)
             known, rule = before.get(key, {}), rule_of(state or Hold.IN_FLIGHT)
             begun = self._begun[key] = {

@@ -21,7 +21,7 @@ from qlop.model.problem import DOWN, SLOW, FindProblems, Problem, Problems, Proo
 from qlop.model.status import STANDBY_NOT_READY, ObjectStatus, Status, SubjectStatus
 from qlop.model.text import sentence
 from qlop.model.verdict import Act, Hold, held_in
-from qlop.model.waits import key_of, need_in
+from qlop.model.waits import Unseen, key_of, need_in
 from qlop.render import by_hand
 from qlop.render.action import action_text
 from qlop.render.order import order_text
@@ -138,8 +138,10 @@ def _outages(status: Status) -> Iterator[Problem]:
 
 def _unseen(status: Status) -> Iterator[Problem]:
     for guest, why in outage.unseen_guests(status).items():
+        if need_in(status, Unseen(guest)) is not Need.PERSON:
+            continue
         yield Problem(
-            key=f"unseen/{guest}",
+            key=key_of(Unseen(guest)),
             topic=Topic.OUTAGES,
             title=outage.unseen_text(guest),
             details=(why, f"See `qlop explain {guest}`."),

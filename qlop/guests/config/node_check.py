@@ -168,6 +168,7 @@ def pool_hold(want: DesiredGuest, capacity: Capacity, present: str | None = None
             reason=Hold.NO_POOL,
             message=f"Pool {want.pool} does not exist yet.",
             remedy="No action needed: qlop adds the pool first.",
+            has_task=True,
         )
     return Held(
         reason=Hold.NO_POOL,

@@ -14,7 +14,7 @@ from qlop.model.needs import Need, need_of, need_of_dump
 from qlop.model.outage import CLUSTER, unseen_guests
 from qlop.model.text import names_text, sentence
 from qlop.model.verdict import Hold, held_in
-from qlop.model.waits import need_in, since_in
+from qlop.model.waits import Unseen, need_in, since_in
 from qlop.render.page.situation import FULL_SHARE, Situation
 from qlop.render.plan import held_by, short
 from qlop.text.line import Tone
@@ -241,7 +241,8 @@ def _guests(situation: Situation) -> Iterator[Item]:
         if name in unseen:
             message = f"qlop can't see whether the guest works. {unseen[name]}".strip()
             remedy = f"See `qlop explain {name}`."
-            yield Item(topic="health", subjects=(name,), message=message, remedy=remedy)
+            need = need_in(situation.status, Unseen(name))
+            yield Item(topic="health", subjects=(name,), message=message, remedy=remedy, need=need)
         elif (
             health and health.condition is not Condition.HEALTHY and name not in situation.outages
         ):
@@ -249,6 +250,6 @@ def _guests(situation: Situation) -> Iterator[Item]:
                 topic="health",
                 subjects=(name,),
                 message=health.message,
-                need=Need.WAITS,
+                need=need_of(health.condition),
                 since=health.since,
             )

@@ -253,6 +253,7 @@ async def test_cluster_is_not_ok_while_a_check_cannot_be_sent(hangs):
         assert not_ok(site) == ["qlop can't see whether guest db works."]
         assert f"qlop_guest_down{OF_DB}" not in scrape(site.metrics)
         assert scrape(site.metrics)[f"qlop_guest_unseen{OF_DB}"] == 1
+        await site.after(10)
         assert [one.key for one, _ in problems.find(site.status, HOUR, ())] == ["unseen/db"]
 
         del site.api.call
