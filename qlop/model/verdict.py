@@ -172,7 +172,7 @@ class Held:
     is_intended: bool = field(default=False, repr=False)
     """The subject is as people want it: a retired guest, or a route to guests that they stopped."""
     has_task: bool = field(default=False, repr=False, compare=False)
-    """A running task has the lock, so the hold may last for hours."""
+    """The hold ends with a task that runs or is planned, such as a backup. That may take hours."""
     waits_for: tuple[str, ...] = field(default=(), repr=False, compare=False)
     """The subjects that are the cause of the hold, as far as they are known."""
     with_restart: tuple[str, ...] = field(default=(), repr=False)
