@@ -18,12 +18,12 @@ from qlop.model.status import ObjectStatus, Status, SubjectStatus
 from qlop.model.text import sentence
 from qlop.model.verdict import SubjectVerdict
 from qlop.render import status_tables as tables
-from qlop.render.briefing.briefing import briefing_of
-from qlop.render.briefing.lines import SHOW_ALL, briefing_lines
 from qlop.render.commit import commit_text, short_revision
 from qlop.render.finding import finding_document, finding_lines
 from qlop.render.order import order_document, order_lines, with_end
 from qlop.render.page.attention import matters
+from qlop.render.page.briefing.briefing import briefing_of
+from qlop.render.page.briefing.lines import SHOW_ALL, briefing_lines
 from qlop.render.page.situation import Situation, situation_of
 from qlop.render.plan import approval_document, matching_text, verdict_document
 from qlop.render.status_tables import unmanaged_lines as unmanaged_lines  # noqa: PLC0414 - for `--unmanaged`

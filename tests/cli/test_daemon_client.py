@@ -116,7 +116,7 @@ def test_invalid_answer_is_a_refusal(tmp_path: Path, content: bytes, reason: str
     ],
 )
 def test_status_passes_since_to_the_daemon(
-    tmp_path, monkeypatch, capsys, typed, is_older, code, said
+    tmp_path, monkeypatch, capsys, *, typed, is_older, code, said
 ) -> None:
     if is_older:
         monkeypatch.delitem(queries.ROUTES, "GET /status/since/{since}")

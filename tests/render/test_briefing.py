@@ -15,6 +15,8 @@ from qlop.model.history.deed import Deed
 from qlop.model.local_time import parse_since
 from qlop.model.orders import Freeze, Scope, ScopeKind, Suspend
 from qlop.model.verdict import Held, Hold
+from qlop.render.page.briefing.safe import safety_of
+from qlop.text.line import Tone
 from tests.laws.recovery.clinic import DAY_S, Clinic, vm
 from tests.render import worlds
 from tests.render.test_status import GOOD, text_of, too_long
@@ -106,6 +108,15 @@ def test_what_was_not_read_is_not_called_none():
     assert part(text, "SAFE") == (
         "Backups and the failure of a node: not read. X. Restore tested: not read."
     )
+
+
+def test_guests_that_were_not_checked_keep_the_backups_from_being_green():
+    risks = (at_risk(RiskKind.UNREAD, GOOD.subjects[:3]),)
+    status = replace(GOOD, risks=RiskReport(running={worlds.PVE1: 9}, backed_up=9, risks=risks))
+
+    backups = safety_of(status, NOW)[0]
+
+    assert (backups.text, backups.tone) == ("Backups: 9 of 9. Not checked: 3.", Tone.WARN)
 
 
 def test_safe_names_a_failed_restore_test():

@@ -5,7 +5,6 @@ from collections.abc import Mapping
 from qlop.controller.manifests.active import ActiveManifests
 from qlop.controller.status import cycle_warnings, status, working
 from qlop.controller.status.status import with_progress
-from qlop.model.features.restore_tests import RestoreTested
 from qlop.model.ids import CycleId, SubjectId
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.reading import Known
@@ -67,7 +66,7 @@ class StatusBuilder:
             orders=status.orders(source),
             by_hand=plan.by_hand,
             deeds=None if source.history.is_empty else source.history.deeds,
-            restore_tests=_last_restore_tests(source),
+            restore_tests=source.history.last_restore_tests,
             awaiting_approval=plan.awaiting_approval,
             fuses=plan.fuses,
             windows=status.windows(source.desired, source.now),
@@ -76,14 +75,6 @@ class StatusBuilder:
             ),
             commit=active.commit,
         )
-
-
-def _last_restore_tests(source: PlanInput) -> tuple[RestoreTested, ...]:
-    found = (
-        next((one for one in reversed(results) if one.backup_works is not None), None)
-        for results in source.history.restore_tests.values()
-    )
-    return tuple(filter(None, found))
 
 
 def _nodes(source: PlanInput, last: Status | None) -> tuple[NodeStatus, ...]:

@@ -35,10 +35,9 @@ from qlop.model.guest import wording
 from qlop.model.guest.guest import Power
 from qlop.model.guest.impact import Impact
 from qlop.model.observed.state import GuestConfig, ObservedGuest
+from qlop.model.plan.change_text import WITH_REBOOT
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.verdict import Hold
-
-WITH_REBOOT = "will take effect with a reboot"
 
 
 def plan_reboot(

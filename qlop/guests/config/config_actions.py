@@ -17,6 +17,7 @@ from qlop.model.guest.value_record import strip_record
 from qlop.model.history.records import History
 from qlop.model.ids import NodeName, VmId
 from qlop.model.observed.state import GuestConfig, ObservedGuest
+from qlop.model.plan.change_text import DIFFERS
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.reading import Known
 
@@ -75,7 +76,7 @@ def _reason(want: DesiredGuest, diff: config_diff.ConfigDiff, discards: Collecti
     if len(discards) == len(fields):
         keys = ", ".join(wording.option_names(want.kind, fields))
         return f"no manifest wants the pending value of {keys}"
-    return config_diff.DIFFERS
+    return DIFFERS
 
 
 def pool_step(

@@ -40,8 +40,6 @@ from qlop.model.verdict import Held, Hold
 OWNER_MARK = "owner mark"
 """The name of the owner mark in the changes of a plan. No policy delays this change."""
 
-DIFFERS = "the guest differs from its manifest"
-"""The usual reason of a write. Its changes say how."""
 
 MAC_KEYS = {GuestKind.VM: "macaddr", GuestKind.CONTAINER: "hwaddr"}
 """The property of a NIC that contains its MAC."""

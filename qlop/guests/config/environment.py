@@ -18,6 +18,7 @@ from qlop.model.guest.option import is_met
 from qlop.model.guest.variables import OPTION, entries_of
 from qlop.model.ids import NodeName, VmId
 from qlop.model.observed.state import GuestConfig, ObservedGuest
+from qlop.model.plan.change_text import DIFFERS
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.secret import in_option
 from qlop.model.verdict import Held, Hold
@@ -46,7 +47,7 @@ def projected_after_create(
         return ()
     action = ConfigureGuest(**on_vmid(want, vmid, node), digest="", set=written)
     changes = tuple(config_diff.change_of(key, "", written[key], Impact.NONE) for key in written)
-    reason = config_diff.DIFFERS
+    reason = DIFFERS
     return (ProposedAction(action=action, reason=reason, impact=Impact.NONE, changes=changes),)
 
 

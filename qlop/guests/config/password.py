@@ -12,6 +12,7 @@ from qlop.model.guest.impact import Impact
 from qlop.model.guest.option import is_windows
 from qlop.model.ids import NodeName, VmId
 from qlop.model.observed.state import GuestConfig, ObservedGuest
+from qlop.model.plan.change_text import DIFFERS
 from qlop.model.plan.plan import PlanInput, ProposedAction
 from qlop.model.secret import PASSWORD_OPTION, ROOT_PASSWORD, in_option
 from qlop.model.verdict import Held, Hold
@@ -96,5 +97,5 @@ def projected_after_create(
     written = {PASSWORD_OPTION: value}
     action = ConfigureGuest(**on_vmid(want, vmid, node), digest="", set=written)
     change = config_diff.change_of(PASSWORD_OPTION, "", value, Impact.NONE)
-    reason = config_diff.DIFFERS
+    reason = DIFFERS
     return (ProposedAction(action=action, reason=reason, impact=Impact.NONE, changes=(change,)),)

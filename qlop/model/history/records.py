@@ -456,6 +456,15 @@ class History:
         return not (self.runs or self.has_seen_guests or self.attempts)
 
     @property
+    def last_restore_tests(self) -> tuple[RestoreTested, ...]:
+        """Return the last restore test of each guest that says something about its backup."""
+        found = (
+            next((one for one in reversed(results) if one.backup_works is not None), None)
+            for results in self.restore_tests.values()
+        )
+        return tuple(filter(None, found))
+
+    @property
     def all_in_flight(self) -> tuple[Inflight[AnyIntended], ...]:
         """Return all actions with an unknown result, on guests and objects."""
         return (*self.inflight.values(), *self.objects_in_flight.values())

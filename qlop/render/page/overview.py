@@ -11,9 +11,9 @@ from qlop.model.guest.guest import Power
 from qlop.model.observed.usage import StorageUsage
 from qlop.model.outage import CLUSTER, Cause, Outage, with_guests
 from qlop.model.status import NodeStatus
-from qlop.render.briefing.briefing import Briefing, briefing_of
 from qlop.render.commit import commit_text, short_revision
 from qlop.render.page.approvals import order_rows, tonight
+from qlop.render.page.briefing.briefing import Briefing, briefing_of
 from qlop.render.page.guests import Filter, RatedGuest, by_urgency, guest_list
 from qlop.render.page.parts import DONE_PERIODS, four_parts, notes_beside_outage
 from qlop.render.page.situation import PROBLEMS, Fields, GuestState, Situation, first_rows

@@ -10,9 +10,9 @@ from qlop.features.risks.show.report import COMMAND_LENGTH_MAX
 from qlop.model.features.risks import Risk
 from qlop.model.outage import Cause
 from qlop.model.text import short
-from qlop.render.briefing.briefing import DONE_FOR, Briefing
-from qlop.render.briefing.rows import Note, Row
 from qlop.render.page.approvals import approval_rows
+from qlop.render.page.briefing.briefing import DONE_FOR, Briefing
+from qlop.render.page.briefing.rows import Note, Row
 from qlop.render.page.situation import ROWS_MAX, Fields, Situation, first_rows
 from qlop.render.plan import MESSAGE_LENGTH_MAX
 

@@ -6,7 +6,7 @@ from datetime import datetime
 from qlop.model.history.deed import Deed
 from qlop.model.status import Status
 from qlop.render import by_hand
-from qlop.render.briefing.rows import Note, Row
+from qlop.render.page.briefing.rows import Note, Row
 
 DETAILS_SHOWN = 2
 """A guest that was changed more often shows only the last changes. Its history has all."""

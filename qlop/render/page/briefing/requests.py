@@ -3,17 +3,15 @@
 from collections import Counter
 from collections.abc import Iterator
 
-from qlop.guests.changes.reboot import WITH_REBOOT
-from qlop.guests.config.config_diff import DIFFERS
 from qlop.model.action.action import RebootGuest
 from qlop.model.action.action_id import approval_key
 from qlop.model.guest.impact import Impact
 from qlop.model.orders import approval_id
-from qlop.model.plan.change_text import values_text
+from qlop.model.plan.change_text import DIFFERS, WITH_REBOOT, values_text
 from qlop.model.plan.plan import Planned, PlannedAction
 from qlop.model.status import Status
 from qlop.render.action import action_text
-from qlop.render.briefing.rows import Entry, Note, about
+from qlop.render.page.briefing.rows import Entry, Note, about
 from qlop.render.plan import approval_details, impact_span, other_applied
 from qlop.text.line import plain
 

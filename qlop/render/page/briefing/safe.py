@@ -14,7 +14,6 @@ from qlop.text.wrap import WIDTH
 
 _OTHER_RISKS = {
     RiskKind.KEY_MISSING: "with backups that lack their key",
-    RiskKind.UNREAD: "not checked",
     RiskKind.NO_JOB: "in no backup job",
     RiskKind.JOB_UNKNOWN: "with unread backup jobs",
     RiskKind.DISK_LEFT_OUT: "with disks in no backup",
@@ -57,16 +56,18 @@ def _backups(report: RiskReport) -> Safety:
     unread = report.guests_with(RiskKind.BACKUP_UNKNOWN)
     logs = ", says the task log" if report.from_task_logs else ""
     text = f"Backups: {report.backed_up} of {running}{logs}."
+    if unchecked := len(report.guests_with(RiskKind.UNREAD)):
+        text += f" Not checked: {unchecked}."
     if without:
         after = f" Not read: {len(unread)}." if unread else ""
         text, tone = _fitting(f"{text} No recent one:", without, after), Tone.BAD
     elif unread:
         text, tone = _fitting(f"{text} Not read:", unread), Tone.WARN
-    elif not running:
+    elif not (running or unchecked):
         text, tone = "Backups: no guest is running.", Tone.PLAIN
     else:
-        is_doubtful = report.guests_with(RiskKind.KEY_MISSING) or report.backed_up < running
-        tone = Tone.WARN if is_doubtful else Tone.GOOD
+        has_no_key = report.guests_with(RiskKind.KEY_MISSING)
+        tone = Tone.WARN if has_no_key or unchecked or report.backed_up < running else Tone.GOOD
     return Safety(topic="backups", text=text, tone=tone)
 
 

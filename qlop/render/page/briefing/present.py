@@ -14,11 +14,11 @@ from qlop.model.status import Status
 from qlop.model.text import names_text, sentence
 from qlop.model.verdict import Act, Hold, held_in
 from qlop.render import by_hand
-from qlop.render.briefing.requests import request_entries
-from qlop.render.briefing.rows import Entry, Note, Row, about, rows_by_part
 from qlop.render.order import subject_of, what_text
 from qlop.render.page import attention
 from qlop.render.page.attention import Item
+from qlop.render.page.briefing.requests import request_entries
+from qlop.render.page.briefing.rows import Entry, Note, Row, about, rows_by_part
 from qlop.render.page.situation import Situation
 from qlop.text.duration import age_text
 

@@ -9,10 +9,10 @@ from qlop.model.guest.health import Condition
 from qlop.model.outage import CLUSTER, Cause
 from qlop.model.status import SubjectStatus
 from qlop.model.units import counted
-from qlop.render.briefing.done import done_rows
-from qlop.render.briefing.present import present_rows
-from qlop.render.briefing.rows import Row
-from qlop.render.briefing.safe import Safety, safety_of
+from qlop.render.page.briefing.done import done_rows
+from qlop.render.page.briefing.present import present_rows
+from qlop.render.page.briefing.rows import Row
+from qlop.render.page.briefing.safe import Safety, safety_of
 from qlop.render.page.situation import Situation
 from qlop.render.status_tables import is_unseen
 from qlop.text.duration import age_text
