@@ -11,7 +11,7 @@ from zoneinfo import ZoneInfo
 import typer
 from rich.text import Text
 
-from qlop.cli import daemon_client, options, terminal
+from qlop.cli import arguments, daemon_client, options, terminal
 from qlop.cli.daemon_client import DaemonReply, Refusal
 from qlop.model.local_time import parse_since
 from qlop.text.line import Line, Span, Tone, line
@@ -30,8 +30,8 @@ Since = Annotated[
     typer.Option(
         "--since",
         metavar="TIME",
-        help="Show what qlop has done since this time: friday, yesterday, 3d, 08:00 or"
-        " 2026-12-24, in the time zone of the site. [default: 24h]",
+        help="Show what qlop has done since this time, by default in the last 24 hours: friday,"
+        f" yesterday, 3d, 08:00, or {arguments.HELP}",
     ),
 ]
 Watch = Annotated[
