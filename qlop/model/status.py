@@ -1,5 +1,6 @@
 """Describe the status that the daemon publishes after each cycle."""
 
+from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 
@@ -12,6 +13,7 @@ from qlop.model.features.drain import NodeDrain, NodeFailure
 from qlop.model.features.dumps import DumpStatus
 from qlop.model.features.firewall import AccessStatus
 from qlop.model.features.gateways import GatewayStatus
+from qlop.model.features.restore_tests import RestoreTested
 from qlop.model.features.risks import RiskReport
 from qlop.model.features.survive import SurviveStatus
 from qlop.model.finding import Finding
@@ -19,6 +21,7 @@ from qlop.model.guest.build_mark import template_in_name
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.health import Condition, Health
 from qlop.model.history.by_hand import Watched
+from qlop.model.history.deed import Deed
 from qlop.model.history.records import Inflight, ObjectIntended
 from qlop.model.ids import CycleId, GuestName, NodeName, ObjectId, Revision, ServiceName, VmId
 from qlop.model.observed.unmanaged import Unmanaged
@@ -69,7 +72,11 @@ class SubjectStatus:
     is_interrupted: bool = False
     """A backup or a change by qlop is under way, so the guest may be stopped for a short time."""
     is_kept: bool = field(default=False, repr=False)
-    """Another guest has taken its place. It is stopped, and kept only for a return to it."""
+    """The guest is retired, or another guest has taken its place. It is only kept."""
+    is_left_off: bool = field(default=False, repr=False)
+    """A person has shut the guest down in PVE, and qlop leaves it off. That is no outage."""
+    off_until: datetime | None = field(default=None, repr=False)
+    """The end of the suspension under which the guest is left off, None without one."""
     waits_for_node: Inflight | None = field(default=None, repr=False)
     """An action whose node is dead. It makes no progress, so it is not in ``inflight``."""
 
@@ -131,6 +138,17 @@ class NodeStatus:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class Wait:
+    """How long a hold or a problem has lasted."""
+
+    since: datetime
+    is_late: bool = False
+    """It should have ended by itself, and now needs a person."""
+    is_start_known: bool = True
+    """False if it may have begun before ``since``."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Status:
     """The status at the end of a cycle.
 
@@ -156,6 +174,10 @@ class Status:
     orders: tuple[Order, ...] = ()
     by_hand: tuple[Watched, ...] = field(default=(), repr=False)
     """The guests that people have changed in PVE."""
+    deeds: tuple[Deed, ...] | None = field(default=None, compare=False, repr=False)
+    """What qlop has done, oldest first. None if the journal was not read, or is empty."""
+    restore_tests: tuple[RestoreTested, ...] = field(default=(), compare=False, repr=False)
+    """The last restore test of each guest that says something about its backup."""
     awaiting_approval: tuple[Planned, ...] = ()
     fuses: tuple[TrippedFuse, ...] = ()
     """Changes to many guests at once, held until somebody acknowledges them."""
@@ -178,6 +200,8 @@ class Status:
     """The guests with ``survive``, ``ha`` or ``replication``."""
     risks: RiskReport | None = None
     """The risks of all guests. Only the daemon and ``qlop status`` look for them."""
+    waits: Mapping[str, Wait] = field(default_factory=dict, compare=False, repr=False)
+    """The holds and problems, by the keys of ``waits.py``. One that is not listed is new."""
     balance: str = ""
     rebalanced: GuestName | None = None
     """The guest that moves to balance the nodes."""

@@ -5,6 +5,8 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
+from qlop.model.desired.change_policy import POWER
+from qlop.model.guest import wording
 from qlop.model.history import by_hand_text
 from qlop.model.history.by_hand import NOT_KNOWN, HandChange, HandState, Watched
 from qlop.model.history.records import GuestsSeen, JournalRecord
@@ -15,7 +17,7 @@ from qlop.text.json_value import Document, json_value
 from qlop.text.line import Line, Span, Tone, line
 
 UNDONE_SHOWN = timedelta(days=3)
-"""How long the status says what qlop has undone. On Monday it still shows the weekend."""
+"""How long qlop reminds people of the way back to an undone change."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -84,19 +86,14 @@ def unasked(status: Status) -> Iterator[tuple[Watched, str]]:
         for one in status.awaiting_approval
         if isinstance(one, PlannedAction) and one.is_by_hand
     }
+    suspended = {one.name for one in status.subjects if one.off_until is not None}
     for guest in status.by_hand:
         waiting = [one for one in guest.open if one.approval is None]
+        waiting = [one for one in waiting if one.field != POWER or guest.name not in suspended]
         if waiting and guest.name not in asked:
             keep = f"Keep it: `qlop import {guest.name}`."
             what = sentence(by_hand_text.changed(guest, waiting))
             yield guest, " ".join((what, keep, *by_hand_text.staying(guest)))
-
-
-def status_lines(status: Status, now: datetime) -> list[Line]:
-    """Return the changes by hand that wait for no approval, and those that qlop has undone."""
-    texts = [text for _, text in unasked(status)]
-    texts += (f"{sentence(one.summary)} {one.remedy}".strip() for one in undone(status, now))
-    return [line("  ", text) for text in texts]
 
 
 def detail_lines(event: HandEvent, *, with_notes: bool) -> list[Line]:
@@ -127,7 +124,7 @@ def event_document(event: HandEvent, *, with_notes: bool = True) -> Document:
         "changes": [
             {
                 "field": one.field,
-                "key": by_hand_text.key_text(event.guest.kind, one.field),
+                "key": wording.key_text(event.guest.kind, one.field),
                 "before": shown(one, one.before),
                 "after": shown(one, one.after),
                 "at": json_value(one.at),
