@@ -62,7 +62,8 @@ def test_change_right_before_an_approval_needs_another_one(cause, approvals):
 
     assert guest.is_running
     assert ("cmode" in guest.config) == (len(approvals) == 2)
-    assert "pending changes of cmode" in played.transcript
+    key = "cmode" if cause == "ha" else "container.consoleMode"
+    assert f"pending changes of {key}" in played.transcript
 
 
 @pytest.mark.parametrize(
