@@ -119,7 +119,7 @@ def test_dashboard_shows_status_events_and_commands(setup: DemoSetup) -> None:
     shown = console.file.getvalue() if isinstance(console.file, io.StringIO) else ""
     for expected in (
         "1/4 guests match their manifests",
-        "pve1",
+        "NEEDS YOU",
         "node pve2 is offline",
         'sim do "guest 10002 stop"',
         "The daemon does not answer.",
