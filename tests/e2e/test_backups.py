@@ -56,9 +56,9 @@ def test_backups_of_a_guest_from_the_manifest_to_the_report(
 
         manifest.write_text(MANIFESTS.replace("BACKUP", BACKUP))
         _, out, err = qlop(capsys, "apply")
-        assert "keep-last=1 also applies to 2 backups that qlop did not make" in out, out + err
+        assert "{last: 1} also applies to 2 backups that qlop did not make" in out, out + err
         code, out, _ = qlop(capsys, "status")
-        found = re.search(r"qlop approve (\w+)", out)
+        found = re.search(r"`qlop approve (\S+)`", out)
         assert found is not None, out
         shell = Shell(directory=tmp_path, replace={"75e74607": found[1]})
         guide.run(shell, "approve")
@@ -91,4 +91,8 @@ def test_daemon_shows_backups_that_no_manifest_declares(tmp_path: Path) -> None:
                 why=daemon.log,
             )
 
-            assert '"backed_up":[1,2]' in daemon.get("/page/overview")[1]
+            rows = json.loads(daemon.get("/page/overview")[1])["content"]["guests"]["rows"]
+            cells = {
+                row["name"]: (bool(row["backup"]["at"]), row["backup"]["is_read"]) for row in rows
+            }
+            assert cells == {"saved": (True, True), "unsaved": (False, True)}

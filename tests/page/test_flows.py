@@ -91,7 +91,7 @@ def test_guest_is_found_and_restarted_by_keyboard(ani: Visit, hospital: Hospital
 
     page.keyboard.type("/intra")
     expect(page.get_by_role("rowheader")).to_have_count(1)
-    press_by_keyboard(page, page.get_by_role("link", name="intranet", exact=True))
+    press_by_keyboard(page, page.locator("table").get_by_role("link", name="intranet", exact=True))
     expect(restart).to_be_visible()
     press_by_keyboard(page, restart)
     ani.check_accessibility()
@@ -125,7 +125,7 @@ def test_reboot_is_refused_then_approved_for_tonight_then_made_now(
 
     order(page, "Refuse: simrs", "not in this week")
     wait_until(lambda: "ani has refused" in hospital.site.qlop("explain", "simrs").stdout)
-    assert "refuse reboot of simrs" in hospital.site.qlop("status").stdout
+    assert "refuse reboot of simrs" in hospital.site.qlop("status", "--all").stdout
     revoke_decision(hospital, "refuse")
 
     order(page, "Tonight, 01:00 WIB: simrs", "after the late shift")
@@ -145,7 +145,7 @@ def test_reboot_is_refused_then_approved_for_tonight_then_made_now(
 
 def test_suspended_guest_stays_down_until_the_order_ends(ani: Visit, hospital: Hospital) -> None:
     page, vmid = ani.page, VMIDS["documents"]
-    page.get_by_role("link", name="documents", exact=True).click()
+    page.locator("table").get_by_role("link", name="documents", exact=True).click()
     order(page, "Suspend changes: documents", "new scanner")
     expect(page.get_by_role("region", name="Orders in force")).to_contain_text("by ani, until")
 
@@ -220,7 +220,7 @@ def test_watch_follows_the_daemon(hospital: Hospital, guide: Guide) -> None:
     with PseudoTerminal(clean_environment(settings), *arguments) as terminal:
         terminal.wait_for("No daemon answers")
         link.hardlink_to(socket)
-        assert "Are we safe?" in terminal.wait_for(" WIB")
+        assert "SAFE?" in terminal.wait_for(" WIB")
         terminal.process.send_signal(signal.SIGINT)
 
         assert terminal.exit_code() == 0

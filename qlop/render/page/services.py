@@ -14,7 +14,7 @@ from qlop.model.units import format_span
 from qlop.model.verdict import Converged, held_in
 from qlop.model.view import View
 from qlop.render.page.approvals import approval_rows, order_rows
-from qlop.render.page.guests import GUESTS_SHOWN, Filter, applies_to, guest_row
+from qlop.render.page.guests import GUESTS_SHOWN, Filter, applies_to, backup_cell, guest_row
 from qlop.render.page.situation import PROBLEMS, Fields, GuestState, Situation, first_rows
 
 Published = Mapping[ServiceName, tuple[DesiredService, Route]]
@@ -107,7 +107,10 @@ def _states(situation: Situation, desired: Desired) -> Mapping[ServiceName, Gues
         before, own = states.get(guest.service), situation.state_of(guest)
         if before is GuestState.RUNNING and own in PROBLEMS:
             states[guest.service] = GuestState.ATTENTION
-        elif before in {GuestState.STOPPED, GuestState.UNKNOWN} and own is GuestState.CHANGING:
+        elif before in {GuestState.STOPPED, GuestState.UNKNOWN} and own in {
+            GuestState.CHANGING,
+            GuestState.WAITING,
+        }:
             states[guest.service] = own
     return states
 
@@ -191,7 +194,15 @@ def _backup(situation: Situation, service: DesiredService) -> Fields:
             "keep": policy.keep.pve_text(),
             "data_loss_max": _span(policy.data_loss_max),
         },
-        "guests": first_rows(found, limit=GUESTS_SHOWN),
+        "guests": first_rows(
+            found,
+            lambda one: {
+                "guest": one.guest,
+                "message": one.message,
+                **backup_cell(situation, one),
+            },
+            GUESTS_SHOWN,
+        ),
     }
 
 
