@@ -10,7 +10,7 @@ import pytest
 from pvesim.cluster_spec import GuestSpec
 from tests.e2e import node_shell, served
 from tests.e2e.pseudo_terminal import PseudoTerminal
-from tests.e2e.test_setup import commands_in
+from tests.e2e.test_setup import commands_in, printed_commands
 from tests.features.risks.office import spec_of, vm
 from tests.guides.blocks import ROOT
 from tests.guides.guide import Guide
@@ -18,6 +18,7 @@ from tests.guides.guide import Guide
 pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.timeout(240)]  # starts processes
 
 README = (ROOT / "README.md").read_text(encoding="utf-8")
+TUTORIAL = (ROOT / "docs" / "tutorial.md").read_text(encoding="utf-8")
 GUESTS = [
     vm(100, "erp", scsi1="san:1,backup=0"),
     vm(101, "dc01"),
@@ -32,12 +33,14 @@ BY_HAND = [
 
 
 @pytest.mark.guide("install.md", "Are we safe?")
+@pytest.mark.guide("tutorial.md", "Take a first look")
 def test_first_step_of_the_readme(guide: Guide, tmp_path: Path) -> None:
-    script = guide.take("qlop setup")
+    (script,) = {guide.take("qlop setup"), guide.take("qlop setup")}
     setup, status = (shlex.split(line)[1:] for line in script.splitlines())
     (answer,) = re.findall(r"```text\n(Are we safe.*?)```", README, re.DOTALL)
     settings = {"QLOP_CONFIG": str(tmp_path / "etc" / "qlop.yaml"), "COLUMNS": "400"}
     assert script in README
+    assert answer in TUTORIAL
 
     with served.serve_site(tmp_path, spec_of(GUESTS), speed=30) as site:
         node_shell.run(site.server, tmp_path / "node", BY_HAND)
@@ -55,7 +58,18 @@ def test_first_step_of_the_readme(guide: Guide, tmp_path: Path) -> None:
         shown = served.run(settings, *status).stdout
 
         assert len(site.cluster.changes) == changes
-    assert shown.startswith(answer), shown
+        assert shown.startswith(answer), shown
+
+        # The tutorial goes on with a token that may change guests.
+        node_shell.run(site.server, tmp_path / "node", re.findall("`(pveum .+?)`", TUTORIAL))
+        again = ("setup", site.server.url, "--no-import", "--no-start")
+        with PseudoTerminal(environment, *again) as terminal:
+            terminal.wait_for("Change its connection")
+            terminal.type("y\n")
+            printed = printed_commands(terminal)
+            terminal.paste(node_shell.run(site.server, tmp_path / "node", printed))
+            assert terminal.exit_code() == 0, terminal.text
+        assert "FAILURES: 0" in terminal.text
 
 
 def test_token_only_reads_although_another_token_of_qlop_may_change_guests(tmp_path: Path) -> None:
@@ -100,6 +114,7 @@ def test_daemon_gives_the_answer_without_and_with_manifests(tmp_path: Path) -> N
             asked = site.qlop("status")
             assert (asked.returncode, asked.stderr) == (0, "")
             assert asked.stdout.startswith("Are we safe?")
+@pytest.mark.guide("tutorial.md", "Take a first look")
 
             site.declare(served.service("web", power="running"))
             served.wait_until(daemon.is_converged)

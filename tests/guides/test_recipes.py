@@ -29,6 +29,7 @@ more_storages: [{name: local-zfs, type: zfspool, content: [images, rootdir], opt
 SSH_KEY = "AAAAC3NzaC1lZDI1NTE5AAAAIOUQSN2lFGLYMcyV0Z/6r1oSGt4RLTyxfXh1hKckkCQ8"
 FILE = "recipe.yaml"
 WEB, WIKI = "a-web-server-with-packages", "a-container-with-snapshots"
+TO_PVE2 = {FILE: ["spec:\n", "spec:\n  placement: {nodes: [pve2]}\n"]}
 
 
 def recipe(section: str) -> str:
@@ -72,12 +73,6 @@ def running(played: Played, name: str) -> Any:
     return guest
 
 
-def written(key: str) -> dict[str, list[str]]:
-    """Return the edit that adds the line of the page with this key."""
-    (line,) = re.findall(f"Write `({key}: .+?)`", (blocks.DOCS / "recipes.md").read_text())
-    return {FILE: ["spec:\n", f"spec:\n  {line}\n"]}
-
-
 def test_each_recipe_has_at_most_25_lines() -> None:
     found = blocks.of_page("recipes.md")
 
@@ -86,7 +81,7 @@ def test_each_recipe_has_at_most_25_lines() -> None:
 
 
 def test_web_server_has_its_packages_and_moves_to_another_node() -> None:
-    played = play(recipe(WEB), (900, "replace", written("placement")), until=1300)
+    played = play(recipe(WEB), (900, "replace", TO_PVE2), until=1300)
     web = running(played, "web")
 
     assert {"nginx", "git"} <= {*packages.installed(power.installed(played.world, web))}
@@ -116,30 +111,12 @@ def test_replicas_are_on_three_nodes_and_both_balancers_reach_them() -> None:
     assert [type(one.verdict) for one in routes] == [Converged, Converged]
 
 
-def test_container_goes_back_to_its_snapshot_and_runs_again() -> None:
-    rollback = "POST /nodes/pve1/lxc/10000/snapshot/qlop-auto-20260302-1500/rollback"
-    played = play(
-        recipe(WIKI),
-        (300, "order", "suspend wiki 2h"),
-        (310, "hand", rollback),
-        (400, "order", "resume wiki 1m"),
-    )
-
-    assert [one.type for one in played.world.tasks.values()][-2:] == ["vzrollback", "vzstart"]
-    assert running(played, "wiki").config["features"] == "nesting=1"
-
-
 def test_container_with_snapshots_moves_to_another_node() -> None:
-    steps = (300, "replace", written("placement")), (360, "order", "approve wiki 1h")
+    steps = (300, "replace", TO_PVE2), (360, "order", "approve wiki 1h")
     wiki = running(play(recipe(WIKI), *steps), "wiki")
 
     assert (wiki.node, bool(wiki.snapshots)) == ("pve2", True)
-
-
-def test_container_stops_after_an_approval() -> None:
-    steps = (200, "replace", written("power")), (260, "order", "approve wiki 1h")
-
-    assert [one.is_running for one in named(play(recipe(WIKI), *steps), "wiki")] == [False]
+    assert wiki.config["features"] == "nesting=1"
 
 
 def test_container_starts_with_its_node_without_qlop() -> None:

@@ -38,9 +38,10 @@ def pasted(environment: dict[str, str], words: list[str], text: str, code: int =
     "tutorial.md",
     "Without a cluster",
     "2. Connect it to the cluster",
-    "3. Create the first VM",
-    "4. Put the manifests into git",
-    "6. Make a change by a commit",
+    "3. Put the manifests into git",
+    "5. Make a change by a commit",
+    "6. Create a new VM",
+    "On an empty cluster",
     "7. Open the page",
 )
 def test_tutorial_needs_no_cluster(guide: Guide, tmp_path: Path) -> None:
@@ -67,7 +68,7 @@ def test_tutorial_needs_no_cluster(guide: Guide, tmp_path: Path) -> None:
                 commands = "\n".join(printed_commands(terminal, images="y"))
                 terminal.paste(pasted(environment, node, commands))
                 assert "The cluster is simulated" in terminal.wait_for("(sim) ")
-                terminal.type(guide.take("qlop new"))
+                terminal.type(guide.take("qlop new web"))
                 for _ in ("address", "backup"):
                     terminal.wait_for("]: ")
                     terminal.type("\n")
@@ -81,6 +82,8 @@ def test_tutorial_needs_no_cluster(guide: Guide, tmp_path: Path) -> None:
             report = run(guide.take("qlop report"))
             assert "not interrupted" in report
             assert "by Ani: Describe the web server" in " ".join(report.split())
+            run(guide.take("qlop new shop"))
+            assert "shop" in run(guide.take("git add shop.yaml"))
             status = guide.take("qlop status")
             wait_until(lambda: "Nothing is down." in run(status), why=lambda: run(status))
             assert "running, healthy" in run("qlop status --all")

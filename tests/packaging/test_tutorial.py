@@ -32,9 +32,9 @@ systemctl restart prometheus
     "tutorial.md",
     "1. Install qlop",
     "2. Connect it to the cluster",
-    "4. Put the manifests into git",
-    "5. Adopt the guests",
-    "6. Make a change by a commit",
+    "3. Put the manifests into git",
+    "4. Adopt the guests",
+    "5. Make a change by a commit",
     "7. Open the page",
 )
 @pytest.mark.guide("install.md", "2. Connect it to your cluster", "If something does not work")

@@ -3,7 +3,7 @@
 from qlop.cli.help.command_table import COMMANDS, GROUPS, OLD_COMMANDS
 from qlop.model.text import misspelled
 
-_RECIPES = "docs/recipes.md#stop-move-or-roll-back-a-guest"
+_SNAPSHOT = "docs/daily.md#go-back-to-a-snapshot"
 _ADVICE = {
     "list ls ps get guest guests vm vms ct qm pct nodes services top watch state stat": (
         "`qlop status --all` lists the nodes and guests.",
@@ -35,11 +35,11 @@ _ADVICE = {
     "rollback revert undo": (
         "To undo a change of the manifests: `git revert`, then push.",
         "For older data, see `qlop backups NAME` and `qlop restore --help`.",
-        f"For a snapshot, see {_RECIPES}.",
+        f"For a snapshot, see {_SNAPSHOT}.",
     ),
     "snapshot snapshots": (
         "For regular snapshots, write `snapshots: {schedule: daily}` in the manifest.",
-        f"`qlop explain NAME` then lists them. To go back to one, see {_RECIPES}.",
+        f"`qlop explain NAME` then lists them. To go back to one, see {_SNAPSHOT}.",
     ),
     "migrate move mv evacuate cordon maintenance": (
         "To move one guest, write `placement: {nodes: [pve2]}` in its manifest.",

@@ -130,7 +130,9 @@ class Machine:
         assert errors == []
 
     @contextlib.contextmanager
-    def _edges(self, api: BlindApi) -> Iterator[None]:
+    def _edges(self, api: BlindApi, **others: object) -> Iterator[None]:
+        """Replace the edges of qlop. ``others`` are used instead of the fakes with these names."""
+
         def client(*_: object, **__: object) -> object:
             api.begin_phase()
             return types.SimpleNamespace(call=api.call, close=tuple, endpoints=Endpoints(["pve"]))
@@ -162,11 +164,11 @@ class Machine:
         }
         with pytest.MonkeyPatch.context() as patch:
             for module, name in _users(len(sys.modules)):
-                patch.setattr(module, name, fakes[name])
+                patch.setattr(module, name, (fakes | others)[name])
             patch.setattr(SystemClock.__init__, "__defaults__", (self.now, steady))
             patch.setitem(ClusterLease.__init__.__kwdefaults__, "steady", steady)
             patch.setattr(SystemIds, "__init__", lambda ids: seed_ids(ids, next(seeds)))
-            patch.setattr(asyncio.events, "new_event_loop", lambda: _Loop(self))
+            patch.setattr(asyncio.events, "new_event_loop", lambda: MachineLoop(self))
             patch.setattr(log, "set_up", lambda **_: None)
             patch.setattr(sys, "stdin", io.StringIO())
             patch.setenv("QLOP_CONFIG", str(self.root / "qlop.yaml"))
@@ -185,7 +187,7 @@ class _Prober(SimProber):
         pass
 
 
-class _Loop(VirtualTimeLoop):
+class MachineLoop(VirtualTimeLoop):
     """A loop with the clock of the machine. A command may run several, one after the other."""
 
     def __init__(self, machine: Machine) -> None:

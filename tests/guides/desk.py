@@ -1,0 +1,231 @@
+"""The desk of an administrator: a clone of the manifests, the daemon, and a terminal.
+
+The daemon, its socket, git and the commands are real, but time is virtual. The daemon runs only
+while a command asks it or waits, so each run has the same course.
+"""
+
+import asyncio
+import contextlib
+import functools
+import importlib
+import io
+import os
+import pkgutil
+import shlex
+import socket
+import subprocess
+import sys
+import types
+from collections.abc import Awaitable, Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+from urllib.parse import unquote
+
+import pytest
+import structlog
+
+import qlop.cli
+from pvesim.cluster import Cluster
+from pvesim.messages import SimRequest
+from qlop.cli import main, options, output
+from qlop.controller.manifests import cached
+from qlop.controller.manifests.reader_process import ManifestProcess
+from qlop.daemon import Daemon
+from qlop.ports import PveCall
+from qlop.pve.http.endpoints import Endpoints
+from qlop.sources.git_mirror import GitMirror
+from qlop.text import wrap
+from qlop.web import local_socket
+from qlop.wiring import manifest_sources
+from tests.e2e.served import free_port
+from tests.laws.blindness.blind_api import BlindApi
+from tests.laws.blindness.virtual_machine import Machine, MachineLoop
+from tests.scenarios import setup_token
+from tests.simulated.api import InProcessApi
+
+COLUMNS = 110
+TYPING_S = 10.0
+"""The time that a person needs for the next command."""
+_REAL_WORK = (
+    (asyncio, "to_thread"),
+    (GitMirror, "fetch"),
+    (GitMirror, "keep"),
+    (GitMirror, "ask"),
+    (ManifestProcess, "refresh"),
+    (cached.CachedManifests, "refresh"),
+)
+"""These wait for threads and processes. The clock stands still meanwhile."""
+
+
+class _Screen(io.StringIO):
+    def isatty(self) -> bool:
+        return True
+
+
+class _Keyboard(_Screen):
+    def __init__(self, typed: str) -> None:
+        super().__init__()
+        self._typed = typed
+
+    def readline(self, _size: int = -1) -> str:
+        sys.stdout.write(f"{self._typed}\n")
+        return f"{self._typed}\n"
+
+
+class _Pipe(io.StringIO):
+    """Writes to the screen, but is no terminal, so that qlop draws no progress bars."""
+
+    def __init__(self, screen: _Screen) -> None:
+        super().__init__()
+        self.write = screen.write
+
+
+class Desk(Machine):
+    """The user ``ani`` on the machine ``mgmt``, in the clone ``root/desired``."""
+
+    def __init__(self, cluster: Cluster, root: Path, seconds: float) -> None:
+        super().__init__(cluster, root, seconds)
+        self.clone, self._limit_s = root / "desired", seconds + 86400
+        self._daemon: Daemon | None = None
+        self._thread = ThreadPoolExecutor(1)
+        """The daemon has its own thread, because a command may ask it from another event loop."""
+
+    def type(self, line: str, answer: str = "") -> str:
+        """Run a line with qlop or with git, and return what qlop has printed."""
+        self._turns = 0
+        if line.startswith("qlop "):
+            shown = self._qlop(shlex.split(line, comments=True)[1:], answer)
+        else:
+            dates = dict.fromkeys(("GIT_AUTHOR_DATE", "GIT_COMMITTER_DATE"), f"{self.now():%FT%TZ}")
+            subprocess.run(line, shell=True, check=True, env=os.environ | dates)  # noqa: S602
+            shown = ""
+        if self._daemon and "git push" in line:
+            self._daemon.fetch()  # as after a webhook
+        self.wait(TYPING_S)
+        return shown
+
+    def wait(self, seconds: float) -> None:
+        self._beside(asyncio.sleep(seconds))
+        self.cluster.advance(self.now().timestamp())
+
+    def _qlop(self, words: list[str], answer: str) -> str:
+        screen = _Screen()
+        with pytest.MonkeyPatch.context() as patch:
+            patch.setattr(sys, "stdin", _Keyboard(answer))
+            patch.setattr(sys, "stdout", screen)
+            patch.setattr(sys, "stderr", _Pipe(screen))
+            code = main.outcome(words)
+        if os.environ.get("SOFT"): return screen.getvalue() + f"[exit {code}]" * (code == 1)  # SOFT
+        assert code in {options.CONVERGED, 2, options.HELD}, screen.getvalue()
+        assert "see: qlop" not in screen.getvalue(), screen.getvalue()
+        return screen.getvalue().replace(str(self.clone), "/home/ani/cluster")
+
+    @contextlib.contextmanager
+    def opened(self) -> Iterator[None]:
+        """Let commands work, in an empty clone."""
+        for found in pkgutil.walk_packages(qlop.cli.__path__, "qlop.cli."):
+            importlib.import_module(found.name)  # Only then their clocks can be replaced.
+        real = InProcessApi(self.cluster, self, token=setup_token.TOKEN)
+        client = types.SimpleNamespace(
+            call=real.call, download=self._download, close=tuple, endpoints=Endpoints(["pve"])
+        )
+        edges = self._edges(
+            BlindApi(real, self.cluster.world, None),
+            ProxmoxerApi=lambda *_, **__: client,
+            CachedManifests=cached.CachedManifests,
+            manifests_for_command=manifest_sources.manifests_for_command,
+            time=types.SimpleNamespace(monotonic=lambda: self.seconds, sleep=self.wait),
+        )
+        with edges, pytest.MonkeyPatch.context() as patch, self._thread:
+            self._furnish(patch)
+            self._loop = _PatientLoop(self)
+            with structlog.testing.capture_logs() as log, contextlib.closing(self._loop):
+                origin = self.root / "cluster.git"
+                self.type(f"git init -q --bare -b main {origin}; git clone -q {origin} {self.clone}")
+                patch.chdir(self.clone)
+                self.type("git config user.name Ani; git config user.email ani@example.org")
+                yield
+        assert [one for one in log if one["log_level"] == "error"] == []
+
+    @contextlib.contextmanager
+    def with_daemon(self) -> Iterator[None]:
+        """Commit the files in the clone, and run a daemon that follows the repository."""
+        self.type("git add . && git commit -qm 'Import all guests' && git push -qu origin HEAD")
+        with (self.root / "qlop.yaml").open("a") as settings:
+            settings.write(f"git: {{url: {self.root}/cluster.git, interval: 1h}}\n")
+            settings.write(f"web: {{listen: '127.0.0.1:{free_port()}'}}\n")
+        self._daemon = Daemon(options.settings_of(self.root / "qlop.yaml", None), act=True)
+        running = self._loop.create_task(self._daemon.run())
+        self.wait(TYPING_S)
+        try:
+            yield
+        finally:
+            self._loop.call_soon(self._daemon._stop)
+            self._beside(running)
+
+    def _furnish(self, patch: pytest.MonkeyPatch) -> None:
+        for owner, name in _REAL_WORK:
+            patch.setattr(owner, name, _without_time(getattr(owner, name)))
+        patch.setattr(asyncio.events, "new_event_loop", lambda: _PatientLoop(self))
+        patch.setattr(Daemon, "_handle_signals", lambda _: None)
+        patch.setattr(output, "is_colored", lambda _: False)
+        patch.setattr(output, "fitted", lambda _, text: wrap.fitted(text, COLUMNS))
+        patch.setattr(socket, "gethostname", lambda: "mgmt")
+        patch.setattr(local_socket, "user_name", lambda _: "ani")
+        patch.setattr(local_socket, "request", self._request)
+        patch.setenv("TERM", "dumb")
+        patch.setenv("SUDO_USER", "ani")
+        patch.setenv("GIT_CONFIG_GLOBAL", os.devnull)
+
+    def _beside(self, work: Awaitable):
+        return self._thread.submit(self._loop.run_until_complete, work).result()
+
+    def _request(self, path: Path, line: str, body: bytes, timeout_s: float) -> tuple[int, bytes]:
+        """Send a request to the socket, and let the daemon run until it has answered."""
+
+        async def answer(connection: socket.socket) -> bytes:
+            reader, writer = await asyncio.open_connection(sock=connection)
+            head = f"{line} HTTP/1.0\r\nHost: localhost\r\nContent-Length: {len(body)}\r\n\r\n"
+            with contextlib.closing(writer):
+                writer.write(head.encode() + body)
+                return await asyncio.wait_for(reader.read(), timeout_s)
+
+        connection = local_socket.connect(path, timeout_s)
+        head, _, content = self._beside(answer(connection)).partition(b"\r\n\r\n")
+        return int(head.split()[1]), content
+
+    @contextlib.contextmanager
+    def _download(self, call: PveCall) -> Iterator[Callable[[int], bytes]]:
+        request = SimRequest(
+            method=call.method.value,
+            path=unquote(call.path),
+            params={name: str(value) for name, value in call.params.items()},
+            authorization=f"PVEAPIToken={setup_token.TOKEN}",
+        )
+        yield io.BytesIO(self.cluster.handle(request, self.now().timestamp()).content).read
+
+
+class _PatientLoop(MachineLoop):
+    """Does not jump to its next timer while it waits for a thread or a process."""
+
+    real_work = 0
+
+    def __init__(self, machine: Machine) -> None:
+        super().__init__(machine)
+        jump, wait = self._jumping.select, super(type(self._jumping), self._jumping).select
+        self._jumping.select = lambda timeout: (
+            wait(0 if timeout == 0 else 1) if self.real_work else jump(timeout)
+        )
+
+
+def _without_time(function: Callable) -> Callable:
+    @functools.wraps(function)
+    async def counted(*arguments, **named):
+        loop = asyncio.get_running_loop()
+        loop.real_work += 1
+        try:
+            return await function(*arguments, **named)
+        finally:
+            loop.real_work -= 1
+
+    return counted

@@ -1,0 +1,192 @@
+"""The daily jobs and the commit in the README work on adopted guests, and print what they quote."""
+
+from collections.abc import Iterator
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+
+from pvesim import cluster_spec
+from pvesim.accidents import colleague, commands
+from pvesim.accidents.colleague import Step
+from pvesim.cluster import Cluster
+from pvesim.cluster_spec import PBS, GuestSpec
+from tests.guides.blocks import DOCS, ROOT
+from tests.guides.desk import Desk
+from tests.guides.guide import Guide
+from tests.guides.reader import Reader, quotation
+from tests.scenarios import setup_token
+from tests.simulated import node_commands
+from tests.virtual_time import BEGAN
+
+DAY_S = 86400
+MONDAY_S = 6 * DAY_S - 3 * 3600
+"""08:00 in Jakarta."""
+PRICES = "/srv/share/prices.ods"
+
+
+def vm(vmid: int, name: str, node: str, memory: int) -> GuestSpec:
+    config = {"name": name, "memory": str(memory), "cores": "2", "onboot": "1"}
+    config |= {"scsi0": "local-lvm:20", "net0": "virtio,bridge=vmbr0,tag=20"}
+    return GuestSpec(vmid=vmid, node=node, running=True, config=config, used_gib=2)
+
+
+def container(vmid: int, name: str, node: str) -> GuestSpec:
+    config = {"hostname": name, "memory": "1024", "unprivileged": "1", "onboot": "1"}
+    config |= {"rootfs": "local-lvm:8", "net0": "name=eth0,bridge=vmbr0,ip=dhcp"}
+    return GuestSpec(vmid=vmid, node=node, kind="lxc", running=True, config=config, used_gib=1)
+
+
+GUESTS = (
+    vm(101, "dc01", "pve1", 2048),
+    vm(102, "files", "pve1", 2048),
+    vm(103, "erp-app", "pve2", 4096),
+    vm(104, "zabbix", "pve3", 2048),
+    vm(105, "print", "pve2", 1024),
+    container(106, "wiki", "pve3"),
+    container(107, "old-intranet", "pve1"),
+)
+JOB = (
+    "pvesh create /cluster/backup --id backup-nightly --schedule 19:30 --storage pbs"
+    " --vmid 101,102,103,104,105,106,107"
+)
+
+
+@pytest.fixture
+def desk(tmp_path: Path) -> Iterator[Desk]:
+    """Guests that were made by hand, have a backup job of PVE, and were adopted this morning."""
+    base = cluster_spec.hospital()
+    spec = replace(base, guests=GUESTS, storages=(*base.storages, PBS))
+    now = BEGAN.timestamp() + MONDAY_S
+    cluster = Cluster(setup_token.set_up(spec, {}, ()), seed=1, now=now - 2 * DAY_S)
+    node_commands.run(cluster, JOB)
+    commands.do(cluster, f"guest 102 write {PRICES} prices", now - 2 * DAY_S)
+    cluster.advance(now)
+    desk = Desk(cluster, tmp_path, MONDAY_S)
+    with desk.opened():
+        desk.type("qlop import --all --cluster hospital --out .")
+        with (desk.clone / "cluster.yaml").open("a") as file:
+            file.write("  policy:\n    timezone: Asia/Jakarta\n")
+        with desk.with_daemon():
+            desk.type("qlop adopt --all")
+            desk.wait(60)
+            yield desk
+
+
+def in_gui(desk: Desk, method: str, path: str, /, **params: str) -> None:
+    """Let a colleague do something in the GUI. A path may begin with a VMID."""
+    vmid, slash, rest = path.partition("/")
+    if vmid:
+        path = colleague.path_of(desk.cluster.world.guests[int(vmid)]) + slash + rest
+    colleague.act(desk.cluster, "budi@pve", [Step(method=method, path=path, params=params)])
+    desk.wait(60)
+
+
+@pytest.mark.real
+@pytest.mark.slow  # runs a daemon for an hour of virtual time
+@pytest.mark.timeout(400)
+@pytest.mark.guide("daily.md")
+def test_daily_jobs(guide: Guide, desk: Desk) -> None:
+    reader, guests = Reader(desk, DOCS / "daily.md"), desk.cluster.world.guests
+    follow, erp, zabbix = reader.follow, guests[103], guests[104]
+
+    def boots(vmid: int) -> int:
+        tasks = desk.cluster.world.tasks.values()
+        return sum(f":qmstart:{vmid}:" in one.upid or f":qmreboot:{vmid}:" in one.upid for one in tasks)
+
+    in_gui(desk, "PUT", "103/config", memory="8192", scsi1="local-lvm:50")
+    in_gui(desk, "POST", "103/status/reboot")
+    follow("check-the-cluster-in-the-morning")
+    follow("find-out-who-changed-what")
+    follow("keep-a-change-that-was-made-in-the-gui")
+    assert (erp.config["memory"], "scsi1" in erp.config) == ("8192", True)
+
+    crm = {"name": "crm", "memory": "2048", "scsi0": "local-lvm:20", "onboot": "1", "start": "1"}
+    in_gui(desk, "POST", "/nodes/pve2/qemu", vmid="108", **crm)
+    follow("take-in-a-vm-that-was-created-in-the-gui")
+    assert "service=crm" in guests[108].config["description"]
+
+    follow("give-a-guest-more-memory")
+    assert (guests[102].config["memory"], guests[102].is_running) == ("4096", True)
+
+    follow("add-a-disk")
+    assert "size=100G" in guests[102].config["scsi1"]
+
+    follow("change-the-vlan-of-a-guest")
+    follow("approve-or-refuse-a-change", 1)
+    assert "tag=20" in zabbix.config["net0"]
+    follow("approve-or-refuse-a-change")
+    assert "tag=30" in zabbix.config["net0"]
+
+    follow("undo-a-commit")
+    assert "tag=20" in zabbix.config["net0"]
+
+    before = boots(101)
+    follow("restart-a-guest")
+    assert (boots(101), guests[101].is_running) == (before + 1, True)
+
+    follow("keep-a-guest-stopped", 1)
+    in_gui(desk, "POST", "105/status/shutdown")
+    follow("keep-a-guest-stopped", 1)
+    assert not guests[105].is_running
+    follow("keep-a-guest-stopped")
+    desk.wait(60)
+    assert (guests[105].is_running, guests[105].config.get("onboot", "0")) == (False, "0")
+
+    follow("move-a-guest-to-another-node")
+    assert (guests[101].node, guests[101].is_running) == ("pve2", True)
+
+    follow("patch-a-node", 1, answer="yes")
+    assert "pve3" not in {one.node for one in guests.values()}
+    follow("patch-a-node")
+    assert {(guests[one].node, guests[one].is_running) for one in (104, 106)} == {("pve3", True)}
+
+    follow("make-a-backup-now")
+    follow("get-one-file-back")
+    assert (desk.clone / "../restored/prices.ods").read_text().strip() == "prices"
+
+    in_gui(desk, "POST", "106/snapshot", snapname="before-upgrade")
+    follow("go-back-to-a-snapshot", 1)
+    in_gui(desk, "POST", "106/snapshot/before-upgrade/rollback", start="1")
+    follow("go-back-to-a-snapshot")
+    assert guests[106].is_running
+
+    follow("restore-a-guest-from-its-backup", answer="erp-app")
+    assert [vmid for vmid, one in guests.items() if one.config.get("name") == "erp-app" and one.is_running] == [10000]
+
+    follow("retire-a-service")
+    assert not guests[107].is_running
+
+    follow("show-your-manager-that-the-guests-are-safe")
+    assert (desk.clone / "handbook" / "index.html").is_file()
+
+    assert reader.remaining == []
+    assert not reader.differences, "\n\n".join(reader.differences)
+    guide.remaining.clear()  # The reader has run them.
+
+
+@pytest.mark.real
+@pytest.mark.slow  # runs a daemon
+@pytest.mark.timeout(200)
+def test_commit_in_the_readme(desk: Desk) -> None:
+    reader = Reader(desk, ROOT / "README.md")
+
+    reader.follow("one-commit")
+
+    assert reader.remaining == []
+    assert not reader.differences, "\n\n".join(reader.differences)
+
+
+@pytest.mark.parametrize(
+    ("quoted", "found"),
+    [
+        (["a at 09:15", "…", "d"], ["a at 08:00", "…", "d"]),
+        (["…", "b 4GiB", "…"], ["…", "b 4GiB", "…"]),
+        (["…", "b 8GiB", "…"], None),
+        (["a at 08:00", "d"], None),
+        (["a at 08:00"], None),
+        ([], None),
+    ],
+)
+def test_quotation_may_differ_only_in_times_and_marked_gaps(quoted, found) -> None:
+    assert quotation(quoted, ["a at 08:00", "b 4GiB", "c", "d"]) == found
