@@ -35,6 +35,7 @@ from qlop.model.guest import wording
 from qlop.model.guest.guest import Power
 from qlop.model.guest.impact import Impact
 from qlop.model.observed.state import GuestConfig, ObservedGuest
+from qlop.model.plan.change_text import WITH_REBOOT
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.verdict import Hold
 
@@ -182,7 +183,7 @@ def _step(
     ``pending`` are the options that require the reboot. PVE applies all other pending options
     too, so the reboot names them, except ``unnamed``.
     """
-    reason, known = f"{_keys(want, pending)} will take effect with a reboot", {*pending, *unnamed}
+    reason, known = f"{_keys(want, pending)} {WITH_REBOOT}", {*pending, *unnamed}
     if others := pending_changes.pending_names(have, known):
         reason += f". The reboot also applies pending changes of {_keys(want, others)}"
     changes = pending_changes.disconnecting_pending(want, have)

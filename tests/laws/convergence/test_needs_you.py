@@ -15,8 +15,8 @@ from qlop.model.status import Status
 from qlop.model.verdict import Hold
 from qlop.model.waits import WaitClock
 from qlop.notify import problems
-from qlop.render.briefing.briefing import briefing_of
 from qlop.render.event import is_warning
+from qlop.render.page.briefing.briefing import briefing_of
 from qlop.render.page.situation import situation_of
 from qlop.wiring import features
 from tests.model.test_needs import timed
@@ -81,8 +81,8 @@ def test_only_what_needs_a_person_notifies_and_warns(state: State) -> None:
     ("name", "expected"),
     [
         ("clone-fails-repeatedly", {"held"}),
-        ("fuse-blows", {"fuse"}),
-        ("rolling-reboots", set()),
+        ("fuse-blows", {"fuse", "by-hand"}),
+        ("rollout-waits-for-dependencies", set()),
         ("backup-runs", set()),
     ],
 )

@@ -1,6 +1,5 @@
 """Answer "Are we safe?" in a few lines: backups, restore tests, the failure of a node, the rest."""
 
-from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from datetime import datetime
@@ -15,7 +14,6 @@ from qlop.text.wrap import WIDTH
 
 _OTHER_RISKS = {
     RiskKind.KEY_MISSING: "with backups that lack their key",
-    RiskKind.UNREAD: "not checked",
     RiskKind.NO_JOB: "in no backup job",
     RiskKind.JOB_UNKNOWN: "with unread backup jobs",
     RiskKind.DISK_LEFT_OUT: "with disks in no backup",
@@ -58,16 +56,18 @@ def _backups(report: RiskReport) -> Safety:
     unread = report.guests_with(RiskKind.BACKUP_UNKNOWN)
     logs = ", says the task log" if report.from_task_logs else ""
     text = f"Backups: {report.backed_up} of {running}{logs}."
+    if unchecked := len(report.guests_with(RiskKind.UNREAD)):
+        text += f" Not checked: {unchecked}."
     if without:
         after = f" Not read: {len(unread)}." if unread else ""
         text, tone = _fitting(f"{text} No recent one:", without, after), Tone.BAD
     elif unread:
         text, tone = _fitting(f"{text} Not read:", unread), Tone.WARN
-    elif not running:
+    elif not (running or unchecked):
         text, tone = "Backups: no guest is running.", Tone.PLAIN
     else:
-        is_doubtful = report.guests_with(RiskKind.KEY_MISSING) or report.backed_up < running
-        tone = Tone.WARN if is_doubtful else Tone.GOOD
+        has_no_key = report.guests_with(RiskKind.KEY_MISSING)
+        tone = Tone.WARN if has_no_key or unchecked or report.backed_up < running else Tone.GOOD
     return Safety(topic="backups", text=text, tone=tone)
 
 
@@ -84,18 +84,13 @@ def _restore_tests(status: Status, now: datetime) -> Safety:
 
 
 def _failure(report: RiskReport) -> Iterator[Safety]:
-    """Yield the result for the node whose failure does the most harm."""
     down = report.guests_with(RiskKind.STAYS_DOWN)
     unknown = report.guests_with(RiskKind.FAILOVER_UNKNOWN)
     if down:
-        counts = Counter(one.node for one in down)
-        node = min(counts, key=lambda one: (-counts[one], one))
-        others = counts.total() - counts[node]
-        after = f" Other nodes: {others}." * bool(others)
-        after += f" Unknown: {len(unknown)}." * bool(unknown)
-        verb = "this stays" if counts[node] == 1 else "these stay"
-        guests = [one for one in down if one.node == node]
-        text, tone = _fitting(f"If {node} fails, {verb} down:", guests, after), Tone.WARN
+        node = down[0].node if len({one.node for one in down}) == 1 else "their node"
+        guests = "1 guest stays" if len(down) == 1 else f"{len(down)} guests stay"
+        after = f" Unknown: {len(unknown)}." if unknown else ""
+        text, tone = _fitting(f"If {node} fails, {guests} down:", down, after), Tone.WARN
     elif unknown:
         text, tone = _fitting("If a node fails, the result is unknown for", unknown), Tone.WARN
     elif report.has_hidden_disks or report.guests_with(RiskKind.UNREAD):
@@ -123,7 +118,12 @@ def _others(status: Status, report: RiskReport) -> Iterator[Safety]:
     ][:1]
     parts += [f"{counted(count, 'guest')} {text}" for text, count in found.items() if count]
     if parts:
-        texts = [f"Also: {first_names(parts, count)}." for count in range(len(parts), 0, -1)]
+        texts = [_also(parts, count) for count in range(len(parts), 0, -1)]
         text = next((one for one in texts if len(one) <= WIDTH - 2), texts[-1])
         tone = Tone.BAD if report.guests_with(RiskKind.KEY_MISSING) else Tone.WARN
         yield Safety(topic="other", text=text, tone=tone)
+
+
+def _also(parts: Sequence[str], shown: int) -> str:
+    more = [counted(len(parts) - shown, "more risk")] if len(parts) > shown else []
+    return f"Also: {'; '.join((*parts[:shown], *more))}."

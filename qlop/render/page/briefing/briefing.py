@@ -9,10 +9,10 @@ from qlop.model.guest.health import Condition
 from qlop.model.outage import CLUSTER, Cause
 from qlop.model.status import SubjectStatus
 from qlop.model.units import counted
-from qlop.render.briefing.done import done_rows
-from qlop.render.briefing.present import present_rows
-from qlop.render.briefing.rows import Row
-from qlop.render.briefing.safe import Safety, safety_of
+from qlop.render.page.briefing.done import done_rows
+from qlop.render.page.briefing.present import present_rows
+from qlop.render.page.briefing.rows import Row
+from qlop.render.page.briefing.safe import Safety, safety_of
 from qlop.render.page.situation import Situation
 from qlop.render.status_tables import is_unseen
 from qlop.text.duration import age_text
@@ -32,6 +32,7 @@ class Briefing:
     """
 
     headline: str
+    """If the data is old or missing, a line that says so comes first."""
     tone: Tone
     """``GOOD`` only if fresh data shows that nothing is down."""
     is_current: bool
@@ -81,12 +82,12 @@ def _doubt(situation: Situation, stale_after: timedelta) -> str:
 
 def _headline(situation: Situation, doubt: str) -> tuple[str, Tone]:
     if (cluster := situation.outages.get(CLUSTER)) is not None:
-        return f"{doubt} {cluster.message}".strip(), Tone.BAD
+        return f"{doubt}\n{cluster.message}".strip(), Tone.BAD
     if situation.outages:
         nouns = {Cause.NODE_OFFLINE: "node", Cause.ROUTE_DOWN: "route"}
         down = Counter(nouns.get(one.cause, "guest") for one in situation.outages.values())
         parts = ", ".join(counted(number, noun) for noun, number in down.items())
-        return f"{doubt} DOWN: {parts}.".strip(), Tone.BAD
+        return f"{doubt}\nDOWN: {parts}.".strip(), Tone.BAD
     if doubt:
         return doubt, Tone.BAD
     unsure = Counter(filter(None, map(_uncertainty, situation.status.subjects)))
