@@ -15,6 +15,7 @@ import shlex
 import socket
 import subprocess
 import sys
+import threading
 import types
 from collections.abc import Awaitable, Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -39,11 +40,13 @@ from qlop.web import local_socket
 from qlop.wiring import manifest_sources
 from tests.e2e.served import free_port
 from tests.laws.blindness.blind_api import BlindApi
-from tests.laws.blindness.virtual_machine import Machine, MachineLoop
+from tests.laws.blindness.virtual_machine import Machine
 from tests.scenarios import setup_token
 from tests.simulated.api import InProcessApi
+from tests.virtual_time import VirtualTimeLoop
 
 COLUMNS = 110
+HOME = "/home/ani"
 TYPING_S = 10.0
 """The time that a person needs for the next command."""
 _REAL_WORK = (
@@ -94,10 +97,12 @@ class Desk(Machine):
         """Run a line with qlop or with git, and return what qlop has printed."""
         self._turns = 0
         if line.startswith("qlop "):
-            shown = self._qlop(shlex.split(line, comments=True)[1:], answer)
+            shown = self._qlop(shlex.split(line.replace(" ~/", f" {self.root}/"))[1:], answer)
         else:
-            dates = dict.fromkeys(("GIT_AUTHOR_DATE", "GIT_COMMITTER_DATE"), f"{self.now():%FT%TZ}")
-            subprocess.run(line, shell=True, check=True, env=os.environ | dates)  # noqa: S602
+            dates = dict.fromkeys(
+                ("GIT_AUTHOR_DATE", "GIT_COMMITTER_DATE"), f"{self.now():%FT%TZ}"
+            )
+            subprocess.run(line, shell=True, check=True, env=os.environ | dates)
             shown = ""
         if self._daemon and "git push" in line:
             self._daemon.fetch()  # as after a webhook
@@ -115,10 +120,20 @@ class Desk(Machine):
             patch.setattr(sys, "stdout", screen)
             patch.setattr(sys, "stderr", _Pipe(screen))
             code = main.outcome(words)
-        if os.environ.get("SOFT"): return screen.getvalue() + f"[exit {code}]" * (code == 1)  # SOFT
+        if os.environ.get("SOFT"):
         assert code in {options.CONVERGED, 2, options.HELD}, screen.getvalue()
         assert "see: qlop" not in screen.getvalue(), screen.getvalue()
-        return screen.getvalue().replace(str(self.clone), "/home/ani/cluster")
+        return screen.getvalue()
+
+    def _at_home(self, text: str) -> str:
+        return text.replace(str(self.clone), f"{HOME}/cluster").replace(str(self.root), HOME)
+
+    def _idle(self, seconds: float) -> None:
+        """Let the daemon work while the event loop of a command waits."""
+        if threading.current_thread() is threading.main_thread():
+            self.wait(seconds)
+        else:
+            self.let_pass(seconds)
 
     @contextlib.contextmanager
     def opened(self) -> Iterator[None]:
@@ -138,10 +153,12 @@ class Desk(Machine):
         )
         with edges, pytest.MonkeyPatch.context() as patch, self._thread:
             self._furnish(patch)
-            self._loop = _PatientLoop(self)
+            self._loop = _PatientLoop(self, self.let_pass)
             with structlog.testing.capture_logs() as log, contextlib.closing(self._loop):
                 origin = self.root / "cluster.git"
-                self.type(f"git init -q --bare -b main {origin}; git clone -q {origin} {self.clone}")
+                self.type(
+                    f"git init -q --bare -b main {origin}; git clone -q {origin} {self.clone}"
+                )
                 patch.chdir(self.clone)
                 self.type("git config user.name Ani; git config user.email ani@example.org")
                 yield
@@ -160,16 +177,17 @@ class Desk(Machine):
         try:
             yield
         finally:
-            self._loop.call_soon(self._daemon._stop)
+            self._loop.call_soon(self._daemon._stop)  # noqa: SLF001 - as SIGTERM does
             self._beside(running)
 
     def _furnish(self, patch: pytest.MonkeyPatch) -> None:
         for owner, name in _REAL_WORK:
             patch.setattr(owner, name, _without_time(getattr(owner, name)))
-        patch.setattr(asyncio.events, "new_event_loop", lambda: _PatientLoop(self))
+        patch.setattr(asyncio.events, "new_event_loop", lambda: _PatientLoop(self, self._idle))
         patch.setattr(Daemon, "_handle_signals", lambda _: None)
         patch.setattr(output, "is_colored", lambda _: False)
-        patch.setattr(output, "fitted", lambda _, text: wrap.fitted(text, COLUMNS))
+        patch.setattr(output, "fitted", lambda _, text: wrap.fitted(self._at_home(text), COLUMNS))
+        patch.setenv("HOME", str(self.root))
         patch.setattr(socket, "gethostname", lambda: "mgmt")
         patch.setattr(local_socket, "user_name", lambda _: "ani")
         patch.setattr(local_socket, "request", self._request)
@@ -205,17 +223,27 @@ class Desk(Machine):
         yield io.BytesIO(self.cluster.handle(request, self.now().timestamp()).content).read
 
 
-class _PatientLoop(MachineLoop):
+class _PatientLoop(VirtualTimeLoop):
     """Does not jump to its next timer while it waits for a thread or a process."""
 
     real_work = 0
 
-    def __init__(self, machine: Machine) -> None:
-        super().__init__(machine)
-        jump, wait = self._jumping.select, super(type(self._jumping), self._jumping).select
-        self._jumping.select = lambda timeout: (
-            wait(0 if timeout == 0 else 1) if self.real_work else jump(timeout)
-        )
+    def __init__(self, machine: Machine, let_pass: Callable[[float], None]) -> None:
+        self._machine = machine
+        super().__init__()
+        really = super(type(self._jumping), self._jumping).select
+
+        def select(timeout: float | None = None) -> list:
+            if timeout != 0 and (self.real_work or timeout is None):
+                return really(1)
+            if not (ready := really(0)) and timeout:
+                let_pass(timeout)
+            return ready
+
+        self._jumping.select = select
+
+    def time(self) -> float:
+        return self._machine.seconds
 
 
 def _without_time(function: Callable) -> Callable:

@@ -17,7 +17,7 @@ from tests.guides.desk import Desk
 
 GAP = "…"
 _VARIES = re.compile(
-    r"\b(?=[a-f]*\d)[0-9a-f]{7,40}\b|\b\d\d[:_]\d\d(?:[:_]\d\d)?\b|\b(?:\d+[hms])+\b"
+    r"\b(?=[a-f]*\d)[0-9a-f]{7,40}\b|\b\d\d[:_]\d\d(?:[:_]\d\d)?\b|\b(?:\d+(?:ms|[dhms]))+\b"
 )
 """Ids, times of the day, and durations."""
 

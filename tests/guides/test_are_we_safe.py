@@ -114,7 +114,6 @@ def test_daemon_gives_the_answer_without_and_with_manifests(tmp_path: Path) -> N
             asked = site.qlop("status")
             assert (asked.returncode, asked.stderr) == (0, "")
             assert asked.stdout.startswith("Are we safe?")
-@pytest.mark.guide("tutorial.md", "Take a first look")
 
             site.declare(served.service("web", power="running"))
             served.wait_until(daemon.is_converged)

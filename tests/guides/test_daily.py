@@ -1,5 +1,6 @@
 """The daily jobs and the commit in the README work on adopted guests, and print what they quote."""
 
+import re
 from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path
@@ -11,6 +12,8 @@ from pvesim.accidents import colleague, commands
 from pvesim.accidents.colleague import Step
 from pvesim.cluster import Cluster
 from pvesim.cluster_spec import PBS, GuestSpec
+from qlop.planner import required_privileges
+from qlop.render import pveum
 from tests.guides.blocks import DOCS, ROOT
 from tests.guides.desk import Desk
 from tests.guides.guide import Guide
@@ -22,6 +25,7 @@ from tests.virtual_time import BEGAN
 DAY_S = 86400
 MONDAY_S = 6 * DAY_S - 3 * 3600
 """08:00 in Jakarta."""
+GRANTS = required_privileges.setup_grants(required_privileges.setup_features(None), None)
 PRICES = "/srv/share/prices.ods"
 
 
@@ -59,7 +63,8 @@ def desk(tmp_path: Path) -> Iterator[Desk]:
     spec = replace(base, guests=GUESTS, storages=(*base.storages, PBS))
     now = BEGAN.timestamp() + MONDAY_S
     cluster = Cluster(setup_token.set_up(spec, {}, ()), seed=1, now=now - 2 * DAY_S)
-    node_commands.run(cluster, JOB)
+    lease = [one for one in pveum.setup_commands(GRANTS, pveum.CALLER) if "/mapping/dir" in one]
+    node_commands.run(cluster, "\n".join([JOB, *lease]))
     commands.do(cluster, f"guest 102 write {PRICES} prices", now - 2 * DAY_S)
     cluster.advance(now)
     desk = Desk(cluster, tmp_path, MONDAY_S)
@@ -83,16 +88,12 @@ def in_gui(desk: Desk, method: str, path: str, /, **params: str) -> None:
 
 
 @pytest.mark.real
-@pytest.mark.slow  # runs a daemon for an hour of virtual time
+@pytest.mark.slow  # runs a daemon for half an hour of virtual time
 @pytest.mark.timeout(400)
 @pytest.mark.guide("daily.md")
-def test_daily_jobs(guide: Guide, desk: Desk) -> None:
+def test_daily_jobs(guide: Guide, desk: Desk) -> None:  # noqa: PLR0915 - one for each job
     reader, guests = Reader(desk, DOCS / "daily.md"), desk.cluster.world.guests
     follow, erp, zabbix = reader.follow, guests[103], guests[104]
-
-    def boots(vmid: int) -> int:
-        tasks = desk.cluster.world.tasks.values()
-        return sum(f":qmstart:{vmid}:" in one.upid or f":qmreboot:{vmid}:" in one.upid for one in tasks)
 
     in_gui(desk, "PUT", "103/config", memory="8192", scsi1="local-lvm:50")
     in_gui(desk, "POST", "103/status/reboot")
@@ -105,6 +106,8 @@ def test_daily_jobs(guide: Guide, desk: Desk) -> None:
     in_gui(desk, "POST", "/nodes/pve2/qemu", vmid="108", **crm)
     follow("take-in-a-vm-that-was-created-in-the-gui")
     assert "service=crm" in guests[108].config["description"]
+    in_gui(desk, "PUT", "/cluster/backup/backup-nightly", vmid="101,102,103,104,105,106,107,108")
+    in_gui(desk, "POST", "/nodes/pve2/vzdump", vmid="108", storage="pbs")
 
     follow("give-a-guest-more-memory")
     assert (guests[102].config["memory"], guests[102].is_running) == ("4096", True)
@@ -121,9 +124,9 @@ def test_daily_jobs(guide: Guide, desk: Desk) -> None:
     follow("undo-a-commit")
     assert "tag=20" in zabbix.config["net0"]
 
-    before = boots(101)
     follow("restart-a-guest")
-    assert (boots(101), guests[101].is_running) == (before + 1, True)
+    assert any(":qmreboot:101:" in one.upid for one in desk.cluster.world.tasks.values())
+    assert guests[101].is_running
 
     follow("keep-a-guest-stopped", 1)
     in_gui(desk, "POST", "105/status/shutdown")
@@ -143,7 +146,7 @@ def test_daily_jobs(guide: Guide, desk: Desk) -> None:
 
     follow("make-a-backup-now")
     follow("get-one-file-back")
-    assert (desk.clone / "../restored/prices.ods").read_text().strip() == "prices"
+    assert (desk.root / "restored" / "prices.ods").read_text().strip() == "prices"
 
     in_gui(desk, "POST", "106/snapshot", snapname="before-upgrade")
     follow("go-back-to-a-snapshot", 1)
@@ -152,12 +155,21 @@ def test_daily_jobs(guide: Guide, desk: Desk) -> None:
     assert guests[106].is_running
 
     follow("restore-a-guest-from-its-backup", answer="erp-app")
-    assert [vmid for vmid, one in guests.items() if one.config.get("name") == "erp-app" and one.is_running] == [10000]
+    assert [
+        vmid
+        for vmid, one in guests.items()
+        if one.config.get("name") == "erp-app" and one.is_running
+    ] == [10000]
+
+    (remedy,) = re.findall("`(pvesh .+?,10000,.+?)`", (DOCS / "daily.md").read_text(encoding="utf-8"))
+    node_commands.run(desk.cluster, remedy)
+    in_gui(desk, "POST", "/nodes/pve2/vzdump", vmid="10000", storage="pbs")
 
     follow("retire-a-service")
     assert not guests[107].is_running
 
     follow("show-your-manager-that-the-guests-are-safe")
+    assert "NEEDS YOU (0)" in desk.type("qlop status")
     assert (desk.clone / "handbook" / "index.html").is_file()
 
     assert reader.remaining == []

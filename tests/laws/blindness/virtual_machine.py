@@ -168,7 +168,7 @@ class Machine:
             patch.setattr(SystemClock.__init__, "__defaults__", (self.now, steady))
             patch.setitem(ClusterLease.__init__.__kwdefaults__, "steady", steady)
             patch.setattr(SystemIds, "__init__", lambda ids: seed_ids(ids, next(seeds)))
-            patch.setattr(asyncio.events, "new_event_loop", lambda: MachineLoop(self))
+            patch.setattr(asyncio.events, "new_event_loop", lambda: _Loop(self))
             patch.setattr(log, "set_up", lambda **_: None)
             patch.setattr(sys, "stdin", io.StringIO())
             patch.setenv("QLOP_CONFIG", str(self.root / "qlop.yaml"))
@@ -187,7 +187,7 @@ class _Prober(SimProber):
         pass
 
 
-class MachineLoop(VirtualTimeLoop):
+class _Loop(VirtualTimeLoop):
     """A loop with the clock of the machine. A command may run several, one after the other."""
 
     def __init__(self, machine: Machine) -> None:
