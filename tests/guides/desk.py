@@ -120,7 +120,6 @@ class Desk(Machine):
             patch.setattr(sys, "stdout", screen)
             patch.setattr(sys, "stderr", _Pipe(screen))
             code = main.outcome(words)
-        if os.environ.get("SOFT"):
         assert code in {options.CONVERGED, 2, options.HELD}, screen.getvalue()
         assert "see: qlop" not in screen.getvalue(), screen.getvalue()
         return screen.getvalue()
