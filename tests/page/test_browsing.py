@@ -130,5 +130,5 @@ def test_focus_survives_an_approval(browser, tmp_path):
         expect(page.locator(".approval")).to_have_count(0)
         expect(page.get_by_label("Reason")).to_be_focused()
         page.keyboard.press("Escape")
-        expect(page.get_by_role("region", name="Waits")).to_be_focused()
+        expect(page.get_by_role("region", name="Needs you").get_by_role("list")).to_be_focused()
         assert len(daemon.given) == 1
