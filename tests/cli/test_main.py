@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from pvesim.accidents import commands as accidents
 from qlop.cli import main
 from qlop.ports import ErrorKind, PortError
 from qlop.version import full_version
@@ -79,9 +80,9 @@ def test_validate_uses_the_directory_in_the_settings(
             id="no-token",
         ),
         pytest.param(
-            ["sim", "do", "--directory", "/nowhere", "help"],
+            ["sim", "do", "--directory", "/nowhere", "node pve2 down"],
             1,
-            "No simulated cluster runs in /nowhere",
+            "No simulated cluster runs in /nowhere.\n  Start one in another terminal: qlop sim",
             id="no-simulated-cluster",
         ),
         pytest.param(
@@ -157,3 +158,10 @@ def test_bug_is_one_line_that_asks_for_a_report(capsys: pytest.CaptureFixture[st
     assert capsys.readouterr().err == (
         "error: this is a bug in qlop: KeyError: 'x'\n  run it again with --debug and report what it prints\n"
     )
+
+
+def test_accidents_are_listed_without_a_running_simulator(
+    capsys: pytest.CaptureFixture[str],
+) -> None:
+    assert main.outcome(["sim", "do", "--directory", "/nowhere", "help"]) == 0
+    assert capsys.readouterr().out == accidents.help_text().rstrip() + "\n"

@@ -177,11 +177,17 @@ def node(directory: Directory = None) -> int:
 
 def _connection(directory: Path | None) -> "Connection":
     simulator.require()
-    from pvesim.messages import PvesimError
     from pvesim.serve import running
 
     home = directory or running.default_directory()
     running.private(home)  # Another user must not choose the programs of a shell.
+    return _running_in(home)
+
+
+def _running_in(home: Path) -> "Connection":
+    from pvesim.messages import PvesimError
+    from pvesim.serve import running
+
     try:
         return running.find(home)
     except PvesimError:
@@ -193,10 +199,14 @@ def _connection(directory: Path | None) -> "Connection":
 def do(command: Command, directory: Directory = None) -> int:
     """Change the simulated cluster of `qlop sim` or `qlop demo`."""
     simulator.require()
+    from pvesim.accidents import commands
     from pvesim.serve import running
 
-    connection = running.find(directory or running.default_directory())
-    terminal.show(map(line, running.do(connection, command).splitlines()))
+    if command == ["help"]:
+        text = commands.help_text().rstrip()
+    else:
+        text = running.do(_running_in(directory or running.default_directory()), command)
+    terminal.show(map(line, text.splitlines()))
     return 0
 
 
