@@ -68,7 +68,7 @@ def _common_options(
         typer.Option("--version", help="Show the version.", callback=_show_version, is_eager=True),
     ] = False,
 ) -> None:
-    """Keep the guests of a Proxmox VE cluster as manifests in git describe them."""
+    """Manage the VMs and containers of Proxmox VE with YAML files (manifests)."""
 
 
 def main() -> None:

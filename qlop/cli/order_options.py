@@ -43,14 +43,16 @@ class EndOptions:
 
     span: Annotated[
         str | None,
-        typer.Option("--for", metavar="SPAN", help="How long it stays in force: 30m, 2h, 7d."),
+        typer.Option(
+            "--for", metavar="SPAN", help="How long this order is valid, such as 30m, 2h or 7d."
+        ),
     ] = None
     until: Annotated[
         str | None,
         typer.Option(
             "--until",
             metavar="TIME",
-            help=f"Until when it stays in force: {arguments.HELP}",
+            help=f"The time at which this order ends: {arguments.HELP}",
         ),
     ] = None
 
@@ -60,7 +62,13 @@ class OrderOptions:
     """The options of every command that gives orders."""
 
     reason: Annotated[
-        str, typer.Option("--reason", "-r", metavar="TEXT", help="The reason, shown to everybody.")
+        str,
+        typer.Option(
+            "--reason",
+            "-r",
+            metavar="TEXT",
+            help="Why you do this. Everybody can read the reason in `qlop history`.",
+        ),
     ] = ""
     config: options.Config = None
     overrides: options.Overrides = None

@@ -16,7 +16,7 @@ from qlop.settings.values import Endpoint, Fingerprint, Section, Span, TokenId, 
 
 
 class ApiSettings(Section):
-    """The PVE API.
+    """How qlop reaches the API of Proxmox VE.
 
     Without ``ca_file`` and ``fingerprints``, qlop trusts the CAs of the system. Certificates are
     always verified.
@@ -39,7 +39,7 @@ class ApiSettings(Section):
 
 
 class SshSettings(Section):
-    """An SSH key that can only read the versions of all configurations, to notice every change."""
+    """An optional [SSH key](install.md#ssh-key), with which qlop notices every change in PVE sooner."""
 
     hosts: Annotated[tuple[str, ...], BeforeValidator(split_list)] = ()
     """Nodes to connect to. Default: the hosts of `api.endpoints`."""
@@ -50,7 +50,7 @@ class SshSettings(Section):
     key_file: Path
     """The private key."""
     known_hosts: Path
-    """File with the host keys of the nodes. Nodes without a key are not used."""
+    """File with the host keys of the nodes. qlop does not connect to a node whose key is not in this file."""
 
 
 class NodeSshSettings(SshSettings):
@@ -61,7 +61,7 @@ class NodeSshSettings(SshSettings):
 
 
 class GuestSshSettings(Section):
-    """How to run commands in guests."""
+    """How qlop logs in to guests with SSH, to run commands there."""
 
     port: int = Field(default=22, ge=1, le=65535)
     """SSH port of the guests."""
@@ -77,7 +77,7 @@ class ProbeSshSettings(Section):
     """How to log in to the SSH servers from which firewall rules are probed."""
 
     user: str = "qlop"
-    """User on these servers. It needs port forwarding, but no shell."""
+    """User on the SSH servers from which qlop tests firewall rules. The user needs port forwarding, but no shell."""
     key_file: Path
     """The private key, without a passphrase."""
     known_hosts: Path
@@ -107,7 +107,7 @@ class DumpSettings(Section):
     """How to test database dumps, and how to reach them on other machines."""
 
     key_file: Path
-    """Private key of age for `recipients.test` of the DatabaseDump manifests. Other users must not be able to read it."""
+    """File with the private age key that belongs to `recipients.test` in the DatabaseDump manifests. Other users must not be able to read it."""
     sftp_key_file: Path | None = None
     """SSH key for destinations with `sftp`. Default: `guest_ssh.key_file`."""
     sftp_known_hosts: Path | None = None

@@ -100,13 +100,13 @@ class GitSettings(Section):
     interval: Span = timedelta(minutes=1)
     """How often to ask for new commits. A webhook is faster."""
     user: str = "git"
-    """User for HTTPS. Most servers accept every name with a token."""
+    """User for HTTPS. With a token, most servers accept any user name."""
     token: SecretStr | None = None
     """Token for HTTPS, with the right to read. Not allowed in the settings file: use the variable, `token_file`, or the systemd credential `git-token`."""
     token_file: Path | None = None
     """File with the token on one line. Other users must not be able to read it."""
     ca_file: Path | None = None
-    """CA certificate of the server, if it is not one of the system."""
+    """CA certificate of the git server, if this machine does not already trust that CA."""
     key_file: Path | None = None
     """Private key for SSH, without a passphrase."""
     known_hosts: Path | None = None
@@ -155,13 +155,13 @@ class FleetSettings(Section):
     name: FleetName
     """Name of this cluster in the [fleet](standby.md#many-clusters), in lower case."""
     after: Annotated[tuple[FleetName, ...], BeforeValidator(split_list)] = ()
-    """Clusters of the previous ring. A commit is used only after it has passed in all of them."""
+    """The clusters that get each commit before this cluster (the previous ring). This cluster uses a commit only after the commit has passed in all of them."""
     soak: Span = timedelta(minutes=15)
-    """How long a commit must work in this cluster before it has passed."""
+    """How long a commit must work in this cluster before qlop reports it as passed."""
     reports_url: GitUrl
     """The git repository to which all clusters push their reports. SSH uses `git.known_hosts`. HTTPS uses `git.token`, on the same server."""
     key_file: Path
-    """Private SSH key of this cluster, without a passphrase. It signs the reports, and logs in to their repository."""
+    """Private SSH key of this cluster, without a passphrase. qlop uses the key to sign the reports, and to log in to their repository."""
     signers: Path
     """File with one line for each cluster: its name, and its public key."""
 

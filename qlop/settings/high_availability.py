@@ -18,7 +18,7 @@ class StandbySettings(Section):
     peer: Listen
     """`HOST:PORT` of the other daemon, as in its `web.listen`."""
     peer_token_id: TokenId
-    """`api.token_id` of the other daemon. The active daemon expires this token."""
+    """`api.token_id` of the other daemon. The active daemon sets this token to expired, so that the other daemon can't change the cluster."""
     lease_token_id: TokenId
     """The API token with which both daemons hold the lease. It needs `User.Modify`, so it [can replace all tokens of its user](standby.md#the-privilege)."""
     lease_token_secret: SecretStr
@@ -37,7 +37,7 @@ class EtcdSettings(Section):
     key: str = Field(min_length=1)
     """Key of the lease, such as `/qlop/hospital`. Each PVE cluster needs its own."""
     ca_file: Path | None = None
-    """CA certificate of etcd, if it is not one of the system."""
+    """CA certificate of etcd, if this machine does not already trust that CA."""
     cert_file: Path | None = None
     """Client certificate, if etcd requires one."""
     key_file: Path | None = None

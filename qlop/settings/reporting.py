@@ -40,7 +40,7 @@ class UptimeKumaSettings(Section):
     url_file: Path | None = None
     """File with the URL on one line. Other users must not be able to read it."""
     ca_file: Path | None = None
-    """CA certificate of Uptime Kuma, if it is not one of the system."""
+    """CA certificate of Uptime Kuma, if this machine does not already trust that CA."""
     interval: Span = timedelta(seconds=20)
     """Time between pushes. It must be shorter than the heartbeat interval of the monitor."""
 
@@ -51,7 +51,7 @@ class WebSettings(Section):
     listen: Listen = Address(host="127.0.0.1", port=DEFAULT_LISTEN_PORT)
     """Address and port for metrics, health and the status page."""
     token: SecretStr | None = None
-    """Token without a name. It allows reading and starting a cycle, but no orders. Not allowed in the settings file: use the variable, `token_file`, or the systemd credential `web-token`."""
+    """A shared token for qlop's page and HTTP API. With this token, a client can read and start a cycle, but can't give orders. Not allowed in the settings file: use the variable, `token_file`, or the systemd credential `web-token`."""
     token_file: Path | None = None
     """File with the token on one line. Other users must not be able to read it."""
     tokens: Path = paths.TOKENS
@@ -72,11 +72,11 @@ class NotifySettings(Section):
     group_wait: Span = timedelta(seconds=30)
     """How long to wait for more problems, to send them in one message."""
     page_url: str | None = None
-    """Address of qlop's page, for the end of each message."""
+    """Address of qlop's page. qlop adds it to the end of each message."""
 
 
 class LogSettings(Section):
-    """The log."""
+    """The log of the daemon."""
 
     format: LogFormat = LogFormat.AUTO
     """`json`, `console`, or `auto`: console on a terminal."""

@@ -57,15 +57,15 @@ class Settings(Section):
     git: GitSettings | None = None
     fleet: FleetSettings | None = None
     journal: Path = paths.JOURNAL
-    """Record of all actions. Do not delete it: qlop needs it after a restart."""
+    """The file in which qlop records all its actions. Do not delete this file, because qlop needs it after a restart."""
     orders: Path | None = None
     """File with the orders of people (`qlop approve`, `qlop suspend --all`). Default: `orders.sqlite3` beside the journal. Everybody who can write it can give orders."""
     lease: Path | None = None
-    """Lock file. Of several daemons on this machine, only the one with the lock makes changes. Default: `lease` beside the journal."""
+    """A lock file. If several daemons run on this machine, only the daemon that holds the lock makes changes. Default: `lease` beside the journal."""
     lease_mapping: str = Field(default=LEASE_MAPPING, pattern=r"^[A-Za-z][A-Za-z0-9_-]+$")
-    """Directory mapping in PVE with the lease. Installations that manage different guests of one cluster need different ones."""
+    """Name of the directory mapping in PVE that stores the lease. Only the daemon that holds the lease makes changes. If two installations manage different guests of one cluster, each needs its own mapping."""
     standby_wait: Span = timedelta(minutes=10)
-    """How long a second daemon waits after the active one has stopped, before it takes over. It waits at least 30s, which is the default of a hot standby."""
+    """How long a second daemon waits after the active one has stopped, before it takes over. The minimum is 30s. For a hot standby, the default is also 30s."""
     standby: StandbySettings | None = None
     etcd: EtcdSettings | None = None
     socket: Path | None = None
@@ -78,9 +78,9 @@ class Settings(Section):
     uptime_kuma: UptimeKumaSettings = Field(default_factory=UptimeKumaSettings)
     log: LogSettings = Field(default_factory=LogSettings)
     interval: Interval | None = None
-    """Time between cycles. Default: the value in the `Cluster` manifest."""
+    """Time between two cycles. In each cycle, qlop compares the cluster with the manifests. Default: the value in the `Cluster` manifest."""
     own_guest: OwnGuest | None = None
-    """VMID of the guest in which the daemon runs. qlop never stops, reboots or disconnects this guest. Default: found by its network cards."""
+    """VMID of the guest in which the daemon runs. qlop never stops, reboots or disconnects this guest. By default, qlop recognizes the guest by its network cards."""
 
     @field_validator("standby", "fleet")
     @classmethod

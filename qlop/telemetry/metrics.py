@@ -83,7 +83,7 @@ class Metrics:
         self._listening = self._add(
             Gauge,
             "listening",
-            "1 while the daemon accepts requests there: `socket` or `port`.",
+            "1 while the daemon accepts requests. The label `at` is `socket` or `port`.",
             "at",
         )
         build = self._add(

@@ -53,7 +53,10 @@ _SECTIONS: Final[tuple[tuple[str, type[BaseModel]], ...]] = (
 )
 _SETTINGS_HEAD = """# Settings
 
-qlop reads settings from these places. A later one overrides an earlier one:
+Settings tell qlop how to reach the cluster, where its files are, and whom to notify. `qlop setup` writes the
+first ones. The guests are not described here, but in [manifests](manifests.md).
+
+qlop reads settings from these places. A later place overrides an earlier one:
 
 1. the file `/etc/qlop/qlop.yaml`, or the one in `--config FILE` or `QLOP_CONFIG`
 2. environment variables
@@ -63,15 +66,20 @@ In the file, `api.timeout` is the key `timeout:` below `api:`. Its variable is `
 variables are named in this way. Lists in a variable are separated by spaces or commas. Durations look like
 `30s` or `1h30m`.
 
-A **secret** is not allowed in the settings file. Use its variable, its setting with the ending `_file`, or
-the place that its row names. Other users must not be able to read the file of a secret.
+A **secret**, such as `api.token_secret`, is not allowed in the settings file. Put the secret into a file that
+other users can't read, and name that file in the setting with the ending `_file` (`api.token_secret_file`).
+You can also use the environment variable, or the place that the table names after "Secret".
+
+Every installation needs the section `api`. The other sections are optional. A setting that is marked
+*required* there is required only if you use its section.
 
 This page is generated: `scripts/reference`.
-
-| Setting | Default | Meaning |
-| --- | --- | --- |
 """
+_SETTINGS_COLUMNS = "| Setting | Default | Meaning |\n| --- | --- | --- |\n"
 _COMMANDS_HEAD = """# Commands
+
+This page lists every command with its options. `qlop COMMAND --help` shows the same text, and `qlop --help` shows
+this overview:
 
 ```text
 {overview}```
@@ -79,22 +87,25 @@ _COMMANDS_HEAD = """# Commands
 - `--json` writes one JSON value to standard output. Everything else goes to standard error.
 - `plan`, `status`, `explain` and `history` ask the daemon. If no daemon is running, they read the
   cluster or the journal themselves.
-- A service stands for its guests. If a command works on one guest and the service has several, it lists them.
+- You can give the name of a service instead of a guest. If the command needs one guest and the service has
+  several, the command lists them, so that you can choose.
+- An *order* is what you tell qlop with a command such as `approve`, `suspend` or `drain`. qlop saves the order,
+  and follows it until it is done, expires, or you end it with `qlop revoke`.
 - `--yes` skips the question of a command. `-r` is `--reason`, `-c` is `--config`, and `-o` is `--out`.
-- An error is one line. `--debug` adds the traceback.
+- An error is shown as a short message. For a bug report, add `--debug` to get the traceback.
 
 | Exit code | Meaning |
 | --- | --- |
-| 0 | done; `plan`: nothing to do; `apply`: all guests match |
-| 1 | error; `validate`: the manifests have errors; `doctor`, `load-test`: a check has failed |
-| 2 | `plan`, `restore --dry-run`: there are changes; `handbook --check`: a file is outdated |
-| 3 | something is held or left over: `apply`, `plan --strict`, `report`, `import`, `adopt`, `claim`, `drain`, `maintain`, `revoke NODE`, and commands with `--wait` |
-| 64 | wrong usage |
-| 130 | interrupted |
+| 0 | The command has succeeded. `plan` has found nothing to do, and after `apply` all guests match their manifests. |
+| 1 | The command has failed. Or `validate` has found errors, or a check of `doctor` or `load-test` has failed. |
+| 2 | `plan` or `restore --dry-run` has found changes to make, or `handbook --check` has found an outdated file. |
+| 3 | A part of the work is not done, and the output says why. This code comes from `apply`, `plan --strict`, `report`, `import`, `adopt`, `claim`, `drain`, `maintain`, `revoke NODE`, and commands with `--wait`. |
+| 64 | An option or argument is wrong. |
+| 130 | The command was interrupted. |
 
 These old forms still work. The help does not show them.
 
-| Old form | Successor |
+| Old form | New form |
 | --- | --- |
 {old_commands}| `approve --at` | `approve --from` |
 | `plan -r` | `plan --revision` |
@@ -107,15 +118,17 @@ This page is generated: `scripts/reference`.
 
 def settings_page() -> str:
     """Return the page of all settings."""
-    rows = [
-        _setting_row(
-            f"{section}.{name}" if section else name, field, _docstrings(model).get(name, "")
+    parts = [_SETTINGS_HEAD]
+    for section, model in _SECTIONS:
+        purpose = inspect.getdoc(model).partition("\n")[0]
+        title = f"{section}\n\n{purpose}" if section else "Settings outside a section"
+        parts.append(f"\n## {title}\n\n{_SETTINGS_COLUMNS}")
+        parts += (
+            _setting_row(path, field, _docstrings(model).get(name, ""))
+            for name, field in model.model_fields.items()
+            if (path := f"{section}.{name}" if section else name) in LEAF_PATHS
         )
-        for section, model in _SECTIONS
-        for name, field in model.model_fields.items()
-        if (f"{section}.{name}" if section else name) in LEAF_PATHS
-    ]
-    return _SETTINGS_HEAD + "".join(rows)
+    return "".join(parts)
 
 
 @functools.cache

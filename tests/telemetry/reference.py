@@ -14,8 +14,10 @@ process collector, such as `process_cpu_seconds_total`, are included.
 
 This page is generated: `scripts/reference`.
 
-Known label values start with 0. `route` is the template of a path
-(`/nodes/{node}/qemu/{vmid}/config`). `revision` is the active revision of the manifests.
+If all values of a label are known in advance, each value has a series from the start, with the number 0.
+The label `route` is the template of an API path, such as `/nodes/{node}/qemu/{vmid}/config`. The label
+`revision` is the active revision of the manifests. A *cycle* is one round in which qlop compares the cluster with
+the manifests.
 
 | metric | kind | labels | meaning |
 |---|---|---|---|

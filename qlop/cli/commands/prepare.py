@@ -25,8 +25,9 @@ def dump(
 ) -> int:
     """Set up nightly dumps of a database server, and verify the first one.
 
-    It creates what is missing: keys, settings, accounts, a test guest and the DatabaseDump. It
-    shows these steps first, and asks. You can interrupt it and run it again.
+    The command creates whatever is still missing: keys, settings, database accounts, a test guest
+    and the DatabaseDump document. It first shows these steps and asks you. You can interrupt the
+    command and run it again.
     """
     from qlop.cli.prepare import databases, site
 
@@ -41,8 +42,9 @@ def restore_test(
 ) -> int:
     """Set up a weekly restore test of a service, and run the first one.
 
-    It creates what is missing: the test network, its runner, a backup and the RestoreTest. It
-    shows these steps first, and asks. You can interrupt it and run it again.
+    The command creates whatever is still missing: the test network, the small VM that runs the
+    health checks there (the runner), a backup and the RestoreTest document. It first shows these
+    steps and asks you. You can interrupt the command and run it again.
     """
     from qlop.cli.commands.features import restore_tests
     from qlop.cli.commands.features.backups import backup

@@ -4,18 +4,24 @@ Only the module of the command that runs is imported. To import all takes over a
 """
 
 DAILY = {
-    "status": ("state.status.status", "Show what needs attention, the nodes and the guests"),
-    "explain": ("state.explain.explain", "Show why a guest is as it is, and what to do"),
-    "history": ("state.history.history", "Show past actions and orders"),
+    "status": ("state.status.status", "Show what is down, what needs you, and what qlop has done"),
+    "explain": (
+        "state.explain.explain",
+        "Show the state of one guest, the reason, and what to do",
+    ),
+    "history": ("state.history.history", "Show who changed what, and when"),
     "new": ("manifests.new.new", "Write the manifest of a new VM or container"),
-    "plan": ("manifests.plan.plan", "Show the planned changes and their impact"),
+    "plan": ("manifests.plan.plan", "Show what qlop would change after you edit a manifest"),
     "apply": ("manifests.apply.apply", "Apply the manifests once, without a daemon"),
-    "approve": ("orders.approve.approve", "Allow or refuse a change that waits"),
-    "suspend": ("orders.suspend.suspend", "Stop changes to a guest, a service, a node or all"),
-    "revoke": ("orders.revoke.revoke", "End an order: an approval, a suspension, a drain"),
-    "drain": ("features.drain.drain.drain", "Move all guests away from a node"),
+    "approve": ("orders.approve.approve", "Allow or refuse a change that waits for you"),
+    "suspend": ("orders.suspend.suspend", "Let qlop leave a guest alone while you work on it"),
+    "revoke": ("orders.revoke.revoke", "End a suspension or a drain, or take back an approval"),
+    "drain": (
+        "features.drain.drain.drain",
+        "Move all guests away from a node, to patch or repair it",
+    ),
     "backup": ("features.backups.backup.backup", "Back up a guest or service now"),
-    "restore": ("recovery.restore.restore", "Restore a guest from its backup"),
+    "restore": ("recovery.restore.restore", "Restore a guest, or one file, from a backup"),
 }
 GROUPS = {
     "install": {
@@ -29,10 +35,10 @@ GROUPS = {
         "fleet": ("state.fleet.application", "Work with clusters that share a repository"),
     },
     "ownership": {
-        "import": ("ownership.import_.import_guests", "Write manifests for existing guests"),
+        "import": ("ownership.import_.import_guests", "Write manifests for guests, or keep a change from the GUI"),
         "adopt": ("ownership.adopt.adopt", "Manage existing guests that match their manifests"),
         "release": ("ownership.adopt.release", "Stop managing guests"),
-        "claim": ("ownership.claim.claim", "Connect an existing guest to a missing one"),
+        "claim": ("ownership.claim.claim", "Say that an existing guest is the missing one"),
         "not-ours": ("ownership.claim.not_ours", "Say that guests are not the missing ones"),
         "rename": ("ownership.rename.rename", "Keep the guests of a renamed service"),
         "rename-cluster": ("ownership.rename.rename_cluster", "Keep the guests of a renamed cluster"),
@@ -73,7 +79,7 @@ GROUPS = {
         "confirm-missing": ("recovery.confirm_missing.confirm_missing", "Confirm the list of missing guests"),
         "dump": ("features.dumps.dumps.dump", "Take a dump of databases now"),
         "restore-dump": ("features.dumps.restore_dump.restore_dump", "Restore databases from a dump"),
-        "take-over": ("recovery.take_over.take_over", "Make an incomplete standby active"),
+        "take-over": ("recovery.take_over.take_over", "Activate a standby that lacks some records"),
     },
 }  # fmt: skip
 COMMANDS = DAILY | {name: one for group in GROUPS.values() for name, one in group.items()}

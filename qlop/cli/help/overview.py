@@ -7,7 +7,7 @@ from qlop.cli.help.command_table import DAILY, GROUPS
 
 USAGE = 64
 """The exit code for wrong usage."""
-PURPOSE = "Keep the guests of a Proxmox VE cluster as manifests in git describe them."
+PURPOSE = "Manage the VMs and containers of Proxmox VE with YAML files (manifests)."
 
 
 def answer(arguments: list[str]) -> int | None:
@@ -33,8 +33,9 @@ def overview_text() -> str:
     """Return the help of ``qlop`` itself. It fits on a screen of 24 lines, with the prompt."""
     return (
         f"{PURPOSE}\nUsage: qlop COMMAND [--help] | --version | --install-completion\n"
+        "Daily jobs. Begin with `qlop status`, or with `qlop setup` on the first day.\n"
         + _rows({name: text for name, (_, text) in DAILY.items()})
-        + "\nMore commands, in groups. `qlop GROUP` describes them.\n"
+        + "More commands, in groups. To describe those of one group: `qlop recovery`.\n"
         + _rows({f"{name}:": " ".join(group) for name, group in GROUPS.items()})
     )
 

@@ -18,31 +18,62 @@ class Wishes:
     """What a person has chosen for the guest. qlop chooses what is empty."""
 
     container: Annotated[
-        bool, typer.Option("--container", help="A container instead of a VM.")
+        bool, typer.Option("--container", help="Create a container instead of a VM.")
     ] = False
     image: Annotated[
-        str, _option("--image", "NAME", f"The system, by its short name; else {DEFAULT_IMAGE}.")
+        str,
+        _option(
+            "--image",
+            "NAME",
+            "The operating system, by a short name such as ubuntu-24.04. The default is"
+            f" {DEFAULT_IMAGE}.",
+        ),
     ] = ""
     template: Annotated[
-        str, _option("--template", "NAME", "Clone this Template, or this template in PVE.")
+        str,
+        _option(
+            "--template",
+            "NAME",
+            "Clone a template. Give the name of a Template document, or of a template in PVE.",
+        ),
     ] = ""
     profile: Annotated[
         list[str] | None,
         _option("--profile", "NAME", "Inherit from this profile. May be given several times."),
     ] = None
     cores: Annotated[
-        int | None, _option("--cores", "NUMBER", "Processor cores; else 2, or what is inherited.")
+        int | None,
+        _option(
+            "--cores",
+            "NUMBER",
+            "Number of processor cores. The default is the inherited value, or 2.",
+        ),
     ] = None
     memory: Annotated[str, _option("--memory", "SIZE", "Memory, such as 4GiB.")] = ""
     disk: Annotated[str, _option("--disk", "SIZE", "Size of the disk, such as 50GiB.")] = ""
     storage: Annotated[
-        str, _option("--storage", "NAME", "Storage of the disk; else one without the backups.")
+        str,
+        _option(
+            "--storage",
+            "NAME",
+            "Storage for the disk. By default, qlop chooses one that does not hold the backups.",
+        ),
     ] = ""
     backup: Annotated[
-        str, _option("--backup", "STORAGE", "Back up to this storage each night, or `none`.")
+        str,
+        _option(
+            "--backup",
+            "STORAGE",
+            "Back up the guest to this storage each night. Write `none` for no backup.",
+        ),
     ] = ""
     bridge: Annotated[
-        str, _option("--bridge", "NAME", "The bridge; else the one that most guests use.")
+        str,
+        _option(
+            "--bridge",
+            "NAME",
+            "The network bridge. The default is the bridge that most guests use.",
+        ),
     ] = ""
     vlan: Annotated[int | None, _option("--vlan", "TAG", "VLAN tag.")] = None
     address: Annotated[
@@ -50,15 +81,25 @@ class Wishes:
         _option(
             "--address",
             "ADDRESS",
-            "`dhcp`, an address such as 192.0.2.20/24, or `free` for one that no manifest, guest"
-            " or node has. Without a terminal, the default is `dhcp`.",
+            "`dhcp`, an address such as 192.0.2.20/24, or `free`. With `free`, qlop"
+            " chooses an address that no manifest, guest or node uses. Without a terminal, the"
+            " default is `dhcp`.",
         ),
     ] = ""
     gateway: Annotated[
-        str, _option("--gateway", "ADDRESS", "The gateway; else that of its neighbours.")
+        str,
+        _option(
+            "--gateway",
+            "ADDRESS",
+            "The gateway. The default is the gateway of other guests in the same network.",
+        ),
     ] = ""
     user: Annotated[str, _option("--user", "NAME", "VM: the user that gets the SSH key.")] = ""
     ssh_key: Annotated[
         str,
-        _option("--ssh-key", "FILE", "Public SSH keys, or `none`; else ~/.ssh/id_*.pub."),
+        _option(
+            "--ssh-key",
+            "FILE",
+            "File with public SSH keys, or `none` for no key. The default is ~/.ssh/id_*.pub.",
+        ),
     ] = ""

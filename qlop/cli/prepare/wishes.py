@@ -39,13 +39,18 @@ class DumpWishes:
         _option(
             "--offline-key",
             "FILE",
-            "File with the offline key. A missing one is created. [default: the key of your other"
+            "File with the offline key, which decrypts the dumps if qlop's machine is"
+            " lost. If the file does not exist, qlop creates it. [default: the key of your other"
             " dumps, or ~/qlop-offline.key]",
         ),
     ] = None
     engine: Annotated[
         Engine | None,
-        typer.Option("--engine", help="The server, if the guest has two.", show_default=False),
+        typer.Option(
+            "--engine",
+            help="Which database server to dump, if the guest has more than one.",
+            show_default=False,
+        ),
     ] = None
     test_on: Annotated[
         str, _option("--test-on", "SERVICE", "Test the dumps in this service, not in a new VM.")
@@ -64,7 +69,8 @@ class DumpWishes:
         _option(
             "--allow-from",
             "ADDRESSES",
-            "From where the guests accept qlop's key, with commas. [default: this machine]",
+            "The addresses from which the guests accept qlop's SSH key, separated by"
+            " commas. [default: this machine]",
         ),
     ] = ""
 
@@ -74,7 +80,12 @@ class RestoreWishes:
     """What a person has chosen for restore tests."""
 
     node: Annotated[
-        str, _option("--node", "NAME", "Node for the runner and the copies; else the guest's.")
+        str,
+        _option(
+            "--node",
+            "NAME",
+            "Node for the runner and the copies. The default is the node of the guest.",
+        ),
     ] = ""
     backup: Annotated[
         str,
@@ -96,10 +107,21 @@ class CommonWishes:
         ),
     ] = ""
     gateway: Annotated[
-        str, _option("--gateway", "ADDRESS", "Its gateway; else that of its neighbours.")
+        str,
+        _option(
+            "--gateway",
+            "ADDRESS",
+            "Gateway of the new VM. The default is the gateway of other guests in the"
+            " same network.",
+        ),
     ] = ""
     storage: Annotated[
-        str, _option("--storage", "NAME", "Storage for new disks; else one without the backups.")
+        str,
+        _option(
+            "--storage",
+            "NAME",
+            "Storage for new disks. By default, qlop chooses one that does not hold the backups.",
+        ),
     ] = ""
     checkout: Annotated[
         Path | None,
@@ -107,7 +129,11 @@ class CommonWishes:
     ] = None
     yes: Annotated[
         bool,
-        typer.Option("--yes", "-y", help="Do not ask. End with 3 where a person has to act."),
+        typer.Option(
+            "--yes",
+            "-y",
+            help="Do not ask. If a step needs a person, the command ends with exit code 3.",
+        ),
     ] = False
     dry_run: Annotated[bool, typer.Option("--dry-run", help="Only show the steps.")] = False
     config: options.Config = None

@@ -27,9 +27,9 @@ At = Annotated[
     typer.Option(
         "--at",
         metavar="TIME",
-        help=f"Use the newest backup from this time or before: {arguments.HELP}"
-        " Or yesterday, today (until the end of that day), 'yesterday 14:00'. By default the newest"
-        " backup.",
+        help=f"Use the newest backup from this time or before: {arguments.HELP} You can"
+        " also write 'yesterday 14:00'. The words yesterday and today alone mean the end of"
+        " that day. Without this option, qlop uses the newest backup.",
     ),
 ]
 

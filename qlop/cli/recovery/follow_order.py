@@ -42,8 +42,8 @@ Wait = Annotated[
     bool | None,
     typer.Option(
         "--wait/--no-wait",
-        help="Wait for the result. Exit codes: 0 done, 1 failed, 3 held. Without a daemon, this"
-        " command does the work. [default: wait on a terminal]",
+        help="Wait for the result. Exit codes: 0 done, 1 failed, 3 held. If no daemon is"
+        " running, the command does the work itself. [default: wait on a terminal]",
         show_default=False,
     ),
 ]

@@ -48,7 +48,8 @@ class ClusterSpec(ManifestModel):
     )
     storages: list[field_types.StorageRef] | None = Field(
         None,
-        description="Storages of the cluster. If set, manifests can't name others.",
+        description="Storages of the cluster. If you list them, a manifest that names another"
+        " storage is an error.",
     )
     image_storage: field_types.StorageRef | None = Field(
         None,
@@ -57,12 +58,13 @@ class ClusterSpec(ManifestModel):
     )
     vmid_range: field_types.VmIdRange | None = Field(
         None,
-        description="VMIDs that guests get; {}-{} by default.".format(*DEFAULT_VMID_RANGE),
+        description="The range from which new guests get their VMIDs; {}-{} by default.".format(
+            *DEFAULT_VMID_RANGE
+        ),
     )
     interval: field_types.Span | None = Field(
         None,
-        description="How often qlop checks the cluster if nothing else triggers it, 1s to 2m;"
-        " 30s by default.",
+        description="The time between two regular checks of the cluster, from 1s to 2m; 30s by default.",
     )
     pools: list[objects.Pool] | None = Field(
         None,
@@ -70,7 +72,9 @@ class ClusterSpec(ManifestModel):
         " See [pools](changes.md#pools).",
     )
     networks: list[NamedNetwork] | None = Field(
-        None, description="Networks with a name. See [access](firewall.md)."
+        None,
+        description="Named groups of addresses, which `allowFrom` of a service can use. See"
+        " [access](firewall.md).",
     )
     test_network: restore_tests.TestNetwork | None = Field(
         None,
@@ -79,8 +83,8 @@ class ClusterSpec(ManifestModel):
     policy: PolicyPart | None = Field(None, description="Policies that apply to all services.")
     defaults: GuestSpec | None = Field(
         None,
-        description="Defaults for every service. Settings that a VM or container can't have"
-        " are ignored for it.",
+        description="Defaults for every service. A container ignores the settings that only VMs"
+        " have, and a VM ignores those of containers.",
     )
 
 
@@ -88,8 +92,12 @@ class Metadata(ManifestModel):
     """Name and labels of the document."""
 
     name: field_types.Name = Field(description="Name, unique among documents of the same kind.")
-    labels: dict[str, str] | None = Field(None, description="For people and their tools.")
-    annotations: dict[str, str] | None = Field(None, description="For people and their tools.")
+    labels: dict[str, str] | None = Field(
+        None, description="Any keys and values, for people and their own tools."
+    )
+    annotations: dict[str, str] | None = Field(
+        None, description="Any keys and values, for people and their own tools."
+    )
 
 
 class Cluster(ManifestModel):
@@ -98,7 +106,8 @@ class Cluster(ManifestModel):
     api_version: Literal["qlop/v1"] = Field(description="Always `qlop/v1`.")
     kind: Literal["Cluster"] = Field(description="`Cluster`.")
     metadata: Metadata = Field(
-        description="Name of the cluster; it is part of the owner mark of every guest."
+        description="Name of the cluster. qlop writes it into the owner mark, the last line in"
+        " the notes of each guest."
     )
     spec: ClusterSpec = Field(description="Nodes, storages and policies.")
 
@@ -113,7 +122,7 @@ class Profile(ManifestModel):
 
 
 class Service(ManifestModel):
-    """One guest, or several equal ones."""
+    """One guest, or several guests with the same settings."""
 
     api_version: Literal["qlop/v1"] = Field(description="Always `qlop/v1`.")
     kind: Literal["Service"] = Field(description="`Service`.")

@@ -22,18 +22,22 @@ Problem = tuple[str, str, str]
 class Window(ManifestModel):
     """A maintenance window, with `cron` and `duration`, or with `start` and `end`.
 
-    A name alone (`night` is short for `{name: night}`) is a window of `policy.windows`.
+    To use a window of `policy.windows`, write only its name: `night` is short for `{name: night}`.
     """
 
     name: field_types.Name | None = Field(
-        None, description="Name; without other keys, the name of a window of `policy.windows`."
+        None,
+        description="Name of the window. A name without other keys refers to a window of"
+        " `policy.windows`.",
     )
     cron: field_types.CronLine | None = Field(
         None,
         description="Opening time as a cron line: minute, hour, day, month, weekday (`0 2 * *"
         " sat`).",
     )
-    duration: field_types.Span | None = Field(None, description="With `cron`: duration, 1m to 7d.")
+    duration: field_types.Span | None = Field(
+        None, description="With `cron`: how long the window stays open, from 1m to 7d."
+    )
     days: list[field_types.Weekdays] | None = Field(
         None,
         min_length=1,
@@ -41,7 +45,8 @@ class Window(ManifestModel):
     )
     start: field_types.TimeOfDay | None = Field(None, description='Opening time: `"22:00"`.')
     end: field_types.TimeOfDay | None = Field(
-        None, description="Closing time; on the next day if it is not after `start`."
+        None,
+        description="Closing time. If it is not later than `start`, the window closes on the next day.",
     )
     timezone: field_types.Zone | None = Field(
         None, description="Time zone; `policy.timezone` by default."

@@ -12,11 +12,11 @@ from qlop.manifest.schema.values import field_types
 
 
 class FuseLimit(ManifestModel):
-    """A separate limit for this type of change."""
+    """A separate limit for one type of change: `guests` or `share`, whichever is more."""
 
     guests: int | None = Field(None, ge=0, description="Number of guests; 0 by default.")
     share: field_types.ShareOfWhole | None = Field(
-        None, description="Share of all guests of qlop; 0% by default."
+        None, description="Share of all managed guests; 0% by default."
     )
 
 
@@ -25,37 +25,43 @@ class LostServices(ManifestModel):
 
     services: int | None = Field(None, ge=0, description="Number of services; 3 by default.")
     share: field_types.ShareOfWhole | None = Field(
-        None, description="Share of all services of qlop; 20% by default."
+        None, description="Share of all managed services; 20% by default."
     )
 
 
 class FusePart(ManifestModel):
-    """Limits for one plan.
+    """A fuse protects you from a mistake that hits many guests at once.
 
-    If it would destroy, stop, reboot, disconnect or migrate more guests, the whole plan is held
-    until a person acknowledges it (`qlop approve`). The larger of ``guests`` and ``share``
-    counts.
+    By default, the limit is 3 guests or 10% of the managed guests, whichever is more. If one plan
+    would destroy, stop, reboot, disconnect or migrate more guests, qlop holds the whole plan until
+    a person allows it with `qlop approve`.
     """
 
     guests: int | None = Field(None, ge=0, description="Number of guests; 3 by default.")
     share: field_types.ShareOfWhole | None = Field(
-        None, description="Share of all guests of qlop; 10% by default."
+        None, description="Share of all managed guests; 10% by default."
     )
     destroy: FuseLimit | None = Field(
         None, description="A separate limit for guests that are destroyed."
     )
-    stop: FuseLimit | None = Field(None, description="The same for guests that are shut down.")
-    reboot: FuseLimit | None = Field(None, description="The same for guests that are rebooted.")
+    stop: FuseLimit | None = Field(
+        None, description="A separate limit for guests that are shut down."
+    )
+    reboot: FuseLimit | None = Field(
+        None, description="A separate limit for guests that are rebooted."
+    )
     move: FuseLimit | None = Field(
-        None, description="The same for guests that are migrated with an interruption."
+        None, description="A separate limit for guests that are migrated with an interruption."
     )
     disconnect: FuseLimit | None = Field(
         None,
-        description="The same for running guests that get another bridge, VLAN, MAC or address,"
-        " or firewall rules that need an approval.",
+        description="A separate limit for running guests that get another bridge, VLAN, MAC or"
+        " address, or firewall rules that need an approval.",
     )
     lost_services: LostServices | None = Field(
-        None, description="Services with managed guests that are no longer in any manifest."
+        None,
+        description="A limit for services that were removed from the manifests while their"
+        " guests still exist.",
     )
 
 
@@ -77,7 +83,7 @@ class LimitsPart(ManifestModel):
 class BudgetPart(ManifestModel):
     """How many guests may be down at the same time.
 
-    Changes that would exceed this wait. Each service also has its own budget,
+    A change waits if it would interrupt more guests. Each service also has its own budget,
     `update.maxUnavailable`. Starting a guest is always allowed.
     """
 
@@ -108,23 +114,24 @@ class PrunePart(ManifestModel):
     grace: field_types.Span | None = Field(
         None,
         description="How long a stopped guest is kept before it is destroyed; 7d by default."
-        " Until then `qlop keep` or its manifest brings it back.",
+        " Until then, you can bring the guest back with `qlop keep`, or by putting its manifest"
+        " back.",
     )
     backup: Literal["required", "notNeeded"] | None = Field(
         None,
-        description="`required` (the default): a guest is destroyed only if there is a backup"
-        " from after it was stopped, verified where the storage does that."
-        " `notNeeded`: it is destroyed without a backup.",
+        description="`required` (the default): qlop destroys a guest only if it has a backup"
+        " that was made after its shutdown. On a storage that verifies backups, the backup must"
+        " also be verified. `notNeeded`: it is destroyed without a backup.",
     )
     settle: field_types.Span | None = Field(
         None,
-        description="How long a guest must be missing from the manifests before the removal"
-        " counts, 2m to 7d; 2m by default. Until then the guest is left as it is.",
+        description="How long a guest must be missing from the manifests before qlop begins to"
+        " remove it, from 2m to 7d; 2m by default. Until then the guest is left as it is.",
     )
     services: dict[field_types.Name, Literal["never", "stop", "destroy"]] | None = Field(
         None,
-        description="The `mode` for single services (`{simrs-db: never}`). It is set here,"
-        " so that it still counts when the manifest of the service is gone.",
+        description="The `mode` for single services (`{simrs-db: never}`). The mode is set"
+        " here, so that it still applies when the manifest of the service is gone.",
     )
 
 
@@ -137,19 +144,23 @@ class PolicyPart(ManifestModel):
         " stop` is short for `prune: {mode: stop}`.",
     )
     fuse: FusePart | None = Field(None, description="Limits against accidental mass changes.")
-    limits: LimitsPart | None = Field(None, description="Actions at the same time.")
+    limits: LimitsPart | None = Field(
+        None, description="How many actions may run at the same time."
+    )
     budget: BudgetPart | None = Field(
-        None, description="Guests that may be down at the same time."
+        None, description="How many guests may be down at the same time."
     )
     memory_reserve: field_types.ShareOfWhole | None = Field(
-        None, description="Share of a node's memory kept free of guests; 10% by default."
+        None,
+        description="The share of a node's memory that qlop does not give to guests; 10% by default.",
     )
     memory_overcommit: field_types.Share | None = Field(
         None,
-        description="Share of a node's memory that may be promised to guests; 100% by default.",
+        description="How much memory the guests of a node may have together, as a share of the"
+        " node's memory; 100% by default.",
     )
     storage_reserve: field_types.ShareOfWhole | None = Field(
-        None, description="Share of a storage kept free; 5% by default."
+        None, description="The share of each storage that qlop keeps free; 5% by default."
     )
     restore_test: restore_tests.RestoreProof | None = Field(
         None,
@@ -157,7 +168,9 @@ class PolicyPart(ManifestModel):
         " `restoreTest: require` is short for `restoreTest: {mode: require}`.",
     )
     rebalance: RebalancePart | None = Field(
-        None, description="See [placement](nodes.md#room-and-rebalancing)."
+        None,
+        description="When VMs move from full nodes to emptier ones. See"
+        " [placement](nodes.md#room-and-rebalancing).",
     )
     backoff: BackoffPart | None = Field(None, description="Pauses after failed actions.")
     timezone: field_types.Zone | None = Field(

@@ -38,16 +38,16 @@ Count = Annotated[int, Field(ge=0, le=1000)]
 class Keep(ManifestModel):
     """How many copies are kept, by the rules of PVE's retention.
 
-    Each rule keeps the newest copy of each of its last periods. Without a rule, all backups
-    and dumps are kept. For snapshots, at least one rule is required.
+    For example, `daily: 7` keeps the newest copy of each of the last 7 days that have a copy.
+    Without a rule, all backups and dumps are kept. For snapshots, at least one rule is required.
     """
 
-    last: Count | None = Field(None, description="The newest copies.")
-    hourly: Count | None = Field(None, description="One copy an hour.")
-    daily: Count | None = Field(None, description="One copy a day.")
-    weekly: Count | None = Field(None, description="One copy a week.")
-    monthly: Count | None = Field(None, description="One copy a month.")
-    yearly: Count | None = Field(None, description="One copy a year.")
+    last: Count | None = Field(None, description="How many of the newest copies are kept.")
+    hourly: Count | None = Field(None, description="For how many hours one copy is kept.")
+    daily: Count | None = Field(None, description="For how many days one copy is kept.")
+    weekly: Count | None = Field(None, description="For how many weeks one copy is kept.")
+    monthly: Count | None = Field(None, description="For how many months one copy is kept.")
+    yearly: Count | None = Field(None, description="For how many years one copy is kept.")
 
     def retention(self) -> Retention:
         """Return the rules, 0 for those that are not set."""

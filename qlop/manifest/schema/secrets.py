@@ -15,7 +15,7 @@ HeaderName = Annotated[str, field_types.Matching(r"[A-Za-z][A-Za-z0-9_-]*", "nam
 
 
 class SecretUse(ManifestModel):
-    """The keys that name a secret."""
+    """A secret. Write either `secret` or `localSecret`."""
 
     secret: SecretName | None = Field(
         None, description="Name of an encrypted file: `NAME` for `secrets/NAME.age`."

@@ -43,7 +43,9 @@ class Exporter(ManifestModel):
         " `{index}`, `{name}` and `{service}` are replaced.",
     )
     job: Annotated[str, field_types.Matching(r"[A-Za-z0-9_.-]{1,63}", "job name")] | None = Field(
-        None, description="The label `job` in Prometheus; by default the `job_name` there."
+        None,
+        description="The label `job` in Prometheus; by default the `job_name` in the"
+        " configuration of Prometheus.",
     )
 
 
@@ -72,10 +74,9 @@ class GuestSpec(OptionsModel):
     )
     when_missing: Literal["hold", "recreate"] | None = Field(
         None,
-        description="What to do if a guest has run and no longer exists, because somebody"
-        " deleted it. `hold` (the default): create nothing, and show how to"
-        " restore it. `recreate`: create an empty one; only for services whose"
-        " guests have no data.",
+        description="What to do if somebody has deleted a guest that once ran. `hold` (the"
+        " default): create nothing, and show how to restore it. `recreate`: create a new, empty"
+        " guest. Use `recreate` only for guests that have no data.",
     )
     cpu: hardware.Cpu | None = Field(None, description="The processor.")
     memory: field_types.Memory | None = Field(
@@ -83,26 +84,31 @@ class GuestSpec(OptionsModel):
     )
     balloon: field_types.SizeOrZero | None = Field(
         None,
-        description="VM: the memory that the VM keeps when the node runs short; `0B` disables"
-        " the balloon device.",
+        description="VM: the minimum memory, which the VM keeps when its node is short of"
+        " memory; `0B` disables the balloon device.",
     )
     hugepages: Literal["2MiB", "1GiB", "any"] | None = Field(
-        None, description="VM: size of huge memory pages. Only root sets it."
+        None,
+        description="VM: size of huge memory pages. Only root@pam can set this, not an API token.",
     )
     keep_hugepages: bool | None = Field(
-        None, description="VM: keep the huge pages after a shutdown. Only root sets it."
+        None,
+        description="VM: keep the huge pages after a shutdown. Only root@pam can set this, not"
+        " an API token.",
     )
     swap: field_types.SizeOrZero | None = Field(None, description="Container: swap space.")
     machine: field_types.Machine | None = Field(
-        None, description="VM: machine type. `q35` and `pc` match each of their versions."
+        None,
+        description="VM: machine type. With `q35` or `pc`, qlop accepts every version of that"
+        " type, such as `pc-q35-9.0` for `q35`.",
     )
     bios: pve_limits.Bios | None = Field(None, description="VM: firmware.")
     efi_disk: hardware.EfiDisk | None = Field(None, description="VM: disk for the UEFI variables.")
     tpm: hardware.Tpm | None = Field(None, description="VM: a trusted platform module.")
     os_type: pve_limits.GuestOs | None = Field(
         None,
-        description="Operating system: `l26` (Linux) or `win11` for a VM; for a container its"
-        " distribution, which PVE detects.",
+        description="Operating system: for a VM, such as `l26` (Linux) or `win11`. For a"
+        " container, the value is the distribution, which PVE detects.",
     )
     scsi_controller: pve_limits.ScsiController | None = Field(
         None,
@@ -122,8 +128,8 @@ class GuestSpec(OptionsModel):
     )
     networks: list[hardware.Network] | None = Field(
         None,
-        description="All network interfaces: others are removed. Without this key they stay"
-        " unchanged.",
+        description="The network interfaces. qlop removes interfaces that are not in this list."
+        " Without this key, all interfaces stay unchanged.",
     )
     allow_from: AllowFrom | None = Field(
         None, description="Who may reach the guests. See [access](firewall.md)."
@@ -142,24 +148,30 @@ class GuestSpec(OptionsModel):
     serial_ports: list[field_types.SerialPort] | None = Field(
         None,
         max_length=pve_limits.SERIAL_PORTS,
-        description="VM: serial ports: `socket`, or a device of the node. Further ports stay;"
-        " `none` removes all.",
+        description="VM: serial ports: `socket`, or a device of the node. Other serial ports of"
+        " the VM stay unchanged. `none` removes all ports.",
     )
     pci_devices: list[devices.PciDevice] | None = Field(
-        None, description="VM: all [PCI devices](changes.md#devices): others are removed."
+        None,
+        description="VM: the [PCI devices](changes.md#devices). qlop removes those that are not"
+        " in this list.",
     )
     usb_devices: list[devices.UsbDevice] | None = Field(
-        None, description="VM: all [USB devices](changes.md#devices): others are removed."
+        None,
+        description="VM: the [USB devices](changes.md#devices). qlop removes those that are not"
+        " in this list.",
     )
     virtiofs: list[devices.Virtiofs] | None = Field(
-        None, description="VM: all [shared folders](changes.md#devices): others are removed."
+        None,
+        description="VM: the [shared folders](changes.md#devices). qlop removes those that are"
+        " not in this list.",
     )
     audio: devices.Audio | None = Field(None, description="VM: a sound card.")
     spice: devices.Spice | None = Field(None, description="VM: enhancements of SPICE.")
     rng: hardware.Rng | None = Field(None, description="VM: a source of randomness.")
     watchdog: hardware.Watchdog | None = Field(None, description="VM: a watchdog device.")
     hotplug: list[pve_limits.Hotplug] | None = Field(
-        None, description="VM: what PVE may change while the VM runs; `[]` is nothing."
+        None, description="VM: what PVE may change while the VM runs. `[]` allows no such change."
     )
     tablet: bool | None = Field(
         None, description="VM: a tablet device, for an exact mouse pointer in the console."
@@ -172,13 +184,14 @@ class GuestSpec(OptionsModel):
     )
     args: devices.Arguments | None = Field(
         None,
-        description="VM: more arguments for QEMU. [Only root](changes.md#what-only-root-sets) sets them.",
+        description="VM: more arguments for QEMU. [Only"
+        " root@pam](changes.md#what-only-root-sets) can set them, not an API token.",
     )
     hook_script: field_types.Volume | None = Field(
         None,
-        description="A snippet that PVE runs when the guest starts and stops. PVE allows this"
-        " setting to root@pam only, not to API tokens; an existing value may be"
-        " written here.",
+        description="A snippet that PVE runs when the guest starts and stops. Only root@pam can"
+        " set this, not an API token. You can still write here the value that the guest already"
+        " has.",
     )
     on_boot: bool | None = Field(None, description="Start the guest when its node boots.")
     startup: lifecycle.Startup | None = Field(None, description="Boot order and delays.")
@@ -229,9 +242,9 @@ class GuestSpec(OptionsModel):
     )
     windows: list[WindowOrName] | None = Field(
         None,
-        description="Maintenance windows for changes that wait for one: names from the"
-        " cluster's `policy.windows`, or windows of its own. By default all of"
-        " the cluster's.",
+        description="The maintenance windows of this service. Write names from the cluster's"
+        " `policy.windows`, or define windows here. By default, the service uses all windows of"
+        " the cluster.",
     )
     update: health_and_updates.Update | None = Field(
         None, description="How changes are rolled out to the guests of the service."
@@ -239,8 +252,8 @@ class GuestSpec(OptionsModel):
     health: list[health_and_updates.Check] | None = Field(
         None,
         max_length=10,
-        description="Health checks. Without checks a running guest counts as healthy, after"
-        " `update.readyAfter`. See [health](health.md).",
+        description="Health checks. Without checks, qlop assumes that a guest is healthy when"
+        " it has run for `update.readyAfter`. See [health](health.md).",
     )
     exporters: list[Exporter] | None = Field(
         None,
@@ -252,8 +265,9 @@ class GuestSpec(OptionsModel):
     )
     depends_on: list[field_types.Name] | None = Field(
         None,
-        description="Services that this one depends on: they start before it and stop after"
-        " it. Changes wait until they are healthy and match their manifests.",
+        description="Services that this service needs, such as its database. They start before"
+        " this service, and stop after it. Changes of this service wait until those services"
+        " are healthy and match their manifests.",
     )
 
 
@@ -262,22 +276,22 @@ class ServiceSpec(GuestSpec):
 
     profiles: list[field_types.Name] | None = Field(
         None,
-        description="Profiles to inherit from. A later one overrides an earlier one, the"
-        " service overrides all. Mappings are merged, lists are replaced.",
+        description="Profiles to inherit from. A later profile overrides an earlier one, and"
+        " the service overrides all profiles. Mappings are merged, and lists are replaced.",
     )
     replicas: int | None = Field(
         None,
         ge=1,
         le=MAX_REPLICAS,
-        description="Number of guests: `name-1`, `name-2` and so on. Without this key there"
-        " is one, called `name`.",
+        description="Number of guests: `name-1`, `name-2` and so on. Without this key, the"
+        " service has one guest, which has the name of the service.",
     )
     vmid: int | None = Field(
         None,
         ge=pve_limits.VMID_MIN,
         le=pve_limits.VMID_MAX,
-        description="VMID; with `replicas` that of the first guest, the others follow. By"
-        " default the lowest free one of the range.",
+        description="VMID of the guest. With `replicas`, the first guest gets this VMID, and"
+        " the others get the next numbers. The default is the lowest free VMID in `vmidRange`.",
     )
     publish: Publish | None = Field(None, description="Offer the service through a load balancer.")
     guest_name: field_types.GuestName | None = Field(

@@ -37,7 +37,11 @@ GAUGES = (
         "1 while the nodes that answer report that they have no quorum.",
         lambda status: status.has_lost_quorum,
     ),
-    single("observation_gaps", "Things that could not be read.", lambda status: len(status.gaps)),
+    single(
+        "observation_gaps",
+        "Number of things in the cluster that qlop could not read.",
+        lambda status: len(status.gaps),
+    ),
     single(
         "observation_skipped_entries",
         "Unreadable entries in lists of PVE.",
@@ -61,7 +65,7 @@ GAUGES = (
     ),
     StatusGauge(
         "node_down",
-        "1 while the node is offline without a plan; no series while this is unknown.",
+        "1 while the node is offline, unless that is planned; no series while this is unknown.",
         ("node",),
         _nodes_down,
     ),

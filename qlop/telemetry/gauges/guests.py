@@ -85,12 +85,14 @@ GAUGES = (
     single("guests_unmanaged", "Unmanaged guests.", lambda status: len(status.unmanaged)),
     single(
         "guests_unknown",
-        "Guests with unreadable configuration, so that their owner is unknown.",
+        "Guests whose configuration can't be read, so that qlop does not know"
+        " whether it manages them.",
         lambda status: len(status.unknown),
     ),
     single(
         "tombstone_end_timestamp_seconds",
-        "When the next grace period of a removed guest ends; 0 if no guest is waiting for deletion.",
+        "The next time at which the grace period of a removed guest ends, so that"
+        " the guest may be deleted; 0 if no guest is waiting for deletion.",
         _next_grace_end,
     ),
     of_guests(

@@ -16,7 +16,7 @@ def _seconds_left(status: Status) -> Series:
 GAUGES = (
     single(
         "last_observation_timestamp_seconds",
-        "Time of the last complete observation of the cluster; 0 if none.",
+        "When qlop last read the whole cluster; 0 if it never did.",
         lambda status: timestamp(status.observed_at),
     ),
     single(
@@ -29,7 +29,11 @@ GAUGES = (
         "1 while qlop can't change anything; `qlop status` says why.",
         lambda status: bool(status.stalled),
     ),
-    single("leading", "1 while this qlop holds the lease.", lambda status: status.leading),
+    single(
+        "leading",
+        "1 while this daemon holds the lease, which allows it to make changes.",
+        lambda status: status.leading,
+    ),
     single(
         "standby_not_ready",
         "1 while the hot standby of this qlop could not take over.",
@@ -59,7 +63,7 @@ GAUGES = (
     ),
     counting(
         "findings",
-        "Findings of the newest manifests and plan, by severity.",
+        "Number of errors, warnings and notes about the newest manifests and plan, by severity.",
         lambda status: (finding.severity for finding in status.findings),
         severity=Severity,
     ),
@@ -96,5 +100,10 @@ GAUGES = (
         ("subject",),
         lambda status: {(one.action.subject,): 1 for one in status.awaiting_approval}.items(),
     ),
-    single("fuses_blown", "Fuses that hold the plan.", lambda status: len(status.fuses)),
+    single(
+        "fuses_blown",
+        "Number of fuses that hold the plan, because it would interrupt or remove"
+        " too many guests.",
+        lambda status: len(status.fuses),
+    ),
 )

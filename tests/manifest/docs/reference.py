@@ -22,12 +22,15 @@ _INTRODUCTION = """\
 
 A manifest is a YAML file (`*.yaml`, `*.yml`) in the directory that qlop watches, or below it. A file
 can have several documents, separated by `---`. Every document has `apiVersion: qlop/v1`, a `kind`,
-`metadata` and a `spec`. The ending may have any letter case. The encoding is UTF-8, or UTF-16 with a byte order mark.
-A file that looks like a manifest but is not read (`web.yaml.txt`) gets a warning.
+`metadata` and a `spec`. This page lists all kinds with their keys. Most people need only
+[Service](#service-spec), which describes guests, and [Cluster](#cluster-spec).
+
+The ending of the file name may be in upper or lower case. The encoding is UTF-8, or UTF-16 with a byte order mark.
+qlop warns about a file that looks like a manifest but has another ending, such as `web.yaml.txt`.
 
 - `qlop validate` checks manifests.
 - `qlop schema` prints a JSON Schema, for completion in an editor.
-- `qlop explain NAME` shows all settings of a service, and the profile of each value.
+- `qlop explain NAME` shows all settings of a service, and which profile each value comes from.
 
 The directory `desired-state/` is a complete example.
 
@@ -43,21 +46,21 @@ The directory `desired-state/` is a complete example.
 | range of VMIDs | `10000-10999` | |
 
 YAML 1.1 and 1.2 read `010` and `12:30:45` differently. qlop refuses these values and shows what to write.
-The same is true for `yes` in `provision.vars`, where both a boolean and text fit.
-qlop also refuses unknown keys, duplicate keys, keys without a value, tabs, tags (`!!str`), merge keys
-(`<<`; use a Profile), and files above 1 MiB. Anchors and aliases work within a document.
+qlop also refuses `yes` without quotes in `provision.vars`, because it could be a boolean or a text there.
+Unknown keys, duplicate keys, keys without a value, tabs, tags (`!!str`), merge keys
+(`<<`; use a Profile), and files above 1 MiB are errors too. Anchors and aliases work within a document.
 
 Errors show the file, line and column. qlop reports the errors of all files at once. If there is any error,
-the last valid revision stays in force.
+qlop goes on with the last version of the manifests that was valid.
 
 ## Settings that are not in a manifest
 
-qlop does not change settings that are not in a manifest. A service without `cpu` keeps its cores. There are
-two exceptions: `networks` lists all interfaces, and `tags` lists all tags. Disks that are not in `disks` are
+qlop does not change settings that are not in a manifest. For example, a guest keeps its cores if its service has no `cpu`.
+But if you write `networks` or `tags`, the list must be complete, because qlop removes the other interfaces or tags. Disks that are not in `disks` are
 not changed, because deleting a disk loses data.
 
 To remove a setting from the guest, write `none`: `vlan: none`, `gateway: none`, `watchdog: none`. The tables
-show which keys allow this. [Options](changes.md#options) lists what PVE fixes, pins and refuses.
+show which keys allow this. [Options](changes.md#options) lists the settings that PVE does not let you change freely.
 
 You can use `{index}` (the number of the guest, from 1), `{name}` (its name) and `{service}` in descriptions,
 addresses, MAC addresses, snippets and host paths.
@@ -68,8 +71,8 @@ Profiles override the `defaults` of the Cluster, in the order in which the servi
 overrides its profiles. Mappings are merged key by key. Lists and single values are replaced. Another type of
 `source` replaces the whole source.
 
-If a setting does not fit the type of the guest, this is an error in the service itself, and a warning in a
-profile. In the `defaults` of the cluster it is ignored.
+Some settings do not fit the type of the guest, such as `bios` for a container. Such a setting is an error if the
+service has it, and a warning if a profile has it. In the `defaults` of the Cluster, qlop ignores it.
 """
 
 _ONLY_SERVICE = [key for key in ServiceSpec.model_fields if key not in GuestSpec.model_fields]
@@ -194,7 +197,7 @@ def _scalar(value: JsonObject) -> str:
         above = "above " if "exclusiveMinimum" in value else ""
         if high is not None:
             return f"{low} to {high}"
-        return f"number, {above or 'from '}{low}"
+        return "number" if low is None else f"number, {above or 'from '}{low}"
     pattern = str(value.get("pattern", ""))
     word = next((word for sample, word in _PATTERN_WORDS if sample in pattern), "text")
     examples = value.get("examples")

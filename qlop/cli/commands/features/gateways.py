@@ -72,7 +72,8 @@ def new_peer(
 ) -> int:
     """Print the three lines of a new peer, with a free address.
 
-    Without `--public-key`, a key is created as an encrypted secret.
+    A peer is a device that may connect. Add the lines to `peers` of the Vpn document. Without
+    `--public-key`, the command creates a key for the device, and saves it as an encrypted secret.
     """
     root = options.manifests_of(directory, config, None)
     chosen, _, name = name.rpartition("/")
@@ -109,7 +110,10 @@ def show_config(
     key_file: secret.KeyFile = None,
     config: options.Config = None,
 ) -> int:
-    """Print the WireGuard configuration of a peer, with its private key if that is a secret."""
+    """Print the WireGuard configuration of a peer, for its device.
+
+    If the private key of the peer is saved as a secret, the configuration contains that key.
+    """
     from qlop.features.gateways.show.vpn import device_config
 
     chosen, _, name = name.rpartition("/")

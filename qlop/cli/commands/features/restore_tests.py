@@ -42,12 +42,18 @@ Name = Annotated[
 ]
 Measure = Annotated[
     list[Recovery] | None,
-    typer.Option("--measure", help="Also measure this recovery on the copy. Can be repeated."),
+    typer.Option(
+        "--measure",
+        help="Also measure how long the copy needs to recover from a reboot, or from a"
+        " bad change. May be given several times.",
+    ),
 ]
 Dump = Annotated[
     bool,
     typer.Option(
-        "--dump", help="NAME is a DatabaseDump: restore its newest dump in its test guest."
+        "--dump",
+        help="Test a database dump. NAME is then a DatabaseDump, and qlop restores its"
+        " newest dump in its test guest.",
     ),
 ]
 Svg = Annotated[

@@ -18,9 +18,12 @@ def doctor(
 ) -> int:
     """Check everything that qlop needs, and say what to do. Changes nothing.
 
-    It checks the names, certificates and clocks of the nodes, the version and quorum of the
-    cluster, the privileges that the manifests need, storages, templates, bridges, guest agents,
-    SSH, git and disk space. 0: no check failed, 1: at least one failed. Warnings do not count.
+    The command checks the names, certificates and clocks of the nodes, the version and quorum of
+    the cluster, the privileges that the manifests need, storages, templates, bridges, guest
+    agents, SSH, git and disk space.
+
+    Exit codes: 0 no check has failed, 1 at least one check has failed. A warning does not change
+    the exit code.
     """
     areas = results_of(config, overrides)
     if as_json:

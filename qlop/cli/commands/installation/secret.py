@@ -29,7 +29,9 @@ Name = Annotated[
 KeyFile = Annotated[
     Path | None,
     typer.Option(
-        "--key", metavar="FILE", help="File with a private key. By default the key of the daemon."
+        "--key",
+        metavar="FILE",
+        help="File with a private key. The default is the key of the daemon.",
     ),
 ]
 

@@ -62,16 +62,17 @@ class ConnectionOptions:
         bool,
         typer.Option(
             "--read-only",
-            help="Only ask for privileges to read: for `qlop status` and `qlop plan`.",
+            help="Ask only for privileges to read. They are enough for `qlop status` and `qlop plan`.",
         ),
     ] = False
     images: Annotated[
         bool | None,
         typer.Option(
             "--images/--no-images",
-            help="Also ask for the privileges to create guests from images: root in all VMs with"
-            " a guest agent, all files on the storage for images, and downloads by the nodes."
-            " --yes does not imply this.",
+            help="Also ask for the privileges to create guests from images. With them, the"
+            " token can run commands as root in all VMs with a guest agent, use all files on the"
+            " storage for images, and let the nodes download files. --yes alone does not add these"
+            " privileges.",
             show_default=False,
         ),
     ] = None
@@ -95,7 +96,10 @@ class StepOptions:
     ] = False
     by_hand: Annotated[
         bool,
-        typer.Option("--by-hand", help="With --ha: the steps for a VM that qlop does not manage."),
+        typer.Option(
+            "--by-hand",
+            help="With --ha: print the steps for the case that qlop does not manage its own VM.",
+        ),
     ] = False
     standby: Annotated[
         bool, typer.Option("--standby", help="Only print the steps to add a hot standby.")
@@ -117,10 +121,12 @@ def setup(
 ) -> int:
     """Connect qlop to a cluster, and check everything.
 
-    It shows the certificate of the node, and the commands that create the API token in PVE. Then
-    it writes the settings, offers to import all guests and to start the service, and runs
-    `qlop doctor`. It can be interrupted and run again. Existing settings are changed
-    only after a question, and a copy is kept.
+    The command shows the certificate of the node, and the commands that create the API token in
+    PVE. Then it writes the settings, offers to import all guests and to start the service, and
+    runs `qlop doctor`.
+
+    You can interrupt the command and run it again. It asks before it changes existing settings,
+    and keeps a copy of them.
     """
     if steps.ha or steps.standby or steps.by_hand:
         return _print_steps(steps, connection.token_id)

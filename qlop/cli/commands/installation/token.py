@@ -24,7 +24,14 @@ _VERBS = frozenset(
 Name = Annotated[
     str, typer.Argument(help="Name of the person or program. `qlop history` shows it.")
 ]
-Operate = Annotated[bool, typer.Option("--operate", help="Also allow orders, not only reading.")]
+Operate = Annotated[
+    bool,
+    typer.Option(
+        "--operate",
+        help="Let the token also give orders, such as approvals. Without this option, it"
+        " can only read.",
+    ),
+]
 
 
 def token(
@@ -36,8 +43,12 @@ def token(
 ) -> int:
     """Create a token for a person or program. It is shown only once.
 
-    To withdraw the token, delete its file. From the first token on, all requests need one, also on
-    this machine. Only metrics and health do not. To end this, delete the directory and restart qlop.
+    The token gives access to qlop's web page and its HTTP API. To withdraw the token, delete its
+    file.
+
+    After you have created the first token, every request needs a token, also a request from this
+    machine. Only the metrics and the health check of the daemon stay open. To allow requests
+    without a token again, delete the directory of the tokens and restart qlop.
     """
     if tokens.NAME.fullmatch(name) is None:
         raise typer.BadParameter(f"{name}: use letters, digits and . _ -")

@@ -53,7 +53,8 @@ PlanFile = Annotated[
     typer.Option(
         "--plan",
         metavar="FILE",
-        help="Apply exactly the plan that `qlop plan --out FILE` wrote, or refuse.",
+        help="Apply exactly the plan that `qlop plan --out FILE` wrote. The command"
+        " refuses a plan that is no longer valid.",
         show_default=False,
     ),
 ]
@@ -81,7 +82,10 @@ def apply(
     overrides: options.Overrides = None,
     as_json: options.Json = False,
 ) -> int:
-    """Apply the manifests now, then end. 0: all guests match, 3: changes are held, 1: error."""
+    """Apply the manifests once, without a daemon.
+
+    Exit codes: 0 all guests match their manifests, 3 some changes were not made, 1 error.
+    """
     settings = options.settings_of(config, overrides)
     saved = plan_file.read(plan) if plan is not None else None
     with Progress(quiet=as_json) as progress:

@@ -30,11 +30,13 @@ def new(
     config: options.Config = None,
     overrides: options.Overrides = None,
 ) -> int:
-    """Write a short manifest for a new VM or container, from what the cluster has.
+    """Write a short manifest for a new VM or container.
 
-    It asks for the address, a backup, and an SSH key if it finds none. It checks the manifest, and
-    never replaces a file. `qlop apply` then creates the guest. A running daemon does it at once,
-    unless the manifests are in git: then run this command in your clone, and push.
+    The command chooses a storage and a bridge that your cluster has. It asks for the address and
+    for a backup, and also for an SSH key if it finds none. It never replaces an existing file.
+
+    A running daemon creates the guest at once. Without a daemon, run `qlop apply`. If your
+    manifests are in git, run this command in your clone, and then commit and push the file.
     """
     import asyncio
 

@@ -24,16 +24,17 @@ Out = Annotated[
     typer.Option(
         "--out",
         "-o",
-        help="Write the plan to this file, for `qlop apply --plan`. This reads the"
-        " cluster instead of asking the daemon.",
+        help="Write the plan to this file, for `qlop apply --plan`. The command then"
+        " reads the cluster itself, and does not ask the daemon.",
     ),
 ]
 Revision = Annotated[
     str,
     typer.Option(
         "--revision",
-        help="Plan the manifests of this branch, tag or commit, for example of a pull request."
-        " It comes from the git repository in the settings, or from the clone in DIRECTORY.",
+        help="Plan the manifests of this branch, tag or commit, for example of a pull"
+        " request. qlop reads them from the git repository in the settings, or from the clone"
+        " in DIRECTORY.",
         show_default=False,
     ),
 ]
@@ -48,7 +49,8 @@ FailOnRemoval = Annotated[
     bool,
     typer.Option(
         "--fail-on-removal",
-        help="Exit with 3 if a service or a replica is removed, and with 1 if this is unknown.",
+        help="Exit with 3 if the manifests remove a service or a replica, and with 1 if"
+        " qlop can't find that out.",
     ),
 ]
 ShortRevision = Annotated[str, typer.Option("-r", hidden=True)]
@@ -70,7 +72,9 @@ def plan(
 ) -> int:
     """Show the planned changes and their impact. Changes nothing.
 
-    The manifests are read now. If a daemon is running, the state of the cluster comes from it.
+    The command always reads the manifests again. If a daemon is running, the command gets the
+    state of the cluster from that daemon.
+
     Exit codes: 0 nothing to do, 2 changes, 1 error, 3 refused by --strict or --fail-on-removal.
     """
     reply, revision = None, revision or short_revision

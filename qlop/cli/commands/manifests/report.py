@@ -35,7 +35,7 @@ Wait = Annotated[
         "--wait",
         metavar="DURATION",
         parser=_parse_wait,
-        help="Wait until all changes are complete, but not longer than this (30m).",
+        help="Wait until all changes are complete, but not longer than this time, such as 30m.",
         show_default=False,
     ),
 ]

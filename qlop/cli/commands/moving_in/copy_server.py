@@ -38,7 +38,10 @@ _UNIT_TYPES = (".service", ".socket", ".timer", ".path")
 Source = Annotated[
     str, typer.Argument(help="The machine to copy: HOST or HOST:PORT. qlop logs in as root.")
 ]
-Service = Annotated[str, typer.Argument(help="A service with one new guest.")]
+Service = Annotated[
+    str,
+    typer.Argument(help="The service that gets the copy. It must have one guest, which is new."),
+]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -50,7 +53,8 @@ class CopyOptions:
         typer.Option(
             "--stop",
             metavar="UNIT",
-            help="A unit of the application, to stop for the switch. Repeat it for each unit.",
+            help="A systemd unit of the application, which qlop stops for the switch. Give"
+            " this option once for each unit.",
         ),
     ] = None
     path: Annotated[
@@ -66,7 +70,8 @@ class CopyOptions:
     switch: Annotated[
         bool,
         typer.Option(
-            "--switch", help="After the rounds, stop the source and put the guest into service."
+            "--switch",
+            help="After the last round of copying, stop the source and put the guest into service.",
         ),
     ] = False
     spare_address: Annotated[
@@ -74,11 +79,16 @@ class CopyOptions:
         typer.Option(
             "--spare-address",
             metavar="IP",
-            help="An unused address for the source, whose own address moves to the guest.",
+            help="An unused address. At the switch, the guest gets the address of the"
+            " source, and the source gets this one.",
         ),
     ] = ""
     keep_address: Annotated[
-        bool, typer.Option("--keep-address", help="Move no address. You change DNS yourself.")
+        bool,
+        typer.Option(
+            "--keep-address",
+            help="Let both machines keep their addresses. You then change DNS yourself.",
+        ),
     ] = False
     small: Annotated[
         str,
@@ -91,7 +101,8 @@ class CopyOptions:
         typer.Option(
             "--watch",
             metavar="SPAN",
-            help="How long to watch the guest. A failed check undoes the switch.",
+            help="How long qlop watches the guest after the switch. If a health check fails"
+            " in this time, qlop undoes the switch.",
         ),
     ] = "2m"
     undo: Annotated[bool, typer.Option("--undo", help="Put the source into service again.")] = (
@@ -122,9 +133,11 @@ class CopyOptions:
 def copy_server(
     source: Source, service: Service, *, chosen: CopyOptions, given: OrderOptions
 ) -> int:
-    """Copy a physical or foreign Linux server into a new guest.
+    """Copy a Linux server from outside the cluster into a new guest.
 
-    Without `--switch`, the source stays in service. After an interruption, run the same command again.
+    The source can be a physical server, or a VM on another platform. qlop copies it in several
+    rounds while it runs. The source stays in service until you add `--switch`. After an
+    interruption, run the same command again.
     """
     try:
         request = request_of(source, service, chosen)

@@ -41,8 +41,8 @@ From = Annotated[
     typer.Option(
         "--from",
         metavar="TIME",
-        help=f"Not before this time: 17:00, or {arguments.HELP} The"
-        " approval then lasts for an hour, unless you say otherwise.",
+        help=f"Make the change at this time or later: 17:00, or {arguments.HELP} The"
+        " approval then lasts for an hour, unless you give --for or --until.",
     ),
 ]
 OldFrom = Annotated[str | None, typer.Option("--at", help=arguments.HELP, hidden=True)]
@@ -51,19 +51,22 @@ InWindow = Annotated[
     typer.Option(
         "--window",
         metavar="NAME",
-        help="Only during this window of `policy.windows`: the one that is open now,"
-        " or the next one.",
+        help="Make the change in this maintenance window of `policy.windows`. If the"
+        " window is closed now, qlop waits until it opens.",
     ),
 ]
 Refuse = Annotated[
-    bool, typer.Option("--refuse", help="Refuse the actions instead, by default for 30 days.")
+    bool,
+    typer.Option(
+        "--refuse", help="Refuse the change. qlop then does not ask again, by default for 30 days."
+    ),
 ]
 Names = Annotated[
     list[str] | None,
     typer.Argument(
         metavar="NAME",
-        help="The id of an action or the fingerprint of a fuse, as `qlop status` lists them. Or"
-        " the guest or service that waits.",
+        help="The guest or service whose change waits. You can also give the id of an"
+        " action or the fingerprint of a fuse.",
     ),
 ]
 Fingerprint = Annotated[
@@ -79,8 +82,8 @@ class EmergencyOptions:
         bool,
         typer.Option(
             "--emergency",
-            help="Ignore windows, approvals and fuses for some time. Needs --reason, and --for or"
-            " --until.",
+            help="Let qlop make changes without waiting for windows, approvals or fuses, for"
+            " a limited time. This option needs --reason, and --for or --until.",
         ),
     ] = False
     node: Annotated[
@@ -104,10 +107,14 @@ def approve(
     given: OrderOptions,
     as_json: options.Json = False,
 ) -> int:
-    """Allow waiting actions, or exactly the changes that a fuse holds.
+    """Allow a change that waits for your approval, or refuse it.
 
-    An action is approved for one attempt within a day. If the attempt fails or the change is
-    different by then, a new approval is required. To take it back: `qlop revoke`.
+    For example, `qlop approve web` allows the reboot that gives web more memory. The approval is
+    valid for one attempt within a day. If the attempt fails, or the change is different by then,
+    qlop asks again. To take an approval back, use `qlop revoke`.
+
+    A fuse holds a plan that would interrupt or remove too many guests at once. To allow exactly
+    that plan, give the fingerprint of the fuse, which `qlop status` shows.
     """
     option, since = ("--from", since) if at is None else ("--at", at)
     if refuse:

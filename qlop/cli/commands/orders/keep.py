@@ -28,7 +28,7 @@ def keep(
 ) -> int:
     """Cancel the removal of guests and start them again.
 
-    This is valid for a week by default. Restore the manifests within that time.
+    By default, qlop keeps the guests for a week. Put their manifests back within that time.
     """
     state = order_options.read_state(given)
     orphans = state.orphans

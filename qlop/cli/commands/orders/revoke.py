@@ -19,8 +19,8 @@ from qlop.text.line import line
 Name = Annotated[
     str | None,
     typer.Argument(
-        help="The id of the order, as `qlop status --all` lists it. Or its guest, service or node."
-        " Or `freeze`, which ends `qlop suspend --all`."
+        help="The id of the order, as `qlop status --all` lists it, or the guest,"
+        " service or node that the order is about. The word `freeze` ends `qlop suspend --all`."
     ),
 ]
 All = Annotated[
@@ -44,11 +44,14 @@ def revoke(
     given: OrderOptions,
     as_json: options.Json = False,
 ) -> int:
-    """End an order now.
+    """End an order now, such as an approval, a suspension or a drain.
 
-    If a name fits orders of different kinds, nothing is ended, and their ids are listed.
+    If the name matches orders of different kinds, the command ends none of them. It lists their
+    ids, so that you can choose one.
 
-    The name of a drained node ends its drain or maintenance, and waits until its guests return.
+    With the name of a drained node, the command ends the drain or maintenance, and waits until the
+    guests have returned to the node.
+
     Exit codes: 0 done, 3 some guests can't return, 1 error.
     """
     if everything == (name is not None) or (everything and stay):

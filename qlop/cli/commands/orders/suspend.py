@@ -22,7 +22,9 @@ Name = Annotated[
 Service = Annotated[str | None, typer.Option("--service", metavar="NAME", help="A whole service.")]
 Node = Annotated[
     str | None,
-    typer.Option("--node", metavar="NAME", help="All guests on a node, or moving to it."),
+    typer.Option(
+        "--node", metavar="NAME", help="All guests that are on this node, or are moving to it."
+    ),
 ]
 All = Annotated[bool, typer.Option("--all", help="The whole cluster.")]
 
@@ -39,8 +41,11 @@ def suspend(
 ) -> int:
     """Stop all changes to a guest, a service, a node or the whole cluster for some time.
 
-    Running actions and monitoring continue. `--all` is a freeze. To end it early:
-    `qlop revoke NAME`, or `qlop revoke --all`.
+    Use this command before you work on a guest by hand: `qlop suspend web --for 2h`. The guests
+    keep running. qlop still watches them, and finishes the actions that have already begun.
+
+    A suspension of the whole cluster (`--all`) is called a freeze. To end a suspension early, run
+    `qlop revoke NAME`. To end a freeze, run `qlop revoke freeze`.
     """
     if everything:
         if name or service or node:

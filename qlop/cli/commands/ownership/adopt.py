@@ -69,8 +69,11 @@ def adopt(
 ) -> int:
     """Manage existing guests that match their manifests.
 
-    Only the owner mark is written, in the last line of their notes. 0: all guests were adopted,
-    3: some differ from their manifests and were not changed.
+    qlop only adds its owner mark to each guest, as the last line of the notes. The guests keep
+    running.
+
+    Exit codes: 0 all guests were adopted, 3 some guests differ from their manifests and were not
+    adopted.
     """
     if not names and not everything:
         raise typer.BadParameter("name the guests, or use --all")

@@ -43,10 +43,11 @@ OtherCluster = Annotated[
 
 
 def claim(name: Name, vmid: Vmid, *, given: OrderOptions) -> int:
-    """Connect an existing guest to a guest of the manifests that is missing.
+    """Tell qlop that an existing guest is the one that it reports as missing.
 
-    Only its owner mark is written. If the guest differs from its manifest, qlop then changes it
-    with the usual approvals.
+    Use this command, for example, after you have deleted the guest and restored its backup in PVE
+    under another VMID. qlop only writes its owner mark into the notes of the guest. If the guest
+    differs from its manifest, qlop then changes it with the usual approvals.
     """
     settings = options.settings_of(given.config, given.overrides)
     seen, cache = read_cluster.read(settings, references.QUESTIONS)
@@ -112,8 +113,9 @@ def not_ours(
 ) -> int:
     """Tell qlop that existing guests are not the missing guests of the manifests.
 
-    This has no end, and applies to exactly these guests (VMID and hardware id). If one of them
-    was removed from the manifests, qlop no longer manages it.
+    The order never expires. It applies only to exactly these guests, which qlop recognizes by
+    their VMID and hardware id. If one of these guests was removed from the manifests, qlop stops
+    managing that guest.
     """
     if not vmids and not cluster:
         raise typer.BadParameter("name the guests by VMID, or use --cluster")

@@ -50,7 +50,8 @@ Name = Annotated[
     str | None,
     typer.Argument(
         metavar="[NAME]",
-        help="A managed guest whose changes in PVE are to be kept, or a new guest to take in.",
+        help="A managed guest whose changes in PVE you want to keep, or an unmanaged"
+        " guest that needs a manifest.",
     ),
 ]
 Undone = Annotated[
@@ -58,14 +59,19 @@ Undone = Annotated[
 ]
 AllReplicas = Annotated[
     bool,
-    typer.Option("--all-replicas", help="With NAME: write the values although replicas differ."),
+    typer.Option(
+        "--all-replicas",
+        help="With NAME: write the values although the other replicas differ. All"
+        " replicas then get these values.",
+    ),
 ]
 Checkout = Annotated[
     Path | None,
     typer.Option(
         "--checkout",
         metavar="DIR",
-        help="With NAME: your clone of the manifests. By default that of the current directory.",
+        help="With NAME: your clone of the manifests. The default is the clone that"
+        " contains the current directory.",
     ),
 ]
 DryRun = Annotated[bool, typer.Option("--dry-run", help="Show the result, and write no file.")]
@@ -79,7 +85,11 @@ Nodes = Annotated[list[str] | None, typer.Option("--node", help="Guests on this 
 VmIds = Annotated[list[int] | None, typer.Option("--vmid", help="The guest with this VMID.")]
 Profiles = Annotated[
     list[str] | None,
-    typer.Option("--profile", help="Inherit from this profile; write only what differs from it."),
+    typer.Option(
+        "--profile",
+        help="Let the manifests inherit from this profile. They then contain only the"
+        " values that differ from it.",
+    ),
 ]
 Out = Annotated[
     Path | None,
@@ -87,14 +97,16 @@ Out = Annotated[
 ]
 GroupBy = Annotated[
     Grouping,
-    typer.Option("--group-by", help="Which guests share a file. By default each has its own."),
+    typer.Option(
+        "--group-by", help="Write one file for each guest, for each pool, or for each node."
+    ),
 ]
 Force = Annotated[
     bool,
     typer.Option(
         "--force",
-        help="Overwrite existing files. For a managed guest: write all its values, also over a"
-        " commit that is waiting.",
+        help="Overwrite existing files. For a managed guest, write all values that it"
+        " has in PVE, even if they overwrite a commit that still waits.",
     ),
 ]
 ClusterOption = Annotated[
@@ -130,10 +142,12 @@ def import_guests(
 ) -> int:
     """Write manifests for existing guests, and check that adopting them changes nothing.
 
-    For a managed guest, `qlop import NAME` writes what people have changed in PVE into its manifest.
-    The cluster is not changed, and nothing is committed. With several options, a guest has to match all of them.
-    0: all guests have a manifest, 3: some guests or changes were left out, with the reason, 1: no manifest
-    was written.
+    For a managed guest, `qlop import NAME` writes what people have changed in PVE into its
+    manifest. The command changes nothing in the cluster, and commits nothing. If you select guests
+    with several options, a guest must match all of them.
+
+    Exit codes: 0 all guests have a manifest, 3 some guests or changes were left out (the command
+    says why), 1 no manifest was written.
     """
     has_choice = bool(everything or pool or tag or node or vmid)
     _check_usage(name, has_choice=has_choice, is_for_one=bool(undone or all_replicas or checkout))

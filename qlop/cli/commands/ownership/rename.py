@@ -41,8 +41,8 @@ def rename(old: Old, new: New, *, given: OrderOptions) -> int:
     """Keep the guests of a service that was renamed in the manifests.
 
     Rename the service in its manifest first. The guests keep running, and keep their orders,
-    history, backups, firewall rules and routes. Owner marks that can't be written now are written
-    later.
+    history, backups, firewall rules and routes. If qlop can't update the owner mark in the notes
+    of a guest now, it does so later.
     """
     settings = options.settings_of(given.config, given.overrides)
     source, cache = read_cluster.read_complete(settings)
@@ -133,7 +133,7 @@ def rename_cluster(old: Old, new: New, *, given: OrderOptions) -> int:
     """Keep all guests after the cluster was renamed in the manifests.
 
     Write the new name into the Cluster manifest first. The guests keep running. Only their owner
-    marks are changed. Never use this for guests that another qlop manages.
+    marks are changed. Never use this command for guests that another qlop manages.
     """
     settings = options.settings_of(given.config, given.overrides)
     source, cache = read_cluster.read_complete(settings)

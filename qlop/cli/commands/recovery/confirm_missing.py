@@ -55,8 +55,10 @@ def confirm_missing(
 ) -> int:
     """Show the guests that do not exist, and confirm the list.
 
-    Required once after qlop was reinstalled or restored from a backup. Guests that have a backup
-    are not created: they stay missing until you restore them or run `qlop recreate`.
+    You need this command once after qlop was reinstalled or restored from a backup, because qlop
+    then can't tell a new guest from a lost one. After your confirmation, qlop creates the guests
+    that have no backup. Guests that have a backup stay missing until you restore them or run `qlop
+    recreate`.
     """
     result = _read(options.settings_of(given.config, given.overrides))
     assert result.source is not None, "_check has checked that the cluster was read"

@@ -35,8 +35,9 @@ IgnoresUnreadable = Annotated[
     bool,
     typer.Option(
         "--ignore-unreadable",
-        help="Do not check the VMID on backup storages that do not answer. If they have backups"
-        " of a deleted guest with this VMID, the retention may delete them.",
+        help="Continue although a backup storage does not answer. That storage may have"
+        " backups of a deleted guest with the same VMID, and the retention rules of the new"
+        " guest may then delete those backups.",
     ),
 ]
 OldYes = Annotated[bool, typer.Option("--yes-build-empty", hidden=True)]
@@ -55,8 +56,8 @@ def recreate(
 ) -> int:
     """Create a new, empty guest in place of a missing one.
 
-    If you need the data, restore the backup instead. This command shows how.
-    The order is valid for one creation, within an hour.
+    If you need the data of the guest, use `qlop restore` instead. The order is valid for one
+    creation, within an hour.
     """
     settings = options.settings_of(given.config, given.overrides)
     result, want, held = _read(settings, name)

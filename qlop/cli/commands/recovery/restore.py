@@ -41,8 +41,7 @@ Storage = Annotated[
     str,
     typer.Option(
         "--storage",
-        help="Restore all disks to this storage. By default each goes to the storage on which it"
-        " was.",
+        help="Restore all disks to this storage. By default, each disk returns to its old storage.",
     ),
 ]
 Swap = Annotated[
@@ -57,7 +56,8 @@ Undo = Annotated[
     bool,
     typer.Option(
         "--undo",
-        help="Return to the guest from before the last `--swap`, or the last version of its template.",
+        help="Bring back the old guest that was replaced by the last `--swap`, or by the"
+        " last new version of its template.",
     ),
 ]
 OldYes = Annotated[bool, typer.Option("--yes-replace", hidden=True)]
@@ -79,12 +79,14 @@ def restore(
 ) -> int:
     """Restore a guest from its backup.
 
-    A missing guest gets its old VMID. qlop then starts it and manages it again.
-    For an existing guest, the backup becomes a copy on the test network, for a day.
-    With `--swap` it replaces the guest. `--file` only fetches a file or a folder from the backup.
+    If the guest is missing, qlop restores it with its old VMID, starts it, and manages it again.
 
-    `--all` and `--node` show one plan for many missing guests, ask once, and wait for the result.
-    After an interruption, run the same command again.
+    If the guest still exists, qlop leaves it unchanged, and restores the backup as a copy on the
+    test network. The copy is kept for a day. To replace the guest by its backup, add `--swap`. To
+    get back only one file or folder, use `--file`.
+
+    `--all` and `--node` restore many missing guests. The command shows one plan for all of them,
+    asks once, and waits for the result. After an interruption, run the same command again.
     """
     if files != FileOptions():
         has_others = any((storage, swap, undo, confirmed, wait is not None, given.reason))

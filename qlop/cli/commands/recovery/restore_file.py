@@ -46,8 +46,8 @@ class FileOptions:
         typer.Option(
             "--file",
             metavar="PATH",
-            help="Fetch this file or folder from a backup on a Proxmox Backup Server. No guest is"
-            " changed. The guest may also be unmanaged or deleted: write its VMID.",
+            help="Fetch this file or folder from a backup on a Proxmox Backup Server. No"
+            " guest is changed. For an unmanaged or deleted guest, give its VMID as NAME.",
         ),
     ] = None
     only_lists: Annotated[
@@ -58,8 +58,8 @@ class FileOptions:
         typer.Option(
             "--to",
             metavar="FOLDER",
-            help="With --file: write into this folder. By default the current one. Nothing is"
-            " overwritten.",
+            help="With --file: write into this folder. The default is the current folder."
+            " Nothing is overwritten.",
         ),
     ] = None
     file_system: Annotated[

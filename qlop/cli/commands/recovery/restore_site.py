@@ -49,7 +49,8 @@ class SiteOptions:
         typer.Option(
             "--empty",
             metavar="NAME",
-            help="With --all or --node: create this guest or service without its data. Repeatable.",
+            help="With --all or --node: create this guest or service without its data. May"
+            " be given several times.",
         ),
     ] = None
     skip: Annotated[
@@ -57,13 +58,16 @@ class SiteOptions:
         typer.Option(
             "--skip",
             metavar="NAME",
-            help="With --all or --node: leave this guest or service missing. Repeatable.",
+            help="With --all or --node: leave this guest or service missing. May be given"
+            " several times.",
         ),
     ] = None
     dumps: Annotated[
         bool,
         typer.Option(
-            "--dumps", help="For missing guests: also restore verified dumps that are newer."
+            "--dumps",
+            help="For missing guests: also restore the verified database dumps that are"
+            " newer than the backup.",
         ),
     ] = False
     only: Annotated[
@@ -71,16 +75,18 @@ class SiteOptions:
         typer.Option(
             "--from",
             metavar="STORAGE",
-            help="Take the backup from this storage. By default the newest backup is taken, and"
-            " that on `backup.storage` comes before its synced copies.",
+            help="Use a backup on this storage. By default, qlop uses the newest backup. If"
+            " that backup was synced to several storages, qlop prefers `backup.storage` of the"
+            " manifest.",
         ),
     ] = ""
     ignores_unreadable: Annotated[
         bool,
         typer.Option(
             "--ignore-unreadable",
-            help="Take the newest readable backup, although a newer one may exist. A new VMID is"
-            " not checked on storages that do not answer.",
+            help="Continue although a backup storage does not answer. qlop uses the newest"
+            " backup that it can read, but a newer one may exist. qlop also can't check whether"
+            " that storage has backups with a new VMID.",
         ),
     ] = False
     ignores_disk_size: Annotated[
@@ -101,7 +107,9 @@ class SiteOptions:
     is_off: Annotated[
         bool,
         typer.Option(
-            "--old-servers-off", help="With --yes: the old servers are off, and never return."
+            "--old-servers-off",
+            help="With --yes: confirm that the old servers are off and will never start"
+            " again. Otherwise a guest could run twice, with the same address.",
         ),
     ] = False
 

@@ -19,7 +19,10 @@ def explain(
     overrides: options.Overrides = None,
     as_json: options.Json = False,
 ) -> int:
-    """Show the state of a guest, why it is held, what to do, and the source of each setting."""
+    """Show the state of a guest, why a change of it is not made, and what to do.
+
+    The command also shows which manifest or profile each setting of the guest comes from.
+    """
     if not fresh:
         reply = daemon_client.ask(options.socket_of(config, overrides), "explain", name)
         if reply is not None:

@@ -36,7 +36,8 @@ def promote(
 ) -> int:
     """Use the waiting commit in this cluster now, although it has not passed the previous ring.
 
-    This includes all commits before it. Signatures, approvals, windows and fuses still apply.
+    The cluster also gets all earlier commits. Signatures, approvals, windows and fuses still
+    apply.
     """
     reply = daemon_client.send(options.socket_of(config, overrides), commit, "promote")
     return daemon_client.show(reply or daemon_client.NO_DAEMON, as_json=False)

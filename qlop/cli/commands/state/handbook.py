@@ -14,7 +14,8 @@ Check = Annotated[
     bool, typer.Option("--check", help="Write nothing. The exit code is 2 if a file is outdated.")
 ]
 Incomplete = Annotated[
-    bool, typer.Option("--incomplete", help="Write it even if some guests can't be read.")
+    bool,
+    typer.Option("--incomplete", help="Write the handbook even if some guests can't be read."),
 ]
 
 
@@ -28,8 +29,9 @@ def handbook(
 ) -> int:
     """Write the handbook of the site as Markdown and HTML.
 
-    It has the inventory, the network, the dependencies, recovery objectives and proofs, a runbook
-    for each service, and a page on patient data. A file changes only if its facts have changed.
+    The handbook describes the hardware, the network and the dependencies. It has the recovery
+    objectives with their proofs, a runbook for each service, and a page on patient data. A file
+    changes only if its facts have changed.
     """
     from qlop.cli.handbook import directory, read_facts
     from qlop.model.reading import Known

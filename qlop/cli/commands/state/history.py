@@ -19,7 +19,10 @@ def history(
     overrides: options.Overrides = None,
     as_json: options.Json = False,
 ) -> int:
-    """Show past actions and orders."""
+    """Show what qlop has done, and which orders people have given.
+
+    An order is what a person has told qlop with a command, such as `qlop approve` or `qlop drain`.
+    """
     socket = options.socket_of(config, overrides)
     reply = daemon_client.ask(socket, "history", *([name] if name else []))
     if reply is not None:

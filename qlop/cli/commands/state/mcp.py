@@ -13,7 +13,10 @@ TokenFile = Annotated[
 ]
 Url = Annotated[str, typer.Option("--url", metavar="URL", help="Address of the daemon's page.")]
 CaFile = Annotated[
-    Path | None, typer.Option("--ca-file", metavar="FILE", help="Your own CA, for https.")
+    Path | None,
+    typer.Option(
+        "--ca-file", metavar="FILE", help="Certificate of your own CA, if the address uses https."
+    ),
 ]
 
 

@@ -88,12 +88,14 @@ GAUGES = (
     ),
     single(
         "backup_oldest_timestamp_seconds",
-        "Time of the newest usable backup of the guest where it is the oldest; 0 if none.",
+        "Time of the last usable backup of the guest that has gone longest without"
+        " one; 0 if there is none.",
         _oldest_backup,
     ),
     StatusGauge(
         "guest_backup_state",
-        "Always 1, for each guest with declared backups; the label is the state of the newest one.",
+        "Always 1, for each guest with declared backups; the label `state` is the"
+        " state of its newest backup.",
         (*GUEST, "state"),
         lambda status: (((*labels, one.state.value), 1) for labels, one in _backups(status)),
     ),

@@ -16,7 +16,8 @@ def _routes_down(status: Status) -> Series:
 GAUGES = (
     StatusGauge(
         "route_down",
-        "1 while no request works through a load balancer, and no down guest explains this.",
+        "1 while no request to the service works through a load balancer, unless"
+        " the cause is a guest that is down.",
         ("guest", "service"),
         _routes_down,
         after="node_down",

@@ -49,8 +49,15 @@ GAUGES = (
         ("node", "state"),
         _guests,
     ),
-    _of_drains("remaining_bytes", "Data of these guests to copy.", lambda one: one.copy_bytes),
     _of_drains(
-        "remaining_seconds", "Expected time until they have moved.", lambda one: one.expected_s
+        "remaining_bytes",
+        "Data that must still be copied for the drain of the node, or for the"
+        " return of its guests.",
+        lambda one: one.copy_bytes,
+    ),
+    _of_drains(
+        "remaining_seconds",
+        "Expected time until all guests have left the node, or have returned to it.",
+        lambda one: one.expected_s,
     ),
 )

@@ -60,7 +60,7 @@ _of_dumps = of_each("dump", ("dump",), lambda status: (((one.name,), one) for on
 GAUGES = (
     _of_dumps(
         "verified_timestamp_seconds",
-        "Time to which the newest verified dump restores the databases; 0 if none is known.",
+        "Time of the data in the newest verified dump; 0 if none is known.",
         lambda dump: timestamp(dump.verified_at),
     ),
     _of_dumps(

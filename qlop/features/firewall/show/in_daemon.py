@@ -21,13 +21,14 @@ GAUGES = (
     ),
     StatusGauge(
         "access_paths",
-        "Paths to the service, by the result of the last probes.",
+        "Number of connections to the service that probes try, by their last result.",
         ("service", "result"),
         _paths,
     ),
     StatusGauge(
         "access_internet_blocked_timestamp_seconds",
-        "When a probe last proved that the internet can't reach the service. 0: not proven.",
+        "When a probe last proved that the internet can't reach the service. The"
+        " value is 0 if no probe has proved that.",
         ("service",),
         lambda status: (((one.service,), timestamp(one.blocked_at)) for one in status.access),
     ),

@@ -74,7 +74,8 @@ GAUGES = (
     ),
     StatusGauge(
         "waf_finding_timestamp_seconds",
-        "Time of the last finding of the web application firewall for a service, 0 if there is none.",
+        "When a request to the service last matched a rule of the web application"
+        " firewall; 0 if none did.",
         ("guest", "service"),
         _last_findings,
     ),

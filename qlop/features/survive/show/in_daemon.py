@@ -50,7 +50,8 @@ _of_guests = of_each(
 GAUGES = (
     StatusGauge(
         "guest_survive_state",
-        "Always 1, for each guest with survive, ha or replication; the label says if it is ready.",
+        "Always 1, for each guest with survive, ha or replication; the label"
+        " `state` says whether the guest would survive the failure of its node.",
         (*GUEST, "state"),
         lambda now: (((one.guest, one.service, one.state.value), 1) for one in now.survive),
     ),

@@ -13,7 +13,7 @@ class Backup(ManifestModel):
     """Regular backups of all guests of the service. See [backups](backups.md)."""
 
     enabled: bool | None = Field(
-        None, description="`false`: no backups, also if a profile declares them."
+        None, description="`false` switches backups off, even if a profile declares them."
     )
     schedule: ScheduleText | None = Field(
         None, description="When backups are made. Required. Proxmox VE uses the time of its nodes."
@@ -33,8 +33,8 @@ class Backup(ManifestModel):
     )
     max_data_loss: field_types.Span | None = Field(
         None,
-        description="How old the newest backup may be (`26h`). If it is older, there is an alert."
-        " By default, one scheduled backup may be missing.",
+        description="How old the newest backup may be (`26h`). If it is older, there is an"
+        " alert. By default, the alert comes when more than one scheduled backup is missing.",
     )
     max_restore_time: field_types.Span | None = Field(
         None, description="How long a restore may take. If a restore test takes longer, it fails."

@@ -19,7 +19,9 @@ ConfigLine = Annotated[str, Matching(r"[a-z][ -~]{0,500}", "line for HAProxy (AS
 class PublishTls(FileSecret):
     """The certificate: a secret with the chain and the key (PEM), or `acme: true`."""
 
-    acme: Literal[True] | None = Field(None, description="Get it from `acme` of the balancer.")
+    acme: Literal[True] | None = Field(
+        None, description="Get the certificate from the CA that `acme` of the LoadBalancer names."
+    )
 
 
 class Publish(ManifestModel):
@@ -27,11 +29,15 @@ class Publish(ManifestModel):
 
     port: Port = Field(description="The port on which the guests answer.")
     host: HostName | None = Field(
-        None, description="The name that clients use; by default every other name."
+        None,
+        description="The host name that clients use. Without this key, the service gets the"
+        " requests for all names that no other service has.",
     )
     tls: PublishTls | None = Field(None, description="Serve HTTPS. This requires `host`.")
     listen: Port | None = Field(
-        None, description="The port for clients: by default 80, 443 with `tls`, `port` for `tcp`."
+        None,
+        description="The port to which clients connect. The default is 80, or 443 with `tls`."
+        " With `protocol: tcp`, the default is the value of `port`.",
     )
     protocol: Literal["http", "tcp"] | None = Field(None, description="`http` by default.")
     balancer: field_types.Name | None = Field(
@@ -42,7 +48,8 @@ class Publish(ManifestModel):
     )
     timeout: field_types.Seconds | None = Field(
         None,
-        description="How long to wait for data from a guest: by default `5m`, `8h` for `tcp`.",
+        description="How long the balancer waits for data from a guest. The default is `5m`, or"
+        " `8h` with `protocol: tcp`.",
     )
     drain_timeout: field_types.Seconds | None = Field(
         None, description="How long a change waits for running requests; `1m` by default."
@@ -62,7 +69,9 @@ class AcmeDns(ManifestModel):
     provider: Annotated[str, Matching(r"[a-z0-9-]{1,30}", "DNS provider of lego")] = Field(
         description="A provider that Debian's `lego` contains, such as `rfc2136`."
     )
-    credentials: FileSecret = Field(description="Its settings, as lines of `NAME=value`.")
+    credentials: FileSecret = Field(
+        description="A secret with the settings of the provider, as lines of `NAME=value`."
+    )
     resolver: field_types.Host | None = Field(
         None, description="A DNS server that shows the public zone; by default that of the guest."
     )
@@ -84,7 +93,11 @@ class Acme(ManifestModel):
     ca_certificate: str | None = Field(
         None, description="The root certificate (PEM) for the `directory` of a private CA."
     )
-    dns: AcmeDns | None = Field(None, description="By default the CA connects to port 80.")
+    dns: AcmeDns | None = Field(
+        None,
+        description="Prove the host names with DNS records. Without this key, the CA connects"
+        " to port 80 of the balancer.",
+    )
 
 
 class BalancerSettings(ManifestModel):

@@ -11,13 +11,15 @@ class RebalancePart(ManifestModel):
 
     window: field_types.Name | None = Field(
         None,
-        description="A name from `policy.windows`. Without it, only `qlop rebalance` moves VMs.",
+        description="The window of `policy.windows` in which qlop moves VMs by itself. Without"
+        " this key, only `qlop rebalance` moves VMs.",
     )
     min_gain: field_types.ShareOfWhole | None = Field(
         None,
-        description="How much a move must lower the assigned memory of the fuller node; 10% by default.",
+        description="qlop moves a VM only if that lowers the assigned share of memory on the"
+        " fuller node by at least this much; 10% by default.",
     )
     move_cost: field_types.ShareOfWhole | None = Field(
         None,
-        description="Additional gain that a move needs for each 100 GiB to copy; 10% by default.",
+        description="How much more a move must gain for each 100 GiB that it has to copy; 10% by default.",
     )

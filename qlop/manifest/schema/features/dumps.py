@@ -31,15 +31,15 @@ TablePattern = Annotated[
 
 
 class Recipients(ManifestModel):
-    """The public keys for which dumps are encrypted. Each private key decrypts them alone."""
+    """The public keys for which dumps are encrypted. One of the two private keys is enough to decrypt a dump."""
 
     test: Recipient = Field(
         description="Key with which qlop tests and restores dumps. Its private key is in the file"
         " of the setting `dumps.key_file`."
     )
     offline: Recipient = Field(
-        description="Key whose private key is not on qlop's machine, such as on paper in a safe."
-        " Without it, dumps are lost together with that machine."
+        description="Key whose private key is not on qlop's machine, such as on paper in a"
+        " safe. You need this key to decrypt the dumps if that machine is lost."
     )
 
 
@@ -60,7 +60,8 @@ class Destination(ManifestModel):
     directory: field_types.HostPath | None = Field(
         None,
         description="Directory on qlop's machine, which must exist. For a NAS, name a folder on"
-        " it, not the mount point: it is missing when the NAS is not mounted.",
+        " the NAS, not the mount point. That folder is missing when the NAS is not mounted, so"
+        " qlop can't fill the local disk by mistake.",
     )
     sftp: Sftp | None = Field(None, description="A folder of another machine.")
 
@@ -73,25 +74,27 @@ class DatabaseDumpSpec(ManifestModel):
         None, ge=1, description="Number of the guest, if the service has several."
     )
     engine: Literal["postgresql", "mariadb", "mysql"] = Field(
-        description="The database server. `mysql`, and `mariadb` with a server before 10.5, give"
-        " the plain level: rows are only counted, and a restore replaces no database."
+        description="The database server. For MySQL, and for MariaDB before 10.5, qlop makes"
+        " [plain dumps](dumps.md#mysql-and-old-mariadb). Their test compares only the number of"
+        " rows, and their restore can't replace a database."
     )
     databases: list[Annotated[str, Field(min_length=1)]] | None = Field(
         None, min_length=1, description="Databases to dump; all by default."
     )
     schedule: schedules.ScheduleText = Field(
-        description="When a dump is taken, in the time zone of the cluster. After downtime, a"
-        " missed dump is taken once."
+        description="When a dump is taken, in the time zone of the cluster. If qlop was not"
+        " running at that time, it takes one dump when it runs again."
     )
     keep: schedules.Keep | None = Field(
         None,
         description="Which dumps are kept; all by default. The newest verified dump always stays.",
     )
-    recipients: Recipients = Field(description="For whom dumps are encrypted.")
+    recipients: Recipients = Field(description="The public keys for which dumps are encrypted.")
     to: Destination = Field(description="Where dumps are kept.")
     test_on: field_types.Name = Field(
-        description="Service in whose first guest each dump is restored to verify it. It needs"
-        " the same major version of the database server, except at the plain level."
+        description="The service that tests the dumps. qlop restores each dump in its first"
+        " guest. That guest needs the same major version of the database server, except for"
+        " plain dumps."
     )
     max_data_loss: field_types.Span | None = Field(
         None,
@@ -99,7 +102,7 @@ class DatabaseDumpSpec(ManifestModel):
     )
     scratch_tables: list[TablePattern] | None = Field(
         None,
-        description="Tables whose rows nobody needs after a restore, such as `temporary*`. They are"
-        " not compared, and may change during a dump. A name can begin with the database of"
-        " MariaDB or MySQL, or the schema of PostgreSQL, and a dot.",
+        description="Tables whose rows nobody needs after a restore, such as `temporary*`. They"
+        " are not compared, and may change during a dump. You can also write `DATABASE.TABLE`"
+        " for MariaDB and MySQL, or `SCHEMA.TABLE` for PostgreSQL.",
     )

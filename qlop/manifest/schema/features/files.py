@@ -34,5 +34,7 @@ class GuestFile(ManifestModel):
         " the path of the new file.",
     )
     reload: UnitName | None = Field(
-        None, description="A systemd unit that is reloaded afterwards, or else restarted."
+        None,
+        description="A systemd unit that qlop reloads after the file has changed. A unit that"
+        " can't reload is restarted.",
     )

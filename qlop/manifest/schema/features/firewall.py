@@ -70,7 +70,8 @@ class NetworkProbe(ManifestModel):
         None, description="A managed VM with a guest agent and `curl`."
     )
     ssh: SshHost | None = Field(
-        None, description="An SSH server. The settings have the login, in `probe_ssh`."
+        None,
+        description="Name or address of an SSH server. qlop logs in with the setting `probe_ssh`.",
     )
     port: Port | None = Field(None, description="Port of the SSH server; 22 by default.")
 
@@ -79,14 +80,17 @@ class NamedNetwork(ManifestModel):
     """Addresses with a name, for `allowFrom`."""
 
     name: field_types.Name = Field(
-        description="Name. `qlop` has the machines on which qlop runs, `internet` all addresses."
+        description="Name of the network. Two names are special: `qlop` is for the machines on"
+        " which qlop runs, and `internet` means all addresses."
     )
     addresses: list[Addresses] | None = Field(
         None,
         max_length=200,
         description="Addresses and networks. Required, except for `internet`.",
     )
-    probe: NetworkProbe | None = Field(None, description="Where probes of this network start.")
+    probe: NetworkProbe | None = Field(
+        None, description="A machine in this network, from which qlop tests the firewall rules."
+    )
 
 
 class AllowedSource(ManifestModel):
@@ -104,12 +108,12 @@ class AllowedSource(ManifestModel):
 
 
 class AccessPart(ManifestModel):
-    """How `allowFrom` is applied and proved."""
+    """Whether `allowFrom` blocks connections, and how qlop tests it with probes (test connections)."""
 
     mode: Literal["report", "enforce"] | None = Field(
         None,
-        description="`report` (the default): other connections pass, and are logged. `enforce`:"
-        " they are dropped, after an approval.",
+        description="`report` (the default): connections that `allowFrom` does not list still"
+        " work, and are logged. `enforce`: they are dropped, after an approval.",
     )
     probe_ports: list[Port] | None = Field(
         None,

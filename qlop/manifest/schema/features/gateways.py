@@ -65,7 +65,7 @@ class VpnSettings(ManifestModel):
     key: FileSecret = Field(description="Private key of the gateway, from `qlop vpn new-key`.")
     public_key: PublicKey = Field(description="Public key of the gateway.")
     subnet: Addresses = Field(
-        description="IPv4 network of the peers. The gateway has its first address."
+        description="IPv4 network of the peers. The gateway gets the first address of this network."
     )
     routes: list[str] = Field(
         min_length=1,

@@ -28,11 +28,14 @@ class LoadTest(ManifestModel):
     path: Annotated[str, field_types.Matching(r"^/[!-~]*$", "path, such as /login")] | None = (
         Field(
             None,
-            description="Without `script`: what each user requests twice a second; `/` by default.",
+            description="Without `script`: the path that each virtual user requests twice a second;"
+            " `/` by default.",
         )
     )
     script: str | None = Field(
-        None, description="The text of a k6 script, at most 32 KiB. `__ENV.BASE_URL` is the guest."
+        None,
+        description="The text of a k6 script, at most 32 KiB. In the script, `__ENV.BASE_URL`"
+        " is the address of the guest.",
     )
     users: int | None = Field(None, ge=1, le=5000, description="Virtual users; 50 by default.")
     duration: field_types.Seconds | None = Field(
@@ -44,7 +47,8 @@ class LoadTest(ManifestModel):
     )
     production: bool | None = Field(
         None,
-        description="Send the load to the first guest in use, in a maintenance window. By default it goes to a copy.",
+        description="Test the first real guest of the service, in a maintenance window. By"
+        " default, qlop tests a copy of the guest.",
     )
     runner: field_types.Name | None = Field(
         None, description="With `production`: the managed VM that runs k6."

@@ -54,8 +54,8 @@ class RestoreTestSpec(ManifestModel):
     measure: list[Literal["reboot", "bad-change"]] | None = Field(
         None,
         description="More recoveries to measure on the copy, after the restore. `reboot`: qlop"
-        " reboots the copy. `bad-change`: qlop disconnects its network, and undoes this when a check"
-        " fails.",
+        " reboots the copy. `bad-change`: qlop disconnects the network of the copy, and"
+        " connects it again when a health check fails.",
     )
 
 

@@ -35,16 +35,21 @@ class Provision(ManifestModel):
         None, description="Further files and folders for the guest, such as `provision/roles`."
     )
     vars: dict[VariableName, Any] | None = Field(
-        None, description="Variables. A script gets them in its environment. No secrets."
+        None,
+        description="Variables for the playbooks. A script gets them in its environment. Put"
+        " passwords into `secrets`, not here.",
     )
     secrets: dict[VariableName, FileSecret] | None = Field(
         None, description="Variables with secret values: `db_password: {secret: simrs-db}`."
     )
     groups: list[GroupName] | None = Field(
-        None, description="Groups of the guest in the inventory, besides that of its service."
+        None,
+        description="More Ansible groups for the guest. The guest is always in the group of its service.",
     )
     timeout: field_types.Seconds | None = Field(
-        None, description="After this time a run is ended, and has failed; 30m by default."
+        None,
+        description="qlop stops a run that takes longer than this, and reports it as failed;"
+        " 30m by default.",
     )
     drift: Literal["report", "correct", "ignore"] | None = Field(
         None,

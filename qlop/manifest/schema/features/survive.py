@@ -5,7 +5,7 @@ from pydantic import Field
 from qlop.manifest.schema.base import ManifestModel
 from qlop.manifest.schema.values import field_types
 
-_OFF = "`false`: off, also if a profile declares it."
+_OFF = "`false` switches this feature off, even if a profile declares it."
 
 
 class Survive(ManifestModel):
@@ -13,7 +13,9 @@ class Survive(ManifestModel):
 
     enabled: bool | None = Field(None, description=_OFF)
     max_data_loss: field_types.Span | None = Field(
-        None, description="The data of how much time a failover may lose (`5m`). Required."
+        None,
+        description="How much data the guest may lose when its node fails. `5m` means the data"
+        " of the last five minutes. Required.",
     )
 
 
@@ -25,7 +27,10 @@ class Ha(ManifestModel):
         None, ge=0, le=10, description="How often PVE repeats a failed start; 1 by default."
     )
     max_relocate: int | None = Field(
-        None, ge=0, le=10, description="How many other nodes PVE tries then; 1 by default."
+        None,
+        ge=0,
+        le=10,
+        description="On how many other nodes PVE tries to start the guest after that; 1 by default.",
     )
 
 
@@ -35,8 +40,8 @@ class Replication(ManifestModel):
     enabled: bool | None = Field(None, description=_OFF)
     every: field_types.Span | None = Field(
         None,
-        description="The interval. It must divide an hour or a day. By default it follows from"
-        " `survive`, or is `15m`.",
+        description="The time between two replications. It must divide an hour or a day evenly,"
+        " as `10m` and `2h` do. By default, qlop calculates it from `survive`, or uses `15m`.",
     )
     nodes: list[field_types.NodeRef] | None = Field(
         None,

@@ -33,13 +33,15 @@ class TemplateSpec(ManifestModel):
         " reached. Without `address`, they use DHCP.",
     )
     dns: hardware.Dns | None = Field(
-        None, description="Name resolution there; by default that in `defaults` of the Cluster."
+        None,
+        description="DNS settings for builds and tests; by default those in `defaults` of the Cluster.",
     )
     packages: list[Package] | None = Field(
         None, description="Packages to install, besides the guest agent."
     )
     user_data: TemplateUserData | None = Field(
-        None, description="Text for cloud-init, or its file in `provision/`. No secrets."
+        None,
+        description="Text for cloud-init, or its file in `provision/`. It must not contain secrets.",
     )
     provision: Provision | None = Field(
         None, description="Playbooks or a script, which run last. See [software](software.md)."
@@ -48,7 +50,9 @@ class TemplateSpec(ManifestModel):
         None, max_length=10, description="Checks that a clone must pass. See [health](health.md)."
     )
     renew: ScheduleText | None = Field(
-        None, description="When a new version is built, besides after a change of this document."
+        None,
+        description="A schedule on which qlop builds a new version. A change of this document"
+        " always builds one.",
     )
     memory: field_types.Memory | None = Field(None, description="Memory; 1GiB by default.")
     cpu: hardware.Cpu | None = Field(

@@ -93,13 +93,18 @@ class PciDevice(OptionsModel):
     ) = Field(None, description=_SLOT.format("hostpci"))
     mapping: _MappingName | None = Field(None, description="Name of a PCI mapping in PVE.")
     host: Annotated[str, Matching(f"^{_PCI}(;{_PCI})*$", "PCI address (0000:01:00.0)")] | None = (
-        Field(None, description="Raw address; without `.0` for all functions. Only root sets it.")
+        Field(
+            None,
+            description="The PCI address on the node. To pass all functions of the device, leave"
+            " out the ending `.0`. Only root@pam can set this, not an API token.",
+        )
     )
     pcie: bool | None = Field(None, description="PCI Express; requires `machine: q35`.")
     primary_gpu: bool | None = Field(None, description="The primary graphics card (`x-vga`).")
     rombar: bool | None = Field(None, description="The guest sees the ROM; `true` by default.")
     romfile: Annotated[str, Matching(r"^[!-+\--:<>-~]+$", "name of a file")] | None = Field(
-        None, description="A ROM in `/usr/share/kvm`. Only root sets it."
+        None,
+        description="A ROM in `/usr/share/kvm`. Only root@pam can set this, not an API token.",
     )
     legacy_igd: bool | None = Field(None, description="Legacy mode of Intel's graphics.")
     mdev: Annotated[str, Matching(r"^[\w-]+$", "type of a mediated device")] | None = Field(
@@ -108,8 +113,12 @@ class PciDevice(OptionsModel):
     driver: Literal["vfio", "keep"] | None = Field(None, description="Driver on the node.")
     vendor_id: _HexId | None = Field(None, description="Vendor id that the guest sees.")
     device_id: _HexId | None = Field(None, description="Device id that the guest sees.")
-    sub_vendor_id: _HexId | None = Field(None, description="The same for the subsystem's vendor.")
-    sub_device_id: _HexId | None = Field(None, description="The same for the subsystem's device.")
+    sub_vendor_id: _HexId | None = Field(
+        None, description="Subsystem vendor id that the guest sees."
+    )
+    sub_device_id: _HexId | None = Field(
+        None, description="Subsystem device id that the guest sees."
+    )
 
 
 class UsbDevice(ManifestModel):
@@ -123,7 +132,7 @@ class UsbDevice(ManifestModel):
         Field(
             None,
             description="`spice`, or a raw device: its id (`046d:c52b`) or its port (`1-2`). Only"
-            " root sets a raw device.",
+            " root@pam can set a raw device, not an API token.",
         )
     )
     usb3: bool | None = Field(None, description="USB 3, for machines before version 7.1.")
@@ -162,7 +171,8 @@ class CdDrive(OptionsModel):
         Annotated[str, Matching(r"^[a-zA-Z][\w.-]*:iso/[^,=\t\n]+$", "ISO file (local:iso/x.iso)")]
         | None
     ) = Field(
-        None, description="The medium; `none` ejects it. Without this key, any medium may stay."
+        None,
+        description="The medium; `none` ejects it. Without this key, qlop does not change the medium.",
     )
 
 
@@ -174,7 +184,7 @@ class Audio(ManifestModel):
 
 
 class Spice(ManifestModel):
-    """Enhancements of SPICE. Only root sets them."""
+    """Enhancements of SPICE. Only root@pam can set these, not an API token."""
 
     folder_sharing: bool | None = Field(None, description="Share a folder of the client.")
     video_streaming: Literal["off", "all", "filter"] | None = Field(
@@ -183,7 +193,7 @@ class Spice(ManifestModel):
 
 
 class ContainerDevice(OptionsModel):
-    """A device file of the node. Only root sets it."""
+    """A device file of the node. Only root@pam can set this, not an API token."""
 
     removable = keys("uid gid mode")
 

@@ -42,7 +42,9 @@ class Cpu(OptionsModel):
         None, description="VM: the vendor of Hyper-V that Windows sees."
     )
     affinity: Cores | None = Field(
-        None, description="VM: the cores of the node that it runs on (`0-3,8`). Only root sets it."
+        None,
+        description="VM: the cores of the node on which the VM may run (`0-3,8`). Only root@pam"
+        " can set this, not an API token.",
     )
     limit: float | None = Field(
         None,
@@ -73,10 +75,12 @@ class EfiDisk(ManifestModel):
         None, description="Format on file-based storage, for a new disk."
     )
     type: pve_limits.EfiType | None = Field(
-        None, description="Type; `4m` is required for Secure Boot. Fixed at creation."
+        None,
+        description="Type; `4m` is required for Secure Boot. Can't be changed after the creation.",
     )
     pre_enrolled_keys: bool | None = Field(
-        None, description="With the Secure Boot keys enrolled. Fixed at creation."
+        None,
+        description="With the Secure Boot keys enrolled. Can't be changed after the creation.",
     )
 
 
@@ -85,7 +89,7 @@ class Tpm(ManifestModel):
 
     storage: field_types.StorageRef | None = Field(None, description="Storage for its state.")
     version: pve_limits.TpmVersion | None = Field(
-        None, description="`v2.0` for Windows 11. Fixed at creation."
+        None, description="`v2.0` for Windows 11. Can't be changed after the creation."
     )
 
 
@@ -129,7 +133,8 @@ class Disk(OptionsModel):
     )
     host_path: field_types.HostPath | None = Field(
         None,
-        description="A disk of the node instead of a volume (`/dev/disk/by-id/…`). Only root sets it.",
+        description="A disk of the node instead of a volume (`/dev/disk/by-id/…`). Only"
+        " root@pam can set this, not an API token.",
     )
     shared: bool | None = Field(
         None, description="The `hostPath` exists on every node, so that the VM can migrate."
@@ -192,8 +197,7 @@ class MountPoint(RootFs):
     host_path: field_types.HostPath | None = Field(
         None,
         description="A directory of the node instead of a volume. `{index}`, `{name}` and"
-        " `{service}` are replaced. PVE allows this to root@pam only, not to"
-        " API tokens.",
+        " `{service}` are replaced. Only root@pam can set this, not an API token.",
     )
     volume: field_types.Volume | None = Field(
         None, description="An [existing volume](changes.md#existing-volumes) instead of a new one."
@@ -239,14 +243,16 @@ class Network(OptionsModel):
         None,
         description="MAC address, or a list with one for each guest; by default PVE chooses it.",
     )
-    firewall: bool | None = Field(None, description="Apply the guest's firewall rules to it.")
-    rate: float | None = Field(None, gt=0, description="MB/s at most.")
+    firewall: bool | None = Field(
+        None, description="Apply the firewall rules of the guest to this interface."
+    )
+    rate: float | None = Field(None, gt=0, description="Speed limit in MB/s.")
     mtu: int | None = Field(
         None,
         ge=1,
         le=pve_limits.CONTAINER_MTU_MAX,
-        description="MTU; for a VM `1` is that of the bridge, for a container the minimum is"
-        f" {pve_limits.CONTAINER_MTU_MIN}.",
+        description="The MTU. For a VM, `1` means the MTU of the bridge. For a container, the"
+        f" minimum is {pve_limits.CONTAINER_MTU_MIN}.",
     )
     queues: int | None = Field(
         None, ge=0, le=pve_limits.QUEUES_MAX, description="VM: packet queues (virtio)."
@@ -286,8 +292,9 @@ class CloudInit(OptionsModel):
     )
     slot: field_types.DiskSlot | None = Field(
         None,
-        description="Slot of the drive. By default an existing drive stays where it is. A new one"
-        " gets `scsi30` with q35 or OVMF, otherwise and for Windows `ide2`, or the next free slot.",
+        description="Slot of the drive. By default an existing drive stays where it is. A new"
+        " drive gets `scsi30` if the VM has q35 or OVMF and does not run Windows. Other VMs get"
+        " `ide2`. If the slot is in use, qlop chooses the next free one.",
     )
     user: field_types.UserName | None = Field(None, description="User that gets the keys.")
     password: Password | None = Field(None, description="Password of this user, from a secret.")
@@ -301,9 +308,9 @@ class CloudInit(OptionsModel):
     user_data: ServiceUserData | None = Field(
         None,
         description="[Text for the first boot](templates.md#user-data), or its file in"
-        " `provision/`. Or a snippet that replaces everything PVE would write"
-        " (`local:snippets/user.yaml`); in its name `{index}`, `{name}` and `{service}`"
-        " are replaced.",
+        " `provision/`. You can also name a snippet (`local:snippets/user.yaml`), which"
+        " replaces all user data that PVE would write. In the name of the snippet, `{index}`,"
+        " `{name}` and `{service}` are replaced.",
     )
     vendor_data: field_types.Volume | None = Field(
         None, description="A snippet with additional data (`local:snippets/vendor.yaml`)."
@@ -364,8 +371,8 @@ class Container(OptionsModel):
 
     unprivileged: bool | None = Field(
         None,
-        description="Run unprivileged, with mapped user ids; PVE does by default. Fixed at"
-        " creation.",
+        description="Run unprivileged, with mapped user ids; PVE does by default. Can't be"
+        " changed after the creation.",
     )
     features: Features | None = Field(None, description="Additional privileges.")
     ssh_keys: list[field_types.SshKey] | None = Field(
@@ -379,15 +386,18 @@ class Container(OptionsModel):
         " only at creation from an archive.",
     )
     arch: pve_limits.Architecture | None = Field(
-        None, description="Architecture of the archive. Fixed at creation."
+        None, description="Architecture of the archive. Can't be changed after the creation."
     )
     devices: list[ContainerDevice] | None = Field(
-        None, description="All [device files](changes.md#devices) of the node: others are removed."
+        None,
+        description="The [device files](changes.md#devices) of the node that the container"
+        " gets. qlop removes those that are not in this list.",
     )
     lxc: list[LxcLine] | None = Field(
         None,
-        description="All raw lines of LXC (`lxc.idmap = u 0 100000 65536`): others are removed."
-        " Only root sets them.",
+        description="Raw lines of the LXC configuration, such as `lxc.idmap = u 0 100000"
+        " 65536`. Lines that are not in this list are removed. Only root@pam can set these, not"
+        " an API token.",
     )
     timezone: field_types.TimeZone | None = Field(None, description="`Asia/Jakarta`, or `host`.")
     console: bool | None = Field(None, description="Attach a console.")
@@ -399,10 +409,12 @@ class Container(OptionsModel):
     )
     env: dict[str, VariableField] | None = Field(
         None,
-        description="Variables, added to those of the image: `NAME: text` or `NAME: {secret: db}`."
-        " An overridden value, also a password, stays in `QLOP_ORIGINAL_NAME`, which you may delete."
-        " A variable that leaves this mapping gets that value again, or is removed; `{}`"
-        " removes the last one. A rollback keeps the new value of a secret. Needs PVE 9.1.",
+        description="Environment variables, in addition to those of the image: `NAME: text` or"
+        " `NAME: {secret: db}`. If you override a variable, qlop saves its old value in the"
+        " variable `QLOP_ORIGINAL_NAME`, even if that value is a password. You may delete that"
+        " copy. If you remove a variable from this mapping, it gets its old value again, or is"
+        " removed if it had none. To remove the last variable, write `{}`. A rollback keeps the"
+        " new value of a secret. Needs PVE 9.1.",
     )
     entrypoint: Entrypoint | None = Field(
         None,

@@ -73,7 +73,8 @@ UnitName = Annotated[
 class Heal(ManifestModel):
     """What qlop does with a guest if this check has failed.
 
-    The steps are taken in the order of the keys, each only if the one before has not helped.
+    qlop tries `restartUnit`, `restart` and `reset` in this order, as far as you have set them. It
+    takes a step only if the step before has not helped.
     """
 
     mode: Annotated[Literal["report", "act"], field_types.ReportWas("observe")] | None = Field(
@@ -96,8 +97,8 @@ class Heal(ManifestModel):
     )
     not_during: list[WindowOrName] | None = Field(
         None,
-        description="Times without healing: names from the cluster's `policy.windows`, or windows"
-        " of its own.",
+        description="Times in which qlop does not heal the guest. Write names from the"
+        " cluster's `policy.windows`, or define windows here.",
     )
 
 
@@ -106,32 +107,35 @@ _Words = Annotated[list[_Text], Field(min_length=1, max_length=50)]
 
 
 class Check(ManifestModel):
-    """A health check: exactly one of the first six keys."""
+    """A health check. Write exactly one of `running`, `agent`, `tcp`, `http`, `command` and `query`."""
 
     model_config = ConfigDict(json_schema_extra={"minProperties": 1})
 
     running: Literal[True] | None = Field(
-        None, description="The guest is running. This needs no request."
+        None, description="The check passes while PVE reports that the guest is running."
     )
     agent: Literal[True] | None = Field(
         None,
-        description="VM: the guest agent answers. This is slower than the others, because it"
-        " is a call of PVE.",
+        description="VM: the guest agent answers. This check is slower than the others, because"
+        " it goes through the API of PVE.",
     )
     tcp: Tcp | None = Field(None, description="The guest accepts a TCP connection.")
     http: Http | None = Field(None, description="The guest answers an HTTP request.")
     command: Annotated[_Words, field_types.Shorthand()] | None = Field(
         None,
-        description="A line for `sh`, or a program with its arguments, ends with the status 0. In a"
-        " VM it runs as root, through the guest agent. In a container it runs over SSH.",
+        description="A line for `sh`, or a list with a program and its arguments. The check"
+        " passes if the command ends with status 0. In a VM, the command runs as root, through"
+        " the guest agent. In a container it runs over SSH.",
     )
     query: _Text | None = Field(
         None,
-        description="The database server runs this SQL without an error: `SELECT 1`. It runs over"
-        " SSH, with the client that the guest has, or that of the service's DatabaseDump.",
+        description="An SQL query, such as `SELECT 1`. The check passes if the database server"
+        " runs it without an error. qlop logs in over SSH, and uses the database client that"
+        " the guest has, or the client of the service's DatabaseDump.",
     )
     interval: field_types.Seconds | None = Field(
-        None, description="How often; 10s by default, 30s for `command` and `query`."
+        None,
+        description="The time between two checks; 10s by default, 30s for `command` and `query`.",
     )
     timeout: field_types.Seconds | None = Field(
         None, description="How long an answer may take; 5s by default."
@@ -140,18 +144,20 @@ class Check(ManifestModel):
         None,
         ge=1,
         le=100,
-        description="Consecutive failures after which the check has failed; 3 by default.",
+        description="How many attempts in a row must fail before qlop reports the check as"
+        " failed; 3 by default.",
     )
     successes: int | None = Field(
         None,
         ge=1,
         le=100,
-        description="Consecutive successes after which the check has recovered; 1 by default.",
+        description="How many attempts in a row must succeed before qlop reports the check as"
+        " passing again; 1 by default.",
     )
     start_period: field_types.Seconds | None = Field(
         None,
-        description="Time after a start or a change in which failures don't count; 60s by"
-        " default.",
+        description="How long qlop ignores failures after a start or a change of the guest; 60s"
+        " by default.",
     )
     heal: Heal | None = Field(
         None,
@@ -168,11 +174,10 @@ class Update(ManifestModel):
 
     order: Literal["stop-first", "start-first"] | None = Field(
         None,
-        description="How a guest is replaced by a new one. `stop-first` (the default): the"
-        " old guest is stopped before the new one starts. `start-first`: the new"
-        " guest is running and healthy before the old one is stopped; not"
-        " possible if both would share a fixed address or MAC, a `vmid` or a"
-        " persistent disk.",
+        description="How a guest is replaced by a new one. `stop-first` (the default): the old"
+        " guest is stopped before the new one starts. `start-first`: the new guest is running"
+        " and healthy before the old one is stopped. `start-first` is not possible if both"
+        " guests would share a fixed address or MAC, a `vmid` or a persistent disk.",
     )
     canary: int | None = Field(
         None,
@@ -182,29 +187,32 @@ class Update(ManifestModel):
         " with `source.clone.follow`.",
     )
     pause_after_canary: field_types.Seconds | None = Field(
-        None, description="Pause after these guests; 0s by default."
+        None,
+        description="How long qlop waits after the `canary` guests, before it changes the"
+        " others; 0s by default.",
     )
     batch_size: int | None = Field(
         None,
         ge=1,
         le=1000,
-        description="Number of guests changed at the same time after that; 1 by default.",
+        description="How many of the remaining guests are changed at the same time; 1 by default.",
     )
     max_unavailable: int | None = Field(
         None,
         ge=0,
-        description="Number of guests of the service that may be down at the same time for a"
-        " change, whatever the cause; 1 by default, `0` for none.",
+        description="How many guests of the service may be down at the same time. A change"
+        " waits if it would exceed this number, whatever the reason why the other guests are"
+        " down; 1 by default, `0` for none.",
     )
     progress_deadline: field_types.Seconds | None = Field(
         None,
-        description="Time after the last action in which a step must be complete and healthy;"
-        " afterwards the rollout counts as stalled; 15m by default.",
+        description="How long a step may need after its last action to become complete and"
+        " healthy; 15m by default. After that time, qlop reports the rollout as stalled.",
     )
     ready_after: field_types.Seconds | None = Field(
         None,
-        description="Time after a start in which a guest without `health` checks counts as"
-        " not ready; 60s by default, `0s` to disable.",
+        description="How long qlop waits after a start before it assumes that a guest without"
+        " `health` checks is ready; 60s by default, `0s` to disable.",
     )
 
 

@@ -60,8 +60,8 @@ class Snapshots(ManifestModel):
     )
     retain: Keep | None = Field(
         None,
-        description="How many scheduled snapshots are kept: 24 and 7 days at most; the last 7 by"
-        " default.",
+        description="Which scheduled snapshots are kept; the last 7 by default. You can keep at"
+        " most 24 snapshots, for at most 7 days.",
     )
 
 
@@ -73,8 +73,9 @@ class Shutdown(ManifestModel):
     )
     then_stop: bool | None = Field(
         None,
-        description="After the timeout, stop the guest by force. Otherwise it keeps running,"
-        " and qlop asks. In a reboot, PVE stops a container by force after the timeout in any case.",
+        description="After the timeout, stop the guest by force. Without this key, the guest"
+        " keeps running, and qlop asks you. During the reboot of a container, PVE always stops"
+        " it by force after the timeout.",
     )
 
 
@@ -87,7 +88,7 @@ class ImpactPolicy(ManifestModel):
     """The policy for each impact on the users of a guest.
 
     A stricter policy also applies to all higher impacts: with `hot: ask`, reboots need an approval
-    too. `disconnect` is independent of reboots.
+    too. The policies for `disconnect` and `reboot` do not affect each other.
     """
 
     none: Word | None = Field(None, description="No effect on users; `do` by default.")
@@ -117,37 +118,41 @@ class ImpactPolicy(ManifestModel):
 class Changes(ManifestModel):
     """Which changes qlop makes, and when.
 
-    `do`: at once. `window`: in a maintenance window. `ask`: after an approval of exactly this
-    action (`qlop approve`). `report`: never, but the difference is reported. `ignore`: the value is
-    not compared.
+    With `do`, qlop makes a change at once. With `window`, it waits for a maintenance window, and
+    with `ask` for `qlop approve`. With `report`, it never makes the change, but reports the
+    difference. With `ignore`, it does not compare the value. For example, `changes: {impact:
+    {reboot: window}}` lets all changes that need a reboot wait for a window.
     """
 
-    impact: ImpactPolicy | None = Field(None, description="By the impact of the change.")
+    impact: ImpactPolicy | None = Field(
+        None, description="The policy for each impact that a change can have, such as a reboot."
+    )
     fields: dict[str, FieldWord] | None = Field(
         None,
-        description="By the field that changes; this has priority over `impact`. Options as"
-        " plans name them (`memory`, `net0`, `net0.rate`, `scsi0.size`), and"
-        " `power` (starting and stopping; by default a guest is started at once,"
-        " and stopping one that was meant to run needs an approval), `placement`"
-        " (moving), `pool`, `provision` (playbooks)"
-        " and `replace` (creating a new guest in its place).",
+        description="The policy for single fields, such as `{memory: window}`. It has priority"
+        " over `impact`. A field is an option of PVE (`memory`, `net0`, `net0.rate`,"
+        " `scsi0.size`), or one of these words: `power` (starting and stopping), `placement`"
+        " (moving to another node), `pool`, `provision` (playbooks) and `replace` (creating a"
+        " new guest in place of the old one). By default, qlop starts a guest at once, and asks"
+        " before it stops a guest that was meant to run.",
     )
     removed: Literal["keep", "restore"] | None = Field(
         None,
-        description="What happens if a key is removed from the manifest, as by `git revert`."
-        " `restore`: the guest gets the value that it had before the key was added."
-        " `keep` (default): the value stays, and qlop names it.",
+        description="What happens if you remove a key from the manifest, for example with `git"
+        " revert`. `restore`: the guest gets the value that it had before the key was added."
+        " `keep` (default): the guest keeps the value, and qlop tells you so.",
     )
     by_hand: Literal["ask", "undo"] | None = Field(
         None,
-        description="What happens if somebody changes a value of the manifest in PVE, or shuts the"
-        " guest down there. `ask`: the change stays until a person keeps it (`qlop import NAME`) or"
-        " undoes it (`qlop approve NAME`). `undo` (default): qlop undoes it like any other"
-        " difference, and says so.",
+        description="What happens if somebody uses PVE to change a value that the manifest"
+        " sets, or to shut the guest down. `ask`: the change stays until a person keeps it"
+        " (`qlop import NAME`) or undoes it (`qlop approve NAME`). `undo` (default): qlop"
+        " undoes the change like any other difference, and reports that it did.",
     )
     write_ahead: bool | None = Field(
         None,
-        description="Write a change that needs a reboot at once, so that a reboot in PVE applies"
-        " it. A crash then applies it too, without an approval. Default: `false`, the change is"
-        " written right before its reboot.",
+        description="If a change needs a reboot, write it to PVE at once as a pending change,"
+        " so that any reboot applies it. A start after a crash then also applies the change,"
+        " without an approval. With `false` (the default), qlop writes the change right before"
+        " its own reboot.",
     )

@@ -91,8 +91,9 @@ class Download(ManifestModel):
     )
     format: Literal["qcow2", "raw", "vmdk"] | None = Field(
         None,
-        description="Format of a disk image whose first bytes do not show it; by default its ending."
-        " `.img` counts as `qcow2`, and as `raw` if it is compressed.",
+        description="Format of the disk image, if qlop can't recognize it from the first bytes"
+        " of the file. By default, the ending of the file name decides. For `.img`, qlop"
+        " assumes `qcow2`, or `raw` if the file is compressed.",
     )
 
 
@@ -144,9 +145,9 @@ class Clone(ManifestModel):
 
     template: field_types.TemplateRef | None = Field(
         None,
-        description="Name of a Template document, or VMID or name of a template in PVE. With a"
-        " name, a template on the chosen node"
-        " is preferred; otherwise one whose disks that node can reach. Required.",
+        description="Name of a Template document, or VMID or name of a template in PVE. If"
+        " several templates have this name, qlop prefers the one on the node of the new guest,"
+        " and then one whose disks that node can reach. Required.",
     )
     full: bool | None = Field(
         None,
@@ -159,9 +160,9 @@ class Clone(ManifestModel):
     )
     follow: bool | None = Field(
         None,
-        description="Replace the guests when the Template has a new version: one guest first, in"
-        " the maintenance windows, without an approval. **Data on the system disk is not kept.**"
-        " Requires `whenMissing: recreate`. `false` by default.",
+        description="Replace the guests when the Template has a new version. qlop begins with"
+        " one guest, works in the maintenance windows, and asks for no approval. **Data on the"
+        " system disk is not kept.** Requires `whenMissing: recreate`. `false` by default.",
     )
 
 
@@ -175,15 +176,15 @@ class BackupSource(ManifestModel):
     )
     storage: field_types.StorageRef | None = Field(
         None,
-        description="Storage for all disks; by default each goes to the storage on which it was.",
+        description="Storage for all disks; by default each disk returns to its old storage.",
     )
 
 
 class Source(ManifestModel):
-    """How the guest is created: exactly one of these keys.
+    """How the guest is created. Write exactly one of these keys.
 
-    If you change the source of an existing guest, it is replaced by a new one. This needs an
-    approval, unless `changes` allows it.
+    If you change the source of an existing guest, qlop replaces the guest by a new one. The
+    replacement needs an approval, unless `changes` allows it.
     """
 
     model_config = ConfigDict(json_schema_extra={"maxProperties": 1})
@@ -191,7 +192,7 @@ class Source(ManifestModel):
     clone: Clone | None = Field(None, description="Clone a template.")
     image: DiskImage | None = Field(
         None,
-        description="VM: a disk image that becomes the first disk of `disks`: a volume"
+        description="VM: a disk image that becomes the first disk of `disks`. Write a volume"
         " (`local:import/debian.qcow2`), a download, or a short name (`debian-13`). For a short"
         " name qlop builds a template with the guest agent. See [templates](templates.md).",
     )
@@ -202,7 +203,7 @@ class Source(ManifestModel):
     )
     archive: Archive | None = Field(
         None,
-        description="Container: a template archive: a volume"
+        description="Container: a template archive. Write a volume"
         " (`local:vztmpl/debian-12-standard_12.7-1_amd64.tar.zst`), a download, or a short name"
         " (`debian-13`).",
     )

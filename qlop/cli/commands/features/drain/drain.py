@@ -40,7 +40,12 @@ Unmanaged = Annotated[
     typer.Option("--include-unmanaged", help="Also move unmanaged guests, after a confirmation."),
 ]
 Yes = Annotated[
-    bool, typer.Option("--yes", "-y", help="Do not ask. Restarts then wait for `qlop approve`.")
+    bool,
+    typer.Option(
+        "--yes",
+        "-y",
+        help="Do not ask. Guests that need a restart to move then wait for `qlop approve`.",
+    ),
 ]
 NoWait = Annotated[
     bool, typer.Option("--no-wait", help="Give the order, and do not show the progress.")
@@ -49,7 +54,8 @@ Stay = Annotated[
     bool,
     typer.Option(
         "--stay",
-        help="For a node: leave the guests where they are. PVE HA still returns its guests.",
+        help="For a node: leave the guests where they are. PVE HA still moves back the"
+        " guests that it manages.",
     ),
 ]
 
@@ -66,8 +72,10 @@ def drain(
 ) -> int:
     """Move all guests away from a node, to patch, reboot or repair it.
 
-    On a terminal, it asks once for the restarts of guests, also for their return.
-    The node gets no guests until `qlop revoke NODE`. Ctrl-C does not stop the drain.
+    Some guests need a restart to move, for example containers. On a terminal, the command asks you
+    once to allow these restarts, for the move and for the way back. The node stays empty until you
+    run `qlop revoke NODE`. Ctrl-C ends only the command, and the drain continues.
+
     Exit codes: 0 the node is empty, 3 guests are left, 1 error.
     """
     order = _new_drain(checked_node(node, given), given)

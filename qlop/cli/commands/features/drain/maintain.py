@@ -37,13 +37,22 @@ All = Annotated[bool, typer.Option("--all", help="All nodes.")]
 Patch = Annotated[
     bool,
     typer.Option(
-        "--patch", help="Upgrade and reboot each node over SSH. Without it, you do that."
+        "--patch",
+        help="Upgrade and reboot each node over SSH. Without this option, you upgrade"
+        " and reboot each node yourself.",
     ),
 ]
 NoSpare = Annotated[
-    bool, typer.Option("--no-spare", help="Do not require room for the failure of another node.")
+    bool,
+    typer.Option(
+        "--no-spare",
+        help="Continue even if the guests would have no room when a second node fails"
+        " during the maintenance.",
+    ),
 ]
-Cancel = Annotated[bool, typer.Option("--cancel", help="Give up a run that was interrupted.")]
+Cancel = Annotated[
+    bool, typer.Option("--cancel", help="Cancel a maintenance that was interrupted.")
+]
 
 
 def maintain(
@@ -61,8 +70,11 @@ def maintain(
 ) -> int:
     """Drain, patch, reboot and refill nodes, one after the other.
 
-    All steps are checked before anything moves. After an interruption, run the same command again.
-    Exit codes: 0 done, 3 not possible, 1 stopped.
+    qlop checks all steps before it moves a guest. After an interruption, run the same command
+    again.
+
+    Exit codes: 0 done, 3 the maintenance is not possible, 1 the maintenance has stopped before its
+    end.
     """
     if [everything, bool(nodes), cancel].count(True) != 1 or (cancel and dry_run):
         raise typer.BadParameter("give either nodes or --all, or only --cancel")

@@ -41,7 +41,8 @@ def rebalance(
 ) -> int:
     """Move VMs live from full nodes to emptier ones, one at a time.
 
-    The order lasts an hour by default. Ctrl-C does not end it.
+    qlop moves VMs for at most an hour, unless you give `--for` or `--until`. Ctrl-C ends only the
+    command, and the moves continue.
     """
     order = Rebalance(**order_options.head(given, end, default=ORDERED_FOR))
     if not dry_run:

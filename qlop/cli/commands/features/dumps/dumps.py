@@ -43,8 +43,9 @@ Accept = Annotated[
     typer.Option(
         "--accept",
         metavar="DATABASE",
-        help="This database is small or missing in the newest dump on purpose. Restores then use"
-        " that dump, and `keep` may delete the larger ones. Repeatable.",
+        help="Confirm that this database is small or missing in the newest dump on"
+        " purpose. Restores then use that dump, and the rules in `keep` may delete the older,"
+        " larger dumps. May be given several times.",
         show_default=False,
     ),
 ]
@@ -53,7 +54,8 @@ TryKey = Annotated[
     typer.Option(
         "--try-key",
         metavar="FILE",
-        help="Check that this file has the offline key, and that it opens each dump.",
+        help="Check that this file contains the offline key, and that the key can"
+        " decrypt each dump.",
         show_default=False,
     ),
 ]

@@ -26,8 +26,8 @@ At = Annotated[
     typer.Option(
         "--at",
         metavar="TIME",
-        help="Use the newest dump of this minute or before, in the time zone of the site."
-        " [default: the newest verified one]",
+        help="Use the newest dump from this time or before. The time is in the time zone"
+        " of the site. [default: the newest verified one]",
         show_default=False,
     ),
 ]
@@ -36,7 +36,8 @@ Into = Annotated[
     typer.Option(
         "--into",
         metavar="GUEST",
-        help="Guest with the server, or its service. With --table, by default the dumped guest.",
+        help="The guest whose database server gets the data, or its service. With"
+        " --table, the default is the guest from which the dump was taken.",
         show_default=False,
     ),
 ]
@@ -55,7 +56,7 @@ Databases = Annotated[
     typer.Option(
         "--database",
         metavar="NAME",
-        help="Only restore this one. Repeatable. [default: all]",
+        help="Restore only this database. May be given several times. [default: all]",
         show_default=False,
     ),
 ]
@@ -67,9 +68,9 @@ Replace = Annotated[
     bool,
     typer.Option(
         "--replace",
-        help="Replace databases that exist under these names, and disconnect their clients. The"
-        " old ones are kept under other names. Needs a dump that was restored in a test. With"
-        " --yes, it also needs --database.",
+        help="Replace databases that exist under these names, and disconnect their"
+        " clients. The old ones are kept under other names. The dump must have passed its"
+        " restore test. With --yes, you must also give --database.",
     ),
 ]
 Accounts = Annotated[

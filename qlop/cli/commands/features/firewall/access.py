@@ -14,12 +14,18 @@ if TYPE_CHECKING:
 def access(
     name: Annotated[str, typer.Argument(help="A service with allowFrom.")],
     *,
-    days: Annotated[int, typer.Option(min=1, max=366, help="Days of the firewall logs.")] = 7,
+    days: Annotated[
+        int, typer.Option(min=1, max=366, help="How many days of the firewall logs to read.")
+    ] = 7,
     config: options.Config = None,
     overrides: options.Overrides = None,
     as_json: options.Json = False,
 ) -> int:
-    """Show who may reach a service, what probes have proved, and who would be cut off."""
+    """Show who may reach a service, and who would be cut off by its firewall rules.
+
+    The command also shows the results of the probes, which are the test connections that qlop
+    makes.
+    """
     import asyncio
     import contextlib
 

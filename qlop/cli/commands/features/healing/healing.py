@@ -20,8 +20,9 @@ def report(
 ) -> int:
     """Show for each healing rule whether its steps were needed.
 
-    With `heal: {mode: report}` qlop only records which step was due. This shows whether the guest
-    recovered by itself, which would have made the step a mistake.
+    With `heal: {mode: report}`, qlop does not heal a guest, and only records what it would have
+    done. This command shows whether the guest then recovered by itself. In that case, the restart
+    or reset would have been a mistake.
     """
     reply = daemon_client.ask(options.socket_of(config, overrides), "healing")
     if reply is not None:

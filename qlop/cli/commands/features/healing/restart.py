@@ -33,10 +33,11 @@ def restart(
 ) -> int:
     """Restart a guest: shut it down and start it again.
 
-    The guests of a service restart in turn, as its `maxUnavailable` allows.
-    The order is valid for one restart, within ten minutes for each guest.
-    A restart applies a change that only waits for its reboot, unless it was refused.
-    It also applies all changes that are pending in PVE.
+    The guests of a service restart in turn, so that no more than its `maxUnavailable` are down at
+    once. The order is valid for one restart, and expires after ten minutes for each guest.
+
+    If a change of the manifest only waits for a reboot, the restart applies that change, unless
+    you have refused it. The restart also applies all changes that are pending in PVE.
     """
     state = order_options.read_state(given)
     name = state.one_guest(name) if reset else state.name_of(name)
