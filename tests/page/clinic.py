@@ -61,8 +61,12 @@ def plain_source():
         options = {"memory": "6144", "ipconfig0": {"ip": f"10.10.20.{vmid % 100 + 11}/24"}}
         config = b.config(b.mark(service, index, vmid), options=options, nics=(b.nic(),))
         if name == "lab-1":
+            old = {"memory": "4096"}
             config = replace(
-                config, pending=frozenset({"memory"}), running_options={"memory": "4096"}
+                config,
+                pending=frozenset(old),
+                running_options=old,
+                running=b.config(options=old),
             )
         wanted.append(b.desired_guest(service, index, name=name, options={"memory": "6144"}))
         found.append(b.guest(vmid, name=name, node=node, config=config))

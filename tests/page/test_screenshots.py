@@ -122,6 +122,7 @@ def test_service_is_shown_with_its_uptime_and_an_approval(
             "If its node dies": "lab-1 starts on pve2",
         }.items():
             expect(page.get_by_role("region", name=region)).to_contain_text(text)
+        expect(page.locator(".values")).to_have_text("memory 4 → 6 GiB")
         save_screenshot(visit, images / "page-service.png")
 
         page.get_by_role("button", name="Dark colors").click()
