@@ -93,7 +93,12 @@ Profiles = Annotated[
 ]
 Out = Annotated[
     Path | None,
-    typer.Option("--out", "-o", help="Write files into this directory instead of the terminal."),
+    typer.Option(
+        "--out",
+        "-o",
+        help="Write the files into this directory. Without this option, `qlop import NAME` writes"
+        " beside your other manifests, and --all, --pool, --tag, --node and --vmid only print.",
+    ),
 ]
 GroupBy = Annotated[
     Grouping,

@@ -19,9 +19,10 @@ def history(
     overrides: options.Overrides = None,
     as_json: options.Json = False,
 ) -> int:
-    """Show what qlop has done, and which orders people have given.
+    """Show who changed what: commits, orders, actions of qlop, and changes in the GUI.
 
     An order is what a person has told qlop with a command, such as `qlop approve` or `qlop drain`.
+    qlop keeps its history for 180 days.
     """
     socket = options.socket_of(config, overrides)
     reply = daemon_client.ask(socket, "history", *([name] if name else []))
