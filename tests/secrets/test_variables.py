@@ -93,7 +93,7 @@ def test_secret_is_nowhere_as_new_old_changed_or_removed_value(tmp_path, trail):
         guest.config["env"] = f"{edited}\0OTHER={WORD}-other"
         qlop("plan --markdown")
         qlop("explain app")
-        assert "PW=(changed), TZ=(changed)" in apply()
+        assert re.findall(r"container\.env\.(\w+) +\(changed\) ->", apply()) == ["PW", "TZ"]
         assert "-hand" not in guest.config["env"]
 
         write_private(tmp_path / "secrets/db", f"{WORD}-second")

@@ -147,7 +147,7 @@ def test_new_guest_is_created_without_the_option_and_not_started(want: DesiredGu
     (creation,) = planning.actions(plan)
     assert isinstance(creation, CloneGuest | CreateGuest)
     assert "hookscript" not in getattr(creation, "params", {})
-    assert "Not started: hookScript is none yet" in planning.held(plan).message
+    assert "Not started: hookscript is not set yet" in planning.held(plan).message
 
 
 def test_new_guest_is_started_after_somebody_has_set_the_option() -> None:
