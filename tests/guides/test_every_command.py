@@ -11,6 +11,7 @@ import pytest
 import typer
 
 from qlop.cli import main
+from qlop.cli.help.command_table import GROUPS
 from tests.guides import blocks, not_run
 from tests.guides.blocks import Block
 
@@ -92,6 +93,7 @@ def test_commands_and_options_in_sentences_exist() -> None:
         (page, words)
         for page in blocks.PAGES
         for words in re.findall(r"`qlop\s([a-z][^`|]*)`", (blocks.DOCS / page).read_text())
+        if words not in GROUPS  # The name of a group shows its help.
     ]
 
     assert len(mentions) > 100
