@@ -10,7 +10,7 @@ import pytest
 from pvesim.cluster_spec import GuestSpec
 from tests.e2e import node_shell, served
 from tests.e2e.pseudo_terminal import PseudoTerminal
-from tests.e2e.test_setup import commands_in, printed_commands
+from tests.e2e.test_setup import commands_in
 from tests.features.risks.office import spec_of, vm
 from tests.guides.blocks import ROOT
 from tests.guides.guide import Guide
@@ -61,13 +61,18 @@ def test_first_step_of_the_readme(guide: Guide, tmp_path: Path) -> None:
         assert shown.startswith(answer), shown
 
         # The tutorial goes on with a token that may change guests.
-        node_shell.run(site.server, tmp_path / "node", re.findall("`(pveum .+?)`", TUTORIAL))
         again = ("setup", site.server.url, "--no-import", "--no-start")
         with PseudoTerminal(environment, *again) as terminal:
             terminal.wait_for("Change its connection")
             terminal.type("y\n")
-            printed = printed_commands(terminal)
-            terminal.paste(node_shell.run(site.server, tmp_path / "node", printed))
+            terminal.wait_for("Let qlop create guests from images?")
+            terminal.type("n\n")
+            terminal.wait_for("Have you run these commands?")
+            terminal.type("y\n")
+            terminal.wait_for("can still only read")
+            printed = [one for one in terminal.text.splitlines() if one.startswith("pveum ")]
+            node_shell.run(site.server, tmp_path / "node", printed)
+            terminal.type("y\n")
             assert terminal.exit_code() == 0, terminal.text
         assert "FAILURES: 0" in terminal.text
 

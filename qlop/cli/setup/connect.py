@@ -17,7 +17,7 @@ from qlop.cli.setup.dialog import Dialog
 from qlop.cli.setup.join_cluster import Cluster, TokenRefusedError
 from qlop.cli.terminal import CommandError
 from qlop.model.local_time import utc_text
-from qlop.model.privileges import Grant
+from qlop.model.privileges import READ_ONLY, Grant
 from qlop.ports import PortError
 from qlop.pve.http import certificate, no_answer
 from qlop.pve.http.certificate import ServerCertificate
@@ -79,7 +79,7 @@ def connect(request: Request, dialog: Dialog, environ: Mapping[str, str]) -> Clu
             _confirm(server, dialog)
         is_verified = True
         try:
-            return _join(request, found, secret)
+            return _join_with_known_secret(request, found, secret, dialog)
         except TokenRefusedError as error:
             if source != request.kept_secret:
                 raise CommandError(str(error), f"The secret is from {source}.") from None
@@ -87,12 +87,47 @@ def connect(request: Request, dialog: Dialog, environ: Mapping[str, str]) -> Clu
     return _ask(request, found, dialog, is_verified=is_verified)
 
 
+def _join_with_known_secret(
+    request: Request, found: ServerCertificate, secret: str, dialog: Dialog
+) -> Cluster:
+    """Return the cluster. If the token only reads and should do more, ask for more privileges."""
+    cluster = _join(request, found, secret)
+    if not cluster.can_only_read or request.grants == (READ_ONLY,):
+        return cluster
+    terminal.say(f"The token {request.token_id} can only read, so it can't manage guests.")
+    commands = pveum.role_commands(_with_chosen_grants(request, dialog).grants, request.token_id)
+    terminal.show(
+        [
+            line("To give it the privileges that qlop needs, run these commands as root on any"),
+            line("node of the cluster. The secret of the token stays the same."),
+            line(""),
+            *(line(Span(command, Tone.CHANGE)) for command in commands),
+            line(""),
+        ]
+    )
+    while dialog.can_ask and cluster.can_only_read:
+        if not dialog.confirm("Have you run these commands?", default=None):
+            raise CommandError(
+                "The token can only read, so nothing was set up.",
+                "Run qlop setup again. To keep a token that only reads, add --read-only.",
+            )
+        if (cluster := _join(request, found, secret)).can_only_read:
+            terminal.show_error("The token can still only read.", "Run the commands above.")
+    return cluster
+
+
+def _with_chosen_grants(request: Request, dialog: Dialog) -> Request:
+    """Return the request with the privileges for images, if a person allows them."""
+    if request.with_images and dialog.can_ask and _allows_images(dialog):
+        return replace(request, grants=request.with_images)
+    return request
+
+
 def _ask(
     request: Request, found: ServerCertificate, dialog: Dialog, *, is_verified: bool
 ) -> Cluster:
     """Show the commands that create a token, and ask for its secret until PVE accepts it."""
-    if request.with_images and dialog.can_ask and _allows_images(dialog):
-        request = replace(request, grants=request.with_images)
+    request = _with_chosen_grants(request, dialog)
     _show_commands(request)
     everything = ""
     for attempt in range(1, ATTEMPTS + 1):

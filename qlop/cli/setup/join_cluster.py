@@ -50,6 +50,8 @@ class Cluster:
     """Whether PVE lists no guest, except templates."""
     changing_privileges: tuple[str, ...] = ()
     """The privileges of the token that allow more than reading."""
+    can_only_read: bool = False
+    """The privileges of the token are known, and none of them allows a change."""
 
 
 async def read(api_settings: ApiSettings, servers: Sequence[Address]) -> Cluster:
@@ -80,7 +82,12 @@ async def read(api_settings: ApiSettings, servers: Sequence[Address]) -> Cluster
     ca = next((node.ca for node in known if node.ca), "")
     cluster = await asyncio.to_thread(_choose, members.value, servers, ca, pins)
     changing = tuple(sorted(one for one in names if not only_reads(one)))
-    return replace(cluster, is_empty=guests == Known(0), changing_privileges=changing)
+    return replace(
+        cluster,
+        is_empty=guests == Known(0),
+        changing_privileges=changing,
+        can_only_read=isinstance(given, Known) and not changing,
+    )
 
 
 async def _certificates(
