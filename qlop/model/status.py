@@ -51,6 +51,8 @@ class SubjectStatus:
     """Differences that are reported and not corrected (``changes: report``)."""
     stray_changes: str = field(default="", repr=False)
     """The warning about pending values that no manifest names, with the command to discard them."""
+    has_pending: bool = field(default=False, repr=False)
+    """PVE has new values for the guest that take effect with its next boot."""
     inflight: Inflight | None = None
     health: Health | None = None
     """None if the guest has no health checks, or was not checked yet."""

@@ -197,3 +197,36 @@ def test_week_of_a_site_is_told_and_its_commands_work(tmp_path):
     assert "write friday" in site.qlop("status --since fryday", 64)
     site.lose_journal()
     assert "DONE (not read)" in site.qlop("status", None)
+
+
+def test_objects_of_one_kind_are_counted():
+    names = [f"backup-job/app-{n}" for n in range(12)] + ["pool/hospital"]
+    deeds = tuple(Deed(at=NOW, subject=name, service="", what="added") for name in names)
+    status = replace(monday(25), deeds=deeds)
+
+    text = " ".join(text_of(status).split())
+
+    assert "12 backup jobs added" in text
+    assert "pool/hospital added" in text
+    assert "backup-job/" not in text
+    assert "backup-job/app-11" in text_of(status, is_whole=True)
+
+
+@pytest.mark.slow(reason="runs commands against the simulated cluster")
+def test_value_that_waits_for_its_reboot_is_not_called_changed(tmp_path):
+    site = Clinic(tmp_path, vm(more="changes: {writeAhead: true},"))
+    site.days("Monday", "Tuesday")
+    pending = "prepared for its next reboot"
+
+    site.edit("memory: 1GiB", "memory: 2GiB")
+    site.qlop("apply", 3)
+    assert f"db {pending} (memory 1GiB -> 2GiB)" in site.qlop("status")
+
+    site.qlop("approve db"), site.qlop("apply")
+    assert "db changed (memory 1GiB -> 2GiB); rebooted" in site.qlop("status")
+
+    site.edit("memory: 2GiB", "memory: 3GiB")
+    site.qlop("apply", 3)
+    assert f"(memory 1GiB -> 2GiB); rebooted; {pending} (memory 2GiB -> 3GiB)" in site.qlop(
+        "status"
+    )

@@ -270,6 +270,9 @@ def _subject(
         verdict=verdict.verdict,
         warnings=verdict.warnings,
         stray_changes=plan.stray_changes.get(name, ""),
+        has_pending=guest is not None
+        and isinstance(guest.config, Known)
+        and bool(guest.config.value.pending),
         inflight=in_flight if in_flight is not None and in_flight.ended_at is None else None,
         health=_health(want, guest, observed) if guest is not None and not is_off else None,
         is_in_service=want is not None and _is_in_service(want, guest, history) and not is_off,

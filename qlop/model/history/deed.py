@@ -17,3 +17,6 @@ class Deed:
     """Empty for an object of the cluster, and for an unmanaged guest."""
     what: str
     detail: str = ""
+    needs_reboot: bool = False
+    """Values were written that PVE keeps pending until the next boot."""
+    is_boot: bool = False

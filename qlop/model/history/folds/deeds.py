@@ -7,6 +7,7 @@ from qlop.model.action.traits import TRAITS
 from qlop.model.action.verb import Verb
 from qlop.model.desired.change_policy import POWER
 from qlop.model.features.drain import NO_SERVICE
+from qlop.model.guest.impact import Impact
 from qlop.model.history import by_hand_text
 from qlop.model.history.by_hand import HandState, Watched
 from qlop.model.history.deed import Deed
@@ -46,6 +47,7 @@ _WORDS = {
 _WITH_REASON = frozenset(
     {Verb.RESIZE, Verb.ASSIGN_POOL, Verb.RESTART, Verb.RESET, Verb.RESTART_UNIT}
 )
+_BOOTS = frozenset({Verb.START, Verb.REBOOT, Verb.RESTART})
 _SETTINGS = frozenset(
     {Verb.CONFIGURE, Verb.RESIZE, Verb.ASSIGN_POOL, Verb.WRITE_FILE, Verb.PROVISION}
 )
@@ -93,7 +95,18 @@ class DeedFold:
         elif is_on_predecessor:
             what = f"old guest {intended.vmid} {what}"
         service = "" if intended.service == NO_SERVICE else intended.service
-        self._add(Deed(at=at, subject=intended.subject, service=service, what=what, detail=detail))
+        needs_reboot = intended.verb is Verb.CONFIGURE and intended.impact is Impact.REBOOT
+        self._add(
+            Deed(
+                at=at,
+                subject=intended.subject,
+                service=service,
+                what=what,
+                detail=detail,
+                needs_reboot=needs_reboot and what == _CHANGED,
+                is_boot=intended.verb in _BOOTS,
+            )
+        )
 
     def _is_setup(self, intended: Intended) -> bool:
         """Return whether an action is only a step of a creation or of a replacement."""

@@ -1,37 +1,65 @@
 """Say what qlop has done since some time, in one row for each guest or service."""
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import replace
 from datetime import datetime
 
 from qlop.model.history.deed import Deed
 from qlop.model.status import Status
+from qlop.model.subject import SubjectKind, parse_subject
+from qlop.model.units import counted
 from qlop.render import by_hand
 from qlop.render.page.briefing.rows import Note, Row
 
 DETAILS_SHOWN = 2
 """A guest that was changed more often shows only the last changes. Its history has all."""
+_OBJECTS: Mapping[SubjectKind, str] = {
+    SubjectKind.POOL: "pool",
+    SubjectKind.BACKUP_JOB: "backup job",
+    SubjectKind.REPLICATION: "replication job",
+    SubjectKind.HA_RESOURCE: "HA resource",
+    SubjectKind.HA_RULE: "HA rule",
+    SubjectKind.HA_GROUP: "HA group",
+}
+"""Several objects of these kinds are counted, because their names tell little."""
 
 
 def done_rows(status: Status, since: datetime) -> tuple[Row, ...]:
     """Return the rows, the newest first. Guests to which the same was done share a row."""
     undone = [*by_hand.undone(status, status.at)]
     by_service: dict[str, list[Deed]] = {}
-    for deed in reversed(status.deeds or ()):
+    for deed in _newest_first(status):
         if deed.at >= since:
             by_service.setdefault(deed.service or deed.subject, []).append(deed)
-    shared: dict[tuple[str, tuple[str, ...]], list[str]] = {}
+    shared: dict[tuple[str, tuple[str, ...], str], list[str]] = {}
     for service, found in by_service.items():
         name = found[0].subject if len({one.subject for one in found}) == 1 else service
         ways_back = tuple({one.remedy: 0 for one in undone if one.guest.service == service})
-        shared.setdefault((_text(found[::-1]), ways_back), []).append(name)
+        noun = _OBJECTS.get(subject.kind, "") if (subject := parse_subject(name)) else ""
+        shared.setdefault((_text(found[::-1]), ways_back, noun), []).append(name)
     rows = []
-    for (text, ways_back), names in shared.items():
+    for (text, ways_back, noun), names in shared.items():
         command = f"`qlop history {names[0]}`" if len(names) == 1 else "`qlop history`"
         note = Note(
             topic="done", message=text, remedy=command, details=tuple(filter(None, ways_back))
         )
-        rows.append(Row(names=tuple(sorted(names)), notes=(note,)))
+        if noun and len(names) > 1:
+            message = f"{counted(len(names), noun)} {text}: {command}"
+            note = Note(topic="done", message=message, details=(", ".join(sorted(names)),))
+            rows.append(Row(names=(), notes=(note,)))
+        else:
+            rows.append(Row(names=tuple(sorted(names)), notes=(note,)))
     return tuple(rows)
+
+
+def _newest_first(status: Status) -> Iterator[Deed]:
+    """Yield the deeds. A write whose values are still pending has not changed its guest yet."""
+    pending: set[str] = {one.name for one in status.subjects if one.has_pending}
+    for deed in reversed(status.deeds or ()):
+        if deed.is_boot:
+            pending.discard(deed.subject)
+        is_pending = deed.needs_reboot and deed.subject in pending
+        yield replace(deed, what="prepared for its next reboot") if is_pending else deed
 
 
 def _text(deeds: Sequence[Deed]) -> str:
