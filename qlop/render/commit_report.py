@@ -8,6 +8,7 @@ from qlop.model.action import expect
 from qlop.model.action.traits import TRAITS
 from qlop.model.action.verb import Verb
 from qlop.model.desired.commit import Commit
+from qlop.model.guest.impact import Impact
 from qlop.model.history.commits import CommitActive, CommitDone
 from qlop.model.history.downtime import interruptions
 from qlop.model.history.records import Intended, JournalRecord, Outcome
@@ -29,6 +30,7 @@ DETAILS_LENGTH_MAX = 30_000
 """Git servers refuse comments with more than 64 KiB."""
 
 _SHUT_DOWN = "shut down by this commit"
+_DISCONNECTED = "open connections were broken"
 
 _NOT_CAUSED = (expect.HEALING, expect.ORDER)
 """Actions with one of these have another reason than the manifests."""
@@ -47,6 +49,8 @@ class GuestReport:
     """The power and health of the guest now."""
     was_shut_down: bool = False
     """The commit has shut the guest down, and has not started it again."""
+    was_disconnected: bool = False
+    """A change has broken the connections of the running guest. qlop can't measure for how long."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -147,13 +151,18 @@ def _guests(
         if entry.finished is not None and entry.finished.outcome is Outcome.FAILED:
             problems[GuestName(name)] = f"{entry.intended.summary}: {entry.finished.message}"
     states = {subject.name: power_text(subject) for subject in subjects}
-    shut_down = {
-        entry.intended.subject: entry.intended.verb is Verb.SHUTDOWN
+    done = [
+        entry.intended
         for entry in attempts
         if entry.finished is not None and entry.finished.outcome is Outcome.SUCCEEDED
         if isinstance(entry.intended, Intended)
-        if entry.intended.verb is Verb.SHUTDOWN or TRAITS[entry.intended.verb].brings_up
+    ]
+    shut_down = {
+        one.subject: one.verb is Verb.SHUTDOWN
+        for one in done
+        if one.verb is Verb.SHUTDOWN or TRAITS[one.verb].brings_up
     }
+    disconnected = {one.subject for one in done if one.impact is Impact.DISCONNECT}
     names = {*map(GuestName, last), *(name for name, problem in problems.items() if problem)}
     return tuple(
         GuestReport(
@@ -162,6 +171,7 @@ def _guests(
             problem=problems.get(name, ""),
             state=states.get(name, ""),
             was_shut_down=shut_down.get(name, False) and name not in downtimes,
+            was_disconnected=name in disconnected,
         )
         for name in sorted(names)
     )
@@ -198,9 +208,7 @@ def report_lines(found: CommitReport) -> list[Line]:
             Span(
                 f"down for {duration_text(guest.downtime)}"
                 if guest.downtime
-                else _SHUT_DOWN
-                if guest.was_shut_down
-                else "not interrupted"
+                else _unmeasured(guest) or "not interrupted"
             ),
             Span(guest.problem, Tone.WARN),
         )
@@ -238,9 +246,12 @@ def _end(found: CommitReport) -> datetime:
 
 
 def _downtime_text(guest: GuestReport) -> str:
-    if guest.was_shut_down:
-        return _SHUT_DOWN
-    return duration_text(guest.downtime) if guest.downtime else "none"
+    return duration_text(guest.downtime) if guest.downtime else _unmeasured(guest) or "none"
+
+
+def _unmeasured(guest: GuestReport) -> str:
+    """Return an interruption that has no duration, empty if there was none."""
+    return _SHUT_DOWN if guest.was_shut_down else _DISCONNECTED if guest.was_disconnected else ""
 
 
 def report_document(found: CommitReport) -> Document:
@@ -256,6 +267,7 @@ def report_document(found: CommitReport) -> Document:
                 "downtime_s": guest.downtime.total_seconds(),
                 "state": guest.state,
                 "was_shut_down": guest.was_shut_down,
+                "was_disconnected": guest.was_disconnected,
                 "problem": guest.problem,
             }
             for guest in found.guests

@@ -6,6 +6,7 @@ from datetime import timedelta
 from qlop.model.action import expect
 from qlop.model.action.verb import Verb
 from qlop.model.desired.commit import Commit
+from qlop.model.guest.impact import Impact
 from qlop.model.history.commits import CommitActive, CommitDone
 from qlop.model.history.records import Finished, Intended, JournalRecord, Outcome
 from qlop.model.ids import GuestName, ServiceName
@@ -61,6 +62,20 @@ def test_guest_that_stays_off_is_reported_as_shut_down() -> None:
     assert "| shut down by this commit |" in report_markdown(off)
     assert "down for 1m" in line.plain(report_lines(back))
     assert "by this commit" not in report_markdown(back)
+
+
+def test_change_that_breaks_connections_is_an_interruption() -> None:
+    vlan = replace(intended(2, Verb.CONFIGURE), impact=Impact.DISCONNECT)
+    start = active(0, FIRST, SIMRS)
+
+    made, refused = (
+        of(start, vlan, done(vlan, 0.1)),
+        of(start, vlan, done(vlan, 0, Outcome.FAILED)),
+    )
+
+    assert "open connections were broken" in line.plain(report_lines(made))
+    assert "| open connections were broken |" in report_markdown(made)
+    assert "not interrupted" in line.plain(report_lines(refused))
 
 
 def test_later_changes_belong_to_the_later_commit() -> None:
