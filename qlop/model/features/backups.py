@@ -136,6 +136,8 @@ class BackupStatus:
     """The storage of the declared backups, if it has a disk that they save."""
     missing_keys: tuple[MissingKey, ...] = field(default=(), repr=False)
     """The keys of the backups that no storage can decrypt."""
+    jobs: tuple[str, ...] | None = field(default=None, repr=False)
+    """Without ``backup`` in the manifest: the jobs of PVE that save the guest, None if unknown."""
 
     @property
     def is_unread(self) -> bool:

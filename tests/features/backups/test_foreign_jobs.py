@@ -132,11 +132,19 @@ def test_running_guests_without_a_backup_are_named_without_declared_ones(tmp_pat
 
     shown = clinic.qlop("backups")
 
-    assert re.search(r"db undeclared \S+ ago on nas", shown)
+    assert re.search(r"db no job \S+ ago on nas", shown)
     assert "Running without a backup: app." in shown
+    assert "No manifest declares backups" in shown
+
+    clinic.call("POST", "/cluster/backup", id="nightly", all="1", storage="nas", schedule="02:30")
+    shown = clinic.qlop("backups")
+
+    assert re.search(r"db job nightly \S+ ago on nas", shown)
+    assert "No manifest declares backups" not in shown
+    assert '"state": "undeclared"' in clinic.qlop("backups --json")
 
 
-@pytest.mark.parametrize(("more", "state"), [("", "undeclared"), (KEEPS, "missing")])
+@pytest.mark.parametrize(("more", "state"), [("", "no job"), (KEEPS, "missing")])
 def test_backup_of_a_predecessor_does_not_count(tmp_path: Path, more: str, state: str) -> None:
     clinic = Clinic(tmp_path, vm(more=more))
     clinic.do("backup 10000 nas")

@@ -30,6 +30,7 @@ from qlop.model.features.backups import (
 from qlop.model.features.restore_tests import TestResult
 from qlop.model.guest.guest import Power
 from qlop.model.ids import VmId
+from qlop.model.job_coverage import Jobs, jobs_in
 from qlop.model.local_time import local_text
 from qlop.model.observed.state import BackupContent, ObservedGuest
 from qlop.model.plan.plan import Plan, PlanInput
@@ -68,9 +69,11 @@ def backups(
     if source.observed.archives is None and not (is_declared or is_listing):
         return ()
     builder = PlanBuilder(source)
-    others = foreign_jobs.judged(builder)
+    others, jobs = foreign_jobs.judged(builder), jobs_in(source.observed)
     found = (
-        _status(builder, plan, want, others.get(name))
+        _status(
+            builder, plan, want, others.get(name), jobs.value if isinstance(jobs, Known) else None
+        )
         for name, want in sorted(source.desired.guests.items())
     )
     return tuple(filter(None, found))
@@ -98,7 +101,11 @@ class _Found:
 
 
 def _status(
-    builder: PlanBuilder, plan: Plan, want: DesiredGuest, others: Judgement | None
+    builder: PlanBuilder,
+    plan: Plan,
+    want: DesiredGuest,
+    others: Judgement | None,
+    jobs: Jobs | None,
 ) -> BackupStatus | None:
     """Return the state of the backups of a guest, None if the guest was not created yet."""
     source, judged = builder.source, backup_list.judged(builder, plan, want)
@@ -148,7 +155,15 @@ def _status(
         predecessor=former,
         shared_storage=policy.storage if policy and policy.storage in _saved_on(guest) else "",
         missing_keys=tuple(keys),
+        jobs=_saving(jobs, guest) if policy is None else None,
     )
+
+
+def _saving(jobs: Jobs | None, guest: ObservedGuest | None) -> tuple[str, ...] | None:
+    """Return the ids of the jobs that save a guest, None if they are unknown."""
+    if jobs is None or guest is None:
+        return None
+    return tuple(one.job.id for one in jobs.covering(guest.vmid, guest.node, guest.pool))
 
 
 def _with_keys(

@@ -26,7 +26,8 @@ from qlop.text.json_value import Plain, json_value
 from qlop.text.line import Line, Span, Tone, line, table
 
 NONE_DECLARED = (
-    "No manifest declares backups. Add them to a service or profile:"
+    "No manifest declares backups. If no job of PVE saves a guest, add the guest to a job,"
+    " or write into its manifest:"
     ' backup: {schedule: "02:30", storage: NAME}'
 )
 NEEDS_QLOP = (
@@ -60,7 +61,8 @@ def backup_lines(status: Status, *, now: datetime) -> list[Line]:
         line(Span(f"{key_problem(key, guests)} {key.remedy}", Tone.BAD))
         for key, guests in missing_keys(status).items()
     ]
-    if all(found.state is BackupState.UNDECLARED for found in status.backups):
+    is_saved = bool(status.backups) and all(found.jobs for found in status.backups)
+    if not is_saved and all(found.state is BackupState.UNDECLARED for found in status.backups):
         notes.append(line(NONE_DECLARED))
     return [
         *table([backup_row(found, now + status.cluster_ahead) for found in status.backups]),
@@ -157,11 +159,20 @@ def backup_row(found: BackupStatus, now: datetime) -> tuple[Span, ...]:
     remarks = "; ".join(filter(None, (missing, former, found.message, left_out, root)))
     return (
         Span(found.guest),
-        Span(found.state.value, _TONES[found.state]),
+        Span(_state_text(found), _TONES[found.state]),
         Span(newest),
         Span(size),
         Span(remarks, Tone.DIM if found.state in HARMLESS else Tone.WARN),
     )
+
+
+def _state_text(found: BackupStatus) -> str:
+    """Return the state. Without ``backup`` in the manifest, return which job saves the guest."""
+    if found.state is not BackupState.UNDECLARED:
+        return found.state.value
+    if found.jobs is None:
+        return "job unknown"
+    return f"job {names_text(found.jobs)}" if found.jobs else "no job"
 
 
 def backup_events(before: Status | None, after: Status) -> Iterator[Event]:

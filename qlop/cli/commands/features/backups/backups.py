@@ -87,10 +87,12 @@ def _backups_now(config: Path | None, overrides: list[str] | None) -> tuple[Daem
     from qlop.controller.prediction.preview import problem_of
     from qlop.features.backups.show.backups import backup_document, backup_lines
     from qlop.model.plan.questions import Questions
+    from qlop.model.subject import SubjectKind
 
     def ask(seen: CycleResult) -> Questions:
         is_read = seen.source is not None and bool(seen.source.observed.storages)
-        return Questions(archives=is_read, reused_vmids=is_read)
+        jobs = frozenset({SubjectKind.BACKUP_JOB} if is_read else ())
+        return Questions(archives=is_read, reused_vmids=is_read, objects=jobs)
 
     result = read_cluster.read_more(options.settings_of(config, overrides), lambda _: None, ask)
     lines = tuple(backup_lines(result.status, now=result.status.at))
