@@ -20,7 +20,16 @@ from qlop.journal.orderbook import SqliteOrderBook
 from qlop.model import units
 from qlop.model.active_orders import Orders, in_force, orders_of
 from qlop.model.ids import OrderId
-from qlop.model.orders import BreakGlass, Drain, Freeze, Head, Order, Suspend, with_proven_user
+from qlop.model.orders import (
+    BreakGlass,
+    Drain,
+    Freeze,
+    Head,
+    Order,
+    Revoke,
+    Suspend,
+    with_proven_user,
+)
 from qlop.ports import ErrorKind, PortError
 from qlop.render.order import order_document, order_text
 from qlop.system import paths
@@ -161,7 +170,12 @@ def give(orders: Iterable[Order], given: OrderOptions, *, as_json: bool) -> int:
 
 def confirmation(orders: Iterable[Order]) -> list[Line]:
     """Return a line for each order that was given."""
-    return [line("order ", Span(one.id, Tone.STRONG), f": {order_text(one)}") for one in orders]
+    return [
+        line(f"Ended: order {one.order}")
+        if isinstance(one, Revoke)
+        else line("order ", Span(one.id, Tone.STRONG), f": {order_text(one)}")
+        for one in orders
+    ]
 
 
 def deliver(orders: Iterable[Order], given: OrderOptions) -> tuple[Order, ...]:

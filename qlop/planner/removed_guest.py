@@ -323,7 +323,7 @@ def _retired(orphan: _Orphan) -> Proposal:
     return Proposal(
         held=Held(
             reason=Hold.ORPHANED,
-            message=f"Retired, {guest.power.value}, kept. The guest was {orphan.why}.",
+            message=f"The guest was {orphan.why}. It is retired, and stays {guest.power.value}.",
             remedy=f"To delete it with its disks, open guest {guest.vmid} in PVE and"
             f" {', then '.join(steps)}.{back}",
             is_intended=True,

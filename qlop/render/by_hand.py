@@ -37,6 +37,13 @@ class HandEvent:
         return by_hand_text.ended(self.guest, self.changes)
 
     @property
+    def beside_its_time(self) -> str:
+        """Return what happened, for a line that begins with ``at``."""
+        if self.state is HandState.OPEN:
+            return by_hand_text.changed(self.guest, self.changes, shown_at=self.at)
+        return self.summary
+
+    @property
     def remedy(self) -> str:
         """Return the command that brings an undone change back, empty for other events."""
         is_undone = self.state is HandState.UNDONE

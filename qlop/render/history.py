@@ -42,7 +42,7 @@ from qlop.model.subject import access_of
 from qlop.render import by_hand
 from qlop.render.by_hand import HandEvent
 from qlop.render.commit import commit_text
-from qlop.render.order import names_of, order_document, order_text
+from qlop.render.order import end_text, names_of, order_document, order_text
 from qlop.text.duration import age_text, duration_text
 from qlop.text.json_value import Document, json_value
 from qlop.text.line import Line, Span, Tone, line
@@ -141,7 +141,7 @@ def with_orders(
     chosen = [
         one for one in given if one.id in ids or (isinstance(one, Revoke) and one.order in ids)
     ]
-    return tuple(sorted([*entries, *chosen], key=time_of))
+    return tuple(sorted([*chosen, *entries], key=time_of))  # An order comes before its action.
 
 
 def time_of(entry: Entry) -> datetime:
@@ -208,19 +208,25 @@ def history_lines(
     """Return the history as text. Only people get ``with_notes``: anybody may have written them."""
     if not entries:
         return [line("No changes yet.")]
-    return [
-        shown for entry in entries for shown in entry_lines(entry, now=now, with_notes=with_notes)
-    ]
+    orders, lines = {one.id: one for one in entries if isinstance(one, Order)}, list[Line]()
+    for entry in entries:
+        ended = orders.get(entry.order) if isinstance(entry, Revoke) else None
+        lines += entry_lines(entry, now=now, with_notes=with_notes, ended=ended)
+    return lines
 
 
-def entry_lines(entry: Entry, *, now: datetime | None, with_notes: bool = False) -> list[Line]:
+def entry_lines(
+    entry: Entry, *, now: datetime | None, with_notes: bool = False, ended: Order | None = None
+) -> list[Line]:
     """Return an entry: a line with its result, and below it the reason and the error message.
 
-    Without ``now``, it has no age, so it stays true until the entry changes.
+    Without ``now``, it has no age, so it stays true until the entry changes. ``ended`` is the
+    order that the entry ends.
     """
     when = Span(f"{utc_seconds_text(time_of(entry))}  ", Tone.DIM)
     if isinstance(entry, Order):
-        return [line(when, Span("order: ", Tone.STRONG), order_text(entry))]
+        text = end_text(entry, ended) if ended and isinstance(entry, Revoke) else order_text(entry)
+        return [line(when, Span("order: ", Tone.STRONG), text)]
     if isinstance(entry, CommitRecord):
         return [line(when, Span("manifests: ", Tone.STRONG), commit_record_text(entry))]
     if isinstance(entry, LostGuest):
@@ -229,7 +235,7 @@ def entry_lines(entry: Entry, *, now: datetime | None, with_notes: bool = False)
         return [line(when, Span(failover_text(entry), Tone.WARN))]
     if isinstance(entry, HandEvent):
         details = by_hand.detail_lines(entry, with_notes=with_notes)
-        return [line(when, Span(entry.summary, Tone.WARN)), *details]
+        return [line(when, Span(entry.beside_its_time, Tone.WARN)), *details]
     if not isinstance(entry, Attempt):
         return [line(when, notice_text(entry))]
     intended, finished = entry.intended, entry.finished

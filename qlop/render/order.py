@@ -6,6 +6,7 @@ from typing import assert_never
 
 from qlop.model import orders as kind
 from qlop.model.action.action_id import action_name
+from qlop.model.action.verb import Verb
 from qlop.model.local_time import utc_text
 from qlop.model.orders import NO_END, Order, ReplicaOrder, approval_id, kind_of
 from qlop.model.units import counted
@@ -13,6 +14,34 @@ from qlop.text.duration import age_text
 from qlop.text.json_value import Document, json_value
 from qlop.text.line import Line, Span, Tone
 from qlop.text.wrap import narrow_table
+
+_NOUNS = {
+    Verb.CREATE.value: "creation",
+    Verb.CLONE.value: "creation",
+    Verb.CONFIGURE.value: "change",
+    Verb.EDIT.value: "change",
+    Verb.ADD.value: "addition",
+    Verb.REMOVE.value: "removal",
+    Verb.REPLACE.value: "replacement",
+    Verb.MIGRATE.value: "migration",
+    Verb.PROVISION.value: "provisioning",
+    Verb.DESTROY.value: "deletion",
+    Verb.DELETE_COPY.value: "copy deletion",
+    Verb.WRITE_FILE.value: "file change",
+    Verb.BACK_UP.value: "backup",
+    Verb.UPDATE_PACKAGES.value: "package update",
+    Verb.RESTART_UNIT.value: "program restart",
+    Verb.ASSIGN_POOL.value: "pool change",
+    Verb.HAND_OVER.value: "disk move",
+    Verb.DELETE_SNAPSHOT.value: "snapshot deletion",
+    Verb.DELETE_BACKUP.value: "backup deletion",
+}
+"""The other verbs that people meet are nouns too, such as reboot."""
+
+
+def noun_of(verb: str) -> str:
+    """Return the word for an action in "the … of web"."""
+    return _NOUNS.get(verb, verb)
 
 
 def subject_of(order: Order) -> str:
@@ -73,11 +102,11 @@ def what_text(order: Order) -> str:  # noqa: C901, PLR0912 - one case for each o
     match order:
         case kind.Approve(action=action, is_refusal=True):
             subject, verb, _ = action_name(action)
-            return f"refuse {verb} of {subject} ({approval_id(action)})"
+            return f"refuse {noun_of(verb)} of {subject} ({approval_id(action)})"
         case kind.Approve(action=action, since=since):
             subject, verb, _ = action_name(action)
             start = "" if since is None else f" from {utc_text(since)} on"
-            return f"approve {verb} of {subject} ({approval_id(action)}){start}"
+            return f"approve {noun_of(verb)} of {subject} ({approval_id(action)}){start}"
         case kind.Suspend(scope=scope):
             return f"suspend {scope.text()}"
         case kind.Freeze():
@@ -135,7 +164,7 @@ def what_text(order: Order) -> str:  # noqa: C901, PLR0912 - one case for each o
         case kind.CancelReturn(node=node):
             return f"do not return guests to node {node}"
         case kind.Revoke(order=revoked):
-            return f"cancel order {revoked}"
+            return f"end order {revoked}"
         case _ as never:
             assert_never(never)
 
@@ -145,6 +174,11 @@ def order_text(order: Order) -> str:
     is_endless = isinstance(order, kind.Revoke) or order.until == NO_END
     until = "" if is_endless else f" until {utc_text(order.until)}"
     return f"{what_text(order)}, {_author_text(order, until)}"
+
+
+def end_text(end: kind.Revoke, ended: Order) -> str:
+    """Return on one line that somebody has ended an order, with the content of that order."""
+    return f'end "{what_text(ended)}", {_author_text(end)}'
 
 
 def _author_text(order: Order, until: str = "") -> str:

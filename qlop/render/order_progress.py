@@ -17,12 +17,16 @@ from qlop.model.guest.purpose import Purpose, name_of_copy, service_of_copy
 from qlop.model.history.records import Finished, Intended, JournalRecord, Outcome
 from qlop.model.ids import GuestName
 from qlop.model.local_time import utc_text
+from qlop.model.needs import Need, need_of
 from qlop.model.orders import BackUp, DeleteCopy, MakeCopy, Recreate, Restart, Restore, UndoRestore
 from qlop.model.plan.plan import PlanInput
 from qlop.model.status import Status, SubjectStatus
 from qlop.model.verdict import TEMPORARY_HOLDS, Act, Hold, held_in
 from qlop.render import history
+from qlop.render.order import noun_of
+from qlop.render.plan import NEED_WORDS
 from qlop.text.duration import duration_text
+from qlop.text.line import Span, Tone
 
 Followed = Restore | UndoRestore | MakeCopy | DeleteCopy | BackUp | Restart | Recreate
 Records = Callable[[], Sequence[JournalRecord]]
@@ -52,6 +56,15 @@ class OrderProgress:
     stage: Stage
     message: str
     remedy: str = ""
+    need: Need = Need.PERSON
+    """What the order needs if it stays at this stage."""
+
+
+def end_word(stage: Stage, need: Need) -> Span:
+    """Return how the waiting for an order has ended: done, failed, needs you, or waits."""
+    if stage is Stage.HELD:
+        return Span(*NEED_WORDS[Need.PERSON if need is Need.PERSON else Need.WAITS])
+    return Span(stage.value, Tone.GOOD if stage is Stage.DONE else Tone.BAD)
 
 
 REVOKED: Final = OrderProgress(Stage.FAILED, "The order was revoked, or a later one replaced it.")
@@ -204,7 +217,7 @@ def _working(
     kept = f" Guest {old} is stopped and kept." if old is not None else ""
     held = held_in(guest.verdict) if guest.inflight is None else None
     is_held = held is not None and held.reason is not Hold.IN_FLIGHT
-    rest = f"Other changes are held: {held.message}" if held and is_held else ""
+    rest = f"Other changes are not made yet: {held.message}" if held and is_held else ""
     return OrderProgress(Stage.DONE, f"{where}, and is {state}.{kept}", rest)
 
 
@@ -226,7 +239,7 @@ def _failure(
         if subject == name and failure.at >= order.at:
             return OrderProgress(
                 Stage.FAILED,
-                f"The {verb} of {name} has failed: {failure.message}",
+                f"The {noun_of(verb)} of {name} has failed: {failure.message}",
                 f"{remedy} To end the order: `qlop revoke {order.id}`.",
             )
     return None
@@ -245,4 +258,5 @@ def _unfinished(guest: SubjectStatus | None) -> OrderProgress:
         return OrderProgress(Stage.WORKING, "")
     is_ending = held.reason in _ENDING or guest.has_backup_task
     stage = Stage.UNSURE if held.reason in TEMPORARY_HOLDS else Stage.HELD
-    return OrderProgress(Stage.WORKING if is_ending else stage, held.message, held.remedy)
+    stage = Stage.WORKING if is_ending else stage
+    return OrderProgress(stage, held.message, held.remedy, need_of(held))

@@ -2,6 +2,7 @@
 
 import hashlib
 import json
+from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from typing import assert_never
 
@@ -74,7 +75,7 @@ def plan_lines(plan: Plan) -> list[Line]:
     for subject, actions in _by_subject(plan.actions).items():
         lines += _subject_lines(subject, actions, numbers)
         if subject in partly_held:
-            see_below = Span("the remaining changes are held, see below", Tone.DIM)
+            see_below = Span("the remaining changes are not made now, see below", Tone.DIM)
             lines.append(line("       ", see_below))
         lines.append(line())
     if plan.fuses:
@@ -82,10 +83,12 @@ def plan_lines(plan: Plan) -> list[Line]:
     if plan.awaiting_approval:
         head = line(Span("Waiting for approval", Tone.STRONG), ", each by `qlop approve ID`:")
         lines += [head, *approval_lines(plan.awaiting_approval), line()]
+    asked = {planned.action.subject for planned in plan.awaiting_approval}
+    held = [(one, why) for one, why in held if not (why.repeats_request and one.subject in asked)]
     for word in dict.fromkeys(word for word, _ in NEED_WORDS.values()):
         if some := [one for one in held if NEED_WORDS[need_of(one[1])][0] == word]:
             title = line(Span(f"{word.capitalize()}:", Tone.STRONG))
-            lines += [title, *_held_lines(some, plan), line()]
+            lines += [title, *_held_lines(some), line()]
     if plan.drains:
         lines += [line(Span("Maintenance:", Tone.STRONG)), *drain_lines(plan.drains), line()]
     notes = [
@@ -116,15 +119,8 @@ def summary_line(plan: Plan, later: Sequence[Planned] = ()) -> Line:
         "destroy": symbols.count("-"),
     }
     parts = [f"{count} to {verb}" for verb, count in counts.items() if count]
-    if held := _held_verdicts(plan):
-        waiting = ""
-        if plan.awaiting_approval:
-            subjects = {planned.action.subject for planned in plan.awaiting_approval}
-            impact = IMPACT_WORDS[max(planned.impact for planned in plan.awaiting_approval)]
-            waiting = f" ({len(subjects)} for an approval, impact: {impact})"
-        parts.append(f"{len(held)} held{waiting}")
-    elif plan.fuses or plan.awaiting_approval:
-        parts.append("changes are held")
+    held = _held_verdicts(plan)
+    parts += _held_counts(Counter(need_of(why) for _, why in held), plan)
     summary = f"{', '.join(parts) or 'nothing to do'}."
     if not plan.actions:
         guests = [
@@ -147,6 +143,22 @@ def summary_line(plan: Plan, later: Sequence[Planned] = ()) -> Line:
     )
 
 
+def _held_counts(needs: Counter[Need], plan: Plan) -> list[str]:
+    """Return how many subjects need a person, how many only wait, and how many are kept."""
+    urgent, waiting = needs[Need.PERSON], needs[Need.WAITS] + needs[Need.INTENDED]
+    asks, parts = "", []
+    if plan.awaiting_approval:
+        impact = IMPACT_WORDS[max(planned.impact for planned in plan.awaiting_approval)]
+        asks = f" ({counted(len(plan.awaiting_approval), 'approval')}, impact: {impact})"
+    if urgent:
+        parts.append(f"{urgent} {'needs' if urgent == 1 else 'need'} you{asks}")
+    elif plan.fuses or asks:
+        parts.append(f"changes need you{asks}")
+    if waiting:
+        parts.append(f"{waiting} {'waits' if waiting == 1 else 'wait'}")
+    return [*parts, f"{needs[Need.INFO]} kept"] if needs[Need.INFO] else parts
+
+
 def _is_kept(one: SubjectVerdict) -> bool:
     """Return whether a guest is retired or replaced. The name of a replaced one ends with its VMID."""
     held = one.verdict
@@ -164,18 +176,15 @@ def matching_text(ready: int, guests: int, not_adopted: int) -> str:
     return f"{text}, {not_adopted} not adopted" if not_adopted else text
 
 
-def _held_lines(held: Sequence[tuple[SubjectVerdict, Held]], plan: Plan) -> list[Line]:
+def _held_lines(held: Sequence[tuple[SubjectVerdict, Held]]) -> list[Line]:
     """Return the held guests with the reason and the remedy. Guests with one reason share a line.
 
-    All holds have the same need. If the approval list above says everything about a guest, its line only refers to that.
+    All holds have the same need.
     """
-    listed = {planned.action.subject for planned in plan.awaiting_approval}
-    see_above = Held(reason=Hold.APPROVAL, message="waiting for approval, see above")
     shared: dict[tuple[Hold, str, str], list[str]] = {}
     for verdict, hold in held:
-        shown = see_above if hold.repeats_request and verdict.subject in listed else hold
         vmid = f" ({verdict.vmid})" if verdict.vmid is not None else ""
-        names = shared.setdefault((shown.reason, shown.message, shown.remedy), [])
+        names = shared.setdefault((hold.reason, hold.message, hold.remedy), [])
         names.append(f"{verdict.subject}{vmid}")
     is_urgent = need_of(held[0][1]) is Need.PERSON
     lines: list[Line] = []

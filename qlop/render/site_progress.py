@@ -12,6 +12,7 @@ from qlop.model.features.dumps import DumpStatus, DumpTask, whole_dumps
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition
 from qlop.model.ids import GuestName
+from qlop.model.needs import Need, need_of
 from qlop.model.orders import Restore
 from qlop.model.plan.plan import PlanInput
 from qlop.model.status import ObjectStatus, Status, SubjectStatus
@@ -39,6 +40,8 @@ class GuestProgress:
     """Whether ``message`` is about a failed attempt, which a waiting person has to see."""
     is_back: bool = False
     """Whether the guest works, and is held only because newer rows were left out."""
+    need: Need = Need.PERSON
+    """What the guest needs if it stays at this stage."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -67,8 +70,10 @@ def progress(source: PlanInput, status: Status, dumps: Sequence[DumpStatus]) -> 
         left = [one.left_out for one in dumps if one.guest == name and one.left_out]
         if left and found.stage is Stage.DONE:
             found, notes = replace(found, stage=Stage.HELD, is_back=True), [*notes, *left]
+        held = held_in(guest.verdict) if guest.power is not want.power else None
         guests[name] = replace(
             found,
+            need=Need.PERSON if held is None else need_of(held),
             message=" ".join(filter(None, [found.message, *notes])),
             exists=guest.power is not None,
             restoring_since=running.at if running and running.verb is Verb.RESTORE else None,

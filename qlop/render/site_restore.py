@@ -11,7 +11,7 @@ from qlop.model.local_time import utc_text
 from qlop.model.plan.site_restore import Comeback, Way
 from qlop.model.units import rounded_size
 from qlop.model.verdict import TEMPORARY_HOLDS, Hold
-from qlop.render.order_progress import Stage
+from qlop.render.order_progress import Stage, end_word
 from qlop.render.site_progress import GuestProgress, SiteProgress
 from qlop.text.duration import age_text
 from qlop.text.line import Line, Span, Tone, line, table
@@ -24,7 +24,7 @@ _WAYS: Final = {
     Way.LOST: Span("no backup", Tone.BAD),
     Way.LEFT: Span("left out", Tone.WARN),
 }
-_TONES: Final = {Stage.DONE: Tone.GOOD, Stage.HELD: Tone.WARN, Stage.FAILED: Tone.BAD}
+_ENDS: Final = frozenset({Stage.DONE, Stage.HELD, Stage.FAILED})
 
 
 def plan_lines(guests: Sequence[Comeback], now: datetime) -> list[Line]:
@@ -119,16 +119,15 @@ def results(guests: Sequence[Comeback], found: SiteProgress) -> dict[GuestName, 
             message = " ".join([end.message, *row.newer_rows])
             ends[row.name] = GuestProgress(Stage.HELD, message, is_back=True)
         elif row.way is not Way.LEFT:
-            ends[row.name] = GuestProgress(
-                end.stage if end.stage in _TONES else Stage.HELD, end.message, is_back=end.is_back
-            )
+            stage = end.stage if end.stage in _ENDS else Stage.HELD
+            ends[row.name] = GuestProgress(stage, end.message, is_back=end.is_back, need=end.need)
     return ends
 
 
 def result_lines(ends: Mapping[GuestName, GuestProgress], desired: Desired) -> list[Line]:
     """Return a row for each guest, and how many services work."""
     rows = [
-        (Span(name, Tone.STRONG), Span(end.stage.value, _TONES[end.stage]), Span(end.message))
+        (Span(name, Tone.STRONG), end_word(end.stage, end.need), Span(end.message))
         for name, end in ends.items()
     ]
     services = {desired.guests[name].service for name in ends}

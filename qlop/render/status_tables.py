@@ -136,7 +136,7 @@ def verdict_spans(subject: SubjectStatus | ObjectStatus) -> tuple[Span, Span]:
             is_sick = isinstance(subject, SubjectStatus) and subject.is_unhealthy
             return Span("matches", Tone.PLAIN if is_sick else Tone.GOOD), Span(note, Tone.DIM)
         case Act(actions=actions, held=held):
-            rest = f"; other changes are held: {_hold_text(held)}" if held else ""
+            rest = f"; other changes are not made yet: {_hold_text(held)}" if held else ""
             planned = f"{counted(len(actions), 'action')} planned"
             return Span("changing", Tone.CHANGE), Span(f"{running or planned}{rest}")
         case Held() as held if isinstance(subject, SubjectStatus) and subject.is_kept:

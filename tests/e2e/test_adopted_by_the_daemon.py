@@ -72,7 +72,7 @@ def test_guests_are_imported_adopted_and_managed_by_the_daemon(site: Site) -> No
         served.wait_until(daemon.answers, why=daemon.log)
         found = site.qlop("import", "--all", "--out", str(site.desired))
         assert found.returncode == 0, found.stderr
-        assert "2 fit" in found.stderr
+        assert "2 guests can be adopted without a change" in found.stderr
         served.wait_until(lambda: held(daemon) == {"web": "adoption", "files": "adoption"})
         assert site.cluster.changes == []
         before = site.cluster.files()

@@ -28,7 +28,7 @@ def test_guests_are_imported_adopted_changed_and_released(
     code, out, err = qlop(capsys, "import", "--all", "--out", str(desired), "--cluster", "lab")
     assert (code, out) == (0, ""), err
     assert "2 manifests in" in err
-    assert "2 fit" in err
+    assert "2 guests can be adopted without a change" in err
     assert {path.name for path in desired.iterdir()} == {
         "cluster.yaml",
         "web-example.yaml",

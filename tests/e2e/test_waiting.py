@@ -56,7 +56,7 @@ def test_terminal_waits_for_the_daemon_and_ctrl_c_keeps_the_order(site: Site) ->
         assert site.qlop("freeze", "--for", "1h").returncode == 0
         with PseudoTerminal(environment, "backup", "app", "--storage", "nas") as held:
             assert held.exit_code() == 3, held.text
-        assert re.search(r"held: .* froze all changes", held.text)
+        assert re.search(r"waits: .* froze all changes", held.text)
         with PseudoTerminal(environment, "backup", "app", "--storage", "nas") as stopped:
             stopped.wait_for("Ctrl-C ends only the waiting")
             stopped.process.send_signal(signal.SIGINT)

@@ -18,7 +18,7 @@ from qlop.model.ids import ActionId, GuestName, OrderId, ServiceName, VmId
 from qlop.model.orders import BackUp, DeleteCopy, Head, MakeCopy, Restart, Restore
 from qlop.model.status import BEFORE_FIRST_CYCLE, SubjectStatus
 from qlop.model.verdict import Act, Converged, Held, Hold
-from qlop.render.order_progress import Followed, OrderProgress, Stage, progress
+from qlop.render.order_progress import Followed, OrderProgress, Stage, end_word, progress
 from tests import builders as b
 from tests.render.worlds import INTENDED
 
@@ -64,7 +64,7 @@ def health(condition: Condition) -> Health:
     return Health(condition=condition, since=b.NOW)
 
 
-def held(reason: Hold) -> dict[str, object]:
+def held(reason: Hold) -> dict[str, Any]:
     return {"vmid": 9, "verdict": Held(reason=reason, message="why")}
 
 
@@ -83,6 +83,16 @@ def held(reason: Hold) -> dict[str, object]:
 )
 def test_swap_is_done_when_the_new_guest_runs(changes: dict[str, Any], stage: Stage) -> None:
     assert found(SWAP, replace(GUEST, **changes)).stage is stage
+
+
+@pytest.mark.parametrize(
+    ("reason", "word"),
+    [(Hold.NO_STORAGE, "needs you"), (Hold.FROZEN, "waits"), (Hold.BUDGET, "waits")],
+)
+def test_held_order_says_whether_it_needs_a_person(reason: Hold, word: str) -> None:
+    end = found(SWAP, replace(GUEST, **held(reason)))
+
+    assert end_word(Stage.HELD, end.need).text == word
 
 
 def test_restored_guest_must_pass_its_health_checks() -> None:

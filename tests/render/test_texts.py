@@ -391,7 +391,7 @@ def test_guest_that_is_destroyed_and_created_again_is_one_change() -> None:
     (found,) = explanation.explanations_of("web-1", given=worlds.INPUT, plan=replaced, records=())
     assert "because" not in line.plain(explain.explanation_lines(found, now=worlds.NOW))[:200]
     assert text.startswith("± web-1 (10001 on pve1)\n")
-    assert "Plan: 1 to change, 2 held. 2 actions, worst impact: data loss." in text
+    assert "Plan: 1 to change, 2 need you. 2 actions, worst impact: data loss." in text
 
 
 def test_json_has_sorted_sets_and_other_values_as_text() -> None:
@@ -434,7 +434,7 @@ def test_history_of_a_name_shows_the_end_of_its_orders() -> None:
     assert {order.id for order in found} == {"0f02", "end-0f02"}
 
 
-def test_hold_refers_to_the_approval_list_if_it_says_no_more() -> None:
+def test_hold_is_left_to_the_approval_list_if_it_says_no_more() -> None:
     db = worlds.REBOOT.action.subject
     same = Held(reason=Hold.APPROVAL, message="asks", repeats_request=True)
     different = Held(reason=Hold.APPROVAL, message="asks, and the last attempt failed")
@@ -444,10 +444,10 @@ def test_hold_refers_to_the_approval_list_if_it_says_no_more() -> None:
         plan_ = replace(worlds.QUIET, awaiting_approval=(worlds.REBOOT,), verdicts=verdicts)
         return line.plain(plan.plan_lines(plan_)).splitlines()
 
-    assert "  ! db (10002): waiting for approval, see above [approval]" in shown(same)
+    assert [one for one in shown(same) if "Needs you" in one or "[approval]" in one] == []
     assert f"  ! db (10002): {different.message} [approval]" in shown(different)
     assert shown(same)[-1] == (
-        "Plan: 1 held (1 for an approval, impact: downtime). 0/1 guests match their manifests."
+        "Plan: 1 needs you (1 approval, impact: downtime). 0/1 guests match their manifests."
     )
 
 

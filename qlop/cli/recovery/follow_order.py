@@ -28,9 +28,9 @@ from qlop.model.plan.plan import Plan, PlannedAction
 from qlop.render import order_progress, site_progress, site_restore
 from qlop.render.finding import findings_lines
 from qlop.render.order import order_document
-from qlop.render.order_progress import Followed, OrderProgress, Stage
+from qlop.render.order_progress import Followed, OrderProgress, Stage, end_word
 from qlop.render.site_progress import SiteProgress
-from qlop.text.line import Span, Tone, line
+from qlop.text.line import line
 from qlop.wiring import for_commands
 
 POLL_S: Final = 0.5
@@ -42,13 +42,11 @@ Wait = Annotated[
     bool | None,
     typer.Option(
         "--wait/--no-wait",
-        help="Wait for the result. Exit codes: 0 done, 1 failed, 3 held. If no daemon is"
+        help="Wait for the result. Exit codes: 0 done, 1 failed, 3 not done yet. If no daemon is"
         " running, the command does the work itself. [default: wait on a terminal]",
         show_default=False,
     ),
 ]
-
-_TONES: Final = {Stage.DONE: Tone.GOOD, Stage.HELD: Tone.WARN, Stage.FAILED: Tone.BAD}
 
 
 def should_wait(*, wait: bool | None, as_json: bool) -> bool:
@@ -125,6 +123,7 @@ class _Results:
                 Stage.HELD,
                 found.message or "qlop has not begun. See `qlop status`.",
                 f"{found.remedy} The order stays. To end it: `qlop revoke {order.id}`.".lstrip(),
+                found.need,
             )
         elif found.message and found.stage is not Stage.HELD and found != before:
             self._show(found.message)
@@ -157,7 +156,9 @@ def _with_dumps(order: Followed, site: SiteProgress) -> OrderProgress:
     guest = site.guests.get(GuestName(order.name or ""))
     if guest is None:
         return OrderProgress(Stage.HELD, "The guest is not in the manifests that are in force.")
-    return OrderProgress(Stage.DONE if guest.is_back else guest.stage, guest.message)
+    return OrderProgress(
+        Stage.DONE if guest.is_back else guest.stage, guest.message, need=guest.need
+    )
 
 
 async def _carry_out(results: _Results, given: OrderOptions) -> None:
@@ -261,7 +262,7 @@ def _report(results: _Results, *, as_json: bool) -> int:
             ]
         )
     for end in () if as_json else ends:
-        terminal.say(Span(f"{end.stage.value}: ", _TONES[end.stage]), end.message)
+        terminal.say(end_word(end.stage, end.need), ": ", end.message)
         terminal.show([line(f"  {end.remedy}")] if end.remedy else [])
     stages = {end.stage for end in ends}
     if Stage.FAILED in stages:

@@ -60,7 +60,7 @@ def readiness_of(builder: PlanBuilder, want: DesiredGuest) -> tuple[Condition, s
     started = builder.last_starts[want.name]
     return Condition.UNKNOWN, (
         f"the guest was started at {utc_clock_text(started)} and has no health"
-        f" checks; it counts as ready at {utc_clock_text(until)}"
+        f" checks, so qlop gives it until {utc_clock_text(until)} to boot"
     )
 
 

@@ -4,6 +4,7 @@ Notes are never quoted here: anybody may have written them, and assistants read 
 """
 
 from collections.abc import Iterable, Mapping, Sequence
+from datetime import datetime, timedelta
 
 from qlop.model.desired.change_policy import POWER
 from qlop.model.guest import wording
@@ -15,20 +16,26 @@ from qlop.model.local_time import utc_text
 from qlop.model.text import short
 
 _NOTES = "description"
+_SAME_TIME = timedelta(minutes=1)
 
 
 def changed(
-    guest: Watched, changes: Sequence[HandChange], wanted: Mapping[str, str] | None = None
+    guest: Watched,
+    changes: Sequence[HandChange],
+    wanted: Mapping[str, str] | None = None,
+    *,
+    shown_at: datetime | None = None,
 ) -> str:
     """Return ``web was changed in PVE at …, by admin@pve: memory 4GiB -> 8GiB``.
 
-    With the ``wanted`` values, it says where a commit has changed the same field.
+    With the ``wanted`` values, it says where a commit has changed the same field. A time is left out
+    if the reader sees it already as ``shown_at``.
     """
     groups: dict[tuple[bool, str], list[HandChange]] = {}
     for one in sorted(changes, key=lambda one: one.at):
         groups.setdefault((one.is_certain, one.by), []).append(one)
     return ". ".join(
-        f"{guest.name} {_origin(group[-1])}: {differences(guest.kind, group, wanted)}"
+        f"{guest.name} {_origin(group[-1], shown_at)}: {differences(guest.kind, group, wanted)}"
         for group in groups.values()
     )
 
@@ -66,9 +73,11 @@ def differences(
     return "; ".join(_difference(kind, one, (wanted or {}).get(one.field)) for one in changes)
 
 
-def _origin(change: HandChange) -> str:
+def _origin(change: HandChange, shown_at: datetime | None) -> str:
     if not change.is_certain:
         return "differs from its manifest, and the journal does not say why (manifest -> PVE)"
+    if shown_at is not None and abs(shown_at - change.at) < _SAME_TIME:
+        return f"was changed in PVE{f', by {change.by}' if change.by else ''}"
     if change.by:
         return f"was changed in PVE at {utc_text(change.at)}, by {change.by}"
     return f"was changed in PVE before {utc_text(change.at)}"

@@ -45,7 +45,7 @@ def test_one_yes_empties_the_node_and_fills_it_again(tmp_path: Path) -> None:
             run("drain pve1", "yes", 0)
             assert on_node() == 0
             served.wait_until(daemon.is_converged)
-            run("revoke pve1", "", 0)
+            assert "The drain of node pve1 has ended" in run("revoke pve1", "", 0)
             served.wait_until(lambda: on_node() == 2)
             served.wait_until(daemon.is_converged)
             run("drain pve1", "yes", 0)

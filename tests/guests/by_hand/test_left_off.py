@@ -109,7 +109,10 @@ def test_removed_guest_asks_until_it_is_retired_and_can_then_be_deleted(tmp_path
     cycle = watched(site, 300)
 
     held = cycle.status.guest_named("db").verdict
-    assert held.message == "Retired, stopped, kept. The guest was removed from the manifests."
+    assert (
+        held.message
+        == "The guest was removed from the manifests. It is retired, and stays stopped."
+    )
     assert held.remedy == (
         "To delete it with its disks, open guest 10000 in PVE and choose More > Remove. To use it"
         " again, restore its manifest."
@@ -128,5 +131,5 @@ def test_service_that_the_policy_names_as_never_is_retired_and_keeps_running(tmp
 
     said = site.qlop("explain db", None)
 
-    assert "Retired, running, kept." in said
+    assert "It is retired, and stays running." in said
     assert "shut it down, then turn off Options > Protection, then choose More > Remove" in said

@@ -121,7 +121,7 @@ def test_newer_rows_that_stay_out_end_the_restore_with_3(folder):
 
     held = folder.clinic.qlop(f"{RESTORE} --dumps", 3)
 
-    assert "are left out" in held.partition("held:")[2]
+    assert "are left out" in held.partition("needs you:")[2]
     assert folder.loaded == [folder.dumps[-2].began_at]
 
 

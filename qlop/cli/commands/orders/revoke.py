@@ -191,7 +191,8 @@ def _revoke(orders: Sequence[Order], given: OrderOptions, *, as_json: bool) -> i
         Revoke(**order_options.head(given, default=REVOKED_FOR), order=order.id)
         for order in orders
     ]
-    code = order_options.give(revocations, given, as_json=as_json)
-    if not as_json:
-        terminal.show(line(f"Ended: {order_text(order)}") for order in orders)
-    return code
+    if as_json:
+        return order_options.give(revocations, given, as_json=True)
+    order_options.deliver(revocations, given)
+    terminal.show(line(f"Ended: {order_text(order)}") for order in orders)
+    return 0

@@ -397,9 +397,8 @@ def summary_lines(
     lines.append(
         line(
             f"{counted(count, 'manifest')}{where}: ",
-            Span(f"{fitting} fit", Tone.GOOD),
-            ", which means that adopting changes nothing",
-            Span(f"; {len(differing)} do not", Tone.WARN) if differing else "",
+            Span(f"{counted(fitting, 'guest')} can be adopted without a change", Tone.GOOD),
+            Span(f"; {len(differing)} can't", Tone.WARN) if differing else "",
             Span(f"; {left_out} left out", Tone.WARN) if left_out else "",
         )
     )

@@ -52,9 +52,12 @@ def status(
 ) -> int:
     """Show what is down, what needs you, what waits, and what qlop has done.
 
-    It asks the daemon if one is running. The last part shows which guests have no backup, and which
-    stay down if a node fails. That part
-    includes unmanaged guests, and needs no manifests and only a token that reads.
+    The part SAFE? names the guests that have no backup, and the guests that stay down if a node
+    fails. This includes guests that qlop does not manage. For this part, you need no manifests, and
+    a token that only reads is enough.
+
+    If the daemon is running, the status comes from the daemon. Otherwise the command reads the
+    cluster.
     """
     if since is not None and not since.strip("./ "):
         raise typer.BadParameter("--since needs a time, such as friday or 3d")

@@ -25,13 +25,28 @@ from qlop.model.ids import GuestName, NodeName
 from qlop.model.plan.questions import Questions
 from qlop.model.reading import Known
 from qlop.model.units import GIB
-from qlop.model.verdict import Converged
+from qlop.model.verdict import Converged, Hold
 
 COST_UNIT = 100 * GIB
 CANDIDATES_MAX = 10
 """Each candidate costs a call to PVE, and a check of all nodes."""
 NOTHING_TO_MOVE = "Nothing to move: no allowed live migration gains enough (policy.rebalance)."
 BUSY = "Waiting for running tasks and changes."
+_WAITS = {
+    Hold.HA_MANAGED: "qlop moves nothing, because the balancer of PVE is enabled (ha-auto-rebalance).",
+    Hold.OBSERVATION_INCOMPLETE: "Waiting, because it is unknown whether the balancer of PVE is enabled.",
+    Hold.FUSE: "Waiting, because a fuse holds all changes.",
+    Hold.FROZEN: "Waiting, because all changes are frozen.",
+    Hold.NODE_OFFLINE: "Waiting, because a node is offline.",
+    Hold.SUSPENDED: "Waiting, because a node is in maintenance.",
+    Hold.CONFIG_UNREAD: "Waiting, because a node or a guest can't be read.",
+    Hold.IN_FLIGHT: BUSY,
+}
+
+
+def hold_in(text: str) -> Hold:
+    """Return why the rebalancing has not ended, from a text of ``plan_move``."""
+    return next((hold for hold, one in _WAITS.items() if one == text), Hold.IN_FLIGHT)
 
 
 def plan_move(builder: PlanBuilder) -> tuple[str, GuestName | None]:
@@ -44,7 +59,7 @@ def plan_move(builder: PlanBuilder) -> tuple[str, GuestName | None]:
         return "", None
     builder.ask(Questions(balancer=True))
     if why := _reason_to_wait(builder):
-        return why, None
+        return _WAITS[why], None
     moves = _best_first(builder, moves_of(builder, builder.ownership.owned.values()))
     moves = moves[:CANDIDATES_MAX]
     obstacles.examine(builder, moves)
@@ -63,27 +78,21 @@ def plan_move(builder: PlanBuilder) -> tuple[str, GuestName | None]:
     return NOTHING_TO_MOVE, None
 
 
-def _reason_to_wait(builder: PlanBuilder) -> str:
+def _reason_to_wait(builder: PlanBuilder) -> Hold | None:
     observed, history = builder.source.observed, builder.source.history
-    if observed.has_balancer == Known(True):
-        return "qlop moves nothing, because the balancer of PVE is enabled (ha-auto-rebalance)."
-    if observed.has_balancer != Known(False):
-        return "Waiting, because it is unknown whether the balancer of PVE is enabled."
-    if builder.orders.freezes or builder.fuses:
-        return "Waiting, because a freeze or a fuse holds all changes."
-    are_nodes_ready = all(
-        one.online and one.memory_bytes and not one.maintenance for one in observed.nodes.values()
-    )
-    if (
-        builder.capacity.drained
-        or history.drains.homes
-        or builder.ownership.unread
-        or not are_nodes_ready
-    ):
-        return "Waiting, because a node is offline, in maintenance, or can't be read."
-    if builder.actions or history.inflight or builder.tasks:
-        return BUSY
-    return ""
+    nodes = observed.nodes.values()
+    in_maintenance = builder.capacity.drained or any(one.maintenance for one in nodes)
+    found = {
+        Hold.HA_MANAGED: observed.has_balancer == Known(True),
+        Hold.OBSERVATION_INCOMPLETE: observed.has_balancer != Known(False),
+        Hold.FUSE: builder.fuses,
+        Hold.FROZEN: builder.orders.freezes,
+        Hold.SUSPENDED: in_maintenance or history.drains.homes,
+        Hold.NODE_OFFLINE: not all(one.online for one in nodes),
+        Hold.CONFIG_UNREAD: builder.ownership.unread or not all(n.memory_bytes for n in nodes),
+        Hold.IN_FLIGHT: builder.actions or history.inflight or builder.tasks,
+    }
+    return next((hold for hold, applies in found.items() if applies), None)
 
 
 def _best_first(builder: PlanBuilder, moves: Iterable[Move]) -> list[Move]:

@@ -78,7 +78,9 @@ def _watch(builder: PlanBuilder, one: RunGuest, trial: Trial, run: RunOnTrial) -
         return trials.verifying(sentence(f"The result of the run is unknown: {one.unread}"))
     if record is None and trial.failed and not is_unhealthy:
         trials.judge(builder, one.want, trial, TrialResult.BAD, f"no result: {one.unread}")
-        return trials.verifying("The result of the run is still unknown, so it counts as failed.")
+        return trials.verifying(
+            "The result of the run is still unknown, so qlop assumes that the run has failed."
+        )
     return trials.watch(builder, one.want, trial, one.service)
 
 

@@ -152,11 +152,11 @@ def undrain(
     consent = Consent(given=given, may_ask=not (stay or as_json), confirmed=confirmed)
     last = follow(name, consent, is_quiet=as_json)
     if last is None:
-        _show_end(
-            last,
-            f"Node {node} is not drained, and no guest has to return.",
-            as_json=as_json,
+        state = (
+            f"The drain of node {node} has ended" if drains else f"Node {node} is in normal use"
         )
+        guests = "Its guests stay where they are now" if stay else "No guest is left to return"
+        _show_end(last, f"{state}. {guests}.", as_json=as_json)
         return 0
     if last.is_declared:
         raise CommandError(f"{node} is in {BY_MANIFEST}", "Remove it there to end the drain.")

@@ -14,9 +14,11 @@ from qlop.cli.commands.features.drain.drain import DryRun, read_with
 from qlop.cli.order_options import EndOptions, OrderOptions
 from qlop.cli.progress import step_bar
 from qlop.cli.recovery import follow_order
-from qlop.features.drain.plan.rebalance import BUSY, NOTHING_TO_MOVE
+from qlop.features.drain.plan.rebalance import BUSY, NOTHING_TO_MOVE, hold_in
+from qlop.model.needs import Need, need_of
 from qlop.model.orders import Rebalance
-from qlop.text.line import Span, Tone, line
+from qlop.render.order_progress import Stage, end_word
+from qlop.text.line import line
 
 ORDERED_FOR = timedelta(hours=1)
 
@@ -25,7 +27,7 @@ Wait = Annotated[
     bool | None,
     typer.Option(
         "--wait/--no-wait",
-        help="Wait until nothing is left to move. Exit codes: 0 done, 3 held."
+        help="Wait until nothing is left to move. Exit codes: 0 done, 3 not done yet."
         " [default: wait on a terminal]",
     ),
 ]
@@ -79,8 +81,9 @@ def _follow(order: str, given: OrderOptions) -> int:
                 show(text)
             time.sleep(progress.POLL_S)
     is_done = text == NOTHING_TO_MOVE
-    word = Span("done: ", Tone.GOOD) if is_done else Span("held: ", Tone.WARN)
-    lines = [line(word, text or "The order is not in force. See `qlop history`.")]
+    need = need_of(hold_in(text)) if text and not status.stalled else Need.PERSON
+    word = end_word(Stage.DONE if is_done else Stage.HELD, need)
+    lines = [line(word, ": ", text or "The order is not in force. See `qlop history`.")]
     lines += [line(f"  The order stays. To end it: `qlop revoke {order}`.")] if is_in_force else []
     terminal.show_on_stderr(lines)
     return options.CONVERGED if is_done else options.HELD
