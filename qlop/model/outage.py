@@ -8,10 +8,11 @@ from enum import Enum
 from qlop.model.features.drain import DrainState
 from qlop.model.fleet_report import COMMIT_WAITING
 from qlop.model.guest.guest import Power
+from qlop.model.guest.health import Condition
 from qlop.model.ids import NodeName
 from qlop.model.status import ObjectStatus, Status, SubjectStatus
 from qlop.model.subject import Subject, SubjectKind
-from qlop.model.verdict import Held, Hold, held_in
+from qlop.model.verdict import Act, Held, Hold, held_in
 
 CLUSTER = "cluster"
 
@@ -157,6 +158,8 @@ def _of_guest(guest: SubjectStatus, status: Status, online: set[NodeName]) -> Ou
         cause, state = Cause.ON_OFFLINE_NODE, f"is on node {guest.node}, which is offline"
     elif guest.was_deleted or (held is not None and held.reason is Hold.MISSING):
         cause, state = Cause.MISSING, "is missing"
+        if isinstance(guest.verdict, Act) and not detail:
+            detail = "It no longer exists in PVE. qlop plans to restore it, or to create it again."
     elif guest.power in {Power.STOPPED, Power.PAUSED, Power.SUSPENDED}:
         if guest.is_interrupted and guest.name not in status.unhealthy:
             return None
@@ -166,6 +169,8 @@ def _of_guest(guest: SubjectStatus, status: Status, online: set[NodeName]) -> Ou
             return None
         cause, state = Cause.UNHEALTHY, "is unhealthy"
         detail, since = guest.health.message, guest.health.since
+        if guest.health.condition is Condition.UNKNOWN:
+            detail = f"It has failed a check, and qlop can't tell yet whether it has recovered: {detail}"
     else:
         return None
     return Outage(
@@ -173,7 +178,9 @@ def _of_guest(guest: SubjectStatus, status: Status, online: set[NodeName]) -> Ou
         cause=cause,
         message=f"Guest {guest.name} {state}.",
         detail=detail,
-        remedy=_remedy(guest, held) if held is not None else "",
+        remedy=_remedy(guest, held)
+        if held is not None
+        else f"For details: `qlop explain {guest.name}`.",
         node=guest.node,
         since=since,
     )

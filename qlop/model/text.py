@@ -1,5 +1,6 @@
 """Compose messages for people."""
 
+import re
 from collections.abc import Iterable, Sequence
 from itertools import takewhile
 
@@ -43,6 +44,11 @@ def short_pair(old: str, new: str) -> tuple[str, str]:
 def sentence(text: str) -> str:
     """Return ``text`` with a full stop at its end, unless it has a punctuation mark there."""
     return text if text.endswith((".", "!", "?")) else f"{text}."
+
+
+def with_name(guest: str, text: str) -> str:
+    """Return a text that begins with "the guest" with that guest's name, for a message about another."""
+    return re.sub(r"^[Tt]h(e|is) guest (?!agent)", lambda _: f"{guest} ", text)
 
 
 def after_colon(text: str) -> str:

@@ -288,7 +288,7 @@ def _owner_hold(builder: PlanBuilder, guest: ObservedGuest, have: GuestConfig) -
         )
     return not_possible(
         f"{guest_text(guest)} is already managed, as {owner}.",
-        f"Run `qlop release {mark.service}` first, then adopt it again. Or restore its manifest.",
+        f"Run `qlop release {mark.service}` first, then adopt it again. Or put its manifest back.",
     )
 
 

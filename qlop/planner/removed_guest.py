@@ -158,7 +158,7 @@ def _next_step(builder: PlanBuilder, orphan: _Orphan) -> Proposal | _Deletion:
         )
     held = ownership.unread_hold(
         builder.ownership,
-        "Guests that were removed from the manifests are not touched until then.",
+        "qlop changes no removed guest until it has read all configurations.",
     )
     if held is not None:
         return Proposal(held=held)
@@ -239,7 +239,7 @@ def _undeleted(orphan: _Orphan, order: Undelete) -> Proposal:
             reason=Hold.ORPHANED,
             message=f"The guest was {orphan.why}. {order.by} cancelled its deletion, so it"
             f" is kept until {utc_text(order.until)}.",
-            remedy="Restore its manifest before then.",
+            remedy="To keep it longer, put its manifest back before that time.",
             until=order.until,
         )
     )
@@ -298,13 +298,16 @@ def _undecided(orphan: _Orphan) -> Proposal:
     """Return the hold of a guest about which ``policy.prune`` says nothing."""
     message = f"The guest was {orphan.why}. It stays as it is until you decide."
     remedy = (
-        "If that was a mistake, restore its manifest. To retire it, write"
+        "If that was a mistake, put its manifest back. To retire it, write"
         f" `prune: {{services: {{{orphan.replica[0]}: stop}}}}` under `policy` in the Cluster"
         " document. qlop then shuts it down and keeps it."
     )
     if orphan.was_replaced:
         message = f"The guest was {orphan.why}. The policy keeps it (policy.prune)."
-        remedy = "Destroy it by hand when it is no longer needed, or set policy.prune."
+        remedy = (
+            "Destroy it by hand when it is no longer needed, or set policy.prune in the Cluster"
+            " document."
+        )
     if orphan.is_protected:
         remedy += " Its protection flag in PVE prevents each deletion."
     is_open = not orphan.was_replaced
@@ -333,6 +336,12 @@ def _retired(orphan: _Orphan) -> Proposal:
 
 # Wait before a removal from the manifests has any effect on a guest.
 
+_FATES = {
+    Prune.NEVER: "kept as it is",
+    Prune.STOP: "shut down and kept",
+    Prune.DESTROY: "shut down, and destroyed later",
+}
+
 
 def removal_delay_hold(builder: PlanBuilder, replica: ReplicaId) -> Held | None:
     """Return why a removed guest is not changed yet, None if its removal counts.
@@ -350,17 +359,19 @@ def removal_delay_hold(builder: PlanBuilder, replica: ReplicaId) -> Held | None:
             reason=Hold.REMOVAL_UNCONFIRMED,
             message=f"{_since(builder, replica)} {reads.busy}."
             " The guest is left as it is until git has finished.",
-            remedy="Finish or abort the work of git. To keep the guest, restore its manifest.",
+            remedy="Finish or abort the work of git. To keep the guest, put its manifest back.",
         )
     if due <= builder.source.now:  # The manifests have to be read again to confirm it.
         due = soon
     builder.replan_at(due)
+    is_replaced = replica in builder.wanted
+    way_back = "" if is_replaced else " If the removal was a mistake, put its manifest back."
     return Held(
         reason=Hold.REMOVAL_UNCONFIRMED,
         message=f"{_since(builder, replica)}"
-        f" qlop waits until {local_text(due, policy.timezone)} before the removal counts.",
-        remedy="No action needed if the removal is intended. To keep the guest, restore its"
-        " manifest.",
+        f" qlop leaves the guest as it is until {local_text(due, policy.timezone)}.",
+        remedy="After that, policy.prune in the Cluster document applies: the guest is"
+        f" {_FATES[policy.prune.mode_of(replica[0])]}.{way_back}",
         until=due,
     )
 

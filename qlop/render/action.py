@@ -75,7 +75,7 @@ def action_text(action: Action) -> str:  # noqa: C901, PLR0912 - one case for ea
         case act.ReassignDisk():
             return f"move {action.slot} of {guest} to {action.successor}"
         case act.SetServers():
-            return f"set the servers of {guest}"
+            return f"update the list of backend servers in {guest}"
         case act.WriteFile():
             return f"write {action.file.path} in {guest}"
         case act.ProvisionGuest() | act.UpdatePackages() | act.CheckSoftware():
@@ -98,7 +98,7 @@ def action_text(action: Action) -> str:  # noqa: C901, PLR0912 - one case for ea
         case act.MigrateGuest():
             return f"migrate {guest} from {action.node} to {action.target}, {_MODES[action.mode]}"
         case act.CreateSnapshot():
-            return f"take snapshot {action.snapshot} of {guest}"
+            return f"take a snapshot named {action.snapshot} of {guest}"
         case act.DeleteSnapshot():
             return f"delete snapshot {action.snapshot} of {guest}"
         case act.RollbackSnapshot():

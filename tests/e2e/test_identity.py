@@ -101,7 +101,7 @@ def test_suspension_and_history_follow_a_rename(
 
     code, _, err = qlop(capsys, "rename", "web-example", "shop")
 
-    assert (code, "suspended service shop until" in err) == (3, True), err
+    assert (code, "suspended changes to service shop until" in err) == (3, True), err
     assert "mark shop (100) as managed" in qlop(capsys, "history", "shop")[1]
     assert "[suspended]" in qlop(capsys, "plan")[1]
     assert qlop(capsys, "resume", "shop")[0] == 0

@@ -140,7 +140,7 @@ def test_plan_file_creates_all_guests_of_the_example_manifests(tmp_path: Path) -
         later = shown.stdout.partition("Then, if these actions succeed:")[2]
         assert "start simrs-1 (10002) on pve2  [hot]" in later
         assert "add backup-job/simrs" in later
-        assert "take snapshot accepted of spk" in shown.stdout
+        assert "take a snapshot named accepted of spk" in shown.stdout
         result = json.loads(done.stdout)
         assert (done.returncode, result["ending"], result["left_out"]) == (0, "converged", [])
         assert site.qlop("plan").returncode == 0

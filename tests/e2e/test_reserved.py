@@ -28,6 +28,6 @@ def test_hook_script_does_not_prevent_other_changes(tmp_path: Path) -> None:
 
         assert held.returncode == 3, held.stdout
         assert "qm set 10000 --hookscript local:snippets/hook.pl" in held.stdout
-        assert "The guest is not started until then." in held.stdout
+        assert "qlop starts the guest only after root has made this change." in held.stdout
         assert applied.returncode == 0, applied.stdout
         assert "'hookscript'" not in str([change.params for change in site.cluster.changes])

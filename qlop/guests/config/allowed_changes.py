@@ -447,7 +447,8 @@ def _window_hold(builder: PlanBuilder, want: DesiredGuest, step: ProposedAction)
         return Held(
             reason=Hold.WINDOW,
             message=f"{message}. No window is defined.",
-            remedy="Add policy.windows or spec.windows to the manifests, or set changes: do.",
+            remedy="Add policy.windows to the Cluster document, or spec.windows to the service."
+            " Or set changes: do.",
         )
     return Held(
         reason=Hold.WINDOW,

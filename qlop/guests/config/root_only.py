@@ -29,7 +29,11 @@ ALWAYS = frozenset(
 )
 """The options that a token can't write with any value."""
 
-NOT_STARTED = Held(reason=Hold.DENIED, message="The guest is not started until then.", remedy="")
+NOT_STARTED = Held(
+    reason=Hold.DENIED,
+    message="qlop starts the guest only after root has made this change.",
+    remedy="",
+)
 """The hold of a first start, after the hold that has the command."""
 
 

@@ -96,7 +96,8 @@ def _hold_growth(
             message=f"memory not changed: node {guest.node} would lack {missing / GIB:.1f}GiB"
             " for its guests.",
             remedy="Move a guest to another node, or write less memory in the manifest."
-            " If the guests use less than they have, raise policy.memoryOvercommit.",
+            " If the guests use less than they have, raise policy.memoryOvercommit in the Cluster"
+            " document.",
         )
         if kept := can_start.unless_emergency(builder, want.name, want.service, guest, held):
             diff.hold_back({"memory"}, kept)

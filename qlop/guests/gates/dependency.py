@@ -11,7 +11,7 @@ from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition
 from qlop.model.ids import ServiceName
 from qlop.model.plan.plan import PlannedAction
-from qlop.model.text import sentence
+from qlop.model.text import sentence, with_name
 from qlop.model.verdict import Held, Hold
 
 
@@ -87,10 +87,13 @@ def start_hold(builder: PlanBuilder, needed: ServiceName) -> Held | None:
     if len(not_ready) < len(running) and len(not_ready) <= service.update.max_unavailable:
         return None
     name, why = next(iter(not_ready.items()))
+    named = with_name(name, why)
+    cause = named if named != why else f"{name} is not healthy: {why}"
     return Held(
         reason=Hold.DEPENDENCY,
-        message=sentence(f"The guest waits for {needed}, because {name} is not healthy: {why}"),
-        remedy=f"The guest starts when {needed} is running. For details: `qlop explain {name}`.",
+        message=sentence(f"The guest waits for {needed}, because {cause}"),
+        remedy=f"qlop starts this guest when {needed} is healthy. To see what qlop does with"
+        f" {name}: `qlop explain {name}`.",
         waits_for=(name,),
     )
 
@@ -103,7 +106,7 @@ def _change_hold(builder: PlanBuilder, needed: ServiceName) -> Held | None:
             return Held(
                 reason=Hold.DEPENDENCY,
                 message=sentence(
-                    f"The change waits for {needed}, because {name} is not ready: {why}"
+                    f"The change waits for {needed}, because {name} is not ready: {with_name(name, why)}"
                 ),
                 remedy=f"The change continues when {needed} is healthy and matches its manifest."
                 f" For details: `qlop explain {name}`.",

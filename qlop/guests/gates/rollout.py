@@ -27,7 +27,7 @@ from qlop.model.ids import GuestName
 from qlop.model.local_time import utc_text
 from qlop.model.plan.plan import PlannedAction, ProposedAction
 from qlop.model.reading import Absent, Known
-from qlop.model.text import after_colon, sentence
+from qlop.model.text import after_colon, sentence, with_name
 from qlop.model.verdict import Act, Converged, Held, Hold
 
 _DECIDED_BY_PEOPLE = frozenset(
@@ -175,7 +175,8 @@ def _step_hold(
     return Held(
         reason=Hold.ROLLOUT,
         message=sentence(
-            f"This guest is changed after {name}{others}, which is not ready yet: {after_colon(why)}"
+            f"This guest is changed after {name}{others}, which is not ready yet:"
+            f" {with_name(name, after_colon(why))}"
         ),
         remedy=f"No action needed. For details: `qlop explain {name}`.",
     )

@@ -167,9 +167,7 @@ def refusals_text(refusals: Mapping[NodeName, str]) -> str:
     for node, text in sorted(refusals.items()):
         nodes.setdefault(text, []).append(node)
     return "; ".join(
-        f"{first} {text}, and the same is true for {', '.join(others)}"
-        if others
-        else f"{first} {text}"
+        f"{first} (and also {', '.join(others)}) {text}" if others else f"{first} {text}"
         for text, (first, *others) in nodes.items()
     )
 
@@ -223,8 +221,9 @@ _REMEDIES = {
     Hold.NO_CAPACITY: "Reduce the request, free resources, or allow other nodes in spec.placement.",
     Hold.NO_STORAGE: "Make the storage available on the node, choose another storage, or allow"
     " other nodes in spec.placement.",
-    Hold.NO_TEMPLATE: "Choose another template in spec.source, or create or correct this one. A"
-    " template with a drive on local storage is needed on each node.",
+    Hold.NO_TEMPLATE: "Make the template available on a node that can run the guest, or choose"
+    " another template in spec.source. A template with a drive on local storage works only on its"
+    " own node.",
     Hold.NO_BRIDGE: "Create the bridge on the node, choose another one in networks, or allow"
     f" other nodes in spec.placement. {VNET}",
     Hold.NO_DEVICE: device_check.REMEDY,

@@ -62,8 +62,8 @@ def _waiting_for_result(builder: PlanBuilder, in_flight: Inflight) -> Held:
         return Held(
             reason=Hold.AMBIGUOUS,
             message=f"The answer to '{action}' was lost, so the result is not known yet.",
-            remedy="No action needed: qlop checks the result, and changes nothing else"
-            " on this guest until then.",
+            remedy="No action needed: qlop checks the result before it changes anything else"
+            " on this guest.",
         )
     if in_flight.ended_at is not None:
         return Held(

@@ -128,6 +128,6 @@ def _stopped_by(order: Freeze | Suspend) -> Held:
         )
     return Held(
         reason=Hold.SUSPENDED,
-        message=f"{order.by} suspended {order.scope.text()} until {until}{why}.",
-        remedy=f"No action needed. To end it now: `qlop revoke {order.id}`.",
+        message=f"{order.by} suspended changes to {order.scope.text()} until {until}{why}.",
+        remedy=f"No action needed. To allow changes again now: `qlop revoke {order.id}`.",
     )

@@ -21,7 +21,10 @@ LEAD = timedelta(days=1)
 """How long before the end of the grace period qlop looks for backups, so that people have time to
 add a missing one."""
 
-_REMEDY = "Back up the guest in PVE (it may stay stopped), or set policy.prune.backup: notNeeded."
+_REMEDY = (
+    "qlop does not destroy the guest without a good backup. Back it up in PVE (it may stay"
+    " stopped). Or set policy.prune.backup: notNeeded in the Cluster document."
+)
 
 
 def wanted(
@@ -56,7 +59,7 @@ def judge(
             message=f"Backups of this guest do not include {', '.join(excluded)}, which"
             " would be lost.",
             remedy="Include it in backups (backup: true), or detach it from the guest."
-            " Or set policy.prune.backup: notNeeded.",
+            " Or set policy.prune.backup: notNeeded in the Cluster document.",
         )
     if not isinstance(reading, Known):
         why = (

@@ -219,7 +219,7 @@ def _question(rename: _Rename) -> str:
 
 def _remedy(builder: PlanBuilder, rename: _Rename) -> str:
     """Return how to keep a guest: with its old name or, if possible, with the new one."""
-    kept = f"To keep it, restore the name {rename.name} in the manifests."
+    kept = f"To keep it, write the name {rename.name} in the manifests again."
     if rename.want.replica in builder.ownership.owned:
         return kept
     return f"{kept} To keep it with its new name: `{_command(builder, rename)}`."

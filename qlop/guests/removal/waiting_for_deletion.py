@@ -109,7 +109,7 @@ def grace_hold(
         message=f"The guest was {why}. It is stopped, and will be destroyed with its disks"
         f" after {utc_text(until)}.{missing}",
         remedy="To keep it: "
-        + ("" if was_replaced else "restore its manifest, or run ")
+        + ("" if was_replaced else "put its manifest back, or run ")
         + f"`qlop keep {tombstone.name}`.",
         until=until,
     )

@@ -92,8 +92,8 @@ def _declared_backup_hold(want: DesiredGuest, have: GuestConfig) -> Held | None:
     if want.kind is GuestKind.VM and have.mark and have.mark.build == source_name(want.source):
         return _blocked(
             "The guest has to be replaced, but its backup gives the same machine and bios again.",
-            "Restore the manifest. If the system supports the change, allow it in changes.fields,"
-            " such as machine: ask.",
+            "Undo the change in the manifest. Or, if the system supports the change, allow it in"
+            " changes.fields, such as machine: ask.",
         )
     slots = sorted(one.slot for one in want.disks if one.persistent and one.slot in have.disks)
     if not slots:
@@ -101,7 +101,7 @@ def _declared_backup_hold(want: DesiredGuest, have: GuestConfig) -> Held | None:
     return _blocked(
         "The guest has to be replaced, but a guest from source.backup has only the disks of the"
         f" backup. It can't get the persistent {', '.join(slots)}.",
-        "Restore the manifest. For a backup of this guest, then run"
+        "Undo the change in the manifest. For a backup of this guest, then run"
         f" `qlop restore {want.name} --swap`, with --at TIME for an older one. For another backup,"
         " remove persistent: true instead.",
     )
@@ -222,7 +222,7 @@ def manifest_changed_hold(
         reason=Hold.REPLACEMENT,
         message=f"Guest {successor.vmid} was created to replace {guest.vmid}, but the"
         f" manifest has changed since: {replacement_reason.changes_text(why, successor.kind)}.",
-        remedy=f"Restore the manifest from which {successor.vmid} was created, and change it when the"
+        remedy="Undo the later change in the manifest, and make it again when the"
         f" replacement has ended. Or destroy {successor.vmid} by hand if no disk was"
         f" moved to it. Disks: {_disks_text(guest, successor)}.",
     )

@@ -31,7 +31,7 @@ from qlop.model.guest.impact import Impact
 from qlop.model.ids import GuestName, ReplicaId
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import ProposedAction
-from qlop.model.text import sentence
+from qlop.model.text import sentence, with_name
 from qlop.model.verdict import Converged, Held, Hold
 
 
@@ -124,11 +124,11 @@ def _unhealthy_hold(
 ) -> Held:
     state = "still runs" if old.power is Power.RUNNING else "is stopped and kept"
     moved_disks = ", ".join(mark_of(old).moved_disks)
-    rest = f" Its disk {moved_disks} is now in this guest." if moved_disks else ""
+    rest = f" Its disk {moved_disks} is now in the new guest." if moved_disks else ""
     source = source_text(without_version(mark_of(old).build))
     mode = builder.source.desired.services[want.service].rollback.mode
     not_undone = " rollback: auto does not undo replacements." if mode is RollbackMode.AUTO else ""
-    remedy = "Repair the guest."
+    remedy = "Repair the new guest."
     if may_return_to(mark_of(old)):
         remedy += f" Or return to guest {old.vmid}: `qlop restore {want.name} --undo`."
     if has_version(mark_of(old).next_build):
@@ -136,12 +136,12 @@ def _unhealthy_hold(
         remedy += " Or correct the Template: its next version replaces this guest first."
     elif not may_return_to(mark_of(old)):
         remedy += (
-            f" Or restore the manifest: qlop then builds a new one from {source}, with the"
-            " persistent disks."
+            " Or undo the change in the manifest: qlop then replaces the new guest with one from"
+            f" {source}, which gets the persistent disks."
         )
     return Held(
         reason=Hold.REPLACEMENT,
-        message=f"The guest replaced {old.vmid} and is not healthy: {why}. Guest"
+        message=f"This new guest replaced {old.vmid} and is not healthy: {why}. The old guest"
         f" {old.vmid} {state}.{rest}{not_undone}",
         remedy=remedy,
     )
@@ -188,6 +188,7 @@ def retire(
         return Proposal(steps=(write,))
     condition, why = readiness_of(builder, want)
     replaced, active = text(builder, want.replica, guest), builder.ownership.owned[want.replica]
+    why = with_name(f"guest {active.vmid}", why)
     if guest.power is Power.STOPPED:
         held = missing_disk_hold(builder, want, active)
         if held is not None:

@@ -44,6 +44,10 @@ from qlop.model.verdict import Held, Hold
 SETTLE = timedelta(seconds=15)
 """How long after a change the health of the guest is ignored. PVE's list of guests is up to ten
 seconds old."""
+_WATCHING = (
+    "No action needed. qlop makes no other change to this guest while it checks the result."
+)
+_ENDED = "No action needed."
 _REBOOT_WITHIN = timedelta(minutes=2)
 """How long a guest with one half of a change may wait for the reboot that brings the other half."""
 
@@ -124,11 +128,13 @@ def watch(
         return Proposal.hold(
             Hold.VERIFYING,
             message=sentence(f"The guest was changed, and its health is unknown: {why}"),
-            remedy="Check that qlop can reach the guest. To end the watch: rollback:"
-            " {mode: none}.",
+            remedy="Check that qlop can reach the guest. To end the watch, write rollback:"
+            " {mode: none} in its manifest.",
         )
     judge(builder, want, trial, TrialResult.GOOD, "")
-    return verifying("The guest stayed healthy after its change. The guest is no longer watched.")
+    return verifying(
+        "The guest stayed healthy after its change. The guest is no longer watched.", _ENDED
+    )
 
 
 def _settled_at(
@@ -206,11 +212,12 @@ def await_recovery(
         builder.replan_at(began + SETTLE)
     elif condition is Condition.HEALTHY or want.power is not Power.RUNNING:
         judge(builder, want, trial, TrialResult.RESTORED, trial.bad.reason)
-        return verifying("The change was undone, and the guest is healthy again.")
+        return verifying("The change was undone, and the guest is healthy again.", _ENDED)
     elif now >= began + service.rollback.watch:
         judge(builder, want, trial, TrialResult.LOST, f"{trial.bad.reason}; after that: {why}")
         return verifying(
-            sentence(f"The change was undone, but the guest is still not healthy: {why}")
+            sentence(f"The change was undone, but the guest is still not healthy: {why}"),
+            "The rollback has ended without success. Look for the cause in the guest.",
         )
     builder.replan_at(began + service.rollback.watch)
     if condition is Condition.HEALTHY:
@@ -296,13 +303,9 @@ def _is_risky(step: ProposedAction) -> bool:
     return is_visible(step) and step.impact >= Impact.REBOOT
 
 
-def verifying(message: str) -> Proposal:
+def verifying(message: str, remedy: str = _WATCHING) -> Proposal:
     """Return the hold of a guest during its trial."""
-    return Proposal.hold(
-        Hold.VERIFYING,
-        message=message,
-        remedy="No action needed. qlop makes no other change to this guest until then.",
-    )
+    return Proposal.hold(Hold.VERIFYING, message=message, remedy=remedy)
 
 
 def unknown_health_hold(why: str) -> Held:

@@ -26,8 +26,8 @@ ALLOW_IN_SELINUX = "semanage permissive -a virt_qemu_ga_t"
 def unblock(guest: str) -> str:
     """Return how to allow all commands of the agent in a guest."""
     return (
-        f"On RHEL, Rocky and Alma, run in {guest} and in its template: `{ALLOW_COMMANDS}`"
-        f" and `{ALLOW_IN_SELINUX}`. See docs/software.md#software."
+        f"On RHEL, Rocky and Alma, run in {guest}: `{ALLOW_COMMANDS}` and `{ALLOW_IN_SELINUX}`."
+        " For new guests, do the same in a VM before it becomes their template. See docs/software.md#software."
     )
 
 

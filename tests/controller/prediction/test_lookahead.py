@@ -51,7 +51,7 @@ def test_start_that_waits_for_a_healthy_guest_is_predicted() -> None:
     assert texts(found) == [
         "configure db (10000): smbios1",
         "configure web (10001): smbios1",
-        "take snapshot accepted of db (10000)",
+        "take a snapshot named accepted of db (10000)",
         "start web (10001) on pve2",
     ]
 

@@ -108,4 +108,4 @@ def test_hold_of_a_new_guest_has_the_commands() -> None:
 
     plan = planner.plan(replace(source, observed=observed))
 
-    assert "run in web-1 and in its template: `sed -i" in str(plan.verdicts)
+    assert "run in web-1: `sed -i" in str(plan.verdicts)

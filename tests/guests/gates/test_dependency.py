@@ -178,7 +178,7 @@ def test_guest_without_checks_counts_as_ready_after_the_declared_time() -> None:
     plan = planning.plan_of(wanted, b.observed(app(STOPPED), db()), started)
 
     assert planning.held(plan, "app").message == (
-        "The guest waits for db, because db is not healthy: the guest was started at 08:00:00 UTC and has no health checks; it counts as ready at 08:01:00 UTC."
+        "The guest waits for db, because db was started at 08:00:00 UTC and has no health checks; it counts as ready at 08:01:00 UTC."
     )
     assert plan.reconsider_at == b.NOW + timedelta(seconds=60)
     ready = replace(without_checks, update=Update(ready_after=timedelta(0)))

@@ -159,7 +159,7 @@ LARGE = new_guest(memory_bytes=8 * GIB)
             LARGE,
             b.observed(nodes=SMALL_NODES),
             Hold.NO_CAPACITY,
-            "No node can run web: pve1 has 3.6GiB of memory left for guests (8.0GiB required), and the same is true for pve2, pve3.",
+            "No node can run web: pve1 (and also pve2, pve3) has 3.6GiB of memory left for guests (8.0GiB required).",
             id="no-free-memory",
         ),
         pytest.param(

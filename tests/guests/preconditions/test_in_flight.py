@@ -47,7 +47,7 @@ def unanswered(record: Intended) -> list[JournalRecord]:
             Held(
                 reason=Hold.AMBIGUOUS,
                 message="The answer to 'start' was lost, so the result is not known yet.",
-                remedy="No action needed: qlop checks the result, and changes nothing else on this guest until then.",
+                remedy="No action needed: qlop checks the result before it changes anything else on this guest.",
             ),
             id="answer-was-lost",
         ),

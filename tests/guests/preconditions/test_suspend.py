@@ -54,8 +54,8 @@ def test_hold_names_person_reason_end_and_command() -> None:
 
     assert planning.held(plan) == Held(
         reason=Hold.SUSPENDED,
-        message="ani suspended service web until 2026-11-24 09:00 UTC: new switch.",
-        remedy="No action needed. To end it now: `qlop revoke o1`.",
+        message="ani suspended changes to service web until 2026-11-24 09:00 UTC: new switch.",
+        remedy="No action needed. To allow changes again now: `qlop revoke o1`.",
     )
     assert plan.reconsider_at == SOON
 
@@ -100,4 +100,7 @@ def test_everything_can_be_suspended() -> None:
     order = Suspend(id=OrderId("o1"), at=b.NOW, by="ani", reason="", until=SOON, scope=EVERYTHING)
     plan = planning.plan_of(b.desired(b.desired_guest()), b.observed(STOPPED), orders=[order])
 
-    assert planning.held(plan).message == "ani suspended everything until 2026-11-24 09:00 UTC."
+    assert (
+        planning.held(plan).message
+        == "ani suspended changes to everything until 2026-11-24 09:00 UTC."
+    )

@@ -97,7 +97,7 @@ def test_hold_names_times_in_the_time_zone_of_the_site() -> None:
 
     assert message == (
         "Not in the manifests since 2026-11-24 14:59:59 WIB."
-        " qlop waits until 2026-11-24 15:01:59 WIB before the removal counts."
+        " qlop leaves the guest as it is until 2026-11-24 15:01:59 WIB."
     )
 
 

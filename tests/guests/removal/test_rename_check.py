@@ -195,7 +195,7 @@ def test_existing_new_guest_can_not_take_over_the_old_one() -> None:
     plan = planned(want(), existing=(removed_guest(), built), policy=Policy())
 
     assert planning.held(plan).remedy.startswith(
-        "To keep it, restore the name web in the manifests."
+        "To keep it, write the name web in the manifests again."
     )
     assert planning.held(plan, "portal").reason is Hold.ADDRESS_IN_USE
 

@@ -63,4 +63,6 @@ def test_message_about_an_unhealthy_restored_guest_has_the_way_back() -> None:
         planning.plan_of(replace(desired, services=services), site(Condition.UNHEALTHY, ""))
     )
 
-    assert held.remedy == "Repair the guest. Or return to guest 10000: `qlop restore web --undo`."
+    assert (
+        held.remedy == "Repair the new guest. Or return to guest 10000: `qlop restore web --undo`."
+    )

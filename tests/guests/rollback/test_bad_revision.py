@@ -157,7 +157,7 @@ def test_unhealthy_successor_is_held_and_not_undone(rollback: Rollback) -> None:
     assert planning.verbs(plan) == ()
     held = planning.held(plan)
     assert held.reason is Hold.REPLACEMENT
-    assert "The guest replaced 10000 and is not healthy" in held.message
+    assert "This new guest replaced 10000 and is not healthy" in held.message
     assert ("rollback: auto does not undo replacements" in held.message) is (rollback is AUTO)
 
 

@@ -190,7 +190,7 @@ _REMEDIES: dict[str, Remedy] = {
         "set ~.address6 'fd00::9:{index}/64'"
     ),
     rf"still has .*another value for {_SLOT}": _edit(r"set ~.name \g<slot>"),
-    r"Guest (\d+) was created to replace .* Restore the manifest": _manifest_of_successor,
+    r"Guest (\d+) was created to replace .* Undo the later change": _manifest_of_successor,
     r"VM (\d+) .* left over from this replacement, destroy it in PVE": _destroy,
     r"Write the old limit until": lambda site, *_: site.set_commits(*site.commits[:-1]),
     r"attach the volume again or remove it": _remove_unused,

@@ -220,7 +220,7 @@ class DataSite(OperatedSite):
             await self._do(f"guest {remains[1]} delete purge by anna@pve")
             # Otherwise qlop tries again, and the rest of the hold is outdated.
             found = found[:1] if "The restore has failed" in held.remedy else []
-        if held.remedy.startswith("Restore the manifest."):
+        if held.remedy.startswith("Undo the change in the manifest."):
             self._edit(is_new_source=not self.manifest.is_new_source)
         elif stranger := re.search(r"Delete or renumber (?:that guest|guest)", held.remedy):
             vmid = re.search(r"VMID (\d+) is (?:now )?used", f"{held.message} {stranger.string}")

@@ -118,7 +118,7 @@ def why_not_renamed(
         if order.is_for_server_copy and is_named_after(old, order.scope.name):
             return (
                 f"`qlop copy-server` has not finished with {order.scope.name}",
-                f"restore the name {old} in the manifests, and finish or undo the copy first",
+                f"write the name {old} in the manifests again, and finish or undo the copy first",
             )
     if unfinished := unwritten(builder, guests):
         return f"the last rename of {_listed(unfinished)} is not finished", "see `qlop status`"

@@ -105,6 +105,6 @@ def unread_hold(storage: StorageId, why: str) -> Held:
     return Held(
         reason=Hold.OBSERVATION_INCOMPLETE,
         message="qlop can't check which backups the retention in the manifest would delete:"
-        f" {why}. Until then, it is not applied.",
+        f" {why}. qlop applies the retention only after this check.",
         remedy=f"Check that storage {storage} is available.",
     )

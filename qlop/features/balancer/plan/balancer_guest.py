@@ -62,7 +62,9 @@ class BalancerGuest:
             return None
         return Held(
             reason=Hold.OBSERVATION_INCOMPLETE,
-            message=sentence(f"The servers could not be read: {self.found.reason}"),
+            message=sentence(
+                f"The list of backend servers could not be read: {self.found.reason}"
+            ),
             remedy=f"Run in {self.want.name}: `systemctl status qemu-guest-agent haproxy`.",
         )
 

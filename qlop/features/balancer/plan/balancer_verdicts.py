@@ -96,13 +96,15 @@ def _verdict(
     outside = (want for want in wants if not _has_joined(slots[want.name]))
     starting = (want for want in outside if readiness_of(builder, want)[0] is Condition.UNKNOWN)
     if first := next(starting, None):
-        return _waiting(f"{first.name} joins when it is healthy.")
+        return _waiting(
+            f"{name} sends requests to {first.name} as soon as {first.name} is healthy."
+        )
     if balancer.is_unproved(route.service) and any(
         _has_joined(slot) and slot.age_s < DOWN_AFTER_S for slot in slots.values()
     ):
         builder.replan_at(builder.source.now + REPLAN_AFTER)
         if works:
-            return _waiting(f"{name} checks its new servers.")
+            return _waiting(f"{name} checks its new backend servers.")
     if not works:
         return _no_server(builder, route, wants, states)
     condition, why = condition_of(builder, balancer.want)

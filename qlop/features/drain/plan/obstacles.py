@@ -83,7 +83,9 @@ def cluster_hold(builder: PlanBuilder) -> Held | None:
             message=f"Node {failed[0]} is offline. PVE HA needs the other nodes for its guests first.",
             remedy="The guest moves when PVE HA has recovered them: `ha-manager status`.",
         )
-    return ownership.unread_hold(builder.ownership, "No guest is moved until then.")
+    return ownership.unread_hold(
+        builder.ownership, "No guest is moved until all configurations are read."
+    )
 
 
 def _state_hold(builder: PlanBuilder, move: Move) -> Held | None:
@@ -96,7 +98,9 @@ def _state_hold(builder: PlanBuilder, move: Move) -> Held | None:
     if held := availability.why_unavailable(builder, move.name, guest):
         return held
     if not isinstance(guest.config, Known):
-        return ownership.unread_hold(builder.ownership, "The guest is not moved until then.")
+        return ownership.unread_hold(
+            builder.ownership, "The guest is not moved until its configuration is read."
+        )
     if guest.power is Power.UNKNOWN:
         return waiting(f"Node {guest.node} does not report yet whether the guest is running.")
     if guest.power is Power.SUSPENDED:

@@ -110,7 +110,9 @@ def no_place(
         size, node, what = min(lacking)
         remedy = f"Free {rounded_size(size)} of {what} on {node}."
         if what == "memory":
-            remedy += " Or stop this guest, or raise policy.memoryOvercommit."
+            remedy += (
+                " Or stop this guest, or raise policy.memoryOvercommit in the Cluster document."
+            )
     if move.is_return:
         remedy += f" To leave the guests where they are: `qlop revoke {move.drain} --stay`."
     detail = choose_node.refusals_text(refusals) or "the cluster has no other node"

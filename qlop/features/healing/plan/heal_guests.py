@@ -376,10 +376,15 @@ def _silence_counts(builder: PlanBuilder, unhealthy: UnhealthyGuest) -> bool:
 
 
 def _waiting(unhealthy: UnhealthyGuest, reason: str) -> Held:
+    outlook = (
+        "qlop heals the guest by itself, but only when that is safe."
+        if unhealthy.mode is HealingMode.ACT
+        else "qlop only observes the guest, and will not heal it."
+    )
     return Held(
         reason=Hold.HEALING,
         message=sentence(f"{_failure(unhealthy)} The guest is not restarted now: {reason}"),
-        remedy=f"To restart it yourself: `qlop restart {unhealthy.want.name}`.",
+        remedy=f"{outlook} To restart it now: `qlop restart {unhealthy.want.name}`.",
     )
 
 

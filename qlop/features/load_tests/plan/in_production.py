@@ -31,7 +31,7 @@ def window_hold(builder: PlanBuilder, due: DueTest) -> Held | None:
     when = ""
     if changes_at is not None:
         when = (
-            " This one closes too soon."
+            " The open window closes too soon."
             if is_open
             else f" The next one opens at {utc_text(changes_at)}."
         )

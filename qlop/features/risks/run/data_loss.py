@@ -205,7 +205,7 @@ class DataCheck:
             key = f'`backup: {{schedule: "02:30", storage: {storage}}}`'
             self._found.add(guest, kind, message, f"Write {key} in their manifests.")
         else:
-            remedy = f"Add them to a job on {storage}, or create this one. {_KEEPS}"
+            remedy = f"Add them to a job on {storage}, or create a job with this command. {_KEEPS}"
             self._found.add(guest, kind, message, remedy, commands=partial(_new_job, storage))
 
     def _add_disks(self, guest: ObservedGuest, places: set[StorageId | None]) -> None:

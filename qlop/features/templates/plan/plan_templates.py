@@ -115,7 +115,8 @@ class TemplatePlan:
         for subject in dict.fromkeys(self._work):
             verdict = builder.verdicts[subject].verdict
             if isinstance(verdict, Act):
-                holds.append(Held(reason=Hold.VERIFYING, message=f"qlop is working on {subject}."))
+                message = f"qlop is working on a version of this template, in the VM {subject}."
+                holds.append(Held(reason=Hold.VERIFYING, message=message))
             elif isinstance(verdict, Held):
                 holds.append(verdict)
             if not isinstance(verdict, Act) and subject not in builder.source.history.inflight:

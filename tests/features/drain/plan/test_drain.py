@@ -102,7 +102,7 @@ STAYS = {
     ),
     "Free 1.20 GiB of memory on pve2": cluster(ours(gib=30)),
     "qlop revoke freeze": cluster(ours(), orders=[DRAIN, FREEZE]),
-    "To end it now: `qlop revoke": cluster(ours(), orders=[DRAIN, SUSPEND]),
+    "To allow changes again now: `qlop revoke": cluster(ours(), orders=[DRAIN, SUSPEND]),
     "qlop runs in this guest": in_web(cluster(ours(kind=CT), change_policy=b.ALLOW_ALL_CHANGES)),
     "pct migrate 500 pve2 --restart": cluster(theirs(kind=CT)),
     "approval to restart": cluster(theirs(kind=CT), orders=[INCLUDED]),
