@@ -170,7 +170,7 @@ def _of_guest(guest: SubjectStatus, status: Status, online: set[NodeName]) -> Ou
         cause, state = Cause.UNHEALTHY, "is unhealthy"
         detail, since = guest.health.message, guest.health.since
         if guest.health.condition is Condition.UNKNOWN:
-            detail = f"It has failed a check, and qlop can't tell yet whether it has recovered: {detail}"
+            detail = f"It has failed a check, and its health is now unknown: {detail}"
     else:
         return None
     return Outage(

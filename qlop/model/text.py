@@ -47,7 +47,7 @@ def sentence(text: str) -> str:
 
 
 def with_name(guest: str, text: str) -> str:
-    """Return a text that begins with "the guest" with that guest's name, for a message about another."""
+    """Replace a leading "the guest" by its name, for use in a message about another guest."""
     return re.sub(r"^[Tt]h(e|is) guest (?!agent)", lambda _: f"{guest} ", text)
 
 

@@ -336,12 +336,6 @@ def _retired(orphan: _Orphan) -> Proposal:
 
 # Wait before a removal from the manifests has any effect on a guest.
 
-_FATES = {
-    Prune.NEVER: "kept as it is",
-    Prune.STOP: "shut down and kept",
-    Prune.DESTROY: "shut down, and destroyed later",
-}
-
 
 def removal_delay_hold(builder: PlanBuilder, replica: ReplicaId) -> Held | None:
     """Return why a removed guest is not changed yet, None if its removal counts.
@@ -364,6 +358,7 @@ def removal_delay_hold(builder: PlanBuilder, replica: ReplicaId) -> Held | None:
     if due <= builder.source.now:  # The manifests have to be read again to confirm it.
         due = soon
     builder.replan_at(due)
+    fate = "destroyed later" if policy.prune.mode_of(replica[0]) is Prune.DESTROY else "kept"
     is_replaced = replica in builder.wanted
     way_back = "" if is_replaced else " If the removal was a mistake, put its manifest back."
     return Held(
@@ -371,7 +366,7 @@ def removal_delay_hold(builder: PlanBuilder, replica: ReplicaId) -> Held | None:
         message=f"{_since(builder, replica)}"
         f" qlop leaves the guest as it is until {local_text(due, policy.timezone)}.",
         remedy="After that, policy.prune in the Cluster document applies: the guest is"
-        f" {_FATES[policy.prune.mode_of(replica[0])]}.{way_back}",
+        f" stopped, and {fate}.{way_back}",
         until=due,
     )
 

@@ -138,7 +138,8 @@ def _declared(builder: PlanBuilder, want: DesiredGuest, vmid: VmId, uses: VmidUs
         reason=Hold.NO_FREE_VMID,
         message=f"VMID {vmid} still has {'a backup' if remains.is_backup else 'a disk'} of a"
         f" deleted guest, {remains.volume}. A new guest with this VMID would inherit it.",
-        remedy="Choose another vmid in the manifest, or delete the backups and disks of the old guest.",
+        remedy="Choose another vmid in the manifest, or delete the backups and disks of the"
+        " deleted guest.",
     )
 
 

@@ -106,7 +106,8 @@ def _change_hold(builder: PlanBuilder, needed: ServiceName) -> Held | None:
             return Held(
                 reason=Hold.DEPENDENCY,
                 message=sentence(
-                    f"The change waits for {needed}, because {name} is not ready: {with_name(name, why)}"
+                    f"The change waits for {needed}, because {name} is not ready:"
+                    f" {with_name(name, why)}"
                 ),
                 remedy=f"The change continues when {needed} is healthy and matches its manifest."
                 f" For details: `qlop explain {name}`.",

@@ -27,7 +27,8 @@ def unblock(guest: str) -> str:
     """Return how to allow all commands of the agent in a guest."""
     return (
         f"On RHEL, Rocky and Alma, run in {guest}: `{ALLOW_COMMANDS}` and `{ALLOW_IN_SELINUX}`."
-        " For new guests, do the same in a VM before it becomes their template. See docs/software.md#software."
+        " For new guests, do the same in a VM before it becomes their template."
+        " See docs/software.md#software."
     )
 
 

@@ -279,8 +279,8 @@ def _zone_note(builder: PlanBuilder, service: DesiredService) -> str:
     nodes = ", ".join(sorted(node for node, found in archives.zones.items() if found in others))
     return (
         f"backups start at {policy.schedule.text} in the time zone of the nodes ({nodes}:"
-        f" {', '.join(others)}), not of the site ({zone}). Correct policy.timezone in the Cluster document, or run"
-        f" `timedatectl set-timezone` on the nodes"
+        f" {', '.join(others)}), not of the site ({zone}). Correct policy.timezone in the"
+        " Cluster document, or run `timedatectl set-timezone` on the nodes"
     )
 
 

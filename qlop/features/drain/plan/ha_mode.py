@@ -180,7 +180,8 @@ def _guests_hold(
             )
         return blocked(
             f"PVE HA would restart {', '.join(want.name for want in restarted)} at once. The budgets do not allow this now.",
-            f"Wait for guests that are down, or raise maxUnavailable or policy.budget in the Cluster document. {by_hand}",
+            "Wait for guests that are down, or raise maxUnavailable or policy.budget in the Cluster"
+            f" document. {by_hand}",
         )
     services = builder.source.desired.services
     for needed in sorted(

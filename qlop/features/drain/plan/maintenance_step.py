@@ -88,7 +88,10 @@ def _later_obstacles(source: PlanInput, moves: Sequence[Move]) -> Iterator[str]:
             budget.node,
             budget.cluster,
         }:
-            yield f"{move.title} needs a restart, but its budget is 0. Raise maxUnavailable, or policy.budget in the Cluster document."
+            yield (
+                f"{move.title} needs a restart, but its budget is 0. Raise maxUnavailable, or"
+                " policy.budget in the Cluster document."
+            )
 
 
 def _without_spare(source: PlanInput, node: NodeName) -> Iterator[str]:

@@ -188,8 +188,8 @@ def _checked(builder: PlanBuilder, copy: ExistingCopy) -> Proposal:
     return Proposal(
         held=Held(
             reason=Hold.VERIFYING,
-            message=f"This is a temporary copy of {copy.name.partition('@')[0]} on the test network."
-            f" qlop waits for its health checks to pass ({message}).",
+            message=f"This is a temporary copy of {copy.name.partition('@')[0]} on the test"
+            f" network. qlop waits for its health checks to pass ({message}).",
             remedy="No action needed.",
             until=end,
         )

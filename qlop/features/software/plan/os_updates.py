@@ -19,7 +19,7 @@ from qlop.model.guest.guest_run import GuestRun, RunKind, RunState
 from qlop.model.history.trial import TrialRole
 from qlop.model.local_time import utc_text
 from qlop.model.plan.plan import ProposedAction
-from qlop.model.text import after_colon, sentence
+from qlop.model.text import after_colon, sentence, with_name
 from qlop.model.units import counted
 from qlop.model.verdict import Held, Hold
 
@@ -125,6 +125,7 @@ def _turn_hold(builder: PlanBuilder, guests: Sequence[RunGuest]) -> Held | None:
         why = other.unread or not_ready_reason(builder, other.want)
         if why:
             message = f"The update waits, because {other.want.name} is not ready"
+            why = with_name(other.want.name, why)
             return Held(
                 reason=Hold.ROLLOUT,
                 message=sentence(f"{message}: {after_colon(why)}"),
