@@ -169,7 +169,7 @@ def backup_row(found: BackupStatus, now: datetime) -> tuple[Span, ...]:
 def _state_text(found: BackupStatus) -> str:
     """Return the state. Without ``backup`` in the manifest, return which job saves the guest."""
     if found.state is not BackupState.UNDECLARED:
-        return found.state.value
+        return str(found.state.value)
     if found.jobs is None:
         return "job unknown"
     return f"job {names_text(found.jobs)}" if found.jobs else "no job"

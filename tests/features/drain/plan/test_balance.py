@@ -11,12 +11,14 @@ from hypothesis import strategies as st
 
 from qlop.features.drain.plan.maintenance_step import step_of
 from qlop.features.drain.plan.node_failures import after_moves, node_failures
+from qlop.features.drain.plan.rebalance import hold_in
 from qlop.features.drain.run.failure_check import FailureCheck
 from qlop.features.drain.show.drain import failure_warnings
 from qlop.model.active_orders import fold
 from qlop.model.desired.state import Placement
 from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import NodeName, OrderId, VmId
+from qlop.model.needs import Need, need_of
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.orders import Freeze, Order, Rebalance
 from qlop.model.plan.plan import PlanInput
@@ -200,3 +202,10 @@ def test_obstacle_of_a_maintenance_is_found_before_anything_moves(text: str) -> 
     step = step_of(OBSTACLES[text], audited(OBSTACLES[text]), b.PVE1)
 
     assert text in (step.obstacles or step.without_spare)[0]
+
+
+def test_rebalancing_says_whether_it_needs_a_person() -> None:
+    frozen = asked(orders=[ORDER, Freeze(id=OrderId("f"), **HEAD)])
+
+    assert need_of(hold_in(audited(frozen).balance)) is Need.INTENDED
+    assert need_of(hold_in(audited(asked(balancer=True)).balance)) is Need.PERSON
