@@ -322,7 +322,7 @@ def _retired(orphan: _Orphan) -> Proposal:
     steps = ["shut it down"] if guest.power is Power.RUNNING else []
     steps += ["turn off Options > Protection"] if orphan.is_protected else []
     steps += ["choose More > Remove"]
-    back = "" if orphan.was_replaced else " To use it again, restore its manifest."
+    back = "" if orphan.was_replaced else " To use it again, put its manifest back."
     return Proposal(
         held=Held(
             reason=Hold.ORPHANED,

@@ -115,7 +115,7 @@ def test_removed_guest_asks_until_it_is_retired_and_can_then_be_deleted(tmp_path
     )
     assert held.remedy == (
         "To delete it with its disks, open guest 10000 in PVE and choose More > Remove. To use it"
-        " again, restore its manifest."
+        " again, put its manifest back."
     )
     assert {need_in(cycle.status, one) for one in cycle.status.everything} == {Need.INFO}
     assert (notified(cycle), gauge(cycle, "guest_ready"), cycle.status.wanted) == ([], None, 1)
