@@ -22,6 +22,8 @@ def _on_other_node(site: Site) -> tuple[list[Guest], str]:
     guests, others = site.guests(), site.cluster.others(site.storage)
     if any(site.place(one).node != others[0] for one in guests):
         site.step("the guests move to another node")
+        for guest in guests:  # PVE HA may have moved it in an earlier check.
+            guest.spec.pop("survive", None)  # It is invalid with only one node.
         site.change(guests, placement={"nodes": others[:1]})
         moves.require_on(site, guests, others[0])
     site.change(guests, placement={"nodes": [site.cluster.home, *others]})

@@ -220,7 +220,7 @@ def test_watch_follows_the_daemon(hospital: Hospital, guide: Guide) -> None:
     with PseudoTerminal(clean_environment(settings), *arguments) as terminal:
         terminal.wait_for("No daemon answers")
         link.hardlink_to(socket)
-        assert "SAFE?" in terminal.wait_for(" WIB")
+        assert "NEEDS YOU" in terminal.wait_for("SAFE?")
         terminal.process.send_signal(signal.SIGINT)
 
         assert terminal.exit_code() == 0
