@@ -33,7 +33,10 @@ def hurry_when_nothing_happens(bench):
     return choose_tick
 
 
-@pytest.mark.parametrize("rule", RULES)
+@pytest.mark.parametrize(
+    "rule",
+    [pytest.param(one, marks=pytest.mark.alternative(n // 4)) for n, one in enumerate(RULES)],
+)
 def test_broken_rule_fails_its_check_and_leaves_a_log(rule, tmp_path):
     check, complaint = NOTICED_BY[rule]
     options = f"--storage local-lvm --backup-storage vault --restore-deleted {ADDRESSES} --yes --only {check}"

@@ -42,6 +42,8 @@ IN_CLEAN_UP = {
 """After these kills, the clean-up is killed too."""
 AS_ROOT = {"upload", "conversion", "moved-disk", "backup-job", "backup", "replication", "download"}
 """With the token of root, only the script itself protects the things of others."""
+COLD = "creation"
+"""In this kill, qlop is a child of the script, as on a real machine."""
 
 
 @pytest.fixture(scope="module")
@@ -64,7 +66,16 @@ def signal_after(bench: Bench, call: str, later: int, number: int = signal.SIGKI
     return count
 
 
-@pytest.mark.parametrize("moment", MOMENTS)
+def kind_of(moment: str) -> str:
+    """Return the group of a kill. Each run tries one kill of each group."""
+    if moment == COLD:
+        return "cold"
+    return "twice" if moment in IN_CLEAN_UP else "root" if moment in AS_ROOT else "plain"
+
+
+@pytest.mark.parametrize(
+    "moment", [pytest.param(one, marks=pytest.mark.alternative(kind_of(one))) for one in MOMENTS]
+)
 def test_kill_leaves_nothing_after_the_next_command(bench, moment, pytestconfig):
     dice = random.Random(f"{pytestconfig.option.hypothesis_seed} {moment}")
     (check, call), before = MOMENTS[moment], everything(bench)
@@ -74,7 +85,7 @@ def test_kill_leaves_nothing_after_the_next_command(bench, moment, pytestconfig)
 
     for one in filter(None, (call, IN_CLEAN_UP.get(moment))):
         kill = signal_after(bench, one, dice.randrange(12))
-        run = bench.accept(command, typed="y\n", after_call=kill, is_cold=moment == "creation")
+        run = bench.accept(command, typed="y\n", after_call=kill, is_cold=moment == COLD)
         assert run.code == -signal.SIGKILL, run.output
         bench.wait(1)
         assert bench.processes() == []

@@ -1,4 +1,7 @@
-"""All checks pass on PVE 8.4: most with the default token beside production, the rest without."""
+"""All checks pass on PVE 8.4: most with the default token beside production, the rest without.
+
+Of the rest, only the night run has all. The other runs leave most of them to ``test_pve_9.py``.
+"""
 
 import pytest
 
@@ -7,6 +10,7 @@ from tests.accept import production
 from tests.accept.bench import ADDRESSES, PVE_8, serving, three_nodes
 from tests.accept.production import everything, foreign_writes
 from tests.accept.results import assert_can_be_shared, assert_passed
+from tests.sampling import sample_of
 
 pytestmark = [pytest.mark.real, pytest.mark.timeout(1800)]
 
@@ -14,6 +18,8 @@ WITH_MORE_RIGHTS = {
     *("backup-job", "foreign-job", "adopted-swap", "restore", "replication", "lost-site"),
     *("firewall", "drain", "maintain", "ha", "power-cut"),
 }
+DIFFERENT_ON_PVE_8 = {"replication", "ha"}
+"""Replication needs another privilege there, and PVE HA has groups instead of rules."""
 
 
 def test_default_token_passes_its_checks_beside_production(tmp_path):
@@ -33,11 +39,13 @@ def test_default_token_passes_its_checks_beside_production(tmp_path):
     assert_can_be_shared(bench, run)
 
 
-def test_checks_that_need_more_rights_pass_without_other_guests(tmp_path):
+def test_checks_that_need_more_rights_pass_without_other_guests(tmp_path, pytestconfig):
+    is_night = sample_of(pytestconfig).seed is None
+    checks = WITH_MORE_RIGHTS if is_night else DIFFERENT_ON_PVE_8
     with serving(tmp_path, three_nodes(PVE_8)) as bench:
         options = (
             f"--storage tank --backup-storage vault {ADDRESSES} --disturb-nodes"
-            f" {bench.power_switch} --yes --only {' '.join(WITH_MORE_RIGHTS)}"
+            f" {bench.power_switch} --yes --only {' '.join(checks)}"
         )
         bench.as_root("PUT", "/cluster/firewall/options", enable=1)
         bench.grant(options)
@@ -45,6 +53,6 @@ def test_checks_that_need_more_rights_pass_without_other_guests(tmp_path):
 
         run = bench.accept(options)
 
-        assert_passed(run, WITH_MORE_RIGHTS)
+        assert_passed(run, checks)
         assert everything(bench) == before
     assert_can_be_shared(bench, run)
