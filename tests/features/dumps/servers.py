@@ -52,7 +52,7 @@ class Server:
         """Run a script as the administrator, and return what it prints."""
         if self.engine == "postgresql":
             command = [
-                "psql",
+                shutil.which("psql", path=self.path) or "psql",
                 "-XAtq",
                 "-v",
                 "ON_ERROR_STOP=1",
@@ -175,6 +175,8 @@ def postgresql(privileges: Mapping[str, str]) -> Iterator[Server]:
                     "PGPASSFILE": str(folder / "pgpass"),
                 },
                 process=process,
+                # Debian's programs in /usr/bin start these through Perl, which takes four times as long.
+                path=f"{programs}:/usr/bin:/bin",
             )
             ready = [str(programs / "pg_isready"), "-q", "-h", str(folder)]
             wait_until(lambda: subprocess.run(ready, check=False).returncode == 0)

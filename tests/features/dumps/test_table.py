@@ -135,7 +135,7 @@ def hospital(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFa
     home, root = tmp_path_factory.mktemp("guest"), tmp_path_factory.mktemp("dumps")
     with (
         getattr(servers, request.param)(servers.ALL) as server,
-        sshd.guest(home, server.environment) as node,
+        sshd.guest(home, {"PATH": server.path, **server.environment}) as node,
     ):
         guest = Guest(node=node, server=server)
         server.sql("CREATE DATABASE his")
