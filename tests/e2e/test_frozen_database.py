@@ -103,6 +103,7 @@ def test_query_without_a_dump_uses_the_only_client(guest, tmp_path):
         assert ask(replace(guest, node=node), engine="").reply is Reply.GOOD
 
 
+@pytest.mark.alternative("engine")  # The first test finds a frozen server of each engine.
 def test_daemon_heals_a_lone_frozen_server_once(guest, tmp_path):
     calls, sudo = tmp_path / "calls", guest.node.directory / "bin" / "sudo"
     sudo.write_text(

@@ -95,9 +95,17 @@ CASES = {
     "dead node": Case((kill_node,), ("restore --node pve3",)),
     "dead node, new journal": Case((kill_node, lose_journal), ("restore --node pve3",)),
 }
+ALIKE = {"deleted, new journal": "deleted, not noticed yet", "dead node, new journal": "dead node"}
+"""Each run tries one case of each pair."""
 
 
-@pytest.mark.parametrize("case", CASES.values(), ids=CASES)
+@pytest.mark.parametrize(
+    "case",
+    [
+        pytest.param(case, id=name, marks=pytest.mark.alternative(ALIKE.get(name, name)))
+        for name, case in CASES.items()
+    ],
+)
 def test_printed_commands_lead_to_the_restored_guest(site: Site, case: Case) -> None:
     for accident in case.accidents:
         accident(site)

@@ -45,6 +45,7 @@ def new_machine(site: Site) -> dict[str, str]:
 
 
 @pytest.mark.parametrize("nodes", [1, 3])
+@pytest.mark.alternative("nodes")
 @pytest.mark.guide("tutorial.md", "2. Connect it to the cluster", "On an empty cluster")
 def test_first_vm_needs_three_commands(guide: Guide, tmp_path: Path, nodes: int) -> None:
     with served.serve_site(tmp_path, empty(nodes), speed=30) as site:
