@@ -45,7 +45,7 @@ def test_commit_is_told_from_a_reboot_that_waits(tmp_path: Path) -> None:
         site.environment |= {"QLOP_GIT_URL": str(clone.origin)}
         with served.run_daemon(site) as daemon:
             served.wait_until(lambda: "subject-held" in daemon.log(), why=daemon.log)
-            served.wait_until(lambda: "see above" in site.qlop("plan").stdout, why=daemon.log)
+            served.wait_until(lambda: "needs you" in site.qlop("plan").stdout, why=daemon.log)
             served.wait_until(lambda: plan("removal").returncode == 0, why=daemon.log)
             check(by_daemon=True)
         check(by_daemon=False)

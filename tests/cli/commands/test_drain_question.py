@@ -59,7 +59,7 @@ def test_one_yes_empties_the_node_and_fills_it_again(tmp_path: Path) -> None:
             )
             site.declare(served.service("db", **keys), edited)
             served.wait_until(lambda: "Waiting for an approval" in str(daemon.get("/status")))
-            assert "changes of tty" in " ".join(run("revoke pve1", "yes", 0).split())
+            assert "changes of container.tty" in " ".join(run("revoke pve1", "yes", 0).split())
             served.wait_until(lambda: on_node() == 2)
             served.wait_until(daemon.is_converged)
             run("drain pve1", "yes", 0)
