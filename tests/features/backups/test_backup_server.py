@@ -56,7 +56,7 @@ def test_backups_of_a_lost_key_are_not_good_until_the_key_is_back(tmp_path):
     assert "does not count: storage pbs does not have its encryption key" in site.qlop(
         "backups db"
     )
-    assert "No recent one: db." in site.qlop("status", None)
+    assert "Backups: 0 of 2. No recent one: test-runner, db." in site.qlop("status", None)
     assert "encryption key" in site.qlop(SWAP, 1)
 
     site.do("pbs pbs key back")
