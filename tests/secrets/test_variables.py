@@ -111,7 +111,7 @@ def test_secret_is_nowhere_as_new_old_changed_or_removed_value(tmp_path, trail):
         qlop(f"handbook --out {home}/book", 0)
 
         site.declare(app("TZ: UTC"))
-        assert "PW=localSecret:db@2" in apply()
+        assert "container.env.PW  localSecret:db@2 -> none" in apply()
         assert re.findall(rf"\w+={WORD}", guest.config["env"]) == [f"OTHER={WORD}"]
         site.declare()
         guest.config["description"] = ""

@@ -1,7 +1,7 @@
 """Find what is down, what needs a person and what only waits."""
 
 from collections.abc import Collection, Iterator
-from datetime import datetime
+from typing import assert_never
 
 from qlop.features.drain.show.drain import guest_text, summary_text
 from qlop.model.features.drain import DrainState, MoveState, NodeDrain
@@ -120,6 +120,8 @@ def _of_drain(drain: NodeDrain, needed: list[Entry]) -> list[Entry]:
 
 def _of_order(order: Order, status: Status, told: Collection[str]) -> Iterator[Entry]:
     """Yield an order that a person has left on. Other orders end when they are carried out."""
+    if not isinstance(order, Freeze | Suspend | BreakGlass | Approve):
+        return
     name, until = subject_of(order), f"until {utc_text(order.until)}"
     match order:
         case Freeze():
@@ -130,10 +132,12 @@ def _of_order(order: Order, status: Status, told: Collection[str]) -> Iterator[E
             text = f"stays off {until}" if is_off else f"is suspended {until}"
         case Suspend() | BreakGlass():
             name, text = order.scope.name, f"{what_text(order)} {until}"
-        case Approve(since=datetime()) if name not in told:  # A refusal, or one for later.
+        case Approve():  # Only a refusal, or an approval for later, is left on.
+            if order.since is None or name in told:
+                return
             text = f"{what_text(order)} {until}"
-        case _:
-            return
+        case _ as never:
+            assert_never(never)
     why = f": {order.reason}" if order.reason else ""
     remedy = f"To end it: `qlop revoke {order.id}`."
     if isinstance(order, Suspend) and order.is_for_restore:  # Its end would create an empty guest.
