@@ -18,9 +18,10 @@ def test_power_cut_passes_after_pve_ha_has_relocated_a_guest(tmp_path):
 
         def relocate(_):
             if not moved and "PVE HA starts crashed guests" in bench.output:
-                moved.extend(one for one in bench.world.guests.values() if "container" in one.name)
-                path = f"/cluster/ha/resources/ct:{moved[0].vmid}/relocate"
-                bench.as_root("POST", path, node="pve3")
+                guests = bench.world.guests.values()
+                moved.extend(one for one in guests if "-vm" in one.config.get("name", ""))
+                path = f"/nodes/{moved[0].node}/qemu/{moved[0].vmid}/migrate"
+                bench.as_root("POST", path, target="pve3", online=1)
 
         bench.grant(options)
         run = bench.accept(options, after_call=relocate)

@@ -122,6 +122,8 @@ def _of_order(order: Order, status: Status, told: Collection[str]) -> Iterator[E
     """Yield an order that a person has left on. Other orders end when they are carried out."""
     if not isinstance(order, Freeze | Suspend | BreakGlass | Approve):
         return
+    if isinstance(order, Approve) and (order.since is None or subject_of(order) in told):
+        return  # Only a refusal, or an approval for later, is left on.
     name, until = subject_of(order), f"until {utc_text(order.until)}"
     match order:
         case Freeze():
@@ -132,9 +134,7 @@ def _of_order(order: Order, status: Status, told: Collection[str]) -> Iterator[E
             text = f"stays off {until}" if is_off else f"is suspended {until}"
         case Suspend() | BreakGlass():
             name, text = order.scope.name, f"{what_text(order)} {until}"
-        case Approve():  # Only a refusal, or an approval for later, is left on.
-            if order.since is None or name in told:
-                return
+        case Approve():
             text = f"{what_text(order)} {until}"
         case _ as never:
             assert_never(never)
