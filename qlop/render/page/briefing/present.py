@@ -125,6 +125,7 @@ def _of_order(order: Order, status: Status, told: Collection[str]) -> Iterator[E
     if isinstance(order, Approve) and (order.since is None or subject_of(order) in told):
         return  # Only a refusal, or an approval for later, is left on.
     name, until = subject_of(order), f"until {utc_text(order.until)}"
+    text = f"{what_text(order)} {until}"
     match order:
         case Freeze():
             name, text = "", f"All changes are frozen {until}"
@@ -133,9 +134,9 @@ def _of_order(order: Order, status: Status, told: Collection[str]) -> Iterator[E
             is_off = guests and all(one.off_until is not None for one in guests)
             text = f"stays off {until}" if is_off else f"is suspended {until}"
         case Suspend() | BreakGlass():
-            name, text = order.scope.name, f"{what_text(order)} {until}"
+            name = order.scope.name
         case Approve():
-            text = f"{what_text(order)} {until}"
+            pass
         case _ as never:
             assert_never(never)
     why = f": {order.reason}" if order.reason else ""
