@@ -193,7 +193,7 @@ def headline(found: CommitReport) -> str:
     """Return whether the commit is complete, and since when."""
     if found.done_at is not None:
         took = duration_text(found.done_at - found.active_at)
-        return f"Complete at {utc_text(found.done_at)}, {took} after it was in force."
+        return f"Complete at {utc_text(found.done_at)}, {took} after qlop loaded the commit."
     if found.is_replaced:
         return "Replaced by later commits before it was complete."
     return f"Not complete. In force since {utc_text(found.active_at)}."

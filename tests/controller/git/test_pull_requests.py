@@ -102,7 +102,9 @@ def test_result_is_added_to_the_same_comment(site: Site) -> None:
     site.reports = recent_reports([ACTIVE, DONE], worlds.STATUS, worlds.NOW)
     site.update()
     (text,) = site.forgejo.texts(7)
-    assert text.index("3m after it was in force") < text.index("### Predicted impact of aaaa")
+    assert text.index("3m after qlop loaded the commit") < text.index(
+        "### Predicted impact of aaaa"
+    )
 
     site.server.requests.clear()
     site.update()
