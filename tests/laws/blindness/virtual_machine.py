@@ -28,7 +28,7 @@ from qlop.controller.manifests.cached import CachedManifests
 from qlop.observer.health.network import NetworkProber
 from qlop.pve.http.client import ProxmoxerApi
 from qlop.pve.http.endpoints import Endpoints
-from qlop.sources import files
+from qlop.sources import files, tree_process
 from qlop.telemetry import log
 from qlop.telemetry.clock import SystemClock, SystemIds
 from qlop.wiring import assembly, for_commands, manifest_sources
@@ -165,6 +165,7 @@ class Machine:
         with pytest.MonkeyPatch.context() as patch:
             for module, name in _users(len(sys.modules)):
                 patch.setattr(module, name, (fakes | others)[name])
+            patch.setattr(tree_process, "load", files.load)
             patch.setattr(SystemClock.__init__, "__defaults__", (self.now, steady))
             patch.setitem(ClusterLease.__init__.__kwdefaults__, "steady", steady)
             patch.setattr(SystemIds, "__init__", lambda ids: seed_ids(ids, next(seeds)))
