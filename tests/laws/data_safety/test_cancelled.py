@@ -163,7 +163,9 @@ async def revert_after(cause: str, records: int, *, loses_journal: bool) -> bool
 @pytest.mark.slow  # replaces a guest twice for each record of a replacement
 @pytest.mark.timeout(180)
 @pytest.mark.parametrize("journal", ["kept", "lost"])
-@pytest.mark.parametrize("cause", EDITS)
+@pytest.mark.parametrize(
+    "cause", [pytest.param(one, marks=pytest.mark.alternative(one)) for one in EDITS]
+)
 def test_revert_after_each_record_cancels_the_replacement(cause: str, journal: str) -> None:
     results = []
 
