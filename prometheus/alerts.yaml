@@ -54,7 +54,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: A change would interrupt or remove too many guests at once, and is held.
+          summary: A change would interrupt or remove too many guests at once, and needs an approval.
           description: >-
             Run `qlop status`. If the change is a mistake, revert it in the manifests. If it is
             intended, run the command `qlop approve` that is shown.
@@ -152,13 +152,14 @@ groups:
           description: qlop keeps the messages and tries again. Run `qlop status` for the reason.
 
       - alert: QlopGuestsNotReady
-        # A guest that waits as planned is no problem. Neither is the build of a template.
+        # A guest that only waits is no problem, and neither is the build of a template. An approval
+        # has its own alert. The range of 10 minutes covers a new attempt after a failure.
         expr: >-
           qlop_guest_ready{guest!~".+@v[0-9]+(-.+)?"} == 0
-          unless on (instance, guest) (qlop_guest_maintenance or qlop_guest_held{
-          reason=~"task-running|window|approval|rollout|verifying|suspended|frozen|tombstoned"}
-          or (qlop_guest_held{reason="dependency"}
-          and on (instance) qlop_template_held{reason=~"verifying|in-flight|dependency"}))
+          unless on (instance, guest) (qlop_guest_maintenance or qlop_guest_held
+          unless on (instance, guest) label_replace(
+          max_over_time(qlop_hold_needs_person{reason!="approval"}[10m]) == 1,
+          "guest", "$1", "subject", "(.+)"))
         for: 30m
         labels: {severity: warning}
         annotations:
@@ -174,7 +175,10 @@ groups:
           description: A declared path is shut, or another one is open. `qlop access` shows which.
 
       - alert: QlopSoftwareNotCurrent
-        expr: qlop_software_held{reason=~"run-failed|software-drift|guest-unreachable|rollout-stalled|no-snapshot"}
+        expr: >-
+          qlop_software_held and on (instance, kind, guest) label_replace(label_replace(
+          qlop_hold_needs_person{reason!="approval"} == 1,
+          "kind", "$1", "subject", "(.+)/.+"), "guest", "$1", "subject", ".+/(.+)")
         for: 30m
         labels: {severity: warning}
         annotations:
@@ -182,7 +186,10 @@ groups:
           description: Run `qlop explain {{ $labels.kind }}/{{ $labels.guest }}` for the reason.
 
       - alert: QlopTemplateHeld
-        expr: qlop_template_held{reason!~"verifying|in-flight|dependency|task-running|suspended|frozen"}
+        expr: >-
+          qlop_template_held and on (instance, template) label_replace(
+          qlop_hold_needs_person{reason!="approval"} == 1,
+          "template", "$1", "subject", "template/(.+)")
         for: 30m
         labels: {severity: warning}
         annotations:

@@ -13,8 +13,10 @@ from qlop.model.features.drain import DrainState, NodeDrain
 from qlop.model.features.firewall import AccessProbed
 from qlop.model.features.survive import SurviveState, SurviveStatus
 from qlop.model.ids import NodeName, ObjectId, StorageId
-from qlop.model.status import ObjectStatus, Status
+from qlop.model.needs import Need, need_of
+from qlop.model.status import ObjectStatus, Status, Wait
 from qlop.model.verdict import Held, Hold
+from qlop.model.waits import key_of
 from qlop.ports import Method, PveCall
 from qlop.telemetry.metrics import Metrics
 from qlop.wiring import features
@@ -196,17 +198,45 @@ def template(reason):
     return ObjectStatus(name=ObjectId("template/base"), verdict=Held(reason=reason, message=""))
 
 
-async def test_long_build_of_a_template_causes_no_alert(tmp_path: Path) -> None:
-    good = await healthy_status()
-    db = replace(good.subjects[0], verdict=Held(reason=Hold.DEPENDENCY, message=""))
-    build = replace(db, name="base@v1", verdict=Held(reason=Hold.IN_FLIGHT, message=""))
-    building = replace(good, subjects=(db, build), objects=(template(Hold.IN_FLIGHT),))
-    cases = ((building, []), (replace(building, objects=()), ["GuestsNotReady guest=db"]))
+def held(good, reasons, *, is_late):
+    """Return the metrics of a guest, its playbooks, a template and its build for each hold."""
+    db, guests, objects = good.subjects[0], [], []
+    for name, reason in reasons.items():
+        verdict = Held(reason=reason, message="")
+        guests += [replace(db, name=one, verdict=verdict) for one in (name, f"{name}@v1")]
+        names = (f"provision/{name}", f"template/{name}")
+        objects += [ObjectStatus(name=ObjectId(one), verdict=verdict) for one in names]
+    found = replace(good, subjects=tuple(guests), objects=tuple(objects))
+    wait = Wait(since=good.at, is_late=is_late)
+    scraped = exported(replace(found, waits={key_of(one): wait for one in found.everything}))
+    return {name: value for name, value in scraped.items() if re.search("_(h.ld|ready)", name)}
 
-    check(
-        tmp_path,
-        *(case(lasting(exported(one), 1, 60), expect(60, fire), step=60) for one, fire in cases),
-    )
+
+@pytest.mark.parametrize("is_late", [False, True])
+async def test_hold_causes_an_alert_if_it_needs_a_person(tmp_path: Path, is_late) -> None:
+    reasons = {one.value: one for one in Hold if one is not Hold.APPROVAL}  # It has its own alert.
+    found = held(await healthy_status(), reasons | {"asks": Hold.APPROVAL}, is_late=is_late)
+    names = ("GuestsNotReady", "SoftwareNotCurrent", "TemplateHeld")
+    firing = f'ALERTS{{alertstate="firing",alertname=~"Qlop({"|".join(names)})"}}'
+    alerts = [
+        f"{alert} guest={name}"
+        for name, reason in reasons.items()
+        if need_of(reason, is_late=is_late) is Need.PERSON
+        for alert in names
+    ]
+
+    which = f'label_replace({firing}, "guest", "$1", "template", "(.+)")'
+    check(tmp_path, case([found] * 32, expect(31, alerts, which)))
+
+
+async def test_new_attempts_do_not_hide_a_repeated_failure(tmp_path: Path) -> None:
+    good = await healthy_status()
+    failed = held(good, {"db": Hold.BACKOFF}, is_late=True)
+    trying = held(good, {"db": Hold.IN_FLIGHT}, is_late=False)
+    which = 'ALERTS{alertstate="firing",alertname="QlopGuestsNotReady"}'
+
+    scrapes = ([failed] * 4 + [trying]) * 7
+    check(tmp_path, case(scrapes, expect(33, ["GuestsNotReady guest=db"], which)))
 
 
 def surviving(good, state):

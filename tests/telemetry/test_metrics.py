@@ -104,6 +104,7 @@ def test_status_is_published() -> None:
         'qlop_guest_ready{guest="a",service="web"}': 1,
         **{f'qlop_guest_ready{{guest="{name}",service="web"}}': 0 for name in "bcd"},
         **{f'qlop_guest_held{{guest="{name}",reason="locked",service="web"}}': 1 for name in "bc"},
+        **{f'qlop_hold_needs_person{{reason="locked",subject="{name}"}}': 0 for name in "bc"},
         "qlop_cluster_quorate": 1,
         "qlop_observation_gaps": 1,
         'qlop_node_online{node="pve1"}': 1,

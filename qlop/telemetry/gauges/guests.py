@@ -4,9 +4,11 @@ from collections.abc import Iterator
 
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition
+from qlop.model.needs import Need
 from qlop.model.outage import subjects_down, unseen_guests
 from qlop.model.status import Status, SubjectStatus
 from qlop.model.verdict import Act, Held, Hold, held_in
+from qlop.model.waits import need_in
 from qlop.text.gauge import GUEST, Series, StatusGauge, counting, of_guests, single, timestamp
 
 
@@ -45,6 +47,12 @@ def _maintenance(status: Status) -> Series:
 
 def _holds(status: Status) -> Iterator[tuple[SubjectStatus, Held]]:
     return ((guest, held) for guest in status.subjects if (held := held_in(guest.verdict)))
+
+
+def _needs_person(status: Status) -> Series:
+    for one in status.everything:
+        if held := held_in(one.verdict):
+            yield (one.name, held.reason.value), need_in(status, one) is Need.PERSON
 
 
 def _healthy(guest: SubjectStatus) -> bool | None:
@@ -134,6 +142,12 @@ GAUGES = (
         lambda status: (
             ((guest.name, guest.service, held.reason.value), 1) for guest, held in _holds(status)
         ),
+    ),
+    StatusGauge(
+        "hold_needs_person",
+        "1 while the hold of a guest or an object needs a person, 0 while it only waits.",
+        ("subject", "reason"),
+        _needs_person,
     ),
     StatusGauge(
         "guest_maintenance",
