@@ -27,6 +27,7 @@ import pytest
 from pvesim import cluster_spec
 from pvesim.cluster import Cluster
 from pvesim.cluster_spec import ClusterSpec, NodeSpec, StorageSpec, Timing
+from pvesim.http import http
 from pvesim.http.server import SimServer
 from pvesim.lab import AUTHORIZATION
 from pvesim.messages import SimRequest, SimResponse
@@ -44,14 +45,18 @@ PVE_8, PVE_9 = "8.4.14", "9.2.2"
 ADDRESSES = "--address 192.0.2.200/24 --gateway 192.0.2.1"
 _OWN_ADDRESS = "127.0.0.1"
 _FREQUENT = ("run", "approve", "backup", "confirm-missing", "restore")
+_COMPILED = "tests.accept.compiled_models"
 _IMPORTS = {
     "qlop": (
         broken_qlop.__name__,
         *programs.IMPORTS["qlop"],
         "qlop.cli.thin_client",
+        "qlop.cli.settings.settings_file",
+        "qlop.pve.http.session",
+        _COMPILED,
         *(f"qlop.cli.commands.{COMMANDS[name][0].rpartition('.')[0]}" for name in _FREQUENT),
     ),
-    programs.READER: (broken_qlop.__name__, *programs.IMPORTS[programs.READER]),
+    programs.READER: (broken_qlop.__name__, *programs.IMPORTS[programs.READER], _COMPILED),
 }
 _WRAPPER = """#!/bin/sh
 # Add the settings of the simulator behind the first brace of their file.
@@ -121,13 +126,14 @@ class _RecordingCluster(Cluster):
         super().__init__(spec, now=now)
         self.writes: list[SimRequest] = []
         self.after_call: Callable[[SimRequest], None] = lambda _: None
+        self.keeps_connections = False
 
     def handle(self, request: SimRequest, now: float) -> SimResponse:
         response = super().handle(request, now)
         if request.method != "GET":
             self.writes.append(request)
         self.after_call(request)
-        return response
+        return replace(response, hops=()) if self.keeps_connections else response
 
 
 @dataclass
@@ -292,8 +298,18 @@ class Bench:
 
 
 @contextlib.contextmanager
-def serving(directory: Path, spec: ClusterSpec | None = None, broken: str = "") -> Iterator[Bench]:
-    """Yield a bench with root's token. ``broken`` names a rule in ``broken_qlop.py``."""
+def serving(
+    directory: Path,
+    spec: ClusterSpec | None = None,
+    broken: str = "",
+    *,
+    keeps_connections: bool = True,
+) -> Iterator[Bench]:
+    """Yield a bench with root's token. ``broken`` names a rule in ``broken_qlop.py``.
+
+    PVE tells its clients to end a connection after about every second call, and ends an idle one
+    after five seconds. ``keeps_connections`` saves the handshakes that this causes.
+    """
     with contextlib.ExitStack() as stack:
         sockets = Path(stack.enter_context(tempfile.TemporaryDirectory()))  # a short path
         pacer = Pacer(sockets)
@@ -302,6 +318,9 @@ def serving(directory: Path, spec: ClusterSpec | None = None, broken: str = "") 
         runner.run(bench.server.start())
         stack.callback(lambda: runner.run(bench.server.stop()))
         additions = stack.enter_context(pytest.MonkeyPatch.context())
+        if keeps_connections:
+            bench.cluster.keeps_connections = True
+            additions.setattr(http, "IDLE_S", 600)
         additions.setitem(guest_programs.ALL, "tiny", bench.tiny.program)
         connect = partial(guest_network.connect_simulated, bench.world, _OWN_ADDRESS)
         stack.enter_context(guest_network.unix_socket(sockets / "guests", connect))

@@ -11,8 +11,9 @@ pytestmark = [pytest.mark.real, pytest.mark.timeout(600)]
 
 
 def test_guests_are_replicated_on_thick_zfs(tmp_path):
+    """In this run, the simulator also ends its connections as often as PVE does."""
     options = f"{SITES['zfs']} --yes --only replication"
-    with serving(tmp_path, emptied(cluster_spec.site("zfs"))) as bench:
+    with serving(tmp_path, emptied(cluster_spec.site("zfs")), keeps_connections=False) as bench:
         bench.grant(options)
         before = everything(bench)
 
