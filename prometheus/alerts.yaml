@@ -54,7 +54,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: A change would interrupt or remove too many guests at once, and is held.
+          summary: A change would interrupt or remove too many guests at once, and waits for your decision.
           description: >-
             Run `qlop status`. If the change is a mistake, revert it in the manifests. If it is
             intended, run the command `qlop approve` that is shown.

@@ -22,6 +22,7 @@ from qlop.model.outage import Cause, outages
 from qlop.model.status import ObjectStatus, Status
 from qlop.model.text import sentence
 from qlop.model.verdict import Held, held_in
+from qlop.model.waits import need_in
 from qlop.ports import ErrorKind, PortError
 from qlop.settings.settings import Settings
 from qlop.sources.git_command import GitError
@@ -243,7 +244,8 @@ def _unfinished(status: Status) -> str:
     if first is None:
         return ""
     held = held_in(first.verdict)
-    state = f"is held ({held.reason.value})" if held is not None else "is not ready yet"
+    word = "needs you" if need_in(status, first) is Need.PERSON else "waits"
+    state = f"{word} ({held.reason.value})" if held is not None else "is not ready yet"
     return f"The changes are not complete: {first.name} {state}."
 
 

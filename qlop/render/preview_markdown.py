@@ -169,7 +169,7 @@ def _held_lines(plan: Plan, verdicts: Iterable[SubjectVerdict]) -> list[str]:
         text = f"{sentence(held.message)} {held.remedy}".rstrip()
         shared.setdefault((refuses(held), text), []).append(one.subject)
     lines = []
-    for is_refused, title in ((True, "Held, and needs a correction"), (False, "Held for now")):
+    for is_refused, title in ((True, "Needs you"), (False, "Waits")):
         rows = [
             f"- {escaped(names_text(names))}: {escaped(short(text, REASON_LENGTH_MAX))}"
             for (kind, text), names in shared.items()

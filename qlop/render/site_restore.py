@@ -8,6 +8,7 @@ from typing import Final
 from qlop.model.desired.state import Desired
 from qlop.model.ids import GuestName
 from qlop.model.local_time import utc_text
+from qlop.model.needs import Need, need_of
 from qlop.model.plan.site_restore import Comeback, Way
 from qlop.model.units import rounded_size
 from qlop.model.verdict import TEMPORARY_HOLDS, Hold
@@ -27,12 +28,16 @@ _WAYS: Final = {
 _ENDS: Final = frozenset({Stage.DONE, Stage.HELD, Stage.FAILED})
 
 
+def _hold_word(hold: Hold | None) -> str:
+    return "needs you" if hold is not None and need_of(hold) is Need.PERSON else "waits"
+
+
 def plan_lines(guests: Sequence[Comeback], now: datetime) -> list[Line]:
     """Return a row for each guest in the order of the work, then what a person has to know."""
     head = ("GUEST", "PLAN", "BACKUP", "AGE", "SIZE", "NODE", "STORAGE")
     rows = [tuple(Span(text, Tone.DIM) for text in head)]
     for row in guests:
-        held = "needs root" if row.hold is Hold.DENIED else "held"
+        held = "needs root" if row.hold is Hold.DENIED else _hold_word(row.hold)
         way = "backup unknown" if row.way is Way.LOST else _WAYS[row.way].text
         rows.append(
             (

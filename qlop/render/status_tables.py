@@ -10,6 +10,7 @@ from qlop.model.observed.unmanaged import Unmanaged
 from qlop.model.status import NodeStatus, ObjectStatus, Status, SubjectStatus
 from qlop.model.units import GIB, counted
 from qlop.model.verdict import Act, Converged, Held, Hold, held_in
+from qlop.model.waits import need_in
 from qlop.text.line import Line, Span, Tone, line
 from qlop.text.wrap import narrow_table
 
@@ -19,6 +20,12 @@ CONDITION_WORDS = {
     Condition.UNKNOWN: "health unknown",
 }
 
+_NEEDS = {
+    Need.PERSON: Span("needs you", Tone.WARN),
+    Need.WAITS: Span("waits"),
+    Need.INTENDED: Span("waits"),
+    Need.INFO: Span("note", Tone.DIM),
+}
 _MAY_EXIST = frozenset({Hold.OBSERVATION_INCOMPLETE, Hold.CONFIG_UNREAD, Hold.AMBIGUOUS})
 """With these holds a guest may exist although it was not seen."""
 
@@ -70,7 +77,7 @@ def _memory_text(node: NodeStatus) -> str:
     return f"{node.memory_promised_bytes / GIB:.1f} of {node.memory_bytes / GIB:.1f} GiB"
 
 
-def guests_lines(guests: Sequence[SubjectStatus]) -> list[Line]:
+def guests_lines(status: Status) -> list[Line]:
     """Return a row per guest: its VMID, node and power, and whether it matches its manifest."""
     rows = [
         line(
@@ -78,17 +85,17 @@ def guests_lines(guests: Sequence[SubjectStatus]) -> list[Line]:
             str(guest.vmid or "-"),
             guest.node or "-",
             Span(power_text(guest), Tone.BAD if guest.is_unhealthy else Tone.PLAIN),
-            *verdict_spans(guest),
+            *verdict_spans(status, guest),
         )
-        for guest in guests
+        for guest in status.subjects
     ]
     head = _head("name", "VMID", "node", "state", "manifest")
     return narrow_table([head, *rows]) if rows else []
 
 
-def objects_lines(objects: Sequence[ObjectStatus]) -> list[Line]:
+def objects_lines(status: Status) -> list[Line]:
     """Return a row per object, and whether it matches its manifest."""
-    verdicts = ((one.name, *verdict_spans(one)) for one in objects)
+    verdicts = ((one.name, *verdict_spans(status, one)) for one in status.objects)
     return [line(f"  {name}  ", word, "  ", details) for name, word, details in verdicts]
 
 
@@ -126,7 +133,7 @@ def is_unseen(subject: SubjectStatus) -> bool:
     return subject.power is None and held is not None and held.reason in _MAY_EXIST
 
 
-def verdict_spans(subject: SubjectStatus | ObjectStatus) -> tuple[Span, Span]:
+def verdict_spans(status: Status, subject: SubjectStatus | ObjectStatus) -> tuple[Span, Span]:
     """Return the verdict in one word, and the details that are not among the problems."""
     running = subject.inflight.intended.summary if subject.inflight else ""
     match subject.verdict:
@@ -142,7 +149,7 @@ def verdict_spans(subject: SubjectStatus | ObjectStatus) -> tuple[Span, Span]:
         case Held() as held if isinstance(subject, SubjectStatus) and subject.is_kept:
             return Span("kept", Tone.DIM), Span(f"{held.message} {held.remedy}", Tone.DIM)
         case Held() as held:
-            word = Span("changing", Tone.CHANGE) if running else Span("held", Tone.WARN)
+            word = Span("changing", Tone.CHANGE) if running else _NEEDS[need_in(status, subject)]
             return word, Span(running or _hold_text(held))
         case _ as never:
             assert_never(never)

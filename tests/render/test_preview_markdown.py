@@ -91,7 +91,7 @@ def test_change_that_only_waits_is_not_refused(reason) -> None:
 
 @pytest.mark.parametrize(
     ("reason", "title"),
-    [(Hold.DATA_LOSS, "**Held, and needs a correction:**"), (Hold.WINDOW, "**Held for now:**")],
+    [(Hold.DATA_LOSS, "**Needs you:**"), (Hold.WINDOW, "**Waits:**")],
 )
 def test_held_change_comes_first_and_does_not_look_harmless(reason, title) -> None:
     preview = held_for(reason)

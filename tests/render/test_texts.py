@@ -118,7 +118,7 @@ def test_guest_and_node_that_were_not_seen_are_not_shown_as_absent() -> None:
     )
 
     assert "pve2  not seen" in text
-    assert "apm - - not seen held" in " ".join(text.split())
+    assert "apm - - not seen waits" in " ".join(text.split())
     assert "OFFLINE" not in text
     assert "absent" not in text
 

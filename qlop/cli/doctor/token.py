@@ -22,9 +22,9 @@ _BASIC = frozenset({Feature.READ, Feature.GUESTS})
 
 _WORKS_WITHOUT = {
     Feature.BACKUP_JOBS: "qlop makes the backups itself.",
-    Feature.SYSTEM_OPTIONS: "Guests that need it are held until you grant it or remove the option.",
+    Feature.SYSTEM_OPTIONS: "Guests that need it wait until you grant it or remove the option.",
     Feature.FILE_SYSTEMS: "There is no alert if the disk of a VM fills up.",
-    Feature.POOLS: "Guests that need it are held until you grant it.",
+    Feature.POOLS: "Guests that need it wait until you grant it.",
     Feature.HA: "Guests with `survive` or `ha` stay down if their node fails.",
     Feature.REPLICATION: "Only guests on local ZFS need it.",
     Feature.REPLICATION_BEFORE_9: "Only guests on local ZFS need it.",

@@ -20,7 +20,7 @@ _AFTER_TAKEOVER = """\
 This daemon takes over now. All changes are frozen for 7 days.
 1. Ask your colleagues for recent orders, such as suspend, freeze or drain. Give them again.
 2. Run `qlop confirm-missing`.
-3. Check the commit and the held changes in `qlop status`. Then run `qlop revoke freeze`."""
+3. Check the commit and the waiting changes in `qlop status`. Then run `qlop revoke freeze`."""
 
 
 class StandbySetup:

@@ -53,7 +53,7 @@ def test_bad_commit_stays_in_the_first_ring(tmp_path: Path, guide: Guide) -> Non
         assert "onboot: 1" in lab.cluster.files()[10_010][1]
 
         bad = work.push({SHARED: service("app", onBoot="true", networks="[{bridge: vmbr77}]")})
-        wait_until(lambda: "app is held" in later.get("/status")[1], why=first.log)
+        wait_until(lambda: "app needs you" in later.get("/status")[1], why=first.log)
         table = hospital.qlop(*guide.take("status").split()[1:]).stdout
         assert f"1 lab attention 0/1 {bad[:10]} 2 hospital" in " ".join(table.split())
         assert (good in later.get("/metrics")[1], later.metric("qlop_commit_waiting")) == (True, 1)

@@ -49,7 +49,7 @@ async def test_commit_passes_only_after_it_has_worked_for_some_time() -> None:
         assert await after(2, "first") == ""
         good, ready = site.manifests, site.status
         site.manifests = good.replace("nodes: [pve3]}", "nodes: [pve3]}\n  memory: 900GiB")
-        assert "lab is held" in await after(5, "too-large")
+        assert "lab needs you" in await after(5, "too-large")
         _check_pause(ready, replace(ready, subjects=site.status.subjects))
         site.manifests = good
         assert await after(2, "revert") == ""

@@ -42,7 +42,7 @@ Strict = Annotated[
     bool,
     typer.Option(
         "--strict",
-        help="Exit with 3 if a change is held until somebody corrects something. For pipelines.",
+        help="Exit with 3 if a change waits until somebody corrects something. For pipelines.",
     ),
 ]
 FailOnRemoval = Annotated[

@@ -132,7 +132,9 @@ def test_slow_download_shows_its_progress():
 
     virtual_time.run(site.run(200))
 
-    texts = {verdict_spans(one)[1].text for status in site.statuses for one in status.objects}
+    texts = {
+        verdict_spans(status, one)[1].text for status in site.statuses for one in status.objects
+    }
     assert len([text for text in texts if text.startswith("downloading: ") and "%" in text]) > 3
 
 
