@@ -5,6 +5,8 @@ from dataclasses import dataclass
 from datetime import datetime
 from enum import Enum
 
+from qlop.model.action.action_id import does
+from qlop.model.action.verb import Verb
 from qlop.model.features.drain import DrainState
 from qlop.model.fleet_report import COMMIT_WAITING
 from qlop.model.guest.guest import Power
@@ -178,12 +180,20 @@ def _of_guest(guest: SubjectStatus, status: Status, online: set[NodeName]) -> Ou
         cause=cause,
         message=f"Guest {guest.name} {state}.",
         detail=detail,
-        remedy=_remedy(guest, held)
-        if held is not None
-        else f"For details: `qlop explain {guest.name}`.",
+        remedy=_remedy(guest, held) if held is not None else _remedy_without_hold(guest, cause),
         node=guest.node,
         since=since,
     )
+
+
+def _remedy_without_hold(guest: SubjectStatus, cause: Cause) -> str:
+    details = f"For details: `qlop explain {guest.name}`."
+    actions = guest.verdict.actions if isinstance(guest.verdict, Act) else ()
+    if any(does(one, Verb.START, guest.name) for one in actions):
+        return f"qlop plans to start it. {details}"
+    if cause is Cause.UNHEALTHY:
+        return f"Look for the cause in the console of the guest. {details}"
+    return details
 
 
 def _remedy(guest: SubjectStatus, held: Held) -> str:

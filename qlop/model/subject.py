@@ -48,6 +48,17 @@ IN_GUEST_KINDS = (
     SubjectKind.OS_UPDATES,
 )
 """Kinds whose names begin with a guest. Their actions are actions on this guest."""
+_NOUNS = {
+    SubjectKind.NODE: "node",
+    SubjectKind.POOL: "pool",
+    SubjectKind.BACKUP_JOB: "the backup job of",
+    SubjectKind.ACCESS: "the firewall rules of",
+    SubjectKind.IMAGE: "file",
+    SubjectKind.REPLICATION: "replication job",
+    SubjectKind.HA_RESOURCE: "HA resource",
+    SubjectKind.HA_RULE: "HA rule",
+    SubjectKind.HA_GROUP: "HA group",
+}
 
 
 @dataclass(frozen=True, slots=True, order=True)
@@ -60,6 +71,12 @@ class Subject:
     @override
     def __str__(self) -> str:
         return f"{self.kind.value}/{self.name}"
+
+    @property
+    def title(self) -> str:
+        """Return the subject for a sentence, in the words of PVE: ``HA resource vm:10000``."""
+        noun = _NOUNS.get(self.kind)
+        return f"{noun} {self.name}" if noun else str(self)
 
     @property
     def object_id(self) -> ObjectId:

@@ -51,6 +51,12 @@ def with_name(guest: str, text: str) -> str:
     return re.sub(r"^[Tt]h(e|is) guest (?!agent)", lambda _: f"{guest} ", text)
 
 
+def not_ready_text(guest: str, why: str) -> str:
+    """Return why another guest is not ready, as a clause that begins with its name."""
+    text = with_name(guest, after_colon(why))
+    return text if text.startswith(f"{guest} ") else f"{guest} is not ready: {text}"
+
+
 def after_colon(text: str) -> str:
     """Return a sentence for use after a colon: with a small first letter, except for ``PVE``."""
     return text if text[1:2].isupper() else text[:1].lower() + text[1:]

@@ -242,7 +242,8 @@ def _identity_hold(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGues
             reason=Hold.POWER_UNKNOWN,
             message=f"{who} can't be adopted: node {guest.node} does not report"
             " whether it is running.",
-            remedy="Wait for the node's statistics, or check the pvestatd service on the node.",
+            remedy="qlop continues when the node reports again. If this lasts, check the"
+            " pvestatd service on the node.",
         )
     if guest.power is Power.SUSPENDED:
         return Held(

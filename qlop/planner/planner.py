@@ -305,7 +305,7 @@ def _cluster_hold(source: PlanInput) -> Held | None:
         gaps = "; ".join(observed.gaps) or "PVE did not send the list of guests"
         return Held(
             reason=Hold.OBSERVATION_INCOMPLETE,
-            message=f"The cluster could not be read completely: {gaps}.",
+            message=f"The cluster could not be read completely, because {gaps}.",
             remedy="Check that an API endpoint answers. qlop tries again in every cycle.",
         )
     return None

@@ -29,6 +29,7 @@ from qlop.model.history.records import Tombstone
 from qlop.model.ids import GuestName, ReplicaId
 from qlop.model.local_time import local_text, utc_text
 from qlop.model.observed.state import GuestConfig, ObservedBackup, ObservedGuest
+from qlop.model.observed.task_words import WAIT_FOR_TASK, task_text
 from qlop.model.orders import Undelete
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.verdict import Held, Hold
@@ -271,8 +272,8 @@ def _why_unchangeable(
     if task is not None:
         return Held(
             reason=Hold.TASK_RUNNING,
-            message=f"The guest was {why}. {task.user} is running {task.verb} on it.",
-            remedy="Wait for the task to finish.",
+            message=f"The guest was {why}. {task.user} is running {task_text(task.verb)} on it.",
+            remedy=WAIT_FOR_TASK,
         )
     if power.is_in_unmanaged_ha(builder, guest):
         return Held(
@@ -288,8 +289,9 @@ def _why_unchangeable(
     if needs_hardware_id(config_of(guest)):
         return Held(
             reason=Hold.IDENTITY_MISMATCH,
-            message=f"The guest was {why}. Its hardware id was never set, so it could be a copy.",
-            remedy="Destroy it by hand.",
+            message=f"The guest was {why}. qlop never set its SMBIOS UUID or MAC, so it could be"
+            " a copy.",
+            remedy="If nobody needs it, remove it in PVE.",
         )
     return None
 
@@ -303,9 +305,10 @@ def _undecided(orphan: _Orphan) -> Proposal:
         " document. qlop then shuts it down and keeps it."
     )
     if orphan.was_replaced:
-        message = f"The guest was {orphan.why}. The policy keeps it (policy.prune)."
+        message = f"The guest was {orphan.why}. qlop does not delete it by itself (policy.prune)."
         remedy = (
-            "Destroy it by hand when it is no longer needed, or set policy.prune in the Cluster"
+            "When nobody needs its data, remove it in PVE. To let qlop do that, write `prune:"
+            f" {{services: {{{orphan.replica[0]}: destroy}}}}` under `policy` in the Cluster"
             " document."
         )
     if orphan.is_protected:
@@ -363,8 +366,8 @@ def removal_delay_hold(builder: PlanBuilder, replica: ReplicaId) -> Held | None:
     way_back = "" if is_replaced else " If the removal was a mistake, put its manifest back."
     return Held(
         reason=Hold.REMOVAL_UNCONFIRMED,
-        message=f"{_since(builder, replica)}"
-        f" qlop leaves the guest as it is until {local_text(due, policy.timezone)}.",
+        message=f"{_since(builder, replica)} qlop leaves the guest as it is until"
+        f" {local_text(due, policy.timezone)}, in case the manifests are still being edited.",
         remedy="After that, policy.prune in the Cluster document applies: the guest is"
         f" stopped, and {fate}.{way_back}",
         until=due,
@@ -374,9 +377,9 @@ def removal_delay_hold(builder: PlanBuilder, replica: ReplicaId) -> Held | None:
 def _since(builder: PlanBuilder, replica: ReplicaId) -> str:
     """Return why the guest counts as removed, and since when this has been certain."""
     reads, desired = builder.source.reads, builder.source.desired
-    what = "Replaced by another guest" if replica in builder.wanted else "Not in the manifests"
+    why = "replaced" if replica in builder.wanted else "removed from the manifests"
     removed_at, zone = reads.removed_at.get(replica), desired.cluster.policy.timezone
     if removed_at is not None and removed_at >= reads.steady_since:
-        return f"{what} since {local_text(removed_at, zone)}."
+        return f"The guest was {why}. qlop noticed this at {local_text(removed_at, zone)}."
     steady = local_text(reads.steady_since, zone)
-    return f"{what}. This and policy.prune are unchanged since {steady}."
+    return f"The guest was {why}. The waiting time began at {steady}."

@@ -59,5 +59,5 @@ def test_long_wait_shows_the_last_error(two_nodes):
 
     first = next(line for line in run.output.splitlines() if "still waiting" in line)
 
-    assert "does not run. qlop says: resize failed" in first
+    assert "does not run. qlop says: The attempt to grow a disk of the guest failed" in first
     assert "Last error: no space left" in first

@@ -66,7 +66,7 @@ SENT = Dispatched(at=b.NOW, action=INTENDED.action, attempt=1, upid=UPID)
         pytest.param(
             replace(OLD, lock="migrate"),
             (task("qmigrate"),),
-            "locked (migrate): ana@pve is running qmigrate on it; import it afterwards",
+            "locked (migrate): ana@pve is running a migration on it; import it afterwards",
             id="migration",
         ),
         pytest.param(
@@ -78,7 +78,7 @@ SENT = Dispatched(at=b.NOW, action=INTENDED.action, attempt=1, upid=UPID)
         pytest.param(
             OLD,
             (task("qmmove"),),
-            "ana@pve is running qmmove on it; import it afterwards",
+            "ana@pve is running the move of a disk on it; import it afterwards",
             id="disk-move",
         ),
         pytest.param(

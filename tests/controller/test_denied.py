@@ -34,7 +34,7 @@ def test_start_order_of_a_vm_waits_for_the_privilege_that_its_hold_names() -> No
         assert isinstance(held, Held)
         assert (held.reason, held.message) == (
             Hold.DENIED,
-            "PVE refused configure: Permission check failed (/, Sys.Modify).",
+            "PVE refused to change the settings of the guest: Permission check failed (/, Sys.Modify).",
         )
         before = len(simulation.sent)
         assert await simulation.calls_during(200) == [], "it is not tried again and again"

@@ -9,7 +9,7 @@ from qlop.model.guest.guest import Power
 from qlop.model.guest.health import NO_GUEST_ANSWERS, Condition, Health
 from qlop.model.outage import Cause, outages
 from qlop.model.status import Status, SubjectStatus
-from qlop.model.verdict import Converged, Held, Hold
+from qlop.model.verdict import Act, Converged, Held, Hold
 from tests.render.worlds import DB, NOW, PVE2, STATUS, subject
 
 RUNNING = replace(subject(DB, 100, Converged()), is_in_service=True)
@@ -71,3 +71,10 @@ def having(guest: SubjectStatus) -> Status:
 )
 def test_only_unplanned_interruptions_are_outages(status: Status, causes: list[Cause]) -> None:
     assert [found.cause for found in outages(status)] == causes
+
+
+@pytest.mark.parametrize(("action", "is_started"), [("db/start/a", True), ("db/resize/a", False)])
+def test_outage_says_whether_qlop_starts_the_guest(action: str, *, is_started: bool) -> None:
+    (outage,) = outages(having(replace(STOPPED, verdict=Act(actions=(action,)))))
+
+    assert outage.remedy.startswith("qlop plans to start it.") is is_started

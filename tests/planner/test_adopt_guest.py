@@ -186,7 +186,7 @@ def test_adopted_guest_needs_no_further_action() -> None:
             replace(wanted(), power=Power.STOPPED),
             unmanaged(),
             Hold.ADOPTION,
-            "the guest is running, should be stopped",
+            "the manifest says power: stopped",
             id="other-power-state",
         ),
         pytest.param(

@@ -210,7 +210,9 @@ def test_holds_of_one_guest_are_merged() -> None:
 
     assert found.reason is Hold.HA_MANAGED
     assert found.message == (
-        "The guest can't be moved by qlop: the guest is on pve1, which is not an allowed node (pve2), but PVE HA controls its placement. Waiting for an approval to reboot the guest (impact: reboot): cpu.cores will take effect with a reboot."
+        "The guest can't be moved by qlop: the guest is on pve1, which is not an allowed node"
+        " (pve2), but PVE HA controls its placement. Waiting for an approval to reboot the"
+        " guest, because cpu.cores will take effect with a reboot."
     )
 
 

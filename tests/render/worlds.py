@@ -343,7 +343,7 @@ ORDERS: tuple[Order, ...] = (
 )
 FUSE = TrippedFuse(
     fingerprint="ab12cd34",
-    message="This plan would reboot 4 of 9 guests. The fuse allows 3.",
+    message="This plan would reboot 4 of 9 guests. The safety limit (policy.fuse) allows 3.",
     actions=frozenset({REBOOT.id}),
 )
 ORDERED = replace(

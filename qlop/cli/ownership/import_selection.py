@@ -15,6 +15,7 @@ from qlop.model.guest.guest import CREATION_LOCKS, GuestKind
 from qlop.model.history.records import History
 from qlop.model.ids import GuestName, NodeName, PoolId, VmId
 from qlop.model.observed.state import Observed, ObservedGuest, ObservedTask
+from qlop.model.observed.task_words import task_text
 from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Absent, Known, Unknown
 
@@ -193,7 +194,7 @@ def _lookalike(builder: PlanBuilder, guest: ObservedGuest) -> str:
 
 def _pve_task(guest: ObservedGuest, task: ObservedTask | None) -> str:
     """Return which lock or task of PVE may change the configuration, empty if none."""
-    running = f"{task.user} is running {task.verb} on it" if task is not None else ""
+    running = f"{task.user} is running {task_text(task.verb)} on it" if task is not None else ""
     if guest.lock and guest.lock not in _HARMLESS_LOCKS:
         locked = f"locked ({guest.lock})"
         if running:

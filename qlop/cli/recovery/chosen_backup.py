@@ -70,8 +70,8 @@ def read(
         seen = read_backups()
     if is_swap and at is None and (until := restore_orders.ordered_time(seen, guest)):
         terminal.show_note(
-            f"A swap of {guest} is ordered already, and its backup stays."
-            " For the newest one, add `--at today`."
+            f"A restore of {guest} with --swap is ordered already, and its backup stays. For the"
+            " newest one, add `--at today`."
         )
         seen = read_backups()
     chosen = restore_orders.choose(

@@ -15,7 +15,7 @@ def of_pve_and_journal(remark: str, history: History) -> tuple[Finding, ...]:
     found = {"pve-version": remark}
     if history.gap:
         found["journal-incomplete"] = (
-            "the journal does not have all actions of qlop on this cluster, so nothing is created,"
+            "qlop's record of its work (the journal) is incomplete, so nothing is created,"
             " replaced or destroyed. Run `qlop confirm-missing`"
         )
     return tuple(Finding.warning(code, message) for code, message in found.items() if message)

@@ -19,9 +19,9 @@ def hold(builder: PlanBuilder, want: DesiredGuest) -> Held | None:
         return None
     return Held(
         reason=Hold.POSSIBLE_DUPLICATE,
-        message=f"Guest {guest.vmid} is {want.name}, but has lost its owner mark: somebody has"
-        " restored a backup from before its adoption, or has cleared its notes. qlop does not"
-        " change, start or heal it.",
+        message=f"Guest {guest.vmid} is {want.name}, but has lost its owner mark (qlop's line in"
+        " its notes). Somebody has restored a backup from before its adoption, or has cleared"
+        " its notes. qlop does not change, start or heal it.",
         remedy=f"To manage it again: `qlop claim {want.name} {guest.vmid}`. Its manifest then"
         " applies again.",
     )

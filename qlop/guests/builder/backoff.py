@@ -8,6 +8,7 @@ from shlex import quote
 from qlop.guests.builder import missing_privilege
 from qlop.model.action.action_id import action_name, does
 from qlop.model.action.verb import Verb
+from qlop.model.action.verb_words import infinitive
 from qlop.model.desired.site_policy import Policy
 from qlop.model.guest import agent_limits
 from qlop.model.history.records import Failure, History, Repetition
@@ -29,6 +30,16 @@ ATTEMPTS_ALONE = 7
 """After so many attempts in vain, which take ten minutes by default, the hold needs a person. The
 journal has this number, so it also holds after a restart and without a daemon."""
 
+_REPEATS = "qlop tries again by itself. If the error repeats, correct its cause."
+_KEEPS_STOPPING = (
+    "Open the guest in PVE. Its Task History shows whether somebody stops it. If nobody does, watch"
+    " its console for a crash."
+)
+_CHANGED_BACK = (
+    "A person or another tool probably changes it back. Look for them in the Cluster log of PVE,"
+    " and stop them. If their change is right, write it in the manifest."
+)
+
 
 def pause_of(
     action: ActionId, history: History, policy: Policy, caller: str = ""
@@ -37,13 +48,13 @@ def pause_of(
 
     ``caller`` is the user or token of qlop in PVE.
     """
-    verb, is_fetch = action_name(action).word, does(action, Verb.ADD, SubjectKind.IMAGE)
+    what, is_fetch = infinitive(action), does(action, Verb.ADD, SubjectKind.IMAGE)
     waits: list[tuple[datetime, str]] = []
     failure, unsent = history.failures.get(action), history.unsent.get(action)
     if failure is not None:
         at = failure.at + missing_privilege.PAUSE
         refused = missing_privilege.denial_in(
-            verb, failure, caller, f"Next attempt: {utc_seconds_text(at)}."
+            what, failure, caller, f"Next attempt: {utc_seconds_text(at)}."
         )
         if refused is not None:
             return refused, at
@@ -57,10 +68,13 @@ def pause_of(
             remedy = f"{download_remedy(failure)} Next attempt: {utc_seconds_text(at)}."
             if unsent is None or resend_at(unsent, policy) <= at:
                 return _paused(sentence(message), remedy.lstrip(), failure.count), at
-        message = f"{verb} failed {_times(failure)}. Last error: {failure.message}"
+        message = f"The attempt to {what} failed {_times(failure)}. Last error: {failure.message}"
         waits.append((retry_at(failure, policy), message))
     if unsent is not None:
-        message = f"{verb} could not be sent, {_times(unsent)}. Last error: {unsent.message}"
+        message = (
+            f"The request to {what} could not be sent, {_times(unsent)}. Last error:"
+            f" {unsent.message}"
+        )
         waits.append((resend_at(unsent, policy), message))
     if waits:
         at, message = max(waits)
@@ -69,6 +83,7 @@ def pause_of(
             or _snippet_remedy(message)
             or _sockets_remedy(message)
             or snapshot_remedy(message)
+            or (_REPEATS if failure is not None else "")
         )
         remedy = f"{advice} Next attempt: {utc_seconds_text(at)}."
         is_routine = failure is None and unsent is not None and unsent.count == 1
@@ -79,10 +94,11 @@ def pause_of(
         return None
     at, times = repeat_at(repetition, policy), times_text(repetition.count)
     if repetition.count < FREE_REPEATS:  # It only waits if it ended during the observation.
-        message = f"{verb} has just ended. qlop is reading the result."
+        message = f"The attempt to {what} has just ended. qlop is reading the result."
         return Held(reason=Hold.IN_FLIGHT, message=message), at
-    message = f"{verb} succeeded {times}, but something undid it each time."
-    remedy = f"Find out what undoes it. Next attempt: {utc_seconds_text(at)}."
+    message = f"qlop had to {what} {times}, because something undid it each time."
+    advice = _KEEPS_STOPPING if action_name(action).verb is Verb.START else _CHANGED_BACK
+    remedy = f"{advice} Next attempt: {utc_seconds_text(at)}."
     return _paused(message, remedy, repetition.count), at
 
 

@@ -32,7 +32,7 @@ _ROOT_ONLY = re.compile(
 )
 
 
-def denial_in(verb: str, failure: Failure, caller: str, again: str) -> Held | None:
+def denial_in(what: str, failure: Failure, caller: str, again: str) -> Held | None:
     """Return the hold of a missing privilege, None for other failures.
 
     ``again`` is the time of the next attempt, ``caller`` is the user or ``user!token`` of qlop.
@@ -53,7 +53,7 @@ def denial_in(verb: str, failure: Failure, caller: str, again: str) -> Held | No
         )
     return Held(
         reason=Hold.DENIED,
-        message=sentence(f"PVE refused {verb}: {failure.message}"),
+        message=sentence(f"PVE refused to {what}: {failure.message}"),
         remedy=f"{remedy} {again}",
     )
 

@@ -61,8 +61,8 @@ def drive_hold(builder: PlanBuilder, guest: ObservedGuest, target: NodeName) -> 
     return Held(
         reason=Hold.NO_NODE,
         message=f"Node {target} has an old cloud-init drive of the guest, which blocks the move.",
-        remedy=f"{_disks_advice(builder, guest, target)} The old drive has no data. Run on {target}:"
-        f" `pvesm free {drive.volume}`. If a volume is in use, {_process_text(guest.vmid)}".lstrip(),
+        remedy=f"{_disks_advice(builder, guest, target)} The old drive has no data. Run on"
+        f" {target}: `pvesm free {drive.volume}`. {_if_in_use(guest.vmid)}".lstrip(),
     )
 
 
@@ -92,7 +92,7 @@ def with_move_advice(
     if not advice:
         return failed
     if guest.kind is GuestKind.VM:
-        advice += f" If a volume is in use, {_process_text(guest.vmid)}"
+        advice += f" {_if_in_use(guest.vmid)}"
     return replace(failed, remedy=f"{advice} {failed.remedy}")
 
 
@@ -141,10 +141,17 @@ def _disks_advice(builder: PlanBuilder, guest: ObservedGuest, target: NodeName) 
     return _disks_text(disks, target, commands, observed) if disks else ""
 
 
+def _if_in_use(vmid: VmId) -> str:
+    return (
+        "Usually that is enough. If PVE answers that a volume is in use,"
+        f" {_process_text(vmid)} Then try again."
+    )
+
+
 def _process_text(vmid: VmId) -> str:
     """Return how to end the QEMU that waits on the target after the death of the source."""
     return (
-        "the process of a cut live migration may still wait on that node. End it there:"
+        "an interrupted live migration may have left a process on that node. End it there:"
         f" `pkill -F /var/run/qemu-server/{vmid}.pid`."
     )
 
@@ -165,7 +172,7 @@ def process_hold(guest: ObservedGuest, observed: Observed) -> Held | None:
     return Held(
         reason=Hold.LOCKED,
         message=f"The VM can't start: a process on {guest.node} still waits for a live migration"
-        " that was cut.",
+        " that was interrupted.",
         remedy=f"{first} Run on {guest.node}: `pkill -F /var/run/qemu-server/{guest.vmid}.pid`.",
         is_stuck=True,
     )

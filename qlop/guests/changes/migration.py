@@ -90,7 +90,7 @@ def _why_not_movable(
             reason=Hold.POWER_UNKNOWN,
             message=f"The guest can't be moved yet: {reason}, and it is unknown"
             " whether it is running.",
-            remedy="Wait for the node's statistics.",
+            remedy="qlop continues when the node reports the state of the guest again.",
         )
     if power.is_in_unmanaged_ha(builder, guest):
         return Held(

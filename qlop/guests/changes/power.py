@@ -57,7 +57,8 @@ def plan_power(
         return Proposal.hold(
             Hold.POWER_UNKNOWN,
             message=f"Node {guest.node} does not report whether the guest is running.",
-            remedy="Wait for the node's statistics, or check the pvestatd service on the node.",
+            remedy="qlop continues when the node reports again. If this lasts, check the"
+            " pvestatd service on the node.",
         )
     if is_in_unmanaged_ha(builder, guest):
         return Proposal(held=_ha_hold(want, guest))
@@ -215,7 +216,7 @@ def _stop(want: DesiredGuest, guest: ObservedGuest, have: GuestConfig) -> Propos
         return Proposal(held=PAUSED)
     step = ProposedAction(
         action=shutdown(want.name, guest, want.shutdown_timeout, force_stop=want.may_stop),
-        reason=f"the guest is {guest.power.value}, should be stopped",
+        reason="the manifest says power: stopped",
         impact=Impact.DOWNTIME,
         precondition=precondition_of(have, guest.power),
     )

@@ -29,9 +29,10 @@ from qlop.guests.data.disk_data import DiskData
 from qlop.guests.ownership import marks
 from qlop.guests.ownership.ownership import needs_hardware_id
 from qlop.guests.reverts import recording
-from qlop.model.action.action_id import approval_key
+from qlop.model.action.action_id import action_id, approval_key
 from qlop.model.action.traits import nodes_of
-from qlop.model.action.verb import Verb, verb_of
+from qlop.model.action.verb import verb_of
+from qlop.model.action.verb_words import infinitive
 from qlop.model.desired.change_policy import UNUSED_GUEST_POLICY, ChangeMode, strictest
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.device import CLOUD_INIT_VOLUME
@@ -452,7 +453,7 @@ def _window_hold(builder: PlanBuilder, want: DesiredGuest, step: ProposedAction)
         )
     return Held(
         reason=Hold.WINDOW,
-        message=f"{message}. The next one opens at {utc_text(opens_at)}.",
+        message=f"{message}. The next window opens at {utc_text(opens_at)}.",
         remedy=" ".join(
             (
                 f"No action needed. To do it now: `qlop approve {want.name} --emergency --for 1h -r REASON`.",
@@ -487,11 +488,8 @@ def new_request(builder: PlanBuilder, want: DesiredGuest, step: ProposedAction) 
 
 
 def _action_text(step: ProposedAction, *, hides: bool = True) -> str:
-    """Return an action for messages: ``to reboot the guest (impact: reboot): …``."""
-    verb, impact = verb_of(step.action), step.impact.name.lower().replace("_", " ")
-    what = {
-        Verb.SHUTDOWN: "shut down",
-        Verb.WRITE_FILE: "write a file in",
-        Verb.UPDATE_PACKAGES: "update",
-    }.get(verb, verb.value)
-    return f"to {what} the guest (impact: {impact}): {change_text.full_reason(step, hides=hides)}"
+    """Return an action for messages: ``to replace the guest (impact: downtime), because …``."""
+    word = step.impact.name.lower().replace("_", " ")
+    impact = "" if word == verb_of(step.action).value else f" (impact: {word})"
+    why = change_text.full_reason(step, hides=hides)
+    return f"to {infinitive(action_id(step.action))}{impact}, because {why}"

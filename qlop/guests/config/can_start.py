@@ -121,7 +121,7 @@ def of_pending_devices(guest: ObservedGuest, capacity: Capacity) -> Iterator[Obs
             and users
             and 0 < supply < len(users) + used_devices(guest)[device]
         ):
-            text = f"needs the {device} for guest {users[0]}"
+            text = f"has the {device}, but it is taken by guest {users[0]}"
             yield Obstacle(Hold.NO_DEVICE, text, device_check.REMEDY)
 
 

@@ -18,9 +18,9 @@ from qlop.model.reading import Absent, Known, Unknown
 from qlop.model.verdict import Held, Hold
 
 REMEDY = (
-    "Add the device to the mapping (Datacenter, Resource Mappings or Directory Mappings), stop the"
-    " guest that uses it, or correct the manifest. `qlop doctor` checks that the token may use the"
-    " mapping."
+    "Add a free device to the mapping (Datacenter > Resource Mappings or Directory Mappings), or"
+    " stop the guest that uses the device. If the guest does not need the device, remove it from"
+    " the manifest. `qlop doctor` checks that the token may use the mapping."
 )
 
 
@@ -31,7 +31,11 @@ def lacks(device: Device, node: NodeName, capacity: Capacity) -> str:
         return f"may lack the {device} ({found.reason})"
     if isinstance(found, Absent):
         return f"has no {device} that qlop may use"
-    return "" if found is None or found.value.devices.get(node) else f"is not in the {device}"
+    return (
+        ""
+        if found is None or found.value.devices.get(node)
+        else (f"has no device in the {device}")
+    )
 
 
 def fault(device: Device, node: NodeName, capacity: Capacity) -> str | None:
@@ -177,4 +181,4 @@ def _shortage(device: Device, needed: int, users: list[str], supply: int | None)
         return ""
     if not users:
         return f"has the {device} for {supply} of {needed} slots"
-    return f"needs the {device} for {', '.join(dict.fromkeys(users))}"
+    return f"has the {device}, but it is taken by {', '.join(dict.fromkeys(users))}"

@@ -21,7 +21,7 @@ def hold(want: DesiredGuest, have: GuestConfig, base: str) -> Held | None:
     entries, devices = list_entries.declared(want, base), list_entries.present(have, base)
     found = _match(entries, devices, want.by_position, base)
     reasons = [
-        f"{entries[slot].label} is in {found[slot]}, but its position means {slot}"
+        f"{entries[slot].label} is in {found[slot]}, but its position in the manifest means {slot}"
         for slot in entries
         if found.get(slot, slot) != slot
     ]
@@ -105,7 +105,7 @@ def _shifted_names(want: DesiredGuest, have: GuestConfig) -> Iterator[str]:
             continue
         has_moved = new != nic.slot.replace("net", "eth") or new in names.values()
         if has_moved and old.startswith("eth"):
-            yield f"{nic.slot} has the name {old}, but its position means {new}"
+            yield f"{nic.slot} has the name {old}, but its position in the manifest means {new}"
 
 
 def _names(have: GuestConfig) -> dict[str, str]:

@@ -201,16 +201,16 @@ def _wait(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> Pro
     if not errors and started is not None and builder.source.now < started + BOOT_MAX:
         return Proposal.hold(
             Hold.VERIFYING,
-            "The VM is in its first boot, and runs its user data. It switches itself off after a"
-            " success.",
+            "The VM is in its first boot, and runs its cloudInit.userData. It switches itself"
+            " off after a success.",
             f"No action needed. qlop waits until {utc_text(started + BOOT_MAX)}.",
         )
     return Proposal.hold(
         Hold.RUN_FAILED,
-        f"The user data has failed: {errors}."
+        f"The cloud-init user data has failed: {errors}."
         if errors
-        else f"The user data has not succeeded within {format_span(BOOT_MAX)}. It has failed, was"
-        " interrupted, or is still running.",
+        else f"The cloud-init user data has not succeeded within {format_span(BOOT_MAX)}. It has"
+        " failed, was interrupted, or is still running.",
         "See /var/log/cloud-init-output.log in the VM. If you correct userData, qlop asks to"
         " replace the VM. To repeat the same text, run in the VM: `cloud-init clean --reboot`.",
     )

@@ -22,6 +22,7 @@ from qlop.model.guest.option import base_of
 from qlop.model.guest.owner_mark import OwnerMark, mark_text, parse_mark
 from qlop.model.observed.account import TokenRights
 from qlop.model.observed.state import BackupContent, Observed
+from qlop.model.observed.task_words import WAIT_FOR_TASK
 from qlop.model.verdict import Held, Hold
 
 ReadRights = Callable[[], TokenRights | None]
@@ -45,7 +46,7 @@ def why_only_root(
             return Held(
                 reason=Hold.TASK_RUNNING,
                 message=f"Only root can restore this backup. Root is restoring guest {task.vmid}.",
-                remedy="Wait for the task to finish.",
+                remedy=WAIT_FOR_TASK,
             )
     mark = parse_mark(action.params["description"])
     assert mark is not None, "each restored guest gets an owner mark"

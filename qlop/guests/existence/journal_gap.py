@@ -25,6 +25,7 @@ from qlop.model.history.records import GuestsSeen
 from qlop.model.ids import GuestName, ReplicaId
 from qlop.model.local_time import utc_text
 from qlop.model.observed.state import ObservedTask
+from qlop.model.observed.task_words import task_text
 from qlop.model.observed.vmid_uses import StoredVolume
 from qlop.model.plan.plan import PlannedAction
 from qlop.model.plan.questions import Questions
@@ -297,7 +298,7 @@ def _unknown_guests(builder: PlanBuilder, *, is_new: bool) -> Iterator[str]:
     replaced = {replica: old[-1] for replica, old in builder.ownership.predecessors.items()}
     for replica, guest in sorted({**replaced, **builder.ownership.owned}.items()):
         if replica not in history.replicas and guest.vmid not in history.last_known:
-            yield f"guest {guest.vmid} ({guest.name}) has qlop's owner mark"
+            yield f"guest {guest.vmid} ({guest.name}) is managed by qlop, but not in the journal"
 
 
 def _unrecorded_tasks(builder: PlanBuilder, tasks: Iterable[ObservedTask]) -> Iterator[str]:
@@ -313,7 +314,10 @@ def _unrecorded_tasks(builder: PlanBuilder, tasks: Iterable[ObservedTask]) -> It
     for task, vmid in unrecorded_creation.without_action(
         source, recent, history.creations, history.unanswered
     ):
-        yield f"{task.user} ran {task.verb} {vmid} at {utc_text(task.started_at)}"
+        yield (
+            f"{task.user} ran {task_text(task.verb)} of guest {vmid} at"
+            f" {utc_text(task.started_at)}"
+        )
 
 
 def _is_confirmed(builder: PlanBuilder, waiting: dict[GuestName, PlannedAction]) -> bool:
@@ -342,9 +346,9 @@ def _incomplete_journal(evidence: tuple[str, ...]) -> Held:
     rest = f"; and {more} more" if more > 0 else ""
     return Held(
         reason=Hold.JOURNAL_INCOMPLETE,
-        message="The journal is incomplete: it is new, or older than the cluster"
-        f" ({'; '.join(evidence[:_SHOWN])}{rest}). Deleted guests may be missing in it, so qlop"
-        " creates, replaces and destroys nothing.",
+        message="qlop's record of its work (the journal) is incomplete, as after a new installation"
+        " or a restore of qlop. So qlop can't tell a new guest from a deleted one, and creates,"
+        f" replaces and destroys nothing. Evidence: {'; '.join(evidence[:_SHOWN])}{rest}.",
         remedy="Run `qlop confirm-missing`. It lists the missing guests, and asks you to confirm"
-        " the list.",
+        " the list. qlop then continues.",
     )

@@ -61,12 +61,12 @@ def recreation(builder: PlanBuilder, want: DesiredGuest) -> Recreate | None:
 
 def _doubt_hold(builder: PlanBuilder, want: DesiredGuest, vmid: VmId) -> Held:
     lost = ", ".join(DiskData(builder, want).lost(builder.source.observed.guests[vmid]))
-    without = f", without {lost}, which has moved to the successor" if lost else ""
+    without = f", without {lost}, which has moved to the new guest" if lost else ""
     return Held(
         reason=Hold.REPLACEMENT,
-        message=f"Guest {vmid} was being replaced, and its successor was not found. The successor"
+        message=f"Guest {vmid} was being replaced, and the new guest was not found. The new guest"
         f" may have newer data, so qlop does not start or change guest {vmid}.",
-        remedy=f"If the successor exists, or you have restored it: `qlop claim {want.name} VMID`."
+        remedy=f"If the new guest exists, or you have restored it: `qlop claim {want.name} VMID`."
         f" To continue with guest {vmid}{without}: `qlop claim {want.name} {vmid}`.",
     )
 
@@ -94,9 +94,7 @@ def _reported_missing(builder: PlanBuilder, want: DesiredGuest, gone: VanishedGu
         ownership.previous(builder.ownership, want.replica),
     )
     if predecessor is not None and (lost := ", ".join(data.lost(predecessor))):
-        consequence += (
-            f" Its predecessor {predecessor.vmid} still exists, but no longer has {lost}."
-        )
+        consequence += f" The old guest {predecessor.vmid} still exists, but no longer has {lost}."
     elif predecessor is not None:
         empty = ", ".join(data.emptied(guest))
         consequence = (

@@ -55,7 +55,7 @@ def why_it_may_exist(
         named += "" if is_saved else ". qlop does not back it up until you decide"
     return Held(
         reason=Hold.IDENTITY_MISMATCH if is_mismatch else Hold.POSSIBLE_DUPLICATE,
-        message=f"Not created: {named}.",
+        message=f"Not created, because the guest may exist already: {named}.",
         remedy=_remedy(builder, want, found),
     )
 

@@ -22,7 +22,7 @@ def of_replica(builder: PlanBuilder, replica: ReplicaId) -> tuple[ObservedGuest,
     guest = _by_replica(builder).get(replica)
     if guest is None:
         return None
-    what = "According to the journal it is this guest, so qlop waits until it can be read."
+    what = "According to qlop's records it is this guest, so qlop waits until it can be read."
     return guest, _unreadable(builder, guest, what)
 
 
@@ -37,7 +37,8 @@ def hold_orphans(builder: PlanBuilder) -> None:
         if name in builder.source.desired.guests or name in builder.verdicts:
             name = GuestName(f"{name}@{guest.vmid}")
         what = (
-            "According to the journal it belongs to a service that was removed from the manifests."
+            "According to qlop's records it belongs to a service that was removed from the"
+            " manifests."
         )
         builder.set_verdict(name, guest.vmid, _unreadable(builder, guest, what))
 

@@ -15,6 +15,7 @@ from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import Upid, VmId
 from qlop.model.local_time import utc_clock_text
 from qlop.model.observed.state import ObservedTask
+from qlop.model.observed.task_words import task_text
 from qlop.model.plan.plan import PlanInput
 from qlop.model.verdict import Held, Hold
 
@@ -35,14 +36,14 @@ def why_it_may_appear(builder: PlanBuilder, want: DesiredGuest) -> Held | None:
     recorded = {action.upid for action in source.history.inflight.values()}
     for task, vmid in without_action(source, running, recorded):
         if _may_create(builder, task, vmid, want):
-            of = "of template" if "clone" in task.verb else "of"
+            of = "of template" if "clone" in task.verb else "of guest"
             return Held(
                 reason=Hold.TASK_RUNNING,
-                message=f"{task.user} started {task.verb} {of} {vmid} at"
-                f" {utc_clock_text(task.started_at)}. The journal does not have this"
-                f" task, and it may be creating {want.name}.",
-                remedy="Wait for the task to finish. qlop then recognises the new guest"
-                " by its owner mark.",
+                message=f"{task.user} started {task_text(task.verb)} {of} {vmid} at"
+                f" {utc_clock_text(task.started_at)}. qlop has no record of this task, and the"
+                f" task may be creating {want.name}.",
+                remedy="Wait for the task to finish. qlop then checks whether the new guest is"
+                " its own.",
             )
     return None
 

@@ -101,7 +101,8 @@ def _unless_approved(builder: PlanBuilder, want: DesiredGuest, held: Held) -> He
         if _exceeded_budget(builder, want, planned.action.node, _down(builder, lasting=True)):
             assert isinstance(question, RestartGuest | ResetGuest | ShutdownGuest)
             risk = (
-                "More guests are then down than the budget allows, so users may lose the service"
+                "More guests are then down than maxUnavailable or policy.budget allows, so users"
+                " may lose the service"
             )
             asked = replace(planned, action=question, reason=f"{planned.reason}. {risk}")
             key = approval_id(approval_key(question))

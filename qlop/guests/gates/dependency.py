@@ -11,7 +11,7 @@ from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition
 from qlop.model.ids import ServiceName
 from qlop.model.plan.plan import PlannedAction
-from qlop.model.text import sentence, with_name
+from qlop.model.text import not_ready_text, sentence, with_name
 from qlop.model.verdict import Held, Hold
 
 
@@ -106,8 +106,7 @@ def _change_hold(builder: PlanBuilder, needed: ServiceName) -> Held | None:
             return Held(
                 reason=Hold.DEPENDENCY,
                 message=sentence(
-                    f"The change waits for {needed}, because {name} is not ready:"
-                    f" {with_name(name, why)}"
+                    f"The change waits for {needed}, because {not_ready_text(name, why)}"
                 ),
                 remedy=f"The change continues when {needed} is healthy and matches its manifest."
                 f" For details: `qlop explain {name}`.",

@@ -84,7 +84,8 @@ def trip(builder: PlanBuilder, losses: Losses) -> None:
     tripped = builder.fuses = known
     held = Held(
         reason=Hold.FUSE,
-        message=" ".join(fuse.message for fuse in tripped) + " The whole plan is held.",
+        message=" ".join(fuse.message for fuse in tripped) + " The whole plan waits for your"
+        " decision.",
         remedy="Check the plan with `qlop plan`. If it is intended: "
         + " and ".join(f"`qlop approve {fuse.fingerprint}`" for fuse in tripped)
         + ".",
@@ -138,8 +139,8 @@ def _disruption_fuse(
         more = f" Up to {unseen} more are locked, offline or unreadable, and may follow."
     return TrippedFuse(
         fingerprint=_fingerprint(disruptions),
-        message=f"This plan would {' and '.join(parts)} of {owned} guests.{more}"
-        f" The fuse allows {allowed}.",
+        message=f"This plan would {' and '.join(parts)} of {owned} guests.{more} The safety limit"
+        f" (policy.fuse) allows {allowed}.",
         actions=disruptions,
         later=frozenset(later),
     )
@@ -201,8 +202,8 @@ def _lost_services_fuse(builder: PlanBuilder) -> TrippedFuse | None:
     names = ", ".join(sorted(lost)[:5]) + (" …" if len(lost) > 5 else "")
     return TrippedFuse(
         fingerprint=_fingerprint(lost),
-        message=f"{len(lost)} of {managed} services were removed from the manifests"
-        f" ({names}). The fuse allows {allowed}.",
+        message=f"{len(lost)} of {managed} services were removed from the manifests ({names})."
+        f" The safety limit (policy.fuse) allows {allowed}.",
         services=lost,
     )
 

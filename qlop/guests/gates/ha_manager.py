@@ -74,7 +74,7 @@ def _reason_to_release(planned: ProposedAction) -> str:
     if isinstance(action, RollbackSnapshot):
         return "PVE HA must not start the guest while its disks are rolled back"
     if isinstance(action, ShutdownGuest) and not action.force_stop:
-        return "PVE HA would end the shutdown of the guest by force"
+        return "PVE HA would otherwise end the shutdown of the guest by force"
     return ""
 
 
@@ -82,7 +82,7 @@ def _release(builder: PlanBuilder, resource: ObservedObject, why: str) -> Held:
     """Plan that PVE HA ignores a guest. Return what the guest waits for."""
     builder.replan_at(builder.source.now)
     waiting, state = (
-        _waiting(f"PVE HA has to ignore the guest first: {why}."),
+        _waiting(f"Before its next step, qlop tells PVE HA to ignore the guest, because {why}."),
         resource.options["state"],
     )
     if state == ha_objects.IGNORED:
@@ -100,4 +100,4 @@ def _release(builder: PlanBuilder, resource: ObservedObject, why: str) -> Held:
 
 
 def _waiting(message: str) -> Held:
-    return Held(reason=Hold.TASK_RUNNING, message=message)
+    return Held(reason=Hold.TASK_RUNNING, message=message, remedy="No action needed.")

@@ -27,7 +27,7 @@ from qlop.model.ids import GuestName
 from qlop.model.local_time import utc_text
 from qlop.model.plan.plan import PlannedAction, ProposedAction
 from qlop.model.reading import Absent, Known
-from qlop.model.text import after_colon, sentence, with_name
+from qlop.model.text import after_colon, not_ready_text, sentence
 from qlop.model.verdict import Act, Converged, Held, Hold
 
 _DECIDED_BY_PEOPLE = frozenset(
@@ -165,7 +165,7 @@ def _step_hold(
             return Held(
                 reason=Hold.ROLLOUT_STALLED,
                 message=sentence(
-                    f"The rollout has made no progress since {utc_text(progress_at)}:"
+                    f"The rollout has made no progress since {utc_text(progress_at)}, because"
                     f" {name}{others} is not ready: {after_colon(why)}"
                 ),
                 remedy=f"For details: `qlop explain {name}`. The rollout continues when"
@@ -175,10 +175,11 @@ def _step_hold(
     return Held(
         reason=Hold.ROLLOUT,
         message=sentence(
-            f"This guest is changed after {name}{others}, which is not ready yet:"
-            f" {with_name(name, after_colon(why))}"
+            f"This guest will be changed after {name}{others}. At present,"
+            f" {not_ready_text(name, why)}"
         ),
-        remedy=f"No action needed. For details: `qlop explain {name}`.",
+        remedy=f"No action needed: qlop continues when {name} has the change and is healthy. For"
+        f" details: `qlop explain {name}`.",
     )
 
 

@@ -168,12 +168,12 @@ class Lookalikes:
         for vmid, reason in self._marked(want, is_replaced=is_replaced):
             found[vmid].append(reason)
         for vmid in () if is_replaced else self._renamed(want):
-            found[vmid].append(f"hardware id of {want.name}")
+            found[vmid].append(f"same SMBIOS UUID or MAC as {want.name}")
         generations = [generation] if is_replaced else range(GENERATIONS)
         for vmid in self._derived_ids:
             ids = _derived_ids(self._cluster, want, vmid, generations)
             if self._guests[vmid][1].hardware_id in ids:
-                found[vmid].append(f"hardware id of {want.name}")
+                found[vmid].append(f"same SMBIOS UUID or MAC as {want.name}")
         recorded = self._known.get(want.replica, ())
         marks = self._owners.generations.get(want.replica)
         last = marks.lineage[-1].vmid if marks is not None and not is_replaced else None
@@ -183,7 +183,7 @@ class Lookalikes:
             if known.vmid not in self._guests:
                 continue
             if self._guests[known.vmid][1].hardware_id == known.hardware_id:
-                found[known.vmid].append(f"hardware id of {want.name}")
+                found[known.vmid].append(f"same SMBIOS UUID or MAC as {want.name}")
             elif not is_replaced and known.hardware_id in _UNKNOWN_IDS:
                 found[known.vmid].append(f"last VMID of {want.name}")
         return found
@@ -268,10 +268,10 @@ class Lookalikes:
         mark = self._guests[vmid][1].mark
         assert mark is not None, "the guest was found by its mark"
         if mark.cluster != self._cluster:
-            return f"owner mark of {want.name} in cluster {mark.cluster}"
+            return f"its notes mark it as {want.name} of cluster {mark.cluster}"
         if mark.vmid != vmid:
-            return f"owner mark that {want.name} had as guest {mark.vmid}"
-        return f"owner mark of {want.name}, but another SMBIOS UUID or MAC"
+            return f"its notes mark it as {want.name} with VMID {mark.vmid}"
+        return f"its notes mark it as {want.name}, but it has another SMBIOS UUID or MAC"
 
     def _other_cluster(self, vmid: VmId) -> ClusterName | None:
         mark = self._guests[vmid][1].mark

@@ -218,7 +218,8 @@ def _remedy(guest: DesiredGuest, reason: Hold) -> str:
 
 
 _REMEDIES = {
-    Hold.NO_CAPACITY: "Reduce the request, free resources, or allow other nodes in spec.placement.",
+    Hold.NO_CAPACITY: "Write less memory or smaller disks in the manifest, make room on a node"
+    " or its storage, or allow other nodes in spec.placement.",
     Hold.NO_STORAGE: "Make the storage available on the node, choose another storage, or allow"
     " other nodes in spec.placement.",
     Hold.NO_TEMPLATE: "Make the template available on a node that can run the guest, or choose"

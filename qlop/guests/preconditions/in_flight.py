@@ -68,9 +68,8 @@ def _waiting_for_result(builder: PlanBuilder, in_flight: Inflight) -> Held:
     if in_flight.ended_at is not None:
         return Held(
             reason=Hold.IN_FLIGHT,
-            message=f"'{action}' finished at {utc_clock_text(in_flight.ended_at)}, while the"
-            " cluster was being read. The result will be checked in the next"
-            " cycle.",
+            message=f"'{action}' finished at {utc_clock_text(in_flight.ended_at)}. qlop checks"
+            " the result next.",
             remedy="No action needed.",
         )
     return Held(

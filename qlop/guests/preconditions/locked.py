@@ -11,6 +11,7 @@ from qlop.model.history.records import Failure
 from qlop.model.ids import GuestName
 from qlop.model.local_time import utc_clock_text, utc_seconds_text
 from qlop.model.observed.state import Observed, ObservedGuest, ObservedTask
+from qlop.model.observed.task_words import WAIT_FOR_TASK, task_text
 from qlop.model.reading import Known
 from qlop.model.verdict import Held, Hold
 
@@ -35,8 +36,8 @@ def why_locked(builder: PlanBuilder, name: GuestName, guest: ObservedGuest) -> H
     if guest.lock and guest.power is not Power.SUSPENDED:
         message = f"The guest is locked ({guest.lock})"
         if task is not None:
-            message = f"{message}: {task.user} is running {task.verb}."
-            remedy = "Wait for the task to finish."
+            message = f"{message}: {task.user} is running {task_text(task.verb)}."
+            remedy = WAIT_FOR_TASK
             return Held(reason=Hold.LOCKED, message=message, remedy=remedy, has_task=True)
         if not builder.source.observed.has_tasks:
             message = f"{message}, and the list of tasks could not be read."
@@ -51,8 +52,9 @@ def why_locked(builder: PlanBuilder, name: GuestName, guest: ObservedGuest) -> H
         return None
     return Held(
         reason=Hold.TASK_RUNNING,
-        message=f"{task.user} started {task.verb} on the guest at"
+        message=f"{task.user} started {task_text(task.verb)} on the guest at"
         f" {utc_clock_text(task.started_at)}. It is still running.",
+        remedy=WAIT_FOR_TASK,
     )
 
 

@@ -13,6 +13,7 @@ from qlop.model.guest.guest import Power
 from qlop.model.ids import NodeName
 from qlop.model.local_time import utc_clock_text
 from qlop.model.observed.state import Observed, ObservedGuest, ObservedTask
+from qlop.model.observed.task_words import task_text
 from qlop.model.reading import Known
 from qlop.model.verdict import Held, Hold
 
@@ -66,7 +67,7 @@ def _running_hold(task: ObservedTask, node: NodeName | None) -> Held:
     return Held(
         reason=Hold.TASK_RUNNING,
         message=f"{_started(task, where)}. qlop does not change {whose} until the task has finished.",
-        remedy="Wait for the task to finish."
+        remedy="The task list of PVE shows its progress."
         + (
             f" To keep the guests as the task leaves them: `qlop suspend --node {node}`."
             if node
@@ -89,8 +90,8 @@ def _after_stopall(builder: PlanBuilder, node: NodeName) -> Held | None:
         builder.replan_at(until)
         return Held(
             reason=Hold.TASK_RUNNING,
-            message=f"{task.user} ran {task.verb} on {node} until {utc_clock_text(task.ended_at)}"
-            ". The node may be about to shut down.",
+            message=f"{task.user} ran {task_text(task.verb)} on {node} until"
+            f" {utc_clock_text(task.ended_at)}. The node may be about to shut down.",
             remedy="No action needed: qlop starts the guest after two minutes if the"
             " node stays up. To keep its guests stopped: `qlop suspend --node"
             f" {node}`.",
@@ -126,11 +127,13 @@ def _before_startall(builder: PlanBuilder, guest: ObservedGuest) -> Held | None:
     builder.replan_at(now + STARTALL_DELAY_MAX - uptime)
     return Held(
         reason=Hold.TASK_RUNNING,
-        message=f"Node {guest.node} has just booted. PVE will start its guests in their"
-        " boot order (startall).",
+        message=f"Node {guest.node} has just booted. PVE will start its guests in their boot"
+        " order.",
         remedy="No action needed: six minutes after the boot qlop starts the guest itself.",
     )
 
 
 def _started(task: ObservedTask, where: str) -> str:
-    return f"{task.user} started {task.verb}{where} at {utc_clock_text(task.started_at)}"
+    return (
+        f"{task.user} started {task_text(task.verb)}{where} at {utc_clock_text(task.started_at)}"
+    )

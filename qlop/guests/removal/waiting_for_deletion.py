@@ -126,8 +126,8 @@ def removal_hold(builder: PlanBuilder, guest: ObservedGuest) -> Held | None:
     if uncertain:
         return Held(
             reason=Hold.POWER_UNKNOWN,
-            message="The grace period is over. No guest is destroyed until it is known"
-            f" whether {', '.join(map(str, uncertain[:5]))} is running.",
+            message="The waiting time before its deletion is over. No guest is destroyed until"
+            f" it is known whether {', '.join(map(str, uncertain[:5]))} is running.",
         )
     disruptions = [
         planned.action
@@ -147,8 +147,8 @@ def removal_hold(builder: PlanBuilder, guest: ObservedGuest) -> Held | None:
         return None
     return Held(
         reason=Hold.BUDGET,
-        message="The grace period is over. The guest is destroyed when no other guest on"
-        f" {guest.node} is being destroyed, shut down or rebooted.",
+        message="The waiting time before its deletion is over. The guest is destroyed when no"
+        f" other guest on {guest.node} is being destroyed, shut down or rebooted.",
     )
 
 

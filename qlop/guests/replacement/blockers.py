@@ -50,7 +50,7 @@ def begin_hold(
             reason=Hold.REPLACEMENT,
             message="The guest has to be replaced, but its manifest has vmid:"
             f" {guest.vmid}. Two guests can't have the same VMID. Reason: {reason}.",
-            remedy="Write another vmid together with the change, or remove vmid.",
+            remedy="Write a free VMID in the manifest, or remove vmid, so that qlop chooses one.",
         )
     # A person has confirmed a swap. It takes only existing volumes from the old guest.
     is_swap = isinstance(want.source, BackupSource) and want.source.replaces is not None
@@ -166,8 +166,8 @@ def unrecorded_restore_hold(builder: PlanBuilder, want: DesiredGuest) -> Held | 
         if task.verb in RESTORES and task.user == builder.source.caller and vmid not in recorded:
             return Held(
                 reason=Hold.TASK_RUNNING,
-                message=f"Guest {vmid} is being restored. The journal does not have this task,"
-                f" and it may be creating {want.name}.",
+                message=f"Guest {vmid} is being restored. qlop has no record of this task, and"
+                f" the task may be creating {want.name}.",
                 remedy="Wait for the restore to finish.",
             )
     return None
@@ -181,7 +181,7 @@ def continue_hold(
     successor: ObservedGuest,
 ) -> Held | None:
     """Return why a replacement can't continue with its successor now, None if it can."""
-    who = f"Guest {successor.vmid} (successor of {guest.vmid})"
+    who = f"Guest {successor.vmid} (the replacement for {guest.vmid})"
     if held := availability.new_clone_hold(builder, successor, who):
         return held
     if successor.template:

@@ -31,7 +31,7 @@ from qlop.model.guest.impact import Impact
 from qlop.model.ids import GuestName, ReplicaId
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import ProposedAction
-from qlop.model.text import sentence, with_name
+from qlop.model.text import not_ready_text, sentence
 from qlop.model.verdict import Converged, Held, Hold
 
 
@@ -188,7 +188,7 @@ def retire(
         return Proposal(steps=(write,))
     condition, why = readiness_of(builder, want)
     replaced, active = text(builder, want.replica, guest), builder.ownership.owned[want.replica]
-    why = with_name(f"guest {active.vmid}", why)
+    why = not_ready_text(f"guest {active.vmid}", why)
     if guest.power is Power.STOPPED:
         held = missing_disk_hold(builder, want, active)
         if held is not None:
@@ -197,10 +197,10 @@ def retire(
             return Proposal(steps=(detach,))
         if want.power is not Power.RUNNING or condition is Condition.HEALTHY:
             return None
-        is_used = was_used(guest, builder.ownership.generations[want.replica].lineage)
-        other = "its successor" if is_used else f"guest {active.vmid}"
         return _routine(
-            want, f"The guest was {replaced}. It is kept until {other} is healthy: {why}"
+            want,
+            f"The guest was {replaced}. It is kept until guest {active.vmid} is healthy. At"
+            f" present, {why}",
         )
     if overlaps and not mark_of(active).is_in_use:
         return _routine(
@@ -209,7 +209,8 @@ def retire(
     if overlaps and condition is not Condition.HEALTHY:
         return _routine(
             want,
-            f"The guest was {replaced}. It keeps running until its successor is healthy: {why}",
+            f"The guest was {replaced}. It keeps running until guest {active.vmid} is healthy. At"
+            f" present, {why}",
         )
     step = ProposedAction(
         action=power.shutdown(name, guest, want.shutdown_timeout, force_stop=want.may_stop),
@@ -224,7 +225,7 @@ def retire(
 
 def _routine(want: DesiredGuest, state: str) -> Proposal:
     message = sentence(state)
-    remedy = f"For details: `qlop explain {want.name}`."
+    remedy = f"qlop continues by itself. If this lasts, `qlop explain {want.name}` shows what it waits for."
     return Proposal(
         held=Held(reason=Hold.REPLACEMENT, message=message, remedy=remedy, is_routine=True)
     )

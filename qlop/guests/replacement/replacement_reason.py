@@ -135,26 +135,23 @@ def reason_text(
     own = (slot for slot in _staying(want, guest, have) if slot not in existing)
     staying = [*_with_sizes(have, own), *sorted(have.unused.values())]
     is_restore = isinstance(want.source, BackupSource) and want.source.replaces is not None
-    cause = "a restore was ordered" if is_restore else changes_text(why, want.kind)
-    parts = [f"{cause}: this requires a new guest"]
+    cause = "the ordered restore" if is_restore else f"the change ({changes_text(why, want.kind)})"
+    parts = [f"{cause} requires a new guest"]
     if staying:
         parts.append(
-            f"{', '.join(staying)} {'stay' if len(staying) > 1 else 'stays'} with guest"
-            f" {guest.vmid}, which is stopped and kept"
+            f"The new guest does not get the present data of {', '.join(staying)}. That data stays"
+            f" with guest {guest.vmid}, which is stopped and kept"
         )
     if moving:
-        parts.append(
-            f"{', '.join(_with_sizes(have, moving))} {'move' if len(moving) > 1 else 'moves'} to"
-            " the new guest"
-        )
+        parts.append(f"The data of {', '.join(_with_sizes(have, moving))} moves to the new guest")
     else:
-        parts.append("no disk moves to the new guest, because none is persistent")
+        parts.append("No disk moves to the new guest, because none is persistent")
     if "env" in have.options and not isinstance(want.source, BackupSource):
         parts.append(
-            "variables that were set by hand are lost, unless container.env has them; changes of"
+            "Variables that were set by hand are lost, unless container.env has them. Changes of"
             " container.env wait for the new guest"
         )
-    return "; ".join(parts)
+    return ". ".join(parts)
 
 
 def changes_text(why: ReplacementReason, kind: GuestKind) -> str:

@@ -23,6 +23,7 @@ from qlop.model.ids import NodeName, StorageId
 from qlop.model.local_time import utc_text
 from qlop.model.observed.last_known import KnownGuest
 from qlop.model.observed.state import BackupContent, ObservedGuest
+from qlop.model.observed.task_words import WAIT_FOR_TASK, task_text
 from qlop.model.orders import Restore
 from qlop.model.reading import Unknown
 from qlop.model.verdict import Held, Hold, held_in
@@ -179,8 +180,8 @@ def _vmid_hold(builder: PlanBuilder, want: DesiredGuest, known: KnownGuest) -> H
     if task is not None:
         return Held(
             reason=Hold.TASK_RUNNING,
-            message=f"{task.user} is running {task.verb} on VMID {known.vmid}.",
-            remedy="Wait for the task to finish.",
+            message=f"{task.user} is running {task_text(task.verb)} on VMID {known.vmid}.",
+            remedy=WAIT_FOR_TASK,
         )
     creation = builder.source.history.interrupted_creations.get(known.vmid)
     is_own = creation is not None and creation.verb is Verb.RESTORE

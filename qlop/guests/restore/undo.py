@@ -109,7 +109,7 @@ def recommend_undo(builder: PlanBuilder) -> None:
         is_swapped = is_restored(mark_of(old).next_build)
         if is_down and is_swapped and isinstance(held, Held) and held.reason is Hold.BACKOFF:
             remedy = (
-                f"{held.remedy} To return to guest {old.vmid}, with its data from before the swap:"
-                f" `qlop restore {want.name} --undo`."
+                f"{held.remedy} To return to guest {old.vmid}, with its data from before the"
+                f" restore: `qlop restore {want.name} --undo`."
             )
             builder.reword_hold(want.name, replace(held, remedy=remedy))

@@ -26,7 +26,7 @@ from qlop.model.plan.plan import PlannedAction, ProposedAction
 from qlop.model.text import sentence
 from qlop.model.verdict import Held, Hold
 
-REMEDY = "qlop does not try this revision again. Change the manifest."
+REMEDY = "qlop does not try this version again. Undo the change in the manifest, or correct it."
 
 
 def is_bad(builder: PlanBuilder, service: ServiceName, fingerprint: str) -> bool:
@@ -45,7 +45,7 @@ def why_not_applied(builder: PlanBuilder, want: DesiredGuest) -> Held | None:
     return Held(
         reason=Hold.REVISION_BAD,
         message=f"{_text(judged)}{rest}",
-        remedy=REMEDY + (" Check the guest by hand." if lost else ""),
+        remedy=REMEDY + (" Look for the cause in the console of the guest." if lost else ""),
     )
 
 
@@ -56,7 +56,7 @@ def creation_hold(builder: PlanBuilder, want: DesiredGuest) -> Held | None:
         return None
     return Held(
         reason=held.reason,
-        message=f"{held.message} No guest is created from this revision.",
+        message=f"{held.message} No guest is created from this version.",
         remedy="Restore the last good manifest, or write a new one.",
     )
 
@@ -131,7 +131,10 @@ def _with_offer(
         if answer is None:
             reason = f"one more trial of a bad revision. {_text(judged).removesuffix('.')}"
             key = questions.ask(builder, want, replace(step, reason=reason))
-            remedy = f"Change the manifest. To try it once more: `qlop approve {key}`."
+            remedy = (
+                "Undo the change in the manifest, or correct it. To try it once more: `qlop"
+                f" approve {key}`."
+            )
         elif answer.is_refusal:
             remedy = f"{REMEDY} To be asked again: `qlop revoke {answer.id}`."
         else:
@@ -191,6 +194,6 @@ def _judged(builder: PlanBuilder, service: ServiceName, fingerprint: str) -> Tri
 
 def _text(judged: TrialJudged) -> str:
     return sentence(
-        f"Revision {judged.fingerprint} made {judged.subject} unhealthy at"
-        f" {utc_text(judged.at)}: {judged.reason}"
+        f"The present version of the manifest (revision {judged.fingerprint}) made"
+        f" {judged.subject} unhealthy at {utc_text(judged.at)}. Reason: {judged.reason}"
     )

@@ -159,15 +159,14 @@ def note(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, have: G
     return "; ".join(notes)
 
 
-def _no_snapshot(
-    why: str, remedy: str = "Make snapshots possible, or set rollback: {mode: none}."
-) -> Held:
+def _no_snapshot(why: str, remedy: str = "") -> Held:
     return Held(
         reason=Hold.NO_SNAPSHOT,
         message=sentence(
-            f"The change has to wait: it needs a snapshot first, which is not possible now: {why}"
+            f"The change has to wait, because qlop can't take the snapshot for a rollback: {why}"
         ),
-        remedy=remedy,
+        remedy=remedy
+        or "Remove this cause. To make the change without a snapshot, set rollback: {mode: none}.",
     )
 
 

@@ -45,7 +45,8 @@ SETTLE = timedelta(seconds=15)
 """How long after a change the health of the guest is ignored. PVE's list of guests is up to ten
 seconds old."""
 _WATCHING = (
-    "No action needed. qlop makes no other change to this guest while it checks the result."
+    "No action needed. qlop watches the health of the guest after its last change, and makes no"
+    " other change to it meanwhile."
 )
 _ENDED = "No action needed."
 _REBOOT_WITHIN = timedelta(minutes=2)
@@ -67,7 +68,8 @@ def plan_trial(
             return None
         judge(builder, want, trial, TrialResult.BAD, "the revision failed on another guest")
         return verifying(
-            "The revision failed on another guest. The changes that were written here are reverted."
+            "The same change has failed on another guest. The changes that were written here are"
+            " reverted."
         )
     if service.rollback.mode is RollbackMode.NONE:
         judge(builder, want, trial, TrialResult.GOOD, "the manifest now says rollback: none")
@@ -217,7 +219,8 @@ def await_recovery(
         judge(builder, want, trial, TrialResult.LOST, f"{trial.bad.reason}; after that: {why}")
         return verifying(
             sentence(f"The change was undone, but the guest is still not healthy: {why}"),
-            "The rollback has ended without success. Look for the cause in the guest.",
+            "The rollback has ended without success. Look for the cause in the console of the"
+            " guest.",
         )
     builder.replan_at(began + service.rollback.watch)
     if condition is Condition.HEALTHY:

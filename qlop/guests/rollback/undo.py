@@ -42,7 +42,8 @@ def undo_actions(
         return Proposal.hold(
             Hold.POWER_UNKNOWN,
             message=f"The change has to be undone, but the guest is {guest.power.value}.",
-            remedy="Wait for the node's statistics, or check the guest by hand.",
+            remedy="qlop continues when PVE shows the guest as running or stopped. If this"
+            " lasts, look at the guest in PVE.",
         )
     if power.is_in_unmanaged_ha(builder, guest):
         return Proposal.hold(

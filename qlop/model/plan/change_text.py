@@ -121,6 +121,10 @@ def full_reason(step: Step, *, hides: bool = True) -> str:
     """Return the reason of an action with its values, for a text that has no table of them."""
     values = values_text(step, hides=hides)
     first, stop, rest = step.reason.partition(". ")
+    if first.endswith(WITH_REBOOT):
+        keys = first.removesuffix(WITH_REBOOT).strip().split(", ")
+        if all(key in values for key in keys):  # The values name them.
+            first = f"the new settings {WITH_REBOOT}"
     return f"{first} ({values}){stop}{rest}" if values and first else step.reason or values
 
 

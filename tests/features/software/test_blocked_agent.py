@@ -84,7 +84,7 @@ def test_command_of_the_remedy_clears_the_settings_of_each_release(tmp_path: Pat
     [
         ("Command guest-exec has been disabled", "The guest agent blocks this command."),
         ("Command guest-exec has been disabled: the command is not allowed", "The guest agent b"),
-        ("Command guest-exec has been disabled: the agent is in frozen state", "Next attempt"),
+        ("Command guest-exec has been disabled: the agent is in frozen state", "qlop tries again"),
         (
             "failed to open file '/etc/a' (mode: 'r'): Permission denied",
             "If the guest has SELinux",

@@ -63,7 +63,8 @@ def test_hold_names_the_command_to_approve_the_reboot() -> None:
         reason=Hold.APPROVAL,
         repeats_request=True,
         approval=short,
-        message="Waiting for an approval to reboot the guest (impact: reboot): cpu.cores will take effect with a reboot.",
+        message="Waiting for an approval to reboot the guest, because cpu.cores will take effect"
+        " with a reboot.",
         remedy=f"See `qlop plan`, then run `qlop approve {short}`.",
     )
 
@@ -118,7 +119,8 @@ def test_reboot_approved_for_later_waits_until_then() -> None:
 
     assert planning.held(plan) == Held(
         reason=Hold.WINDOW,
-        message="Waiting until 2026-11-24 09:00 UTC, as approved, to reboot the guest (impact: reboot): cpu.cores will take effect with a reboot.",
+        message="Waiting until 2026-11-24 09:00 UTC, as approved, to reboot the guest, because"
+        " cpu.cores will take effect with a reboot.",
         remedy="No action needed. To withdraw the approval: `qlop revoke o1`.",
     )
     assert (plan.awaiting_approval, plan.reconsider_at) == ((), SOON)

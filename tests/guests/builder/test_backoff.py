@@ -114,8 +114,10 @@ def test_start_is_held_until_the_wait_is_over(
             journal(False, False),
             Held(
                 reason=Hold.BACKOFF,
-                message="start failed twice in a row. Last error: it broke.",
-                remedy="Next attempt: 2026-11-24 08:00:20 UTC.",
+                message="The attempt to start the guest failed twice in a row. Last error: it"
+                " broke.",
+                remedy="qlop tries again by itself. If the error repeats, correct its cause."
+                " Next attempt: 2026-11-24 08:00:20 UTC.",
             ),
             id="failures",
         ),
@@ -123,8 +125,11 @@ def test_start_is_held_until_the_wait_is_over(
             journal(True, True, True),
             Held(
                 reason=Hold.BACKOFF,
-                message="start succeeded 3 times, but something undid it each time.",
-                remedy="Find out what undoes it. Next attempt: 2026-11-24 08:00:10 UTC.",
+                message="qlop had to start the guest 3 times, because something undid it each"
+                " time.",
+                remedy="Open the guest in PVE. Its Task History shows whether somebody stops it."
+                " If nobody does, watch its console for a crash. Next attempt: 2026-11-24"
+                " 08:00:10 UTC.",
             ),
             id="repetitions",
         ),
@@ -184,7 +189,8 @@ def test_unsent_action_is_retried_within_a_minute() -> None:
     assert plan.reconsider_at == b.NOW + timedelta(minutes=1)
     assert planning.verdict(plan) == Held(
         reason=Hold.BACKOFF,
-        message="start could not be sent, 20 times in a row. Last error: pve1: no answer.",
+        message="The request to start the guest could not be sent, 20 times in a row. Last"
+        " error: pve1: no answer.",
         remedy="Next attempt: 2026-11-24 08:01:00 UTC.",
     )
     assert answer_at(b.NOW + timedelta(minutes=1), unsent(20)) == ("start",)
@@ -270,7 +276,7 @@ def test_refused_start_is_held_with_the_command_that_grants_the_privilege(
 
     assert planning.verdict(plan) == Held(
         reason=Hold.DENIED,
-        message=sentence(f"PVE refused start: {message}"),
+        message=sentence(f"PVE refused to start the guest: {message}"),
         remedy=f"{remedy} Next attempt: 2026-11-24 08:05:00 UTC.",
     )
     assert plan.reconsider_at == b.NOW + timedelta(minutes=5)
@@ -306,4 +312,6 @@ def test_action_that_ended_during_the_observation_was_not_undone() -> None:
     held, until = backoff.pause_of(action, history, Policy())
 
     assert (held.reason, until) == (Hold.IN_FLIGHT, b.NOW)
-    assert held.message == "add has just ended. qlop is reading the result."
+    assert held.message == (
+        "The attempt to add file pve1/a.qcow2 has just ended. qlop is reading the result."
+    )

@@ -161,7 +161,7 @@ def test_each_field_follows_its_own_policy() -> None:
     assert isinstance(configure, ConfigureGuest)
     assert configure.set == {"onboot": "1"}
     assert planning.held(plan).reason is Hold.WINDOW
-    assert "The next one opens at 2026-11-25 01:00 UTC" in planning.held(plan).message
+    assert "The next window opens at 2026-11-25 01:00 UTC" in planning.held(plan).message
     assert plan.verdicts[wanted.name].warnings == (
         "tags is [], should be [qlop] (changes: report)",
     )

@@ -201,7 +201,7 @@ def test_question_about_a_new_tag_names_the_variables():
         await site.run(100)
         site.manifests = site.manifests.replace("app:1", "app:2")
         await site.run(100)
-        assert "variables that were set by hand are lost" in site.held.message
+        assert "Variables that were set by hand are lost" in site.held.message
 
     virtual_time.run(run())
 

@@ -90,8 +90,9 @@ def test_other_changes_do_not_wait_and_the_request_says_why():
 
     assert [one.action.set for one in plan.actions] == [{"onboot": "1"}]
     assert planning.held(plan).message == (
-        "Waiting for an approval to configure the guest (impact: downtime): the guest differs from"
-        " its manifest (memory 4GiB -> 40MiB). The new memory (40 MiB) is less than a quarter of the present 4096 MiB."
+        "Waiting for an approval to change the settings of the guest (impact: downtime), because"
+        " the guest differs from its manifest (memory 4GiB -> 40MiB). The new memory (40 MiB) is"
+        " less than a quarter of the present 4096 MiB."
     )
 
 

@@ -200,7 +200,7 @@ def test_drain_waits_for_the_second_boot():
         repr(guest) for one in results for drain in one.plan.drains for guest in drain.guests
     }
 
-    assert any("runs its user data" in reason for reason in reasons)
+    assert any("runs its cloudInit.userData" in reason for reason in reasons)
     assert_done(played)
     assert played.world.guests[10000].node != "pve1"
 

@@ -80,7 +80,9 @@ def test_no_second_command_is_shown_while_root_restores() -> None:
 
     held = text(restore(DONGLE, replace(cluster(), tasks=(task,)), identity=Identity.SUCCESSOR))
 
-    assert held.endswith("Root is restoring guest 10001. Wait for the task to finish.")
+    assert held.endswith(
+        "Root is restoring guest 10001. qlop continues by itself when the task has finished."
+    )
 
 
 def test_new_vm_does_not_get_the_disk_of_the_node() -> None:

@@ -95,19 +95,19 @@ def with_nic(**properties: str) -> ObservedGuest:
         pytest.param(
             unmarked(hardware_id=b.mark(vmid=105).hardware_id),
             [],
-            "hardware id of web",
+            "same SMBIOS UUID or MAC as web",
             id="hardware-id-from-qlop",
         ),
         pytest.param(
             unmarked(hardware_id=b.mark(vmid=105, generation=2).hardware_id),
             [],
-            "hardware id of web",
+            "same SMBIOS UUID or MAC as web",
             id="hardware-id-of-a-later-generation",
         ),
         pytest.param(
             unmarked(hardware_id="uuid:known"),
             journal(),
-            "hardware id of web",
+            "same SMBIOS UUID or MAC as web",
             id="hardware-id-in-the-journal",
         ),
         pytest.param(
@@ -122,7 +122,7 @@ def with_nic(**properties: str) -> ObservedGuest:
         pytest.param(
             marked(MARK, hardware_id="uuid:x"),
             [],
-            "owner mark that web had as guest 10000",
+            "its notes mark it as web with VMID 10000",
             id="restored-under-another-vmid",
         ),
         pytest.param(
@@ -154,7 +154,8 @@ def test_guest_is_not_created_while_another_could_be_it(
     held = planning.held(plan)
     assert held.reason is Hold.POSSIBLE_DUPLICATE
     assert held.message == (
-        f"Not created: VM {guest.vmid} ({guest.name} on pve1) may be web ({why})."
+        f"Not created, because the guest may exist already: VM {guest.vmid} ({guest.name} on"
+        f" pve1) may be web ({why})."
     )
     assert held.remedy == (
         f"If this is web: `qlop claim web {guest.vmid}`."

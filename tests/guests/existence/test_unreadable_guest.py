@@ -56,7 +56,9 @@ def test_removed_guest_on_an_offline_node_is_identified_by_the_journal(
     assert plan.verdicts[GuestName("web")].vmid == b.WEB_VMID
     assert planning.verdict(plan) == Held(
         reason=Hold.NODE_OFFLINE,
-        message="The configuration of guest 10000 could not be read (node pve2 is offline). According to the journal it belongs to a service that was removed from the manifests.",
+        message="The configuration of guest 10000 could not be read (node pve2 is offline)."
+        " According to qlop's records it belongs to a service that was removed from the"
+        " manifests.",
         remedy="Bring node pve2 back. If it is dead, `qlop restore --node pve2` shows the steps.",
     )
     assert plan.unknown == plan.unmanaged == ()
@@ -67,7 +69,7 @@ def test_guest_on_an_offline_node_is_shown_with_its_vmid() -> None:
 
     held = planning.held(plan)
     assert held.reason is Hold.NODE_OFFLINE
-    assert "According to the journal it is this guest" in held.message
+    assert "According to qlop's records it is this guest" in held.message
     assert plan.verdicts[GuestName("web")].vmid == b.WEB_VMID
 
 

@@ -47,13 +47,13 @@ def test_guest_is_held_while_an_unrecorded_task_may_be_creating_it(
     want: DesiredGuest, running: ObservedTask
 ) -> None:
     plan = planned(want, running)
-    template = "template " if running.verb == "qmclone" else ""
+    what = "a clone of template" if running.verb == "qmclone" else "a creation of guest"
 
     assert plan.actions == ()
     assert planning.held(plan).reason is Hold.TASK_RUNNING
     assert planning.held(plan).message == (
-        f"{TOKEN} started {running.verb} of {template}{running.vmid} at"
-        " 08:00:00 UTC. The journal does not have this task, and it may be creating web."
+        f"{TOKEN} started {what} {running.vmid} at 08:00:00 UTC. qlop has no record of this task,"
+        " and the task may be creating web."
     )
 
 

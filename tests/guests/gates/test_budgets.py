@@ -194,7 +194,8 @@ def test_tripped_fuse_holds_the_whole_plan() -> None:
     assert plan.actions == ()
     assert planning.held(plan, "new").reason is Hold.FUSE
     assert planning.held(plan, "new").message == (
-        "This plan would shut down 4 of 4 guests. The fuse allows 3. The whole plan is held."
+        "This plan would shut down 4 of 4 guests. The safety limit (policy.fuse) allows 3. The"
+        " whole plan waits for your decision."
     )
 
 

@@ -107,7 +107,8 @@ def test_hold_names_the_guest_that_is_not_ready() -> None:
 
     assert (
         held.message
-        == "This guest is changed after web-1, which is not ready yet: it is unhealthy."
+        == "This guest will be changed after web-1. At present, web-1 is not ready: it is"
+        " unhealthy."
     )
     assert "qlop explain web-1" in held.remedy
 

@@ -33,7 +33,7 @@ OFFLINE = [b.node(b.PVE1, online=False), b.node(b.PVE2)]
         pytest.param(
             b.observed(b.guest(), tasks=(task(),)),
             Hold.TASK_RUNNING,
-            "root@pam started vzdump on the guest at 07:59:55 UTC. It is still running.",
+            "root@pam started a backup on the guest at 07:59:55 UTC. It is still running.",
             id="task-is-running",
         ),
     ],

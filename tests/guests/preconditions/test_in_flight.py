@@ -98,7 +98,7 @@ def test_action_that_finished_during_the_observation_is_checked_in_the_next_cycl
     assert plan.actions == ()
     assert planning.verdict(plan) == Held(
         reason=Hold.IN_FLIGHT,
-        message="'start' finished at 08:00:01 UTC, while the cluster was being read. The result will be checked in the next cycle.",
+        message="'start' finished at 08:00:01 UTC. qlop checks the result next.",
         remedy="No action needed.",
     )
 

@@ -35,8 +35,8 @@ UNLOCK = "If nothing is working on the guest any more, run `qm unlock 10000` on 
         pytest.param(
             b.guest(lock="backup"),
             (task(),),
-            "The guest is locked (backup): root@pam is running vzdump.",
-            "Wait for the task to finish.",
+            "The guest is locked (backup): root@pam is running a backup.",
+            "qlop continues by itself when the task has finished.",
             id="running-task",
         ),
         pytest.param(
@@ -88,7 +88,9 @@ def test_hold_names_the_cause_of_the_lock(
     assert held == Held(reason=Hold.LOCKED, message=message, remedy=remedy)
 
 
-@pytest.mark.parametrize(("node", "remedy"), [(b.PVE1, "Wait"), (b.PVE2, "qm unlock")])
+@pytest.mark.parametrize(
+    ("node", "remedy"), [(b.PVE1, "when the task has finished"), (b.PVE2, "qm unlock")]
+)
 def test_nobody_is_told_to_unlock_a_guest_while_a_job_backs_it_up(
     node: NodeName, remedy: str
 ) -> None:

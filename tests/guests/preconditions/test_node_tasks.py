@@ -50,15 +50,22 @@ def answer(guest: ObservedGuest, *tasks: ObservedTask, uptime_s: int = 86_400) -
 
 
 @pytest.mark.parametrize(
-    "verb", ["stopall", "suspendall", "migrateall", "bulk-shutdown", "bulk-migrate"]
+    ("verb", "words"),
+    [
+        ("stopall", "a bulk shutdown"),
+        ("suspendall", "a bulk suspension"),
+        ("migrateall", "a bulk migration"),
+        ("bulk-shutdown", "a bulk shutdown"),
+        ("bulk-migrate", "a bulk migration"),
+    ],
 )
-def test_guests_are_held_while_their_node_is_emptied(verb: str) -> None:
+def test_guests_are_held_while_their_node_is_emptied(verb: str, words: str) -> None:
     guest = b.guest()
 
     plan = planning.plan_of(CHANGED, b.observed(guest, tasks=(task(verb),)))
 
     assert planning.held(plan).reason is Hold.TASK_RUNNING
-    assert f"ani@pve started {verb}" in planning.held(plan).message
+    assert f"ani@pve started {words}" in planning.held(plan).message
     assert plan.actions == ()
 
 

@@ -96,8 +96,9 @@ def test_hold_names_times_in_the_time_zone_of_the_site() -> None:
     message = planning.held(planner.plan(removed(reads))).message
 
     assert message == (
-        "Not in the manifests since 2026-11-24 14:59:59 WIB."
-        " qlop leaves the guest as it is until 2026-11-24 15:01:59 WIB."
+        "The guest was removed from the manifests. qlop noticed this at 2026-11-24 14:59:59 WIB."
+        " qlop leaves the guest as it is until 2026-11-24 15:01:59 WIB, in case the manifests"
+        " are still being edited."
     )
 
 

@@ -120,7 +120,10 @@ def test_replacement_needs_an_approval_that_lists_all_disks() -> None:
     assert planning.verbs(plan) == ()
     assert planning.held(plan).reason is Hold.APPROVAL
     assert planning.held(plan).message == (
-        "Waiting for an approval to replace the guest (impact: downtime): template debian-12 -> template debian-13: this requires a new guest; scsi0 (8GiB) stays with guest 10000, which is stopped and kept; scsi1 (40GiB) moves to the new guest."
+        "Waiting for an approval to replace the guest (impact: downtime), because the change"
+        " (template debian-12 -> template debian-13) requires a new guest. The new guest does"
+        " not get the present data of scsi0 (8GiB). That data stays with guest 10000, which is"
+        " stopped and kept. The data of scsi1 (40GiB) moves to the new guest."
     )
 
 
@@ -326,7 +329,7 @@ def test_replacement_waits_for_an_unavailable_successor(
 
     assert plan.actions == ()
     assert planning.held(plan).reason is reason
-    assert planning.held(plan).message.startswith("Guest 10001 (successor of 10000) ")
+    assert planning.held(plan).message.startswith("Guest 10001 (the replacement for 10000) ")
     assert text in planning.held(plan).message
 
 

@@ -29,7 +29,10 @@ from tests.planner import planning, three_replicas
 from tests.planner.three_replicas import AUTO, guest, judged, observed, tried
 
 BAD = (*tried(), judged(TrialResult.BAD), judged(TrialResult.RESTORED))
-BAD_REVISION = "Revision cafe0001 made web-1 unhealthy at 2026-11-24 08:00 UTC: it is unhealthy."
+BAD_REVISION = (
+    "The present version of the manifest (revision cafe0001) made web-1 unhealthy at 2026-11-24"
+    " 08:00 UTC. Reason: it is unhealthy."
+)
 
 
 def test_missing_guest_is_not_created_from_a_bad_revision() -> None:
@@ -42,7 +45,7 @@ def test_missing_guest_is_not_created_from_a_bad_revision() -> None:
 
     held = planning.held(plan, "web-2")
     assert planning.answer(plan, "web-2") is Hold.REVISION_BAD
-    assert held.message == f"{BAD_REVISION} No guest is created from this revision."
+    assert held.message == f"{BAD_REVISION} No guest is created from this version."
     assert "Restore the last good manifest" in held.remedy
 
 
@@ -96,7 +99,10 @@ def test_plan_that_finds_a_bad_revision_does_not_apply_it() -> None:
 
     assert [judged.result for judged in plan.trial_results] == [TrialResult.BAD]
     assert [planning.answer(plan, f"web-{n}") for n in (2, 3)] == [Hold.REVISION_BAD] * 2
-    assert "Revision cafe0001 made web-1 unhealthy" in planning.held(plan, "web-3").message
+    assert (
+        "The present version of the manifest (revision cafe0001) made web-1 unhealthy"
+        in planning.held(plan, "web-3").message
+    )
 
 
 @pytest.mark.parametrize(

@@ -439,7 +439,8 @@ def test_bad_revision_is_not_applied_to_any_guest() -> None:
 
     assert [planning.answer(plan, f"web-{n}") for n in (1, 2, 3)] == [BAD] * 3
     assert planning.held(plan, "web-2").message == (
-        "Revision cafe0001 made web-1 unhealthy at 2026-11-24 08:00 UTC: it is unhealthy."
+        "The present version of the manifest (revision cafe0001) made web-1 unhealthy at"
+        " 2026-11-24 08:00 UTC. Reason: it is unhealthy."
     )
 
 

@@ -183,7 +183,7 @@ _REMEDIES: dict[str, Remedy] = {
     r"(\w+) is [\w ]+, should be .* restore the old value": _present_values,
     rf"{_SLOT} is \S+ should be (?:on )?\S+ qlop does not replace .* detach the volume": _detach,
     r"(\S+) is not attached: .* rename the volume": _renamed_volume,
-    r"(?:needs|has) the (PCI|USB) \w+ (\S+) for .* correct the manifest": _without_device,
+    r"has the (PCI|USB) \w+ (\S+?)(?: for|, but it is taken) .* remove it from the manifest": _without_device,
     rf"still has \w\w:\w\w:\S+ .*another value for {_SLOT}": _edit("remove ~.mac"),
     rf"still has 10\.\S+ .*another value for {_SLOT}": _edit("set ~.address '10.0.9.1{index}/16'"),
     rf"still has fd00\S+ .*another value for {_SLOT}": _edit(

@@ -88,7 +88,9 @@ class DataSite(OperatedSite):
         """Return whether a hold rightly asks for more than a command of qlop."""
         if held.reason is Hold.BACKOFF:  # Only a damaged backup fails, and no other one is left.
             own = [one for one in self.data.backups.values() if one.turn == self._turn]
-            return "restore failed" in held.message and all(one.volume.damaged for one in own)
+            return "restore the guest failed" in held.message and all(
+                one.volume.damaged for one in own
+            )
         needs_vmid = {Hold.REPLACEMENT, Hold.NOT_OURS, Hold.NO_FREE_VMID, Hold.ADOPTION}
         return self.manifest.has_vmid and held.reason in needs_vmid
 

@@ -19,7 +19,7 @@ from qlop.model.plan.site_restore import Comeback, Way
 from qlop.render import site_restore
 
 _WHY_NO_SWAP: Final = (
-    "A newer dump may have the damage that the swap removes, so check the restored guest first."
+    "A newer dump may have the damage that the restore removes, so check the restored guest first."
 )
 _MAY_BE_LOADED: Final = "If an earlier restore has loaded the dump, do not load it again: users may have written since."
 

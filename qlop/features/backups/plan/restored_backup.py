@@ -24,7 +24,7 @@ from qlop.model.plan.plan import ProposedAction
 from qlop.model.plan.questions import Questions
 from qlop.model.reading import Unknown
 
-_AT_RISK = "it is the backup of a swap, and a job may go on saving guest {}"
+_AT_RISK = "it was restored with --swap, and a job may go on saving guest {}"
 
 
 def protect_before_swaps(builder: PlanBuilder) -> None:

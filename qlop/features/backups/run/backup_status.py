@@ -296,7 +296,9 @@ def _objection(
     held = held_in(job.verdict) if job is not None else None
     if job is None or held is None or held.reason in _PASSING:
         return None
-    return BackupState.HELD, f"its job is held; see `qlop explain {job.subject}`"
+    return BackupState.HELD, (
+        f"its job does not match the manifest yet; see `qlop explain {job.subject}`"
+    )
 
 
 def _needed_since(policy: BackupPolicy, now: datetime) -> datetime:

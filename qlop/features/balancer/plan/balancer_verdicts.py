@@ -104,7 +104,7 @@ def _verdict(
     ):
         builder.replan_at(builder.source.now + REPLAN_AFTER)
         if works:
-            return _waiting(f"{name} checks its new backend servers.")
+            return _waiting(f"The load balancer {name} checks its new backend servers.")
     if not works:
         return _no_server(builder, route, wants, states)
     condition, why = condition_of(builder, balancer.want)

@@ -30,7 +30,10 @@ def why_action_waits(
     is_changing = running and running.intended.verb is Verb.SET_SERVERS and not running.ambiguous
     is_serving = slot is not None and slot.server is not None and not slot.server.is_drained
     if is_changing or (is_serving and isinstance(change, Act)):
-        return _waiting(f"The guest leaves the load balancer {name} first.")
+        return _waiting(
+            f"The guest leaves the load balancer {name} first, so that its change"
+            " does not interrupt users."
+        )
     if _has(builder, replica, Condition.UNHEALTHY) or _is_emergency(builder, first):
         return None  # A broken balancer, or a request that hangs, must not delay healing.
     if first.service in renamed_routes.new_names(builder, balancer).values():

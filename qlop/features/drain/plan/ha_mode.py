@@ -70,7 +70,10 @@ def _plan(builder: PlanBuilder, node: NodeName, moves: Sequence[Move]) -> Held:
     )
     mode = ENABLE if node in builder.capacity.drained else DISABLE
     is_own = about.object_id in source.history.drains.ha_modes
-    switching = waiting(f"qlop {mode}s the maintenance mode of PVE HA on {node}.")
+    purpose = "moves its guests away" if mode == ENABLE else "can use the node again"
+    switching = waiting(
+        f"qlop {mode}s the maintenance mode of PVE HA on {node}, so that PVE HA {purpose}."
+    )
     if about.object_id in source.history.objects_in_flight:
         builder.set_object_verdict(about.object_id, switching)
         return switching
@@ -102,7 +105,8 @@ def _left_to_ha(builder: PlanBuilder, about: Subject) -> Held:
     noted = [home.at for home in history.homes.values() if home.node == about.name]
     since = history.ha_modes.get(about.object_id) or max(noted, default=builder.source.now)
     if about.name not in builder.capacity.drained or builder.source.now < since + TIMEOUT:
-        return waiting("PVE HA moves the guest.")
+        way = "away from" if about.name in builder.capacity.drained else "back to"
+        return waiting(f"PVE HA moves the guest {way} {about.name}.")
     return blocked(
         "The node is in maintenance mode, but PVE HA has not moved the guest yet.",
         "Check the HA rules, the failed tasks in PVE, and `ha-manager status`.",
@@ -153,7 +157,7 @@ def _order_hold(builder: PlanBuilder, node: NodeName, moves: Sequence[Move]) -> 
     if not (is_suspended or builder.orders.freezes or builder.fuses):
         return None
     return blocked(
-        "A freeze, a suspension or a fuse holds the guests of PVE HA.",
+        "The guests of PVE HA may not move, because of a freeze, a suspension or a fuse.",
         "`qlop status` shows which one, and how to end it.",
     )
 
@@ -179,7 +183,8 @@ def _guests_hold(
                 "PVE HA moves its guests when the other guests of their services are ready."
             )
         return blocked(
-            f"PVE HA would restart {', '.join(want.name for want in restarted)} at once. The budgets do not allow this now.",
+            f"PVE HA would restart {', '.join(want.name for want in restarted)} at once. More"
+            " guests would then be down than the manifests allow.",
             "Wait for guests that are down, or raise maxUnavailable or policy.budget in the Cluster"
             f" document. {by_hand}",
         )

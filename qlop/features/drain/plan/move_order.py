@@ -52,14 +52,20 @@ def _order(builder: PlanBuilder, node: NodeName, moves: Sequence[Move]) -> None:
     others = [move for move in moves if not move.is_moved_by_ha]
     is_ha_last = node in builder.capacity.drained and any(move.runs_qlop for move in of_ha)
     if is_ha_last and any(map(_will_move, others)):
-        _hold_last(builder, of_ha, "qlop runs in a guest of PVE HA, so these guests move last.")
+        _hold_last(
+            builder,
+            of_ha,
+            "The guests of PVE HA move last, because qlop itself runs in one of them.",
+        )
     switch = ha_mode.plan_mode(builder, node, of_ha)
     for move in others:
         if move.is_return and move.held is None and move.target is None:
             move.held = switch
     if _is_ha_busy(builder, node, of_ha):
         running = [move for move in others if move.guest.power is not Power.STOPPED]
-        _postpone_moves(builder, running, "The guests of PVE HA move first.")
+        _postpone_moves(
+            builder, running, "The guests of PVE HA move first, and this guest afterwards."
+        )
     if any(_will_move(move) for move in moves if not move.runs_qlop):
         _hold_last(
             builder,

@@ -129,7 +129,7 @@ def _remedy(builder: PlanBuilder, move: Move, refusals: Mapping[NodeName, str]) 
         return f"{change} the HA {rule.kind} {rule.name}, or remove another reason."
     if move.want is not None and move.want.placement.allowed is not None:
         return "Add a node to spec.placement.nodes, or remove another reason."
-    return "Remove one of these reasons."
+    return "Remove the obstacle on one of these nodes."
 
 
 def _own_ha_remedy(builder: PlanBuilder, move: Move, stale: Sequence[NodeName]) -> str:
@@ -141,7 +141,8 @@ def _own_ha_remedy(builder: PlanBuilder, move: Move, stale: Sequence[NodeName]) 
         end = how_to_end(builder.source, drained[0])
         return f"Node {drained[0]} has a copy of the guest. End its drain: {end}."
     return (
-        "Remove one of these reasons. The HA rules and the replication jobs follow the manifest."
+        "Remove the obstacle on one of these nodes. The HA rules and the replication jobs follow"
+        " the manifest."
     )
 
 

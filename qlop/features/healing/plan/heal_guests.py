@@ -393,8 +393,8 @@ def _for_people(unhealthy: UnhealthyGuest, reason: str) -> Held:
     return Held(
         reason=Hold.UNHEALTHY,
         message=sentence(f"{_failure(unhealthy)} {reason}"),
-        remedy=f"Find the cause, or restart the guest: `qlop restart {name}`. If it does not react:"
-        f" `qlop restart {name} --reset`.",
+        remedy="Look for the cause in the console of the guest, or restart the guest: `qlop"
+        f" restart {name}`. If it does not react: `qlop restart {name} --reset`.",
     )
 
 

@@ -125,7 +125,9 @@ def _plan_one(builder: PlanBuilder, gate: Gate) -> None:
         if isinstance(step, Measurement):
             gate.measurement = step
             in_production.extend_trial(builder, step.record.name)
-            step = working(f"k6 measures {step.record.name} ({due.stage.value})")
+            step = working(
+                f"qlop measures {step.record.name} with k6, {due.stage.value} the change"
+            )
         gate.states[due.service.name] = step
     if active is None or active.test.in_production:
         plan_copies.plan_wanted(builder, (), {Purpose.LOAD_TEST})
@@ -143,5 +145,6 @@ def _waiting_for_test(
     return Held(
         reason=Hold.LOAD_TEST_FAILED,
         message=sentence(f"The change ({change}) is not made. Its load test {verdict.failure}"),
-        remedy=f"Change the manifest, or test again: `qlop load-test {service.name}`. {skip}",
+        remedy="Undo or correct the change in the manifest, or test again: `qlop load-test"
+        f" {service.name}`. {skip}",
     )

@@ -197,7 +197,7 @@ def _outdated(job: ObservedObject, why: str, lacking: str) -> Held:
 def _plan_removal(builder: PlanBuilder, have: ObservedObject, objects: Objects) -> None:
     """Remove an object that is no longer declared, or hold it with the reason."""
     removal = RemoveObject(about=have.subject)
-    why = f"{have.subject} is no longer in the Cluster document"
+    why = f"{have.subject.title} is no longer in the manifests"
     if have.subject.kind is SubjectKind.BACKUP_JOB:
         why = undeclared_job.why(builder, have)
         if change := undeclared_job.next_change(builder, have):
@@ -225,14 +225,16 @@ def _removal_hold(
         return Held(
             reason=Hold.ORPHANED,
             message=f"{why}. It is kept (policy.prune: {policy.mode.value}).",
-            remedy="Declare it again, or remove it in PVE. This also removes its permissions.",
+            remedy="Write it in the manifests again, or remove it in PVE. A removal also removes"
+            " its permissions.",
         )
     content = _content(builder, removal.about, objects) or _recent_refusal(builder, removal)
     if content:
         return Held(
             reason=Hold.ORPHANED,
             message=f"{why}. It is kept because it is not empty: {content}.",
-            remedy=f"Empty {removal.about} in PVE, or declare it in the Cluster document again.",
+            remedy="To let qlop delete it, take its members out of it in PVE. To keep it, write"
+            " it in spec.pools of the Cluster document again.",
         )
     reads = builder.source.reads
     if reads.is_steady(policy.settle):
@@ -242,7 +244,7 @@ def _removal_hold(
     return Held(
         reason=Hold.REMOVAL_UNCONFIRMED,
         message=f"{why}. qlop waits in case the manifests are still being written.",
-        remedy="No action needed. To keep it, declare it again.",
+        remedy="No action needed. To keep it, write it in the manifests again.",
     )
 
 
@@ -326,6 +328,6 @@ def _not_ours(want: DesiredObject, builder: PlanBuilder) -> Held:
     comment = with_mark(want, builder.source.desired.cluster.name)["comment"]
     return Held(
         reason=Hold.NOT_OURS,
-        message=f"{want.subject} exists and is not managed by qlop, so it is left as it is.",
+        message=f"{want.subject.title} exists and is not managed by qlop, so it is left as it is.",
         remedy=f"To hand it over, set its comment in PVE to: {comment}",
     )

@@ -97,7 +97,10 @@ def measure(
                 took=step.took,
             )
         )
-    message = f"The copy is restored. qlop measures another recovery on it: {recovery.value}."
+    message = (
+        "This is a temporary copy for a restore test. qlop measures on it how long another kind"
+        f" of recovery takes ({recovery.value})."
+    )
     return Proposal(
         held=Held(reason=Hold.VERIFYING, message=message, remedy="No action needed.", until=end)
     )

@@ -19,7 +19,7 @@ from qlop.model.guest.guest_run import GuestRun, RunKind, RunState
 from qlop.model.history.trial import TrialRole
 from qlop.model.local_time import utc_text
 from qlop.model.plan.plan import ProposedAction
-from qlop.model.text import after_colon, sentence, with_name
+from qlop.model.text import not_ready_text, sentence
 from qlop.model.units import counted
 from qlop.model.verdict import Held, Hold
 
@@ -124,12 +124,12 @@ def _turn_hold(builder: PlanBuilder, guests: Sequence[RunGuest]) -> Held | None:
     for other in guests:
         why = other.unread or not_ready_reason(builder, other.want)
         if why:
-            message = f"The update waits, because {other.want.name} is not ready"
-            why = with_name(other.want.name, why)
+            message = f"The update waits, because {not_ready_text(other.want.name, why)}"
             return Held(
                 reason=Hold.ROLLOUT,
-                message=sentence(f"{message}: {after_colon(why)}"),
-                remedy=f"For details: `qlop explain {other.want.name}`.",
+                message=sentence(message),
+                remedy="qlop installs updates only while all guests of the service are ready."
+                f" For details: `qlop explain {other.want.name}`.",
             )
     return None
 
@@ -142,7 +142,7 @@ def _as_trial(
     proposal = with_snapshot(builder, one, step)
     if proposal.held is None:
         return proposal
-    remedy = "Make snapshots possible, or write snapshot: false in osUpdates."
+    remedy = "Remove this cause. To update without a snapshot, write snapshot: false in osUpdates."
     return Proposal(held=replace(proposal.held, remedy=remedy))
 
 

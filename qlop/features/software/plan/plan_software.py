@@ -207,7 +207,10 @@ def _unread(one: RunGuest) -> Held:
     way = "qlop can log in to" if one.place.address else "the guest agent runs in"
     return Held(
         reason=Hold.GUEST_UNREACHABLE,
-        message=sentence(f"The state of the software in the guest is unknown: {one.unread}"),
+        message=sentence(
+            "qlop can't read which playbooks, scripts and updates have run in the"
+            f" guest: {one.unread}"
+        ),
         remedy=agent_limits.remedy(one.unread, one.want.name)
         or f"If the guest has finished booting, check that {way} {one.want.name}.",
     )

@@ -76,7 +76,8 @@ def unknown_result(builder: PlanBuilder, guests: Sequence[RunGuest]) -> Held | N
             return Held(
                 reason=Hold.ROLLOUT,
                 message=sentence(
-                    f"The result of the last run in {one.want.name} is unknown: {why}"
+                    f"The result of the last playbook or script in {one.want.name} is unknown:"
+                    f" {why}"
                 ),
                 remedy=f"For details: `qlop explain provision/{one.want.name}`.",
             )

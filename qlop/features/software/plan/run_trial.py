@@ -49,7 +49,7 @@ def plan_trial(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -
             "The manifest no longer asks for a rollback. The guest is no longer watched."
         )
     if one.is_busy and not _is_late(builder, one, trial.run):
-        return trials.verifying("The run is still in progress.")
+        return trials.verifying("The playbook, script or update is still in progress.")
     if trial.bad is not None:
         return _undo(builder, one, trial, trial.run)
     return _watch(builder, one, trial, trial.run)
@@ -67,7 +67,9 @@ def _watch(builder: PlanBuilder, one: RunGuest, trial: Trial, run: RunOnTrial) -
         )
     if record is not None and record.state is RunState.FAILED:
         trials.judge(builder, one.want, trial, TrialResult.BAD, record.error)
-        return trials.verifying(sentence(f"The run has failed: {record.error}"))
+        return trials.verifying(
+            sentence(f"The playbook, script or update has failed: {record.error}")
+        )
     if record is not None and record.needs_reboot and not run.is_rebooted:
         updates = one.service.os_updates
         may_reboot = updates and updates.may_reboot and builder.window(updates.windows)[0]
@@ -75,7 +77,9 @@ def _watch(builder: PlanBuilder, one: RunGuest, trial: Trial, run: RunOnTrial) -
             return Proposal(steps=(_reboot(one, run),))
     is_unhealthy = condition_of(builder, one.want)[0] is Condition.UNHEALTHY
     if record is None and trial.failed and not is_unhealthy and not _is_late(builder, one, run):
-        return trials.verifying(sentence(f"The result of the run is unknown: {one.unread}"))
+        return trials.verifying(
+            sentence(f"The result of the playbook, script or update is unknown: {one.unread}")
+        )
     if record is None and trial.failed and not is_unhealthy:
         trials.judge(builder, one.want, trial, TrialResult.BAD, f"no result: {one.unread}")
         return trials.verifying(
@@ -111,7 +115,7 @@ def _undo(builder: PlanBuilder, one: RunGuest, trial: Trial, run: RunOnTrial) ->
     if undoing.steps or undoing.held is not None:
         return undoing
     trials.judge(builder, one.want, trial, TrialResult.LOST, f"not undone: {trial.bad.reason}")
-    return trials.verifying("The run has failed, and is not undone.")
+    return trials.verifying("The playbook, script or update has failed, and is not undone.")
 
 
 def _installed_nothing(builder: PlanBuilder, one: RunGuest, run: RunOnTrial) -> bool:

@@ -110,7 +110,9 @@ def _later(builder: PlanBuilder, want: DesiredGuest) -> Held | Converged:
     wanted = builder.source.desired.services[want.service].survive
     asks = wanted is not None and wanted.ha is not None and protect.is_first(builder)
     note = f" qlop then asks for an approval {protect.FIRST}." if asks else ""
-    return protect.waiting(f"The guest is protected after its creation.{note}")
+    return protect.waiting(
+        f"qlop protects the guest against a node failure after its creation.{note}"
+    )
 
 
 def _plan_guest(
@@ -119,7 +121,8 @@ def _plan_guest(
     if not builder.source.observed.is_online(guest.node):
         return Held(
             reason=Hold.NODE_OFFLINE,
-            message=f"Node {guest.node} is offline, so the protection of the guest is not changed.",
+            message=f"Node {guest.node} is offline, so qlop does not change the replication or"
+            " the HA settings of the guest.",
             remedy=f"Start {guest.node}.",
         )
     chain = builder.actions.get(want.name, ())
@@ -130,7 +133,10 @@ def _plan_guest(
     is_locked = guest.lock not in {"", "backup"}
     is_changed = is_locked and (builder.is_busy(guest) or want.replica in builder.in_flight)
     if is_new or guest.ha_state in _MOVING or is_changed:
-        return protect.waiting("The protection is checked after the current change of the guest.")
+        return protect.waiting(
+            "qlop checks the replication and the HA settings after the"
+            " current change of the guest."
+        )
     needs = obstacles.needs_of(builder, want, guest)
     found = jobs.jobs_of(builder, guest, have, needs)
     if found is None:

@@ -216,7 +216,11 @@ class GuestProtection:
         if resource is None:
             options = {"state": ha_objects.IGNORED, COMMENT: WAITS}
             first = f"{self._want.name} becomes the first guest in PVE HA. {_FENCING}"
-            reason = first if is_first(builder) else "the guest is not in PVE HA"
+            reason = (
+                first
+                if is_first(builder)
+                else ("the manifest asks that PVE HA restarts the guest if its node fails")
+            )
             step = writes.write(builder, subject, None, options, reason)
             assert step is not None, "a missing object is added"
             asked = approvals.approval_hold(builder, step, FIRST) if is_first(builder) else None
@@ -226,7 +230,7 @@ class GuestProtection:
             notes = {COMMENT: without_mark(resource.options.get(COMMENT, ""))}
             step = writes.write(builder, subject, resource, notes, "the manifest declares HA")
             assert step is not None, "a foreign resource lacks the mark"
-            what = f"to manage {subject}, which somebody else has added"
+            what = f"to manage {subject.title}, which somebody else has added"
             return self._first_copy() or writes.send_approved(builder, step, what)
         return self._keep_rule() or self._keep_resource(resource, limits)
 
@@ -260,13 +264,19 @@ class GuestProtection:
         if notes.endswith(RELEASED):
             if held := self._why_power_may_change():
                 return held
-            options[COMMENT], reason = notes.removesuffix(RELEASED).strip(), "the change has ended"
+            options[COMMENT], reason = (
+                notes.removesuffix(RELEASED).strip(),
+                ("the change of the guest has ended, so PVE HA can manage it again"),
+            )
             if state == ha_objects.IGNORED:
                 options["state"] = "stopped" if self._guest.power is Power.STOPPED else "started"
         if notes == WAITS:
             if held := self._first_copy() or self._why_power_may_change():
                 return held
-            options[COMMENT], reason = "", "the rule is in force"
+            options[COMMENT], reason = (
+                "",
+                ("the HA rule of the guest is in force, so PVE HA can now manage it"),
+            )
             if state == ha_objects.IGNORED:
                 options["state"] = "stopped" if self._guest.power is Power.STOPPED else "started"
         step = writes.write(self._builder, resource.subject, resource, options, reason)
@@ -275,7 +285,8 @@ class GuestProtection:
         state_wanted = "stopped" if self._guest.power is Power.STOPPED else "started"
         return Held(
             reason=Hold.HA_MANAGED,
-            message=f"Somebody set {resource.subject} to {state}. PVE HA does not recover the guest.",
+            message=f"Somebody set {resource.subject.title} to {state}. PVE HA does not recover"
+            " the guest.",
             remedy=f"Run on a node: `ha-manager set {resource.subject.name} --state {state_wanted}`.",
         )
 
@@ -286,7 +297,7 @@ class GuestProtection:
         if not (is_changed or guest.power is Power.UNKNOWN or builder.is_busy(guest)):
             return None
         builder.replan_at(builder.source.now)
-        return waiting("PVE HA gets the guest after its current change.")
+        return waiting("qlop hands the guest over to PVE HA when its current change has ended.")
 
     def _renew_jobs(self) -> Held | None:
         """Remove a job whose copy PVE can't update any more. It is then added again."""
@@ -329,7 +340,7 @@ class GuestProtection:
             ):
                 step = jobs.correction(self._builder, job, self._needs, wanted)
                 assert step is not None, "a foreign job lacks the mark"
-                what = f"to manage {job.found.subject}, and to run it at {wanted.schedule}"
+                what = f"to manage {job.found.subject.title}, and to run it at {wanted.schedule}"
                 return writes.send_approved(self._builder, step, what)
         return None
 
@@ -369,7 +380,10 @@ class GuestProtection:
                     return held
             if job is not None and job.state.awaits_first_copy:
                 self._builder.replan_at(self._builder.source.now + FIRST_COPY_PERIOD)
-            return waiting(f"Waiting for the first complete copy to {node}.")
+            return waiting(
+                f"Waiting for the first complete copy of the disks to {node}. Until"
+                " then, the guest could not run there."
+            )
         return None
 
     def _with_space_advice(self, node: NodeName, held: Held) -> Held:

@@ -27,8 +27,9 @@ def unsteady(builder: PlanBuilder) -> Held | None:
     builder.replan_at(reads.changed_at + settle)
     return Held(
         reason=Hold.REMOVAL_UNCONFIRMED,
-        message="The manifest declares less protection. qlop waits in case it is still being written.",
-        remedy="No action needed. To keep the protection, declare it again.",
+        message="The manifest now asks for less replication or HA. qlop waits in case the"
+        " manifest is still being edited.",
+        remedy="No action needed. To keep the protection, undo the change in the manifest.",
     )
 
 

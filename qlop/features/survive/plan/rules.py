@@ -67,7 +67,13 @@ def write(
     if have is None and subject.object_id in ha_objects.objects_of(builder.source.observed, kind):
         return None
     note = f"; a failover should avoid {','.join(sorted(lower))}" if lower else ""
-    return writes.write(builder, subject, have, options, f"the disks are on {listed}{note}")
+    return writes.write(
+        builder,
+        subject,
+        have,
+        options,
+        f"PVE HA may use only the nodes that have the disks: {listed}{note}",
+    )
 
 
 def has_affinity(builder: PlanBuilder, guest: ObservedGuest) -> bool:
@@ -108,12 +114,12 @@ def foreign_hold(
     else:
         step = write(builder, guest, rule, nodes)
         assert step is not None, "a foreign rule lacks the mark"
-        what = f"to manage {rule.subject}, and to limit it to the nodes with the disks"
+        what = f"to manage {rule.subject.title}, and to limit it to the nodes with the disks"
         return writes.send_approved(builder, step, what)
     return Held(
         reason=Hold.NOT_OURS,
-        message=f"The guest is in {rule.subject}, which qlop does not manage. The guest needs a"
-        f" strict rule for the nodes with its disks: {', '.join(sorted(nodes))}.",
+        message=f"The guest is in {rule.subject.title}, which qlop does not manage. The guest"
+        f" needs a strict rule for the nodes with its disks: {', '.join(sorted(nodes))}.",
         remedy=f"Take the guest out, and qlop adds its own rule. Run on a node: `{command}`.",
     )
 
@@ -124,7 +130,8 @@ def error_hold(rule: ObservedObject) -> Held | None:
         return None
     return Held(
         reason=Hold.NOT_OURS,
-        message=f"PVE does not apply {rule.subject}, because of another rule: {rule.options['errors']}.",
+        message=f"PVE does not apply {rule.subject.title}, because of another rule:"
+        f" {rule.options['errors']}.",
         remedy="Correct the other rule in PVE: Datacenter > HA > Affinity Rules.",
     )
 

@@ -9,6 +9,7 @@ from qlop.guests.builder import approvals
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.model.action.action import AddObject, EditObject, ObjectAction, RemoveObject
 from qlop.model.action.action_id import action_id
+from qlop.model.action.verb_words import infinitive
 from qlop.model.cluster_object import COMMENT, ObservedObject, is_ours, mark_text
 from qlop.model.guest.impact import Impact
 from qlop.model.ids import VmId
@@ -126,7 +127,10 @@ def send(builder: PlanBuilder, *steps: PlannedObject) -> Held:
         return held
     for step in steps:
         builder.add_object_action(step)
-    return Held(reason=Hold.IN_FLIGHT, message=f"Changing {first.action.subject}: {first.reason}.")
+    is_retry = ha_objects.RUN_ON in first.action.options
+    what = f"run {first.action.about.title} again" if is_retry else infinitive(first.id)
+    message = f"The next step is to {what}, because {first.reason}."
+    return Held(reason=Hold.IN_FLIGHT, message=message, remedy="No action needed.")
 
 
 def send_approved(builder: PlanBuilder, step: PlannedObject, what: str) -> Held:

@@ -129,7 +129,8 @@ def waiting(builder: PlanBuilder, vm: TemplateVm, why: str, limit: timedelta) ->
     doing = "tested" if vm.build.stage is Stage.TEST else "built"
     held = Held(
         reason=Hold.VERIFYING,
-        message=f"Version {vm.build.version} is being {doing} in VM {vm.guest.vmid}: {why}.",
+        message=f"Version {vm.build.version} of the template is being {doing} in VM"
+        f" {vm.guest.vmid}: {why}.",
         remedy=f"No action needed. qlop waits until {utc_text(end)}.",
     )
     return Proposal(held=held)

@@ -234,7 +234,7 @@ def test_container_returns_after_the_guests_of_ha() -> None:
 
     assert (plan.actions, plan.drains[0].guests[1].message) == (
         (),
-        "The guests of PVE HA move first.",
+        "The guests of PVE HA move first, and this guest afterwards.",
     )
 
 
