@@ -24,9 +24,15 @@ class Unknown:
 
     reason: str
 
+    def remedy(self, after_failure: str) -> str:
+        """Return what a person does. That is nothing if no read has failed."""
+        is_early = self in {NOT_READ, CHANGED} or self.reason.endswith(JUST_STARTED)
+        return "No action needed: qlop reads it in a moment." if is_early else after_failure
+
 
 Reading = Known[T_co] | Absent | Unknown
 
+JUST_STARTED = "the guest was just started"
 NOT_READ = Unknown("not read yet")
 CHANGED = Unknown("it has changed, and is being read again")
 """The last value is outdated. No read has failed."""

@@ -301,15 +301,15 @@ def _undecided(orphan: _Orphan) -> Proposal:
     message = f"The guest was {orphan.why}. It stays as it is until you decide."
     remedy = (
         "If that was a mistake, put its manifest back. To retire it, write"
-        f" `prune: {{services: {{{orphan.replica[0]}: stop}}}}` under `policy` in the Cluster"
-        " document. qlop then shuts it down and keeps it."
+        f" `prune: {{services: {{{orphan.replica[0]}: stop}}}}` under `policy` in the manifest"
+        " with `kind: Cluster`. qlop then shuts it down and keeps it."
     )
     if orphan.was_replaced:
         message = f"The guest was {orphan.why}. qlop does not delete it by itself (policy.prune)."
         remedy = (
             "When nobody needs its data, remove it in PVE. To let qlop do that, write `prune:"
-            f" {{services: {{{orphan.replica[0]}: destroy}}}}` under `policy` in the Cluster"
-            " document."
+            f" {{services: {{{orphan.replica[0]}: destroy}}}}` under `policy` in the manifest"
+            " with `kind: Cluster`."
         )
     if orphan.is_protected:
         remedy += " Its protection flag in PVE prevents each deletion."

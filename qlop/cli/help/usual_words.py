@@ -28,8 +28,8 @@ _ADVICE = {
         "`qlop restart NAME` restarts a guest. For a node, see `qlop maintain --help`.",
     ),
     "delete destroy remove rm del prune purge": (
-        "To delete a guest, remove its manifest. By default, the guest then keeps running:",
-        "see policy.prune in docs/changes.md.",
+        "To delete a guest, remove its manifest. Then shut the guest down and remove it in PVE.",
+        "To let qlop do that, see policy.prune in docs/changes.md.",
         "To stop managing a guest: `qlop release NAME`",
     ),
     "rollback revert undo": (

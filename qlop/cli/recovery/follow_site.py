@@ -70,8 +70,10 @@ class _Follower:
             self.is_given = True
         elif time.monotonic() - self._began_s > site_progress.PATIENCE.total_seconds():
             raise CommandError(
-                "The journal has not recorded that these guests are missing. Nothing was ordered.",
-                "if a daemon runs, restart it, so that it reads the backups again. Then try again",
+                "The restore has not begun, because qlop has not recorded in time that the guests"
+                " are missing. Nothing was changed.",
+                "Run this command again. If the service qlop runs on this machine, first restart it"
+                " with `systemctl restart qlop`, so that it reads the backups again.",
             )
         return self.is_given
 

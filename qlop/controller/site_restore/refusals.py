@@ -41,7 +41,8 @@ def check(plan: SitePlan) -> None:
         _check_journal(plan)
         if doubts := [row.note for row in plan.guests if row.hold and row.way is Way.LOST]:
             raise CommandError(
-                "qlop can't tell whose the backups are. Nothing was changed.", doubts[0]
+                "qlop can't tell which guests the backups belong to. Nothing was changed.",
+                doubts[0],
             )
         if why := plan.builder.catalogue.unanswered or plan.builder.catalogue.unlisted:
             raise CommandError(

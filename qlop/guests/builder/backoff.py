@@ -72,7 +72,7 @@ def pause_of(
         waits.append((retry_at(failure, policy), message))
     if unsent is not None:
         message = (
-            f"The request to {what} could not be sent, {_times(unsent)}. Last error:"
+            f"The request to {what} could not be sent to PVE, {_times(unsent)}. Last error:"
             f" {unsent.message}"
         )
         waits.append((resend_at(unsent, policy), message))
@@ -83,11 +83,11 @@ def pause_of(
             or _snippet_remedy(message)
             or _sockets_remedy(message)
             or snapshot_remedy(message)
-            or (_REPEATS if failure is not None else "")
+            or _REPEATS
         )
         remedy = f"{advice} Next attempt: {utc_seconds_text(at)}."
         is_routine = failure is None and unsent is not None and unsent.count == 1
-        held = _paused(sentence(message), remedy.lstrip(), failure.count if failure else 0)
+        held = _paused(sentence(message), remedy, failure.count if failure else 0)
         return replace(held, is_routine=is_routine), at
     repetition = history.repetitions.get(action)
     if repetition is None:

@@ -342,6 +342,7 @@ def _is_confirmed(builder: PlanBuilder, waiting: dict[GuestName, PlannedAction])
 
 
 def _incomplete_journal(evidence: tuple[str, ...]) -> Held:
+    evidence = tuple(dict.fromkeys(evidence))
     more = len(evidence) - _SHOWN
     rest = f"; and {more} more" if more > 0 else ""
     return Held(
@@ -349,6 +350,6 @@ def _incomplete_journal(evidence: tuple[str, ...]) -> Held:
         message="qlop's record of its work (the journal) is incomplete, as after a new installation"
         " or a restore of qlop. So qlop can't tell a new guest from a deleted one, and creates,"
         f" replaces and destroys nothing. Evidence: {'; '.join(evidence[:_SHOWN])}{rest}.",
-        remedy="Run `qlop confirm-missing`. It lists the missing guests, and asks you to confirm"
-        " the list. qlop then continues.",
+        remedy="Run `qlop confirm-missing`. It lists the guests that have a manifest but do not"
+        " exist, and says what qlop will do with each. Confirm the list, and qlop continues.",
     )

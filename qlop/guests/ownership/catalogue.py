@@ -217,7 +217,9 @@ class Catalogue:
         for backup in filter(is_newer, self._unmarked):
             is_of_job = cluster_in(backup.notes) is not None
             if self._unmarked[backup] in names and (is_of_job or after is None):
-                why_not = "it has the name of this guest, but no owner mark"
+                why_not = (
+                    "it has the name of this guest, but no owner mark (qlop's line in the notes)"
+                )
                 yield backup, doubt_text(backup.volume, backup.taken_at, why_not)
 
     @cached_property

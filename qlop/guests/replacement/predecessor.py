@@ -133,7 +133,7 @@ def _unhealthy_hold(
         remedy += f" Or return to guest {old.vmid}: `qlop restore {want.name} --undo`."
     if has_version(mark_of(old).next_build):
         rest += f" No other guest of {want.service} gets {source_text(mark_of(old).next_build)}."
-        remedy += " Or correct the Template: its next version replaces this guest first."
+        remedy += " Or correct the manifest of the template: qlop then builds a new version, and replaces this guest first."
     elif not may_return_to(mark_of(old)):
         remedy += (
             " Or undo the change in the manifest: qlop then replaces the new guest with one from"

@@ -226,7 +226,10 @@ def await_recovery(
     if condition is Condition.HEALTHY:
         return verifying("The change was undone. The guest is checked again in a few seconds.")
     return verifying(
-        sentence(f"The change was undone. Waiting for the guest to become healthy: {why}")
+        sentence(
+            "qlop has undone its last change, because the guest was not healthy with it. Waiting"
+            f" for the guest to become healthy: {why}"
+        )
     )
 
 

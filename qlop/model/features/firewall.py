@@ -57,8 +57,13 @@ class Allowed:
     @property
     def title(self) -> str:
         """Return the source and its ports: ``wards``, ``office to 22/tcp``."""
+        return f"{self.source} to {self.ports_text}" if self.protocol else self.source
+
+    @property
+    def ports_text(self) -> str:
+        """Return the ports, such as ``22/tcp``. Empty if all are allowed."""
         ports = "-".join(map(str, dict.fromkeys(self.ports)))
-        return f"{self.source} to {ports}/{self.protocol}" if self.protocol else self.source
+        return f"{ports}/{self.protocol}" if self.protocol else ""
 
     def opens(self, protocol: str, ports: tuple[int, int]) -> bool:
         """Return whether all of these ports are allowed."""

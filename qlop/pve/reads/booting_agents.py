@@ -18,6 +18,7 @@ from qlop.model.guest.guest import GuestKind
 from qlop.model.history.records import AnyIntended, History, Intended
 from qlop.model.ids import NodeName, VmId
 from qlop.model.pauses import grown
+from qlop.model.reading import JUST_STARTED
 from qlop.ports import Clock, ErrorKind, Json, PortError, PveApi, PveCall
 from qlop.pve.calls import read_calls
 
@@ -27,8 +28,6 @@ BOOT_MAX = timedelta(minutes=2)
 """After this time a VM is read like every other one."""
 PAUSE_FIRST, PAUSE_MAX = timedelta(milliseconds=250), timedelta(seconds=4)
 
-_NOT_YET = "the guest was just started"
-
 
 @dataclass(slots=True, eq=False)
 class _Boot:
@@ -36,7 +35,7 @@ class _Boot:
     at: datetime
     node: NodeName | None = None
     """Where the agent is asked. None until somebody has tried to read in the VM."""
-    error: str = _NOT_YET
+    error: str = JUST_STARTED
 
 
 @dataclass(slots=True)
@@ -81,7 +80,7 @@ class BootingAgents:
                 one.intended for one in self.history().inflight.values() if not one.ambiguous
             )
             starts = any(one.verb is Verb.START and one.vmid == vmid for one in running)
-            return _NOT_YET if starts else ""
+            return JUST_STARTED if starts else ""
         if boot.node is None:
             boot.node = NodeName(str(call.at["node"]))
             self._asked.put_nowait(boot)

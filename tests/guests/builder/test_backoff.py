@@ -189,9 +189,9 @@ def test_unsent_action_is_retried_within_a_minute() -> None:
     assert plan.reconsider_at == b.NOW + timedelta(minutes=1)
     assert planning.verdict(plan) == Held(
         reason=Hold.BACKOFF,
-        message="The request to start the guest could not be sent, 20 times in a row. Last"
+        message="The request to start the guest could not be sent to PVE, 20 times in a row. Last"
         " error: pve1: no answer.",
-        remedy="Next attempt: 2026-11-24 08:01:00 UTC.",
+        remedy="qlop tries again by itself. If the error repeats, correct its cause. Next attempt: 2026-11-24 08:01:00 UTC.",
     )
     assert answer_at(b.NOW + timedelta(minutes=1), unsent(20)) == ("start",)
 

@@ -179,7 +179,7 @@ def test_next_version_replaces_the_failed_canary():
     failed = plan(THREE[:2], [*guests, version()], web1=Condition.UNHEALTHY)
     remedy = planning.held(failed, "web-1").remedy
 
-    assert "`qlop restore web-1 --undo`. Or correct the Template" in remedy
+    assert "`qlop restore web-1 --undo`. Or correct the manifest of the template" in remedy
     found = plan(THREE[:2], [*guests, version(3)], web1=Condition.UNHEALTHY)
     assert answers(found) == [STEPS, Hold.ROLLOUT]
 

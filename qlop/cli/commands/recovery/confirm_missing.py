@@ -105,8 +105,9 @@ def _read(settings: Settings) -> CycleResult:
     result = read_cluster.read_more(settings, _check, _questions)
     if result.source is None or not result.source.history.gap:
         raise CommandError(
-            "The journal has not recorded that it is incomplete. Nothing was confirmed.",
-            "if a daemon runs, restart it, so that it checks its journal. Then try again",
+            "qlop has not recorded in time that its journal is incomplete. Nothing was confirmed.",
+            "Run this command again. If the service qlop runs on this machine, first restart it"
+            " with `systemctl restart qlop`, so that it checks its journal.",
         )
     return result
 

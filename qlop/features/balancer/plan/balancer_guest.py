@@ -65,7 +65,10 @@ class BalancerGuest:
             message=sentence(
                 f"The list of backend servers could not be read: {self.found.reason}"
             ),
-            remedy=f"Run in {self.want.name}: `systemctl status qemu-guest-agent haproxy`.",
+            remedy=self.found.remedy(
+                f"Check in {self.want.name} that both services run:"
+                " `systemctl status qemu-guest-agent haproxy`."
+            ),
         )
 
     def written_port(self, service: ServiceName) -> int | None:

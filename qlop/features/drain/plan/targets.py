@@ -141,8 +141,8 @@ def _own_ha_remedy(builder: PlanBuilder, move: Move, stale: Sequence[NodeName]) 
         end = how_to_end(builder.source, drained[0])
         return f"Node {drained[0]} has a copy of the guest. End its drain: {end}."
     return (
-        "Remove the obstacle on one of these nodes. The HA rules and the replication jobs follow"
-        " the manifest."
+        "Remove the obstacle on one of these nodes. Change HA rules and replication jobs in the"
+        " manifest, because qlop writes them."
     )
 
 

@@ -127,12 +127,14 @@ def _compare(
     builder: PlanBuilder, want: DesiredGuest, file: DesiredFile, location: FileLocation
 ) -> Converged | Held | WriteFile:
     match builder.source.observed.guest_files.get(location, Unknown("not read yet")):
-        case Unknown(reason=reason):
+        case Unknown(reason=reason) as unknown:
             return Held(
                 reason=Hold.OBSERVATION_INCOMPLETE,
                 message=sentence(f"The file could not be read: {reason}"),
                 remedy=agent_limits.remedy(reason, want.name)
-                or f"Check that the guest agent runs in {want.name}: `qlop doctor`.",
+                or unknown.remedy(
+                    f"Check that the guest agent runs in {want.name}: `qlop doctor`."
+                ),
             )
         case Known(value=have) if not is_ours(have, file):
             return Held(

@@ -234,10 +234,7 @@ def _without_adopted(known: _Known, access: Access) -> tuple[_Known, str]:
     ]
     if not adopted or access.mode is AccessMode.REPORT:
         return known, ""
-    sources = ", ".join(one.title for one in access.allowed)
-    risk = (
-        f"adopted guest {', '.join(map(str, adopted))} will accept connections only from {sources}"
-    )
+    risk = f"adopted guest {', '.join(map(str, adopted))} {_accepts_only(access)}"
     return replace(known, guests=[one for one in known.guests if one.vmid not in adopted]), risk
 
 
@@ -248,10 +245,7 @@ def _without_cuts(known: _Known, wanted: Access) -> tuple[Access, str]:
     ):
         return wanted, ""
     if not known.version.is_enforced:
-        sources = ", ".join(one.title for one in wanted.allowed)
-        return replace(
-            wanted, mode=AccessMode.REPORT
-        ), f"{known.name} will accept connections only from {sources}"
+        return replace(wanted, mode=AccessMode.REPORT), f"{known.name} {_accepts_only(wanted)}"
     lost = tuple(security_group.lost(known.found, wanted))
     risk = f"{known.name} will no longer accept {_text(lost)}" if lost else ""
     return replace(wanted, allowed=(*wanted.allowed, *lost)), risk
@@ -400,6 +394,15 @@ def _approved(builder: PlanBuilder, planned: PlannedObject, risk: str) -> Planne
         f" `qlop approve {approval_id(approval_key(action))}`.",
     )
     return approvals.require(builder, planned, f"to change {action.about}", request) or planned
+
+
+def _accepts_only(access: Access) -> str:
+    """Return each source with its ports. The quotes set names such as "it" off from the text."""
+    ports: dict[str, list[str]] = {}
+    for one in access.allowed:
+        ports.setdefault(one.source, []).append(one.ports_text or "all ports")
+    sources = (f'"{source}" ({", ".join(its)})' for source, its in ports.items())
+    return f"will accept connections only from these networks and services: {', '.join(sources)}"
 
 
 def _text(allowed: Iterable[Allowed]) -> str:

@@ -311,7 +311,7 @@ def _doubt_about_path(
         )
     if source.now < unhealthy.health.since + delay:
         builder.replan_at(source.now)
-        return "qlop first checks whether it can reach other guests"
+        return "qlop first checks whether it can reach other guests, because the fault may be in the network"
     return ""
 
 
@@ -377,7 +377,7 @@ def _silence_counts(builder: PlanBuilder, unhealthy: UnhealthyGuest) -> bool:
 
 def _waiting(unhealthy: UnhealthyGuest, reason: str) -> Held:
     outlook = (
-        "qlop heals the guest by itself, but only when that is safe."
+        "If the guest stays unhealthy, qlop continues to heal it by itself."
         if unhealthy.mode is HealingMode.ACT
         else "qlop only observes the guest, and will not heal it."
     )

@@ -275,7 +275,7 @@ class GuestProtection:
                 return held
             options[COMMENT], reason = (
                 "",
-                ("the HA rule of the guest is in force, so PVE HA can now manage it"),
+                "the guest has its HA rule now, so PVE HA may restart it after a node failure",
             )
             if state == ha_objects.IGNORED:
                 options["state"] = "stopped" if self._guest.power is Power.STOPPED else "started"

@@ -95,7 +95,7 @@ def _reason(
         text += f" ({foreign} not made by qlop)"
     if not first:
         return f"{text}. It deletes none of them with the next {noun}, but with later ones"
-    return f"{text}. It deletes {len(first)} of them by the next {noun}: {first_names(first, SHOWN_MAX)}"
+    return f"{text}. It deletes {len(first)} of them by the time the next {noun} is made: {first_names(first, SHOWN_MAX)}"
 
 
 def _change(
@@ -115,7 +115,7 @@ def ask_for_approval(
     """Return None if a person has approved a shorter retention, otherwise ask for that."""
     request = Held(
         reason=Hold.APPROVAL,
-        message=f"Waiting for an approval: {planned.reason}. Until then, {until_then}.",
+        message=f"Waiting for an approval: {planned.reason}. Until you approve, {until_then}.",
         remedy=f"To delete them: `qlop approve {approval_id(approval_key(planned.action))}`."
         f" To keep them, change {_KEYS[kind]} or the schedule in the manifest.",
         repeats_request=True,

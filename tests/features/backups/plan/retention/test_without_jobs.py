@@ -76,7 +76,7 @@ def test_shorter_retention_deletes_nothing_without_an_approval(
     (request,) = plan.awaiting_approval
     assert (plan.actions, plan.journal_notes) == ((), ())
     assert request.impact is Impact.DATA_LOSS
-    assert "of them by the next" in request.reason
+    assert "of them by the time the next" in request.reason
 
 
 @pytest.mark.parametrize(("typo", "count"), [(BACKUPS, 4), (SNAPSHOTS, 2)])
