@@ -15,7 +15,7 @@ from qlop.model.features.files import (
 from qlop.model.guest.guest import FileLocation
 from qlop.model.ids import GuestName, ObjectId
 from qlop.model.plan.plan import PlanInput
-from qlop.model.reading import Absent, Known, Reading, Unknown
+from qlop.model.reading import JUST_STARTED, Absent, Known, Reading, Unknown
 from qlop.model.secret import SecretKind, SecretRef
 from qlop.model.verdict import Act, Converged, Held, Hold
 from qlop.planner import planner
@@ -42,6 +42,16 @@ def site(
     location = FileLocation(vmid=guest.vmid, node=guest.node, path=file.path)
     observed = replace(b.observed(guest), guest_files={location: found})
     return b.plan_input(replace(desired, services=services), observed)
+
+
+@pytest.mark.parametrize(
+    ("why", "remedy"),
+    [("not read yet", "No action"), (JUST_STARTED, "No action"), ("no agent", "Check that")],
+)
+def test_only_a_failed_read_asks_for_an_action(why: str, remedy: str) -> None:
+    plan = planner.plan(site(Unknown(why)))
+
+    assert plan.object_verdicts[SUBJECT].verdict.remedy.startswith(remedy)
 
 
 @pytest.mark.parametrize(
