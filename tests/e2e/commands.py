@@ -1,7 +1,6 @@
 """Run commands of qlop in this process, against a simulated cluster."""
 
 import os
-import sys
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -14,7 +13,7 @@ from pvesim.cluster_spec import ClusterSpec
 from pvesim.http.server import SimServer
 from pvesim.serve import running
 from qlop.cli import main, simulator
-from tests.warm_start import programs
+from tests.e2e.served import in_this_process
 
 
 @contextmanager
@@ -46,8 +45,7 @@ def served_cluster(
 
 def qlop(capsys: pytest.CaptureFixture[str], *arguments: str) -> tuple[int, str, str]:
     """Return the exit code, the output and the errors of a command."""
-    with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(sys, "executable", programs.python())
+    with in_this_process():
         code = main.outcome(arguments)
     output = capsys.readouterr()
     assert "Traceback" not in output.err

@@ -27,14 +27,17 @@ from pvesim.http.server import SimServer
 from pvesim.messages import SimRequest, SimResponse
 from pvesim.serve import running
 from qlop.cli import main, simulator
+from qlop.controller.manifests import cached
 from qlop.journal import sqlite
 from qlop.journal.sqlite import SqliteJournal
+from qlop.model.desired.manifest_files import SourceTree
 from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.owner_mark import OwnerMark, derived_uuid, signed_description
 from qlop.model.history.records import ActionRecord, GuestsSeen, JournalRecord
 from qlop.model.ids import ClusterName, ServiceName, VmId
 from qlop.ports import PortError
 from qlop.pve.calls import lease_calls
+from qlop.sources import files, tree_process
 from tests.warm_start import programs
 
 ROOT = Path(__file__).parents[2]
@@ -47,6 +50,8 @@ TIMEOUT_S = 60.0
 """Long enough for a busy machine. Only something that hangs takes longer."""
 POLL_S, POLL_S_MAX = 0.03, 0.25
 """The pause between two checks grows, because each check costs processor time."""
+SLOW_POLL_S_MAX = 1.0
+"""A slow check, such as a command, takes only a quarter of the time, up to this pause."""
 
 PREAMBLE = """\
 apiVersion: qlop/v1
@@ -282,14 +287,27 @@ def serve_site(home: Path, cluster_spec: ClusterSpec, *, speed: float = 1.0) -> 
         yield Site(server, cluster, home, settings)
 
 
+@contextlib.contextmanager
+def in_this_process() -> Iterator[pytest.MonkeyPatch]:
+    """Let a command read its files without a fork, which is slow in a process as large as this."""
+
+    async def files_in(root: Path) -> SourceTree:
+        return files.load(root)
+
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(sys, "executable", programs.python())
+        patch.setattr(tree_process, "load", files.load)
+        patch.setattr(cached, "_files_in", files_in)
+        yield patch
+
+
 def run(settings: Mapping[str, str], *arguments: str) -> CommandResult:
     """Run a command of qlop, and check that it shows no traceback and no secret.
 
     It runs in this process, because a new process needs almost a second to start.
     """
     output, errors = io.StringIO(), io.StringIO()
-    with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(sys, "executable", programs.python())
+    with in_this_process() as patch:
         for name in [name for name in os.environ if name.startswith("QLOP_")]:
             patch.delenv(name)
         for name, text in {"QLOP_WEB_LISTEN": "127.0.0.1:1", **settings}.items():
@@ -320,7 +338,7 @@ class Daemon:
     @property
     def pid(self) -> int:
         """Return the id of the process."""
-        assert programs.python() == sys.executable, "this test needs the marker cold_start"
+        assert self.process.args[0] == sys.executable, "run this daemon with is_forked=False"
         return self.process.pid
 
     def log(self) -> str:
@@ -394,10 +412,13 @@ runpy.run_module("qlop", run_name="__main__")
 
 
 @contextlib.contextmanager
-def run_daemon(site: Site | Mapping[str, str], bug: str = "", **changes: str) -> Iterator[Daemon]:
+def run_daemon(
+    site: Site | Mapping[str, str], bug: str = "", *, is_forked: bool = True, **changes: str
+) -> Iterator[Daemon]:
     """Run the daemon while the context lasts. ``site`` may also be its settings.
 
     ``bug`` is code that its process runs first. Only then its log may have a traceback.
+    A daemon that is not forked has a ``pid``. Its workers are still forked.
     """
     with_bug = [sys.executable, "-c", _WITH_BUG, programs.python(), bug]
     port = int(changes.get("QLOP_WEB_LISTEN", ":0").rpartition(":")[2]) or free_port()
@@ -406,7 +427,7 @@ def run_daemon(site: Site | Mapping[str, str], bug: str = "", **changes: str) ->
         {**settings, "QLOP_WEB_LISTEN": f"127.0.0.1:{port}", **changes}
     )
     with subprocess.Popen(
-        [*with_bug, "run"] if bug else [programs.python(), "-m", "qlop", "run"],
+        [programs.python(), "-m", "qlop", "run"] if is_forked and not bug else [*with_bug, "run"],
         env=environment,
         stdout=subprocess.PIPE,
         stderr=subprocess.STDOUT,
@@ -446,11 +467,12 @@ def wait_until(
     Raises:
         AssertionError: after ``within_s`` seconds, with the result of ``why``.
     """
-    began = time.monotonic()
+    began = asked = time.monotonic()
     while not condition():
-        waited_s = time.monotonic() - began
+        waited_s, check_s = time.monotonic() - began, time.monotonic() - asked
         assert waited_s < within_s, f"still false after {within_s:.0f} s: {why()}"
-        wait(min(POLL_S + waited_s / 20, POLL_S_MAX))
+        wait(max(min(POLL_S + waited_s / 20, POLL_S_MAX), min(3 * check_s, SLOW_POLL_S_MAX)))
+        asked = time.monotonic()
 
 
 def wait(seconds: float) -> None:

@@ -95,11 +95,10 @@ def limit_files(daemon: Daemon, limit: tuple[int, int]) -> None:
     resource.prlimit(daemon.pid, resource.RLIMIT_FSIZE, limit)
 
 
-@pytest.mark.cold_start
 def test_nothing_is_changed_while_the_disk_of_the_journal_is_full(
     site: Site,
 ) -> None:
-    with run_daemon(site) as daemon:
+    with run_daemon(site, is_forked=False) as daemon:
         wait_until(daemon.is_converged, why=daemon.log)
         limit_files(daemon, (1, resource.RLIM_INFINITY))
         site.declare(CHANGED)
@@ -119,12 +118,11 @@ def test_nothing_is_changed_while_the_disk_of_the_journal_is_full(
     assert fold(site.records()).inflight == {}
 
 
-@pytest.mark.cold_start
 def test_action_is_not_repeated_after_the_disk_was_full(site: Site) -> None:
     site.cluster.is_late = lambda request: "/tasks/UPID" in request.path
     site.declare(STEADY, service("web"))
     site.confirm_missing()
-    with run_daemon(site) as daemon:
+    with run_daemon(site, is_forked=False) as daemon:
         wait_until(lambda: len(site.actions()) == 2, why=daemon.log)
         limit_files(daemon, (1, resource.RLIM_INFINITY))
         site.cluster.is_late = lambda _: False

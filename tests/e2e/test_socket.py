@@ -56,12 +56,11 @@ def test_daemon_works_while_another_program_has_its_port(site: Site) -> None:
             wait_until(lambda: "can't listen" not in site.qlop("status").stdout, why=daemon.log)
 
 
-@pytest.mark.cold_start
 def test_daemon_works_with_a_thousand_idle_connections(site: Site) -> None:
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (min(hard, 4 * IDLE_CONNECTIONS), hard))
     try:
-        with run_daemon(site) as daemon, contextlib.ExitStack() as idle:
+        with run_daemon(site, is_forked=False) as daemon, contextlib.ExitStack() as idle:
             resource.prlimit(daemon.pid, resource.RLIMIT_NOFILE, (soft, hard))
             wait_until(daemon.is_converged, why=daemon.log)
             for _ in range(IDLE_CONNECTIONS):

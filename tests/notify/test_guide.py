@@ -92,7 +92,6 @@ def test_telegram_gets_escaped_text_within_its_limit(
 
 
 @pytest.mark.guide("monitoring.md#notifications")
-@pytest.mark.cold_start
 def test_news_survives_a_hanging_mail_server_and_a_restart(
     guide: Guide, certificate: Certificate, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -120,7 +119,10 @@ def test_news_survives_a_hanging_mail_server_and_a_restart(
             service("checked", power="running", changes=waiting),
         )
 
-        with socket.create_server(("127.0.0.1", port)) as hanging, run_daemon(site) as daemon:
+        with (
+            socket.create_server(("127.0.0.1", port)) as hanging,
+            run_daemon(site, is_forked=False) as daemon,
+        ):
             hanging.settimeout(served.TIMEOUT_S)
             with hanging.accept()[0]:
                 wait_until(lambda: "notification sent" in daemon.log(), why=daemon.log)

@@ -91,7 +91,6 @@ def everything_shown(site: Site, daemon: Daemon) -> str:
 
 
 @pytest.mark.guide("git.md#secrets")
-@pytest.mark.cold_start
 def test_secrets_are_used_and_replaced_but_never_shown(guide: Guide, tmp_path: Path) -> None:
     clone, received = git_server.clone(tmp_path / "people"), list[str]()
     with serve_site(tmp_path, spec(), speed=30) as site, echoing_guest(received) as port:
@@ -114,7 +113,7 @@ def test_secrets_are_used_and_replaced_but_never_shown(guide: Guide, tmp_path: P
         shutil.copytree(etc, passed)  # This is what systemd does.
         write_private(passed / "secret_health-token", HEADER)
 
-        with run_daemon(site, CREDENTIALS_DIRECTORY=str(passed)) as daemon:
+        with run_daemon(site, is_forked=False, CREDENTIALS_DIRECTORY=str(passed)) as daemon:
             wait_until(
                 lambda: passwords(site) == [PASSWORD] and HEADER in received, why=daemon.log
             )

@@ -12,13 +12,21 @@ from pathlib import Path
 
 import pytest
 
+from qlop.system import workers
 from tests.warm_start import client
 
 READER = "qlop.controller.manifests.reader_worker"
 _WORKERS = ("qlop.features.dumps.run.worker", "qlop.notify.worker")
 IMPORTS = {
-    "qlop": ("qlop.cli.start", "qlop.cli.main", "qlop.daemon", "qlop.wiring.for_commands"),
-    READER: (READER, "anyio._backends._asyncio"),
+    "qlop": (
+        "qlop.cli.start",
+        "qlop.daemon",
+        "qlop.pve.http.session",
+        "qlop.wiring.for_commands",
+        "tests.warm_start.commands",
+        "tests.warm_start.schemas",
+    ),
+    READER: (READER, "anyio._backends._asyncio", "tests.warm_start.schemas"),
     **{name: (name,) for name in _WORKERS},
 }
 """For each argument of ``python -m``: the module with its ``main``, then others to import."""
@@ -63,13 +71,29 @@ def _server(
 
 @pytest.fixture(scope="session")
 def warm_python() -> Iterator[Path]:
-    with serving(IMPORTS) as program:
+    command = workers.command
+    with serving(IMPORTS) as program, pytest.MonkeyPatch.context() as patch:
+        patch.setattr(workers, "command", lambda *words: [python(), *command(*words)[1:]])
         yield program
+
+
+@pytest.fixture(scope="module", autouse=True)
+def _start_warm_in_file(request: pytest.FixtureRequest) -> Iterator[None]:
+    """The fixtures of a file run before those of a test, and may start a daemon."""
+    with pytest.MonkeyPatch.context() as patch:
+        _choose_python(request, patch)
+        yield
 
 
 @pytest.fixture(autouse=True)
 def _start_warm(request: pytest.FixtureRequest) -> None:
+    if request.node.get_closest_marker("real"):
+        _choose_python(request, request.getfixturevalue("monkeypatch"))
+
+
+def _choose_python(request: pytest.FixtureRequest, patch: pytest.MonkeyPatch) -> None:
     marker = request.node.get_closest_marker
     if marker("real") and not marker("cold_start") and not os.environ.get("QLOP_TEST_COLD_START"):
-        program = str(request.getfixturevalue("warm_python"))
-        request.getfixturevalue("monkeypatch").setenv(_PYTHON, program)
+        patch.setenv(_PYTHON, str(request.getfixturevalue("warm_python")))
+    else:
+        patch.delenv(_PYTHON, raising=False)

@@ -37,14 +37,13 @@ def test_printed_steps_set_up_the_lease_and_ha(tmp_path: Path, guide: Guide) -> 
         assert "The lease is set up: 'free'" in site.qlop("doctor").stdout
 
 
-@pytest.mark.cold_start
 def test_only_the_holder_changes_guests(tmp_path: Path) -> None:
     with serve_site(tmp_path, spec(managed_vm("app", 10_010))) as site:
         site.declare(service("app", onBoot="true"))
         set_lease(site.cluster)
         assert site.qlop("apply").returncode == 0
         assert lease_text(site.cluster).startswith("free #")
-        with run_daemon(site) as first:
+        with run_daemon(site, is_forked=False) as first:
             wait_until(first.is_converged, why=first.log)
             with run_daemon(site, QLOP_JOURNAL=str(tmp_path / "copy" / "journal")) as copy:
                 wait_until(lambda: f"process {first.pid}" in copy.get("/status")[1], why=copy.log)

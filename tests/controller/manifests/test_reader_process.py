@@ -114,6 +114,7 @@ def test_changed_file_is_read_without_a_request(root: Path) -> None:
     reading(root, story)
 
 
+@pytest.mark.cold_start
 def test_last_valid_revision_stays_active_if_a_read_takes_too_long(root: Path) -> None:
     """A stopped process behaves like one that waits for a network mount."""
 
@@ -138,6 +139,7 @@ def test_last_valid_revision_stays_active_if_a_read_takes_too_long(root: Path) -
     reading(root, story, deadline_s=5.0)
 
 
+@pytest.mark.cold_start
 def test_first_read_ends_when_the_daemon_stops(root: Path) -> None:
     async def story(manifests: ManifestProcess) -> None:
         waiting = asyncio.create_task(manifests.refresh())
@@ -163,6 +165,7 @@ def test_read_from_a_dead_network_mount_is_an_error(root: Path) -> None:
         reading(root, story, deadline_s=3.0)
 
 
+@pytest.mark.cold_start
 def test_killed_process_is_replaced(root: Path) -> None:
     async def story(manifests: ManifestProcess) -> None:
         first = await until(manifests, lambda found: found.is_current)

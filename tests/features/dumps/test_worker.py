@@ -204,6 +204,7 @@ def workers() -> list[int]:
     return found
 
 
+@pytest.mark.cold_start
 def test_job_ends_when_the_daemon_ends(job: Job, node: Node) -> None:
     async def cancelled() -> None:
         begun = asyncio.Event()
