@@ -1,0 +1,1 @@
+"""Restores that replace a database in use."""
