@@ -100,9 +100,8 @@ def hospital(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Hospita
             server = stack.enter_context(start(privileges))
             home = tmp_path / address
             home.mkdir()
-            found.append(
-                (server, stack.enter_context(sshd.guest(home, server.environment, address, port)))
-            )
+            variables = {"PATH": server.path, **server.environment}
+            found.append((server, stack.enter_context(sshd.guest(home, variables, address, port))))
         (source, first), (test, second) = found
         # One key for both guests, as in a hospital.
         (second.directory / "authorized_keys").write_text(

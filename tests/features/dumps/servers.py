@@ -4,7 +4,9 @@ The user of the tests logs in as the page on dumps says: by the name of the user
 privileges.
 """
 
+import atexit
 import contextlib
+import functools
 import getpass
 import os
 import pwd
@@ -132,6 +134,23 @@ def _folder() -> Iterator[Path]:
         shutil.rmtree(folder, ignore_errors=True)
 
 
+@functools.cache
+def _installed(*command: str) -> Path:
+    """Return the folder ``data`` that a command creates, once for each process.
+
+    A copy of it takes a twentieth of the time. ``{}`` in the command is the folder above.
+    """
+    kept = contextlib.ExitStack()
+    atexit.register(kept.close)
+    folder = kept.enter_context(_folder())
+    _run([one.format(folder) for one in command], cwd="/")
+    return folder / "data"
+
+
+def _copy(data: Path, folder: Path) -> None:
+    subprocess.run(["cp", "-a", data, folder], check=True)
+
+
 @contextlib.contextmanager
 def _running(
     command: list[str], log: Path, user: str = _OWNER, end: int = signal.SIGQUIT
@@ -154,10 +173,11 @@ def postgresql(privileges: Mapping[str, str]) -> Iterator[Server]:
     programs = max(Path("/usr/lib/postgresql").glob("*/bin"), key=lambda one: int(one.parts[-2]))
     with _folder() as folder:
         data = folder / "data"
-        _run(
-            [str(programs / "initdb"), "-D", str(data), "-U", ADMIN, "-A", "peer", "--no-sync",
-             "-E", "UTF8", "--locale=C.UTF-8"], cwd="/"
+        new = _installed(
+            str(programs / "initdb"), "-D", "{}/data", "-U", ADMIN, "-A", "peer", "--no-sync",
+            "-E", "UTF8", "--locale=C.UTF-8",
         )  # fmt: skip
+        _copy(new, folder)
         (data / "pg_hba.conf").write_text(f"local all {ADMIN} trust\nlocal all all peer\n")
         options = {
             "listen_addresses": "", "unix_socket_directories": str(folder), "port": "5432",
@@ -190,10 +210,11 @@ def mariadb(privileges: Mapping[str, str], *options: str) -> Iterator[Server]:
     with _folder() as folder:
         data, socket = folder / "data", folder / "socket"
         temporary = f"--tmpdir={folder}"  # A starting server deletes all temporary tables in it.
-        _run(
-            ["mariadb-install-db", "--no-defaults", f"--datadir={data}", "--skip-test-db", LOG_SIZE,
-             "--skip-name-resolve", "--auth-root-authentication-method=normal", temporary], cwd="/"
+        new = _installed(
+            "mariadb-install-db", "--no-defaults", "--datadir={}/data", "--skip-test-db", LOG_SIZE,
+            "--skip-name-resolve", "--auth-root-authentication-method=normal", "--tmpdir={}",
         )  # fmt: skip
+        _copy(new, folder)
         (folder / "my.cnf").write_text(f"[client]\nsocket={socket}\n")
         (folder / "start.sql").write_text(
             f"CREATE USER {ADMIN}@localhost;\n"

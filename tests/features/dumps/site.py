@@ -27,6 +27,8 @@ from tests.remote.sshd import Node
 
 Found = TypeVar("Found")
 
+PAUSE_S = 0.05
+"""A client that writes without a pause takes a whole core. A dump lasts for many such pauses."""
 TEST_KEY, OFFLINE_KEY, OTHER_KEY = (str(pyrage.x25519.Identity.generate()) for _ in range(3))
 
 

@@ -85,7 +85,7 @@ def writing(server: Server) -> Iterator[None]:
     ended = threading.Event()
 
     def write() -> None:
-        while not ended.is_set():
+        while not ended.wait(site.PAUSE_S):
             server.sql(
                 "INSERT INTO patients (name) SELECT name FROM patients LIMIT 300;"
                 "DELETE FROM patients WHERE id % 40 = 3",

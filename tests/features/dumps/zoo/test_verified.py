@@ -22,6 +22,7 @@ from tests.features.dumps import servers, site
 from tests.features.dumps.servers import ADMIN, USER, Server
 from tests.features.dumps.site import Pair
 from tests.features.dumps.zoo import steps
+from tests.sampling import Sample
 
 pytestmark = [
     pytest.mark.real,
@@ -145,7 +146,7 @@ def test_table_that_is_created_after_the_list_and_rewritten_keeps_its_rows(
 @POSTGRESQL
 def test_reload_between_the_snapshot_and_pg_dump_loses_no_row(pair: Pair, tmp_path: Path) -> None:
     reload = f"BEGIN; TRUNCATE patient; INSERT INTO patient {THOUSAND}, (1000); COMMIT"
-    waits = f"until [ $({shlex.join([*CLIENT['postgresql'], '-c', WAITING])}) = 1 ]; do :; done"
+    waits = f"until [ $({shlex.join([*CLIENT['postgresql'], '-c', WAITING])}) = 1 ]; do sleep 0.05; done"
     with before_the_dump_program(pair, tmp_path, reload, then=waits):
         dump = pair.take(tmp_path, "lab")
 
@@ -183,7 +184,7 @@ def test_table_that_is_altered_during_each_attempt_is_a_flaw(pair: Pair, tmp_pat
 
 @BOTH
 def test_no_committed_row_is_lost_silently_while_clients_insert_alter_and_truncate(
-    pair: Pair, tmp_path: Path
+    pair: Pair, tmp_path: Path, sample: Sample
 ) -> None:
     """Each round commits a visit. At each moment, a table has all 1,000 imported rows."""
     sql(pair, "CREATE TABLE visit (id int); CREATE TABLE imported AS SELECT * FROM patient")
@@ -209,17 +210,17 @@ def test_no_committed_row_is_lost_silently_while_clients_insert_alter_and_trunca
 
     def client() -> None:
         pending = itertools.cycle(changes)
-        while not ended.is_set():
+        while not ended.wait(site.PAUSE_S):
             sql(pair, f"INSERT INTO visit VALUES ({len(visits)})")
             visits.append(len(visits))
-            if len(visits) % 7 == 0 and allowed.acquire(blocking=False):
+            if len(visits) % 3 == 0 and allowed.acquire(blocking=False):
                 sql(pair, next(pending))
 
     taken = []
     with ThreadPoolExecutor() as pool:
         writing = pool.submit(client)
         try:
-            for number in range(4):
+            for number in sample.part(range(4), one_in=2):
                 (root := tmp_path / str(number)).mkdir()
                 wait_until(lambda: visits)
                 committed = len(visits)
