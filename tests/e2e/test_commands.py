@@ -35,15 +35,13 @@ def server(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[SimServe
 def test_plan_is_applied_and_shown_by_all_reading_commands(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    # The first plan would have no snapshot, because the guest does not exist yet.
-    office = tmp_path / "desired" / "services" / "office" / "administration.yaml"
-    office.write_text(office.read_text().replace("snapshots: {keep: [accepted]}", ""))
-    # It would not start a guest before the service that it depends on is healthy.
-    web = tmp_path / "desired" / "services" / "simrs" / "web.yaml"
-    web.write_text(web.read_text().replace("dependsOn: [simrs-db]", ""))
     file = str(tmp_path / "plan.json")
     code, out, _ = qlop(capsys, "plan", "--out", file)
     assert (code, "10 to create" in out) == (2, True), out
+    later = out.partition("Then, if these actions succeed:")[2]
+    assert "start simrs-1 (10002) on pve2  [hot]" in later
+    assert "add backup-job/simrs" in later
+    assert "take a snapshot named accepted of spk" in out
     assert not (tmp_path / "journal.sqlite3").exists()
 
     code, out, err = qlop(capsys, "apply", "--plan", file)

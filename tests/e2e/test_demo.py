@@ -4,15 +4,14 @@ import os
 import signal
 import subprocess
 import sys
-import threading
-import time
 from pathlib import Path
 
 import pytest
 
-from tests.e2e.served import PREAMBLE, service
+from tests.e2e.served import PREAMBLE, service, wait_until
 from tests.guides.guide import Guide
 from tests.real_guests.real_site import vm
+from tests.warm_start import programs
 
 ROOT = Path(__file__).parents[2]
 
@@ -39,8 +38,9 @@ def run_demo(tmp_path: Path, *options: str) -> subprocess.CompletedProcess[str]:
         **{name: value for name, value in os.environ.items() if not name.startswith("QLOP_")},
         "XDG_RUNTIME_DIR": str(tmp_path),
     }
+    words = ("demo", "--once", "--port", "0", "--speed", "5", *options)
     return subprocess.run(
-        [sys.executable, "-m", "qlop", "demo", "--once", "--port", "0", "--speed", "5", *options],
+        [programs.python(), "-m", "qlop", *words],
         cwd=ROOT,
         env=environment,
         capture_output=True,
@@ -89,29 +89,10 @@ def test_demo_creates_all_guests_and_checks_them_in_the_simulator(
     assert "Traceback" not in (home / "daemon.log").read_text()
 
 
-@pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGHUP])
-def test_signal_stops_the_demo_and_its_daemon(tmp_path: Path, number: signal.Signals) -> None:
-    home = tmp_path / "home"
-    demo = subprocess.Popen(
-        [sys.executable, "-m", "qlop", "demo", "--port", "0", "--directory", str(home)],
-        cwd=ROOT,
-        env={**os.environ, "XDG_RUNTIME_DIR": str(tmp_path)},
-        stdout=subprocess.DEVNULL,
-        stderr=subprocess.DEVNULL,
-    )
-    until_s = time.monotonic() + TIMEOUT_S
-    while not (started := daemons(home)) and time.monotonic() < until_s:
-        threading.Event().wait(0.1)
-
-    demo.send_signal(number)
-
-    assert started
-    assert demo.wait(TIMEOUT_S) == 0
-    assert daemons(home) == []
-
-
-@pytest.mark.parametrize("edited", [False, True], ids=["unchanged", "edited"])
-def test_edited_manifests_are_kept_when_the_demo_ends(tmp_path: Path, *, edited: bool) -> None:
+@pytest.mark.parametrize(("number", "edited"), [(signal.SIGHUP, False), (signal.SIGTERM, True)])
+def test_signal_stops_the_demo_and_its_daemon_and_keeps_only_edited_manifests(
+    tmp_path: Path, number: signal.Signals, *, edited: bool
+) -> None:
     demo = subprocess.Popen(
         [sys.executable, "-m", "qlop", "demo", "--port", "0"],
         cwd=ROOT,
@@ -120,16 +101,15 @@ def test_edited_manifests_are_kept_when_the_demo_ends(tmp_path: Path, *, edited:
         stderr=subprocess.PIPE,
         text=True,
     )
-    until_s = time.monotonic() + TIMEOUT_S
-    while not daemons(tmp_path) and time.monotonic() < until_s:
-        threading.Event().wait(0.1)
+    wait_until(lambda: daemons(tmp_path))
     (home,) = tmp_path.glob("qlop-demo-*")
     manifests = home / "desired-state"
     if edited:
         (manifests / "cluster.yaml").write_text("# mine")
 
-    demo.terminate()
+    demo.send_signal(number)
     _, errors = demo.communicate(timeout=TIMEOUT_S)
 
+    assert (demo.returncode, daemons(tmp_path)) == (0, [])
     assert (f"Your edited manifests are kept in {manifests}" in errors.replace("\n", "")) is edited
     assert list(home.glob("*")) == ([manifests] if edited else [])

@@ -1,15 +1,12 @@
 """``qlop apply --plan`` does exactly what the plan file contains, or refuses it."""
 
 import json
-import shutil
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
-from pvesim.cluster_spec import hospital
 from tests.e2e.served import SECRET, Site, managed_vm, serve_site, service, spec, wait
-from tests.scenarios.story import HOSPITAL
 
 pytestmark = [
     pytest.mark.real,
@@ -42,7 +39,8 @@ def test_plan_file_is_applied_and_contains_no_secret(site: Site) -> None:
 
     done = site.qlop("apply", "--plan", str(file), "--json")
 
-    assert (done.returncode, json.loads(done.stdout)["ending"]) == (0, "converged")
+    result = json.loads(done.stdout)
+    assert (done.returncode, result["ending"], result["left_out"]) == (0, "converged", [])
     assert len(site.cluster.changes) == 2
     assert SECRET not in file.read_text()
     assert site.qlop("plan").returncode == 0
@@ -128,22 +126,6 @@ def test_change_with_a_trial_is_applied_from_a_plan_file(
         assert planned == ["snapshot", "configure", "reboot"], file.read_text()
         assert (done.returncode, json.loads(done.stdout)["ending"]) == (0, "converged"), done
         assert "POST /nodes/pve1/qemu/10000/status/reboot" in site.cluster.routes()
-
-
-def test_plan_file_creates_all_guests_of_the_example_manifests(tmp_path: Path) -> None:
-    with serve_site(tmp_path, hospital(), speed=40) as site:
-        shutil.copytree(HOSPITAL, site.desired)
-        shown = site.qlop("plan", "--out", str(tmp_path / "plan.json"))
-
-        done = site.qlop("apply", "--plan", str(tmp_path / "plan.json"), "--json")
-
-        later = shown.stdout.partition("Then, if these actions succeed:")[2]
-        assert "start simrs-1 (10002) on pve2  [hot]" in later
-        assert "add backup-job/simrs" in later
-        assert "take a snapshot named accepted of spk" in shown.stdout
-        result = json.loads(done.stdout)
-        assert (done.returncode, result["ending"], result["left_out"]) == (0, "converged", [])
-        assert site.qlop("plan").returncode == 0
 
 
 def test_action_that_is_not_in_the_plan_file_is_not_done_while_others_continue(

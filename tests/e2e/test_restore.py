@@ -44,21 +44,7 @@ def app(server: SimServer, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -
     return server
 
 
-def test_deleted_guest_is_restored(app: SimServer, capsys: pytest.CaptureFixture[str]) -> None:
-    guests = app.cluster.world.guests
-    guests.pop(10000)
-    assert qlop(capsys, "apply")[0] == 3
-
-    code, out, err = qlop(capsys, "restore", "app")
-
-    assert code == 0, out + err
-    assert "Backup: " in err
-    code, out, err = qlop(capsys, "apply")
-    assert code == 0, out + err
-    assert guests[10000].is_running
-
-
-def test_backup_of_another_guest_with_the_same_vmid_is_not_restored(
+def test_deleted_guest_gets_its_own_backup_and_not_that_of_another_with_its_vmid(
     app: SimServer, capsys: pytest.CaptureFixture[str]
 ) -> None:
     other = app.cluster.world.guests[10000]
@@ -71,7 +57,9 @@ def test_backup_of_another_guest_with_the_same_vmid_is_not_restored(
 
     assert code == 0, err
     assert "does not count: it is of an unmanaged guest" in err
+    assert "Backup: " in err
     assert qlop(capsys, "apply")[0] == 0
+    assert app.cluster.world.guests[10000].is_running
     assert "BC:24:11:00:00:99" not in app.cluster.world.guests[10000].config.get("net0", "")
 
 

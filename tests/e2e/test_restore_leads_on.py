@@ -50,6 +50,7 @@ def lose_journal(site: Site) -> None:
 def kill_node(site: Site) -> None:
     site.do("node pve3 down")
     served.wait_until(lambda: "offline" in site.qlop("status").stdout)
+    assert "`qlop restore --node pve3`" in " ".join(site.qlop("status").stdout.split())
 
 
 def lose_quorum(site: Site) -> None:
@@ -145,12 +146,6 @@ def test_restore_without_a_quorum_names_the_command_with_the_remedy(site: Site) 
 
     assert "`qlop status`" in site.qlop("restore", "app").stderr
     assert "pvecm status" in site.qlop("status").stdout
-
-
-def test_status_of_a_dead_node_names_the_restore(site: Site) -> None:
-    kill_node(site)
-
-    assert "`qlop restore --node pve3`" in " ".join(site.qlop("status").stdout.split())
 
 
 def test_swap_to_yesterday_uses_the_shown_backup_and_asks_only_for_a_new_one(site: Site) -> None:
