@@ -132,6 +132,8 @@ class SimServer:
         key_file.write_bytes(self._certificate.key_pem)
         context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
         context.load_cert_chain(self.ca_file, key_file)
+        # Every client has this curve. Some prefer P-384, whose handshake costs four times the CPU.
+        context.set_ecdh_curve("prime256v1")
         self._context = context
         for name in self.cluster.world.nodes:
             self.ports[name] = self._wanted.get(name, 0)
