@@ -17,8 +17,17 @@ PHONE: dict[str, Any] = {
     "is_mobile": True,
     "has_touch": True,
 }
+_UNUSED_FEATURES = (
+    # Each window would render the hidden menus of its address bar, in a second of CPU.
+    "WebUIOmniboxPopup,WebUIOmniboxAimPopup,SpareRendererForSitePerProcess",
+    # This list replaces that of Playwright, which has these.
+    "AimEnabled,AvoidUnnecessaryBeforeUnloadCheckSync,DestroyProfileOnBrowserClose,HttpsUpgrades",
+    "HttpsFirstBalancedModeAutoEnable,LensOverlay,MediaRouter,NetworkTimeServiceQuerying",
+    "OptimizationHints,PaintHolding,PreconnectToSearch,ThirdPartyStoragePartitioning",
+)
 _ARGUMENTS = (
     "--disable-background-networking",
+    f"--disable-features={','.join(_UNUSED_FEATURES)}",
     "--disable-gpu",
     "--disable-lcd-text",
     "--font-render-hinting=none",
