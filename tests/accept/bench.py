@@ -33,7 +33,6 @@ from pvesim.lab import AUTHORIZATION
 from pvesim.messages import SimRequest, SimResponse
 from pvesim.serve import guest_network
 from pvesim.shell import programs as guest_programs
-from qlop.cli.help.command_table import COMMANDS
 from tests.accept import broken_qlop
 from tests.accept.tiny_system import TinySystems
 from tests.e2e import node_shell
@@ -44,19 +43,8 @@ ROOT = Path(__file__).parents[2]
 PVE_8, PVE_9 = "8.4.14", "9.2.2"
 ADDRESSES = "--address 192.0.2.200/24 --gateway 192.0.2.1"
 _OWN_ADDRESS = "127.0.0.1"
-_FREQUENT = ("run", "approve", "backup", "confirm-missing", "restore")
-_COMPILED = "tests.accept.compiled_models"
 _IMPORTS = {
-    "qlop": (
-        broken_qlop.__name__,
-        *programs.IMPORTS["qlop"],
-        "qlop.cli.thin_client",
-        "qlop.cli.settings.settings_file",
-        "qlop.pve.http.session",
-        _COMPILED,
-        *(f"qlop.cli.commands.{COMMANDS[name][0].rpartition('.')[0]}" for name in _FREQUENT),
-    ),
-    programs.READER: (broken_qlop.__name__, *programs.IMPORTS[programs.READER], _COMPILED),
+    name: (broken_qlop.__name__, *programs.IMPORTS[name]) for name in ("qlop", programs.READER)
 }
 _WRAPPER = """#!/bin/sh
 # Add the settings of the simulator behind the first brace of their file.

@@ -265,7 +265,7 @@ class DataSite(OperatedSite):
         if verb == "approve":
             keys = [approval_key(one.action) for one in seen.plan.awaiting_approval]
             (key,) = {key for key in keys if approval_id(key) == words[0]}
-            self._accept(held.message, "comes back empty|stays? with guest|had data")
+            self._accept(held.message, "comes back empty|does not get the present data|had data")
             self._may_leave_backups |= "new backups will not have" in held.message
             self._order(Approve(**self._head(), action=key))
             return
