@@ -8,6 +8,8 @@ from qlop.observer.cluster import crash_watch
 from qlop.ports import ErrorKind, PortError
 from tests.controller.adopted_site import FIRST, AdoptedSite
 
+pytestmark = pytest.mark.slow  # runs a simulated site
+
 LIST = "/nodes/{node}/qemu"
 
 

@@ -8,6 +8,8 @@ from qlop.ports import Method, PveCall
 from tests import virtual_time
 from tests.monitoring.small_site import DB, WEB, small_site
 
+pytestmark = pytest.mark.slow  # runs a simulated site
+
 
 @pytest.mark.parametrize(
     ("name", "vmid", "slot", "node"), [("web", WEB, "rootfs", "pve2"), ("db", DB, "scsi0", "pve1")]

@@ -21,6 +21,8 @@ from tests.scenarios import setup_token
 from tests.simulated.prober import SimProber
 from tests.virtual_time import BEGAN
 
+pytestmark = pytest.mark.slow  # runs a simulated site
+
 SERVICES = {
     "app": "dependsOn: [db], startup: {order: 1}, health: [{tcp: {port: 80}}]",
     "db": "startup: {order: 9}",

@@ -43,10 +43,8 @@ def test_every_action_with_a_task_has_a_case():
 def _cases():
     for case in CASES:
         for fate in FATES:
-            group = f"{case.id} {fate == 'returns'}"
-            yield pytest.param(
-                case, fate, id=f"{case.id}-{fate}", marks=pytest.mark.alternative(group)
-            )
+            marks = pytest.mark.alternative(case.id)
+            yield pytest.param(case, fate, id=f"{case.id}-{fate}", marks=marks)
 
 
 @pytest.mark.parametrize(("case", "fate"), [*_cases()])

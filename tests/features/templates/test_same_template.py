@@ -2,7 +2,11 @@
 
 import asyncio
 
+import pytest
+
 from tests.features.templates.site import BASE, CHANGED, SINGLE, on_site
+
+pytestmark = pytest.mark.slow  # runs a simulated site
 
 FOLDER = "https://mirror.example/debian"
 MIRROR = f"{{url: '{FOLDER}/debian-13-generic-amd64.qcow2', checksum: '{FOLDER}/SHA256SUMS'}}"

@@ -16,6 +16,8 @@ from tests.features.images.site import APPLIANCE, OCI, Site, manifests
 from tests.simulated.api import InProcessApi
 from tests.virtual_time import VirtualClock
 
+pytestmark = pytest.mark.slow  # runs a simulated site
+
 READER = f"ci@pve!ci={served.SECRET}"
 IMAGE = {"APP_VERSION": "1", "PATH": "/usr/local/bin:/usr/bin:/bin"}
 TYPED = {

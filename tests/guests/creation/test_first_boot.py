@@ -104,8 +104,10 @@ def test_plan_during_the_first_boot_shows_the_rest():
     assert "the user data has succeeded" in [one.reason for one in later.actions]
 
 
+LATE = {"sent", "dispatched", "ended"}
+"""At these moments PVE has the request already."""
 KILLS = [
-    (at, verb, moment)
+    pytest.param(at, verb, moment, marks=pytest.mark.alternative(f"{at} {verb} {moment in LATE}"))
     for at, verb in [
         *((0, "add"), (9.25, "configure"), (0, "start")),
         *((60, "start"), (60, "configure"), (60, "remove"), (105, "start")),

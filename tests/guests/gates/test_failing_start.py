@@ -27,7 +27,7 @@ async def _restart(site):
             {
                 "sim": "root pve1 qm create 500 --hostpci0 mapping=gpu --hostpci1 mapping=gpu --start 1"
             },
-            "for guest 500",
+            "taken by guest 500",
         ),
     ],
 )

@@ -15,6 +15,8 @@ from tests import builders as b
 from tests.features.dumps.plan.test_small import history
 from tests.features.dumps.run.test_runner import ACCESS, DUMP, Site, ordered_site
 
+pytestmark = pytest.mark.slow  # runs a simulated site
+
 DONE = DumpTask(doing="", has_ended=True, note="The old database lis is kept as qlop_old.")
 
 

@@ -5,6 +5,8 @@ import pytest
 from tests.laws.availability.promise_site import Case, play
 from tests.simulated.api import InProcessApi
 
+pytestmark = pytest.mark.slow  # runs a simulated site
+
 
 @pytest.mark.parametrize(
     ("storage", "name", "text"),
