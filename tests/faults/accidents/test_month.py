@@ -16,8 +16,11 @@ from tests.faults.accidents.month_record import MonthRecord
 
 @pytest.mark.slow  # some hundred cycles an hour; ``python -m`` simulates the whole month
 @pytest.mark.timeout(300)
-def test_two_days_with_all_faults_are_better_with_qlop() -> None:
-    with_qlop, without = (month.simulate(days=2, seed=1, with_qlop=one) for one in (True, False))
+def test_day_with_all_faults_is_better_with_qlop(sample) -> None:
+    days = 2 if sample.seed is None else 1  # Each fault happens at least once in both.
+    with_qlop, without = (
+        month.simulate(days=days, seed=1, with_qlop=one) for one in (True, False)
+    )
     text = month.report(with_qlop, without)
 
     assert with_qlop.harm == (), text

@@ -56,6 +56,8 @@ EDITS = {
     "start-first": (VM | CHECK | START_FIRST, VM | CHECK | START_FIRST | Q35),
     "start-first-to-vm": (CONTAINER, VM | CHECK | START_FIRST),
 }
+ALIKE = {"bios": "machine", "unprivileged": "archive", "tag": "archive", "to-container": "to-vm"}
+"""Causes whose replacements take nearly the same steps. A run tries one cause of each group."""
 
 
 @cache
@@ -164,7 +166,8 @@ async def revert_after(cause: str, records: int, *, loses_journal: bool) -> bool
 @pytest.mark.timeout(180)
 @pytest.mark.parametrize("journal", ["kept", "lost"])
 @pytest.mark.parametrize(
-    "cause", [pytest.param(one, marks=pytest.mark.alternative(one)) for one in EDITS]
+    "cause",
+    [pytest.param(one, marks=pytest.mark.alternative(ALIKE.get(one, one))) for one in EDITS],
 )
 def test_revert_after_each_record_cancels_the_replacement(cause: str, journal: str) -> None:
     results = []
