@@ -238,9 +238,9 @@ def _undeleted(orphan: _Orphan, order: Undelete) -> Proposal:
     return Proposal(
         held=Held(
             reason=Hold.ORPHANED,
-            message=f"The guest was {orphan.why}. {order.by} cancelled its deletion, so it"
-            f" is kept until {utc_text(order.until)}.",
-            remedy="To keep it longer, put its manifest back before that time.",
+            message=f"The guest was {orphan.why}. {order.by} has cancelled its deletion until"
+            f" {utc_text(order.until)}. After that time, qlop treats it as removed again.",
+            remedy="To keep the guest, put its manifest back before that time.",
             until=order.until,
         )
     )

@@ -184,7 +184,7 @@ class _Keeper:
                 return
             state = f"differs from {self._live.name} in {', '.join(sorted(affected))}"
         raise _RefusedError(
-            f"The replicas of {before.service} share one manifest, and {before.name} {state}. To"
+            f"All guests of the service {before.service} have one manifest, but {before.name} {state}. To"
             f" give all of them these values: `qlop import {self._live.name} --all-replicas`."
         )
 

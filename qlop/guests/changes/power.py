@@ -37,7 +37,8 @@ _RECOVERED_HA_STATES = frozenset(
 
 PAUSED = Held(
     reason=Hold.INTERRUPTION_NEEDED,
-    message="The guest is paused, should be stopped. PVE can't shut down a paused VM.",
+    message="The manifest says that the guest is stopped, but the guest is paused. PVE can't shut"
+    " down a paused VM.",
     remedy="Resume or stop it by hand, or set spec.shutdown.thenStop: true.",
 )
 """See ``vm_shutdown`` in PVE/API2/Qemu.pm. qlop then asks for a forced stop."""

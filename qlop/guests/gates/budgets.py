@@ -194,11 +194,10 @@ def _exceeded_budget(
         return held
     on_node = down.nodes.get(node, set()) - itself
     if budget.node is not None and len(on_node) >= budget.node:
-        return _policy_hold(f"on {node}", on_node, f"policy.budget.node is {budget.node}")
+        return _budget_hold(on_node, f"on {node}", "policy.budget.node", budget.node)
     in_cluster = down.all - itself
     if budget.cluster is not None and len(in_cluster) >= budget.cluster:
-        limit = f"policy.budget.cluster is {budget.cluster}"
-        return _policy_hold("in the cluster", in_cluster, limit)
+        return _budget_hold(in_cluster, "of the cluster", "policy.budget.cluster", budget.cluster)
     return None
 
 
@@ -255,24 +254,16 @@ def _service_hold(service: ServiceName, down: set[GuestName], limit: int) -> Hel
             remedy="Make the change by hand at a suitable time, or raise maxUnavailable.",
             is_stuck=True,
         )
-    return Held(
-        reason=Hold.BUDGET,
-        message=f"Waiting, because {', '.join(sorted(down))} {_are(down)} down or being changed, and"
-        f" maxUnavailable of {service} is {limit}.",
-        remedy="No action needed: the change continues when these guests run again.",
-        waits_for=tuple(sorted(down)),
-    )
+    return _budget_hold(down, f"of {service}", "maxUnavailable", limit)
 
 
-def _are(guests: set[GuestName]) -> str:
-    return "are" if len(guests) > 1 else "is"
-
-
-def _policy_hold(where: str, down: set[GuestName], limit: str) -> Held:
+def _budget_hold(down: set[GuestName], where: str, key: str, limit: int) -> Held:
     names = ", ".join(sorted(down)[:5]) + (" and others" if len(down) > 5 else "")
+    are, guests = "are" if len(down) > 1 else "is", "guest" if limit == 1 else "guests"
     return Held(
         reason=Hold.BUDGET,
-        message=f"Waiting, because {names} {where} {_are(down)} down or being changed, and {limit}.",
+        message=f"Waiting, because {names} {are} down or being changed, and only {limit} {guests}"
+        f" {where} may be down at a time ({key}).",
         remedy="No action needed: the change continues when these guests run again.",
         waits_for=tuple(sorted(down)),
     )

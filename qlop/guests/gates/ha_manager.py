@@ -70,7 +70,7 @@ def _reason_to_release(planned: ProposedAction) -> str:
     stays_off &= verb_of(action) not in {Verb.START, Verb.MIGRATE}
     mark = expected.mark if expected is not None else None
     if (is_shutdown or stays_off) and mark is not None and mark.next_build:
-        return "the guest is being replaced, and must not start again"
+        return "a new guest takes its place, and PVE HA must not start the old one again"
     if isinstance(action, RollbackSnapshot):
         return "PVE HA must not start the guest while its disks are rolled back"
     if isinstance(action, ShutdownGuest) and not action.force_stop:

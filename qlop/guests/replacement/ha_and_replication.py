@@ -6,6 +6,7 @@ For the others, the hold has the commands.
 
 import shlex
 from collections.abc import Iterator, Sequence
+from typing import NamedTuple
 
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.changes.power import ha_id
@@ -17,6 +18,13 @@ from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.questions import Questions
 from qlop.model.reading import Known
 from qlop.model.verdict import Converged, Held, Hold
+
+
+class _Gap(NamedTuple):
+    """What a guest lacks, and the steps that a person must take. Empty steps are left out."""
+
+    message: str
+    steps: tuple[str, ...]
 
 
 def hold_unprotected(builder: PlanBuilder) -> None:
@@ -32,18 +40,21 @@ def hold_unprotected(builder: PlanBuilder) -> None:
         known = builder.source.history.last_known.get(guest.vmid) if order else None
         declared = builder.source.desired.services[want.service].survive
         in_other_ha = [one for one in olds if not ha.is_own(builder, one)]
-        holds = [
+        gaps = [
             *_ha(builder, want, guest, in_other_ha, None if declared and declared.ha else known),
             *_replication(
                 builder, guest, olds, None if declared and declared.replication else known
             ),
         ]
-        if holds and isinstance(builder.verdicts[want.name].verdict, Converged):
-            remedies = [held.remedy for held in holds]
+        if gaps and isinstance(builder.verdicts[want.name].verdict, Converged):
+            steps = [step for gap in gaps for step in gap.steps if step]
+            if len(steps) > 1:
+                steps = [f"({number}) {step}" for number, step in enumerate(steps, 1)]
             if order is not None and not olds:
-                remedies.append(f"To go on without this: `qlop revoke {order.id}`.")
-            message = " ".join(held.message for held in holds)
-            builder.hold(want.name, _unprotected(message, " ".join(remedies)))
+                steps.append(f"To go on without this: `qlop revoke {order.id}`.")
+            message = " ".join(gap.message for gap in gaps)
+            held = Held(reason=Hold.REPLACEMENT, message=message, remedy=" ".join(steps))
+            builder.hold(want.name, held)
 
 
 def _ha(
@@ -52,7 +63,7 @@ def _ha(
     guest: ObservedGuest,
     olds: Sequence[ObservedGuest],
     known: KnownGuest | None,
-) -> Iterator[Held]:
+) -> Iterator[_Gap]:
     """Yield what the guest lacks in PVE HA. ``known`` is from before its restore."""
     old = next((ha_id(one) for one in reversed(olds) if one.ha_state), None)
     if old is None and (known is None or not known.is_in_ha):
@@ -71,26 +82,28 @@ def _ha(
         for rule in rules or ()
         if old in rule.resources or (rule.name in had and new not in rule.resources)
     ]
-    run = f"Run on a node: `{' && '.join(commands)}`. " if commands else ""
+    run = f"Put {new} into PVE HA, on a node: `{' && '.join(commands)}`." if commands else ""
     if old is not None:
-        unread = "" if rules is not None else f" On PVE 9, also add {new} to its rules."
-        yield _unprotected(
-            f"PVE HA still has {old}, but guest {guest.vmid} is in use.",
-            f"{run}`ha-manager config` shows the options of {old}, such as its group on PVE 8."
-            f" Give them to {new} with `ha-manager set`.{unread} Then remove the old guest from HA:"
-            f" `ha-manager remove {old}`.",
+        yield _Gap(
+            f"The guest has the new VMID {guest.vmid}, but PVE HA still manages the old {old}.",
+            (
+                run,
+                f"If `ha-manager config` shows a group or other options for {old}, give them to"
+                f" {new} with `ha-manager set`.",
+                "" if rules is not None else f"On PVE 9, add {new} to the rules of {old}.",
+                f"Remove the old guest from PVE HA: `ha-manager remove {old}`.",
+            ),
         )
     elif commands:
         lacks = "is not in all its rules" if guest.ha_state else "is not"
-        unread = "" if had else f"If the guest had an HA group or rules, add {new} to them."
-        yield _unprotected(
+        yield _Gap(
             f"The guest was in PVE HA before the restore, but guest {guest.vmid} {lacks}.",
-            f"{run}{unread}".strip(),
+            (run, "" if had else f"If the guest had an HA group or rules, add {new} to them."),
         )
     for name in sorted({*had} - {rule.name for rule in rules}) if rules is not None else ():
-        yield _unprotected(
+        yield _Gap(
             f"PVE has deleted the HA rule {name}, which had only this guest.",
-            f"Create rule {name} again for {new}: Datacenter > HA > Affinity Rules.",
+            (f"Create rule {name} again for {new}: Datacenter > HA > Affinity Rules.",),
         )
 
 
@@ -99,7 +112,7 @@ def _replication(
     guest: ObservedGuest,
     olds: Sequence[ObservedGuest],
     known: KnownGuest | None,
-) -> Iterator[Held]:
+) -> Iterator[_Gap]:
     had = known.replications if known is not None else ()
     builder.ask(Questions(replication=bool(olds or had)))
     found = builder.source.observed.replication
@@ -111,8 +124,9 @@ def _replication(
         (
             old.node if job.target == guest.node else job.target,
             job.schedule,
-            f"Guest {old.vmid} is replicated to {job.target}, but guest {guest.vmid} is in use.",
-            f" To end the old job: `pvesr delete {job.id}`.",
+            f"PVE replicates only the old guest {old.vmid} to {job.target}, and not the new guest"
+            f" {guest.vmid}.",
+            f"Delete the job of the old guest: `pvesr delete {job.id}`.",
         )
         for old in olds
         for job in found.value.get(old.vmid, ())
@@ -128,12 +142,5 @@ def _replication(
     for target, schedule, message, rest in wanted:
         if target not in covered:
             covered.add(target)
-            yield _unprotected(
-                message,
-                f"Run on {guest.node}: `pvesr create-local-job {next(free)} {target} --schedule"
-                f" {shlex.quote(schedule)}`.{rest}",
-            )
-
-
-def _unprotected(message: str, remedy: str) -> Held:
-    return Held(reason=Hold.REPLACEMENT, message=message, remedy=remedy)
+            add = f"pvesr create-local-job {next(free)} {target} --schedule {shlex.quote(schedule)}"
+            yield _Gap(message, (f"Replicate guest {guest.vmid}, on {guest.node}: `{add}`.", rest))

@@ -214,17 +214,20 @@ def await_recovery(
         builder.replan_at(began + SETTLE)
     elif condition is Condition.HEALTHY or want.power is not Power.RUNNING:
         judge(builder, want, trial, TrialResult.RESTORED, trial.bad.reason)
-        return verifying("The change was undone, and the guest is healthy again.", _ENDED)
+        return verifying("qlop has undone its last change, and the guest is healthy again.", _ENDED)
     elif now >= began + service.rollback.watch:
         judge(builder, want, trial, TrialResult.LOST, f"{trial.bad.reason}; after that: {why}")
         return verifying(
-            sentence(f"The change was undone, but the guest is still not healthy: {why}"),
+            sentence(f"qlop has undone its last change, but the guest is still not healthy: {why}"),
             "The rollback has ended without success. Look for the cause in the console of the"
             " guest.",
         )
     builder.replan_at(began + service.rollback.watch)
     if condition is Condition.HEALTHY:
-        return verifying("The change was undone. The guest is checked again in a few seconds.")
+        return verifying(
+            "qlop has undone its last change, because the guest was not healthy with it. qlop"
+            " checks the guest again in a few seconds."
+        )
     return verifying(
         sentence(
             "qlop has undone its last change, because the guest was not healthy with it. Waiting"

@@ -95,7 +95,8 @@ def test_hold_names_the_guests_that_are_down() -> None:
 
     assert planning.held(plan, "web-1").reason is Hold.BUDGET
     assert planning.held(plan, "web-1").message == (
-        "Waiting, because web-3 is down or being changed, and maxUnavailable of web is 1."
+        "Waiting, because web-3 is down or being changed, and only 1 guest of web may be down at a"
+        " time (maxUnavailable)."
     )
 
 
@@ -325,7 +326,8 @@ def test_stopped_guest_of_another_service_uses_the_budget_of_the_cluster() -> No
     plan = planning.plan_of(wants, b.observed(needs_reboot(1), needs_reboot(2), down))
 
     assert planning.held(plan, "web-1").message == (
-        "Waiting, because db in the cluster is down or being changed, and policy.budget.cluster is 1."
+        "Waiting, because db is down or being changed, and only 1 guest of the cluster may be down"
+        " at a time (policy.budget.cluster)."
     )
 
 

@@ -259,7 +259,7 @@ def _require_wanted(edited: dict[int, facts.Facts], site: Site) -> None:
             _require(is_met, f"the manifest has {fact}={value}, and people have made {have!r}")
 
 
-REFUSALS = "would be invalid|share one manifest"
+REFUSALS = "would be invalid|have one manifest"
 """PVE accepts some values that manifests refuse, and replicas may end with different values."""
 
 

@@ -1,5 +1,7 @@
 """After an accident or a restore, the guest in use is backed up, and the last good backups stay."""
 
+import re
+
 import pytest
 
 from tests.laws.recovery.clinic import BACKUP, SWAP, UNDO, Clinic, vm
@@ -197,3 +199,16 @@ def test_doubt_about_a_new_disk_does_not_keep_a_crashed_guest_off(tmp_path):
     assert "the backups on nas" in site.qlop("apply", 3)
     assert site.in_use() == ["saved"]
     assert "scsi2" not in site.guests()[0].config
+
+
+def test_printed_policy_plans_the_deletion_of_the_replaced_guest_only(tmp_path):
+    site = Clinic(tmp_path)
+    site.days("good", "bad"), site.qlop(f"{SWAP} --at yesterday"), site.wait(300)
+    (advised,) = re.findall("`(prune: .*?)`", site.qlop("apply", None))
+
+    site.edit("  interval: 30s\n", f"  interval: 30s\n  policy: {{{advised}}}\n")
+    site.qlop("apply")
+
+    assert "will be destroyed with its disks" in site.qlop("explain db@10000", None)
+    assert "destroyed" not in site.qlop("explain db", None).partition("History")[0]
+    assert site.in_use() == ["good"]

@@ -55,7 +55,7 @@ def token(
     directory = options.path_of("web.tokens", config, overrides) or paths.TOKENS
     if name.lower() in _VERBS:
         raise CommandError(
-            f"`qlop token` only creates a token, and {name} is not the name of a person",
+            f"`qlop token NAME` creates a token for the person NAME. It has no command `{name}`",
             f"To list the tokens: ls {directory}\nTo withdraw one, delete its file there.",
         )
     text = secrets.token_hex(TOKEN_BYTES)

@@ -108,7 +108,7 @@ def _is_approved(builder: PlanBuilder, move: Move, node: NodeName) -> bool:
 
 def _plan(builder: PlanBuilder, move: Move, target: NodeName) -> None:
     reason = (
-        f"the drain of {move.drain} has ended"
+        f"it returns to {move.drain}, which is no longer drained for maintenance"
         if move.is_return
         else f"node {move.drain} is being drained"
     )

@@ -80,7 +80,11 @@ def status_of(
     ]
     if loose:
         text = f"The firewall of these guests is off, or its first rule is not {group}: {', '.join(loose)}."
-        off.append((text, "qlop corrects this when it may change these guests."))
+        remedy = (
+            "qlop corrects this by itself, unless these guests are suspended or wait for something"
+            " else. `qlop status` shows what they wait for."
+        )
+        off.append((text, remedy))
     paths, gaps = probe_paths.choose(builder, service, approved)
     is_written = security_group.new_content(group, approved, found) is None
     if approved.balancer is not None and (found.version or Version()).is_enforced:

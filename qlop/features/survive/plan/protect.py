@@ -381,8 +381,8 @@ class GuestProtection:
             if job is not None and job.state.awaits_first_copy:
                 self._builder.replan_at(self._builder.source.now + FIRST_COPY_PERIOD)
             return waiting(
-                f"Waiting for the first complete copy of the disks to {node}. Until"
-                " then, the guest could not run there."
+                f"Waiting until PVE has replicated the disks to {node} for the first time. Until"
+                f" then, {node} can't take over the guest if the node of the guest dies."
             )
         return None
 

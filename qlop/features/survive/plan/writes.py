@@ -129,7 +129,10 @@ def send(builder: PlanBuilder, *steps: PlannedObject) -> Held:
         builder.add_object_action(step)
     is_retry = ha_objects.RUN_ON in first.action.options
     what = f"run {first.action.about.title} again" if is_retry else infinitive(first.id)
-    message = f"The next step is to {what}, because {first.reason}."
+    message = (
+        "qlop sets up PVE HA and replication as the manifest says. The next step is to"
+        f" {what}, because {first.reason}."
+    )
     return Held(reason=Hold.IN_FLIGHT, message=message, remedy="No action needed.")
 
 
