@@ -10,6 +10,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, replace
 from pathlib import Path
 from types import SimpleNamespace
+from zoneinfo import ZoneInfo
 
 import pytest
 
@@ -190,6 +191,19 @@ def test_small_dump_is_restored_only_by_its_time(nas: Nas) -> None:
 
     times = refusal.value.remedy.split('"')[1::2]
     assert [str(restored(nas, at))[:10] for at in times] == ["2026-12-19", "2026-12-18"]
+
+
+@pytest.mark.parametrize(
+    ("typed", "second"),
+    [("10:00:00", "00"), ("10:00:39", "00"), ("10:00", "40"), ("10:00+00:00", "40")],
+)
+def test_time_with_seconds_does_not_mean_its_whole_minute(monkeypatch, typed, second) -> None:
+    dumps = [{"began_at": f"2026-12-19T10:00:{one}+00:00"} for one in ("00", "40")]
+    monkeypatch.setattr(restore_dump.dump_tasks, "dumps_of", lambda *_: (dumps, ZoneInfo("UTC")))
+
+    chosen, _, _ = restore_dump.chosen_dump(DUMP.name, Path(), f"2026-12-19 {typed}")
+
+    assert chosen["began_at"] == f"2026-12-19T10:00:{second}+00:00"
 
 
 def test_intact_database_is_restored_from_a_dump_with_a_small_one(nas: Nas) -> None:

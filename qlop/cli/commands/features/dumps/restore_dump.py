@@ -1,5 +1,6 @@
 """``qlop restore-dump NAME``: restore databases from a dump into a guest."""
 
+import re
 import sys
 from collections.abc import Mapping, Sequence
 from datetime import datetime, timedelta
@@ -219,7 +220,7 @@ def chosen_dump(
     A dump in which a wanted database is small needs ``at``.
     """
     dumps, zone = dump_tasks.dumps_of(name, socket)
-    chosen = _chosen(dumps, None if at is None else _time(at, zone), zone)
+    chosen = _chosen(dumps, at, zone)
 
     def option(dump: Mapping[str, Plain]) -> str:
         return f'--at "{local_text(_began_at(dump), zone.key)}"'
@@ -259,17 +260,21 @@ def _began_at(dump: Mapping[str, Plain]) -> datetime:
 
 
 def _chosen(
-    dumps: Sequence[Mapping[str, Plain]], at: datetime | None, zone: ZoneInfo
+    dumps: Sequence[Mapping[str, Plain]], typed: str | None, zone: ZoneInfo
 ) -> Mapping[str, Plain]:
-    """Return the newest verified dump, or the newest one of the minute ``at`` or before.
+    """Return the newest verified dump, or the newest one of the time ``typed`` or before.
+
+    A time without seconds means the whole minute.
 
     Raises:
         CommandError: if there is none.
     """
-    if at is None:
+    if typed is None:
         good = [one for one in dumps if one.get("verified")]
         return (good or [one for one in dumps if one.get("restorable")] or dumps)[-1]
-    end = at + (timedelta(seconds=1) if at.second else timedelta(minutes=1))
+    at = _time(typed, zone)
+    has_seconds = at.second or re.search(r"\d:\d\d:\d\d", typed)
+    end = at + (timedelta(seconds=1) if has_seconds else timedelta(minutes=1))
     older = [one for one in dumps if _began_at(one) < end]
     if not older:
         raise CommandError(f"There is no dump from {local_text(at, zone.key)} or before.")
