@@ -88,8 +88,7 @@ def _ha(
             f"The guest has the new VMID {guest.vmid}, but PVE HA still manages the old {old}.",
             (
                 run,
-                f"If `ha-manager config` shows a group or other options for {old}, give them to"
-                f" {new} with `ha-manager set`.",
+                f"Give {new} the options of {old} (`ha-manager config`) with `ha-manager set`.",
                 "" if rules is not None else f"On PVE 9, add {new} to the rules of {old}.",
                 f"Remove the old guest from PVE HA: `ha-manager remove {old}`.",
             ),
@@ -124,8 +123,7 @@ def _replication(
         (
             old.node if job.target == guest.node else job.target,
             job.schedule,
-            f"PVE replicates only the old guest {old.vmid} to {job.target}, and not the new guest"
-            f" {guest.vmid}.",
+            f"PVE replicates the old guest {old.vmid} to {job.target}, but not the new {guest.vmid}.",
             f"Delete the job of the old guest: `pvesr delete {job.id}`.",
         )
         for old in olds
@@ -142,5 +140,7 @@ def _replication(
     for target, schedule, message, rest in wanted:
         if target not in covered:
             covered.add(target)
-            add = f"pvesr create-local-job {next(free)} {target} --schedule {shlex.quote(schedule)}"
+            add = (
+                f"pvesr create-local-job {next(free)} {target} --schedule {shlex.quote(schedule)}"
+            )
             yield _Gap(message, (f"Replicate guest {guest.vmid}, on {guest.node}: `{add}`.", rest))

@@ -214,11 +214,15 @@ def await_recovery(
         builder.replan_at(began + SETTLE)
     elif condition is Condition.HEALTHY or want.power is not Power.RUNNING:
         judge(builder, want, trial, TrialResult.RESTORED, trial.bad.reason)
-        return verifying("qlop has undone its last change, and the guest is healthy again.", _ENDED)
+        return verifying(
+            "qlop has undone its last change, and the guest is healthy again.", _ENDED
+        )
     elif now >= began + service.rollback.watch:
         judge(builder, want, trial, TrialResult.LOST, f"{trial.bad.reason}; after that: {why}")
         return verifying(
-            sentence(f"qlop has undone its last change, but the guest is still not healthy: {why}"),
+            sentence(
+                f"qlop has undone its last change, but the guest is still not healthy: {why}"
+            ),
             "The rollback has ended without success. Look for the cause in the console of the"
             " guest.",
         )

@@ -61,7 +61,10 @@ def test_memory_and_disk_are_named_and_one_approval_undoes_the_memory(site):
     status = site.qlop("status")
 
     assert f"by {PERSON}: memory 1GiB -> 2GiB; new disk scsi2, 50GiB" in status
-    assert "Keep it: `qlop import db`. Let qlop undo it: `qlop approve db` (needs a reboot)." in status
+    assert (
+        "Keep it: `qlop import db`. Let qlop undo it: `qlop approve db` (needs a reboot)."
+        in status
+    )
     site.follow(status, "approve db", "")
     site.qlop("apply")
     assert (guest(site).config["memory"], guest(site).pending) == ("1024", {})
