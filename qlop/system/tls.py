@@ -14,3 +14,11 @@ def client_context(ca_file: Path | None) -> ssl.SSLContext:
     if ca_file is not None:
         context.verify_flags &= ~ssl.VERIFY_X509_STRICT
     return context
+
+
+def unverified_context() -> ssl.SSLContext:
+    """Return a context that accepts any certificate. It does not read the CAs of the system."""
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.check_hostname = False
+    context.verify_mode = ssl.CERT_NONE
+    return context

@@ -16,6 +16,7 @@ from typing_extensions import override
 from qlop.model.guest.health import GOOD, Answer, HttpCheck, NetworkCheck, Reply, TcpCheck
 from qlop.ports import Prober
 from qlop.settings.connections import SimulatedNetworkSettings
+from qlop.system.tls import client_context, unverified_context
 
 _STATUS = re.compile(rb"HTTP/1\.\d ([1-9]\d\d)[ \r\n]")
 _CONTROL = re.compile(r"[\x00-\x08\x0a-\x1f\x7f]")
@@ -90,9 +91,8 @@ class NetworkProber(Prober):
 
     def _context(self, check: HttpCheck) -> ssl.SSLContext:
         if check.verify not in self._contexts:
-            context = self._contexts[check.verify] = ssl.create_default_context()
-            if not check.verify:
-                context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+            context = client_context(None) if check.verify else unverified_context()
+            self._contexts[check.verify] = context
         return self._contexts[check.verify]
 
 

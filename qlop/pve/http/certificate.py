@@ -12,6 +12,7 @@ from cryptography.x509.oid import ExtensionOID
 
 from qlop.pve.http import tls
 from qlop.settings.values import Address
+from qlop.system.tls import unverified_context
 
 TIMEOUT_S = 3.0
 
@@ -32,10 +33,7 @@ def fetch(server: Address) -> ServerCertificate:
     Raises:
         OSError: if the server does not answer, or has no TLS.
     """
-    context = ssl.create_default_context()
-    context.check_hostname = False
-    context.verify_mode = ssl.CERT_NONE
-    content = _handshake(server, context)
+    content = _handshake(server, unverified_context())
     found = x509.load_der_x509_certificate(content)
     return ServerCertificate(
         fingerprint=tls.fingerprint(content),

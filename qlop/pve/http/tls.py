@@ -14,7 +14,7 @@ from typing import Any
 
 from typing_extensions import override
 
-from qlop.system.tls import client_context
+from qlop.system.tls import client_context, unverified_context
 
 _EXPIRED = 10
 _NOT_YET_VALID = 9
@@ -38,13 +38,9 @@ def context_for(ca_file: Path | None, pins: tuple[str, ...]) -> ssl.SSLContext:
     Raises:
         OSError: if the CA file can't be read or contains no certificate.
     """
-    context = client_context(ca_file)
+    # Without a CA, the fingerprint is checked instead, after the handshake.
+    context = unverified_context() if ca_file is None and pins else client_context(ca_file)
     context.sslsocket_class = TimedSocket
-    if ca_file is None and pins:
-        context.check_hostname = False
-        context.verify_mode = (
-            ssl.CERT_NONE
-        )  # The fingerprint is checked instead, after the handshake.
     return context
 
 
