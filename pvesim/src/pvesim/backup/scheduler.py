@@ -34,7 +34,7 @@ def _look(world: World, route: Route) -> None:
     begin(world, route)
     for name, node in world.nodes.items():
         with world.seen_from(name):
-            if node.up and world.is_quorate():
+            if node.up and (world.jobs or world.job_states) and world.is_quorate():
                 _run_due(world, route, name)
 
 

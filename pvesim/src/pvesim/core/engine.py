@@ -8,7 +8,7 @@ import heapq
 import random
 from collections import deque
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager, nullcontext
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -74,6 +74,7 @@ _ATTRIBUTES_S = 1.0
 _REMEMBERED_S = 300.0
 """How long pmxcfs keeps the last status of a VMID (``rrd_entry_is_old`` in ``status.c``)."""
 
+_SAME_COPY = nullcontext()
 _TASKS_MAX = 20_000
 """Finished tasks that are kept. The oldest are deleted first."""
 
@@ -189,13 +190,13 @@ class World:
                 action()
         self.now = max(self.now, now)
 
-    @contextmanager
-    def seen_from(self, node: str) -> Iterator[None]:
+    def seen_from(self, node: str) -> AbstractContextManager[None]:
         """Use the copy of ``/etc/pve`` that ``node`` has."""
         wanted = node if node in self.isolated_at else ""
-        if wanted == self.viewer:
-            yield
-            return
+        return _SAME_COPY if wanted == self.viewer else self._other_copy(wanted)
+
+    @contextmanager
+    def _other_copy(self, wanted: str) -> Iterator[None]:
         before = self.viewer
         self._use_copy(wanted)
         try:
