@@ -37,8 +37,12 @@ def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool 
     name, is_unit = collection_path.name, config.getoption("tier", None) == UNIT
     if is_unit and name in NOT_UNIT and collection_path.parent.name == "tests":
         return True
-    if (is_unit or config.option.markexpr in _WITHOUT_REAL) and collection_path.match("test_*.py"):
+    if not collection_path.match("test_*.py"):
+        return None
+    if is_unit or config.option.markexpr in _WITHOUT_REAL:
         return bool(_ALL_REAL.search(collection_path.read_text(encoding="utf-8"))) or None
+    if config.option.markexpr == "real":
+        return "mark.real" not in collection_path.read_text(encoding="utf-8") or None
     return None
 
 

@@ -25,7 +25,6 @@ from pathlib import Path
 import pytest
 
 from pvesim import cluster_spec
-from pvesim.cluster import Cluster
 from pvesim.cluster_spec import ClusterSpec, NodeSpec, StorageSpec, Timing
 from pvesim.http import http
 from pvesim.http.server import SimServer
@@ -36,6 +35,7 @@ from pvesim.shell import programs as guest_programs
 from tests.accept import broken_qlop
 from tests.accept.tiny_system import TinySystems
 from tests.e2e import node_shell
+from tests.e2e.served import KeepingCluster
 from tests.sandbox.pacer import Pacer
 from tests.warm_start import programs
 
@@ -109,19 +109,18 @@ class Run:
         return json.loads((self.folder / "result.json").read_text())
 
 
-class _RecordingCluster(Cluster):
+class _RecordingCluster(KeepingCluster):
     def __init__(self, spec: ClusterSpec, now: float) -> None:
         super().__init__(spec, now=now)
         self.writes: list[SimRequest] = []
         self.after_call: Callable[[SimRequest], None] = lambda _: None
-        self.keeps_connections = False
 
     def handle(self, request: SimRequest, now: float) -> SimResponse:
         response = super().handle(request, now)
         if request.method != "GET":
             self.writes.append(request)
         self.after_call(request)
-        return replace(response, hops=()) if self.keeps_connections else response
+        return response
 
 
 @dataclass
@@ -306,8 +305,8 @@ def serving(
         runner.run(bench.server.start())
         stack.callback(lambda: runner.run(bench.server.stop()))
         additions = stack.enter_context(pytest.MonkeyPatch.context())
+        bench.cluster.keeps_connections = keeps_connections
         if keeps_connections:
-            bench.cluster.keeps_connections = True
             additions.setattr(http, "IDLE_S", 600)
         additions.setitem(guest_programs.ALL, "tiny", bench.tiny.program)
         connect = partial(guest_network.connect_simulated, bench.world, _OWN_ADDRESS)

@@ -1,21 +1,28 @@
 """Play every story, and compare its transcript with the accepted one."""
 
+from collections.abc import Iterator
+
 import pytest
 
 from tests.pve import compatibility
 from tests.scenarios import end_states, stage, stories, story
+from tests.scenarios.measured import MEASURED
 
 LINES_MAX = 150
 
 
-def _cases() -> list[object]:
-    return [
-        pytest.param(name, id=name, marks=[pytest.mark.slow] if story.is_slow(name) else [])
-        for name in story.names()
-    ]
+def _cases() -> Iterator[object]:
+    for name in story.names():
+        marks = [pytest.mark.slow] if story.is_slow(name) else []
+        marks += [] if name in MEASURED else [pytest.mark.unmeasured]
+        yield pytest.param(name, id=name, marks=marks)
 
 
-@pytest.mark.parametrize("name", _cases())
+def test_measured_stories_exist() -> None:
+    assert MEASURED - {*story.names()} == set()
+
+
+@pytest.mark.parametrize("name", [*_cases()])
 def test_story(name: str) -> None:
     told = story.read(name)
     played = stage.play(told)

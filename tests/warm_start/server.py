@@ -5,6 +5,7 @@ server.py DIRECTORY LISTENING_DESCRIPTOR MODULES...
 The first module with a ``main`` is the program.
 """
 
+import atexit
 import contextlib
 import ctypes
 import fcntl
@@ -26,6 +27,8 @@ def main() -> None:
     directory, descriptor, *modules = sys.argv[1:]
     if sys.stdin in select.select([int(descriptor), sys.stdin], [], [])[0]:
         os._exit(0)  # No test has needed this program.
+    codes: list[object] = []
+    atexit.register(_exit_at_once, codes)  # The first handler runs last.
     gc.disable()
     imported = [importlib.import_module(name) for name in modules]
     program = next(one for one in imported if hasattr(one, "main"))
@@ -44,7 +47,21 @@ def main() -> None:
             os._exit(0)
     _enter_network(descriptors.pop(0))
     _take_over(request, descriptors)
-    program.main()
+    try:
+        program.main()
+    except SystemExit as end:
+        codes.append(end.code or 0)
+        raise
+    codes.append(0)
+
+
+def _exit_at_once(codes: list[object]) -> None:
+    """End without taking the modules apart. That would copy all memory that the server shares."""
+    if codes and isinstance(codes[0], int):
+        with contextlib.suppress(OSError, ValueError):  # Python reports this in its usual way.
+            sys.stdout.flush()
+            sys.stderr.flush()
+            os._exit(codes[0])
 
 
 def _next_client(listener: socket.socket) -> socket.socket:
