@@ -141,6 +141,7 @@ def _replication(
         if target not in covered:
             covered.add(target)
             add = (
-                f"pvesr create-local-job {next(free)} {target} --schedule {shlex.quote(schedule)}"
+                f"Replicate guest {guest.vmid}, on {guest.node}: `pvesr create-local-job"
+                f" {next(free)} {target} --schedule {shlex.quote(schedule)}`."
             )
-            yield _Gap(message, (f"Replicate guest {guest.vmid}, on {guest.node}: `{add}`.", rest))
+            yield _Gap(message, (add, rest))

@@ -204,10 +204,10 @@ def test_doubt_about_a_new_disk_does_not_keep_a_crashed_guest_off(tmp_path):
 def test_printed_policy_plans_the_deletion_of_the_replaced_guest_only(tmp_path):
     site = Clinic(tmp_path)
     site.days("good", "bad"), site.qlop(f"{SWAP} --at yesterday"), site.days("new")
-    (advised,) = re.findall("`(prune: .*?)`", site.qlop("apply"))
+    (advised,) = re.findall("`(prune: .*?)`", site.qlop("apply", None))
 
     site.edit("  interval: 30s\n", f"  interval: 30s\n  policy: {{{advised}}}\n")
-    site.qlop("apply")
+    site.qlop("apply", None)
 
     assert "will be destroyed with its disks" in site.qlop("explain db@10000", None)
     assert "destroyed" not in site.qlop("explain db", None).partition("History")[0]
