@@ -231,8 +231,8 @@ def _add_disk(diff: ConfigDiff, kind: GuestKind, disk: DesiredDisk, have: GuestC
     elif disk.missing_key:
         diff.hold(
             Hold.UNSUPPORTED_CHANGE,
-            f"{slot} does not exist, and {disk.missing_key} is missing in the manifest.",
-            f"Add {disk.missing_key}: for {slot} to the manifest.",
+            f"{slot} would be a new disk, and its entry in the manifest has no {disk.missing_key}.",
+            f"Add the key {disk.missing_key} to the entry of {slot}.",
         )
     else:
         properties = dict(disk.properties)

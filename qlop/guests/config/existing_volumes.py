@@ -158,8 +158,10 @@ def _why_not_attachable(
         why = f"its name has the VMID of guest {owner}, and PVE would delete it with that guest"
         remedy = f"Move it in PVE (Disk Action, Reassign Owner) and write its size, or {_RENAME}."
     elif users:
-        why = f"guest {users[0]} has it too"
-        remedy = f"Remove it from guest {users[0]} in PVE, also from the unused disks."
+        why = f"guest {users[0]} still has it, and two guests on one volume would damage its data"
+        remedy = f"Detach it from guest {users[0]} in PVE, and remove it from the unused disks."
+        if owner is not None:  # See try_deallocate_drive in PVE/QemuServer.pm.
+            remedy += " PVE keeps the data, because the name of the volume has another VMID."
     elif leaving:
         why = (
             f"guest {leaving[0]} may still use it, because the removal of a disk is pending there"

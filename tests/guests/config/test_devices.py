@@ -247,7 +247,7 @@ def test_missing_disk_is_created(
             [],
             {},
             Hold.UNSUPPORTED_CHANGE,
-            "scsi1 does not exist, and storage is missing in the manifest.",
+            "scsi1 would be a new disk, and its entry in the manifest has no storage.",
             id="no-storage-in-the-manifest",
         ),
     ],

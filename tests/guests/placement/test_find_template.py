@@ -180,12 +180,12 @@ ADDRESS = {"ipconfig0": {"ip": "10.0.0.2/24"}}
     [
         pytest.param(
             b.desired_guest(disks=(replace(NEW_DISK, storage=None),)),
-            "scsi1 does not exist, and storage is missing in the manifest.",
+            "scsi1 would be a new disk, and its entry in the manifest has no storage.",
             id="new-disk-without-a-storage",
         ),
         pytest.param(
             b.desired_guest(disks=(replace(NEW_DISK, size_bytes=None),)),
-            "scsi1 does not exist, and size is missing in the manifest.",
+            "scsi1 would be a new disk, and its entry in the manifest has no size.",
             id="new-disk-without-a-size",
         ),
         pytest.param(

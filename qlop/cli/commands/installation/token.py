@@ -51,7 +51,7 @@ def token(
     without a token again, delete the directory of the tokens and restart qlop.
     """
     if tokens.NAME.fullmatch(name) is None:
-        raise typer.BadParameter(f"{name}: use letters, digits and . _ -")
+        raise typer.BadParameter(f"the name {name} may contain only letters, digits and . _ -")
     directory = options.path_of("web.tokens", config, overrides) or paths.TOKENS
     if name.lower() in _VERBS:
         raise CommandError(

@@ -111,7 +111,8 @@ def _later(builder: PlanBuilder, want: DesiredGuest) -> Held | Converged:
     asks = wanted is not None and wanted.ha is not None and protect.is_first(builder)
     note = f" qlop then asks for an approval {protect.FIRST}." if asks else ""
     return protect.waiting(
-        f"qlop protects the guest against a node failure after its creation.{note}"
+        f"The guest does not exist yet. When it does, qlop protects it against a node failure."
+        f"{note}"
     )
 
 

@@ -283,11 +283,15 @@ class GuestProtection:
         if step is not None or state not in {ha_objects.IGNORED, "disabled"}:
             return self._send(step)
         state_wanted = "stopped" if self._guest.power is Power.STOPPED else "started"
+        after = " qlop starts the guest itself, as its manifest says."
+        if self._guest.power is not Power.STOPPED or self._want.power is not Power.RUNNING:
+            after = ""
         return Held(
             reason=Hold.HA_MANAGED,
             message=f"Somebody set {resource.subject.title} to {state}. PVE HA does not recover"
             " the guest.",
-            remedy=f"Run on a node: `ha-manager set {resource.subject.name} --state {state_wanted}`.",
+            remedy="To give the guest back to PVE HA, run on a node: `ha-manager set"
+            f" {resource.subject.name} --state {state_wanted}`.{after}",
         )
 
     def _why_power_may_change(self) -> Held | None:
