@@ -230,3 +230,13 @@ def test_value_that_waits_for_its_reboot_is_not_called_changed(tmp_path):
     assert f"(memory 1GiB -> 2GiB); rebooted; {pending} (memory 2GiB -> 3GiB)" in site.qlop(
         "status"
     )
+
+
+@pytest.mark.slow(reason="runs commands against the simulated cluster")
+def test_revert_soon_after_a_creation_is_told(tmp_path):
+    site = Clinic(tmp_path, vm(more="changes: {impact: {reboot: do}},"))
+
+    site.edit("memory: 1GiB", "memory: 2GiB"), site.qlop("apply", None)
+    site.edit("memory: 2GiB", "memory: 1GiB"), site.qlop("apply", None)
+
+    assert "changed (memory 1GiB -> 2GiB; memory 2GiB -> 1GiB)" in site.qlop("status", None)

@@ -126,7 +126,10 @@ class DeedFold:
             self._unstarted.remove(name)
             return True
         is_step = verb in _SETTINGS or (verb is Verb.SHUTDOWN and name in self._unstarted)
-        return is_step and intended.fingerprint in {"", begun.fingerprint}
+        is_same = intended.fingerprint in {"", begun.fingerprint}
+        if not is_same and name not in self._unstarted:
+            del self._new[name]  # After a revert, actions have the first fingerprint again.
+        return is_step and is_same
 
     def watch(self, before: Watched | None, guest: Watched) -> None:
         """Note the changes by hand that are undone now, in the place of the action that did it."""
