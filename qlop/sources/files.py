@@ -115,8 +115,8 @@ def _load_once(root: Path) -> SourceTree:
             root,
             "manifests-missing",
             f"{root} does not exist",
-            "create the directory, or write the directory of your manifests into the settings"
-            " (qlop.yaml), as in `desired_state: /etc/qlop/desired-state`",
+            "correct the path, or create the directory; a path that you did not type comes from"
+            " the settings (qlop.yaml), as in `desired_state: /etc/qlop/desired-state`",
         )
     except NotADirectoryError:
         return refused(root, "manifests-missing", f"{root} is not a directory")

@@ -240,3 +240,12 @@ def test_revert_soon_after_a_creation_is_told(tmp_path):
     site.edit("memory: 2GiB", "memory: 1GiB"), site.qlop("apply", None)
 
     assert "changed (memory 1GiB -> 2GiB; memory 2GiB -> 1GiB)" in site.qlop("status", None)
+
+
+@pytest.mark.slow(reason="runs commands against the simulated cluster")
+def test_edit_without_impact_soon_after_a_creation_is_told(tmp_path):
+    site = Clinic(tmp_path, vm(more="onBoot: false,"))
+
+    site.edit("onBoot: false", "onBoot: true"), site.qlop("apply", None)
+
+    assert "created; changed (onBoot false -> true)" in site.qlop("status", None)

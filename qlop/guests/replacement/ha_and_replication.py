@@ -51,7 +51,10 @@ def hold_unprotected(builder: PlanBuilder) -> None:
             if len(steps) > 1:
                 steps = [f"({number}) {step}" for number, step in enumerate(steps, 1)]
             if order is not None and not olds:
-                steps.append(f"To go on without this: `qlop revoke {order.id}`.")
+                steps.append(
+                    "If the restored guest needs neither PVE HA nor replication any more, end"
+                    f" this hold instead: `qlop revoke {order.id}`."
+                )
             message = " ".join(gap.message for gap in gaps)
             held = Held(reason=Hold.REPLACEMENT, message=message, remedy=" ".join(steps))
             builder.hold(want.name, held)

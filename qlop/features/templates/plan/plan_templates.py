@@ -116,7 +116,8 @@ class TemplatePlan:
             verdict = builder.verdicts[subject].verdict
             if isinstance(verdict, Act):
                 message = f"qlop is working on a version of this template, in the VM {subject}."
-                holds.append(Held(reason=Hold.VERIFYING, message=message))
+                remedy = "No action needed. Do not change or stop this VM in PVE."
+                holds.append(Held(reason=Hold.VERIFYING, message=message, remedy=remedy))
             elif isinstance(verdict, Held):
                 holds.append(verdict)
             if not isinstance(verdict, Act) and subject not in builder.source.history.inflight:

@@ -13,6 +13,7 @@ from qlop.model.history.by_hand import HandState, Watched
 from qlop.model.history.deed import Deed
 from qlop.model.history.records import OURS, Finished, Intended, ObjectIntended, Outcome
 from qlop.model.history.trial import TrialRole
+from qlop.model.plan.change_text import DIFFERS
 
 SETUP_TIME = timedelta(hours=1)
 """For so long, the first settings of a new guest are part of its creation."""
@@ -125,11 +126,14 @@ class DeedFold:
         if verb is Verb.START and name in self._unstarted:
             self._unstarted.remove(name)
             return True
-        is_step = verb in _SETTINGS or (verb is Verb.SHUTDOWN and name in self._unstarted)
         is_same = intended.fingerprint in {"", begun.fingerprint}
-        if not is_same and name not in self._unstarted:
+        if name in self._unstarted:
+            return is_same and verb in _SETTINGS | {Verb.SHUTDOWN}
+        # A guest matches its manifest at its first start, so a later difference is an edit.
+        if not is_same or intended.reason.startswith(DIFFERS):
             del self._new[name]  # After a revert, actions have the first fingerprint again.
-        return is_step and is_same
+            return False
+        return verb in _SETTINGS
 
     def watch(self, before: Watched | None, guest: Watched) -> None:
         """Note the changes by hand that are undone now, in the place of the action that did it."""
