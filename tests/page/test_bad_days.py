@@ -1,4 +1,4 @@
-"""The page shows when qlop does not work, and shows hostile text as text."""
+"""The page shows when qlop does not work or a guest is at risk, and shows hostile text as text."""
 
 import re
 from dataclasses import replace
@@ -7,6 +7,7 @@ from datetime import timedelta
 import pytest
 from playwright.sync_api import Browser, Page, expect
 
+from qlop.model.features.survive import SurviveState, SurviveStatus
 from qlop.model.guest.guest import Power
 from qlop.model.verdict import Held, Hold
 from tests.page.browser import PHONE, visiting
@@ -83,6 +84,26 @@ def test_guests_of_a_dead_node_stand_above_their_own_remedy(browser: Browser) ->
         expect(visit.page.locator(".summary")).to_contain_text(
             re.compile(r"app\s*What to do: No action needed.*db\s*What to do: Bring the node back")
         )
+
+
+def test_guest_that_would_stay_down_needs_attention(browser: Browser) -> None:
+    (guest,) = QUIET.subjects
+    broken = SurviveStatus(
+        guest=guest.name,
+        service=guest.service,
+        node="pve1",
+        state=SurviveState.BROKEN,
+        reason="No node has room.",
+    )
+    said = f"If pve1 dies now, {guest.name} stays down. No node has room."
+    daemon = Obedient(seen=replace(VIEW, status=replace(QUIET, survive=(broken,))))
+
+    with serving(daemon) as url, visiting(browser, url) as visit:
+        expect(visit.page.get_by_text(said)).to_be_visible()
+        visit.page.locator("table").get_by_role("link", name=guest.name).click()
+        card = visit.page.get_by_role("region", name="If its node dies")
+        expect(card).to_contain_text("Not ready")
+        expect(card).to_contain_text(said)
 
 
 def test_all_problems_and_hostile_text_fit_a_phone(browser: Browser) -> None:

@@ -17,7 +17,6 @@ from tests.page import clinic
 from tests.page.browser import PHONE, visiting
 from tests.page.fixed_daemon import large_cluster, serving
 from tests.page.test_comparison import seen
-from tests.page.test_screenshots import save_screenshot
 from tests.web.views import Obedient
 
 pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.timeout(600)]  # runs a browser
@@ -29,7 +28,7 @@ def show(page, daemon, view, **status):
     page.evaluate("document.dispatchEvent(new Event('visibilitychange'))")
 
 
-def test_guest_is_shown_beside_its_manifest(browser, tmp_path):
+def test_guest_is_shown_beside_its_manifest(browser):
     options = {"memory": "6144", "cores": "2", "onboot": "1", "cipassword": "secret:admin@1"}
     want = b.desired_guest(
         options=options,
@@ -44,12 +43,12 @@ def test_guest_is_shown_beside_its_manifest(browser, tmp_path):
         expect(rows.first.get_by_role("cell")).to_contain_text(["vlan: 20", "vlan: 30", "Differs"])
         expect(rows.nth(1).get_by_role("cell")).to_contain_text(["6GiB", "4GiB", "Pending"])
         page.get_by_text("More settings").press("Enter")
-        save_screenshot(visit, tmp_path / "comparison.png")
+        visit.check_accessibility()
 
         page.get_by_role("button", name="Dark colors").click()
         page.get_by_role("button", name="Indonesia").click()
         page.set_viewport_size(PHONE["viewport"])
-        save_screenshot(visit, tmp_path / "phone-comparison.png")
+        visit.check_accessibility()
 
         show(page, daemon, seen(want, b.guest(config=Unknown("timeout"))))
         expect(page.get_by_text("Tidak terbaca", exact=True)).to_have_count(rows.count())
@@ -57,7 +56,7 @@ def test_guest_is_shown_beside_its_manifest(browser, tmp_path):
         expect(page.get_by_text("never by force")).to_be_visible()
 
 
-def test_order_of_guests_survives_new_data(browser, tmp_path):
+def test_order_of_guests_survives_new_data(browser):
     view = large_cluster()
     daemon = Obedient(seen=view)
     with serving(daemon) as url, visiting(browser, url) as visit:
@@ -79,10 +78,9 @@ def test_order_of_guests_survives_new_data(browser, tmp_path):
         page.get_by_label("Sort by").select_option(label="Memory, descending")
         page.reload()
         expect(names).to_have_text(["app-0001", "app-0002", "app-0000"])
-        guests.screenshot(path=tmp_path / "phone-guests.png")
 
 
-def test_filter_of_events_survives_new_data(browser, tmp_path):
+def test_filter_of_events_survives_new_data(browser):
     view = clinic.view()
     (lost,) = view.events
     started = replace(lost, kind=EventKind.ACTION_STARTED, subject="lab-1", message="start lab-1")
@@ -92,7 +90,7 @@ def test_filter_of_events_survives_new_data(browser, tmp_path):
         page, kinds = visit.page, visit.page.locator(".events .badge")
         page.get_by_label("Only problems").check()
         expect(kinds).to_have_text(["failed", "node offline"])
-        save_screenshot(visit, tmp_path / "phone-events.png")
+        visit.check_accessibility()
         page.get_by_role("searchbox").fill("LAB")
         expect(kinds).to_have_text(["failed"])
         page.get_by_label("Kind").select_option("failed")

@@ -24,7 +24,6 @@ from tests.page import clinic
 from tests.page.browser import PHONE, visiting
 from tests.page.fixed_daemon import large_cluster, serving
 from tests.page.test_browsing import show
-from tests.page.test_screenshots import save_screenshot
 from tests.page.test_services import situation
 from tests.web.views import Obedient
 
@@ -109,7 +108,7 @@ def test_overview_answers_the_four_questions(browser, tmp_path):
         expect(billing.locator(".why")).to_be_empty()
         expect(waiting.locator(".badge:not(.warn)")).to_have_text("Waits")
         expect(gate.locator(".badge.warn")).to_have_text("Needs you")
-        save_screenshot(visit, tmp_path / "monday.png")
+        visit.check_accessibility()
 
         waits.get_by_role("button", name="End order: lab-db").press("Enter")
         page.keyboard.type("finished\n")
@@ -118,7 +117,7 @@ def test_overview_answers_the_four_questions(browser, tmp_path):
 
         page.get_by_role("button", name="Indonesia").click()
         page.set_viewport_size(PHONE["viewport"])
-        save_screenshot(visit, tmp_path / "phone-monday.png")
+        visit.check_accessibility()
         page.get_by_role("button", name="English").click()
 
         show(page, daemon, clinic.view())

@@ -54,7 +54,7 @@ def test_page_follows_a_day_without_a_reload(
         declare(hospital.site, simrs=6)
         expect(page.get_by_role("button", name="Approve now: simrs")).to_be_visible()
         page.get_by_role("button", name="Dark colors").click()
-        save_screenshot(visit, tmp_path / "dark.png")
+        visit.check_accessibility()
         page.get_by_role("button", name="Dark colors").click()
 
         page.locator("table").get_by_role("link", name="simrs", exact=True).click()
@@ -66,7 +66,7 @@ def test_page_follows_a_day_without_a_reload(
         expect(page.get_by_role("row", name="memory")).to_contain_text("4GiB")
         expect(page.get_by_role("cell", name="Pending")).to_have_count(1)
         expect(page.get_by_role("cell", name="Differs")).to_have_count(0)
-        save_screenshot(visit, tmp_path / "guest.png")
+        visit.check_accessibility()
 
         hospital.site.do("node pve3 down")
         hospital.site.do(f"guest {VMIDS['pharmacy']} hang")
@@ -86,7 +86,7 @@ def test_page_follows_a_day_without_a_reload(
             save_screenshot(phone, images / "page-phone.png", height=844)
             phone.page.locator("table").get_by_role("link", name="simrs", exact=True).tap()
             expect(phone.page.locator("canvas")).to_have_count(3)
-            save_screenshot(phone, tmp_path / "phone-guest.png")
+            phone.check_accessibility()
 
         visit.may_fail_to_load = True
         hospital.daemon.kill()
@@ -94,7 +94,7 @@ def test_page_follows_a_day_without_a_reload(
         expect(page.get_by_role("cell", name="Unknown", exact=True)).to_have_count(12)
         expect(page.get_by_text("Online", exact=True)).to_have_count(0)
         expect(page.get_by_role("button", name="Approve now: simrs")).to_be_disabled()
-        save_screenshot(visit, tmp_path / "gone.png")
+        visit.check_accessibility()
 
 
 def test_service_is_shown_with_its_uptime_and_an_approval(
@@ -108,7 +108,7 @@ def test_service_is_shown_with_its_uptime_and_an_approval(
         visit.sign_in("act")
         page.get_by_role("link", name="Services").click()
         expect(page.get_by_role("listitem")).to_have_count(4)
-        save_screenshot(visit, tmp_path / "services.png")
+        visit.check_accessibility()
         page.get_by_role("searchbox").fill("example.org")
         expect(page.get_by_role("listitem")).to_have_count(1)
         page.get_by_role("link", name="lab", exact=True).click()
@@ -133,19 +133,19 @@ def test_service_is_shown_with_its_uptime_and_an_approval(
 
         page.get_by_role("button", name="Indonesia").click()
         page.set_viewport_size(PHONE["viewport"])
-        save_screenshot(visit, tmp_path / "phone-service.png")
+        visit.check_accessibility()
         page.get_by_role("link", name="Layanan").click()
         expect(page.get_by_role("searchbox")).to_be_visible()
-        save_screenshot(visit, tmp_path / "phone-services.png")
+        visit.check_accessibility()
 
 
-def test_large_cluster_is_searched_with_small_updates(browser: Browser, tmp_path: Path) -> None:
+def test_large_cluster_is_searched_with_small_updates(browser: Browser) -> None:
     with serving(Obedient(seen=large_cluster())) as url, visiting(browser, url) as visit:
         page, names = visit.page, visit.page.get_by_role("rowheader").get_by_role("link")
         expect(page.get_by_role("heading", level=1)).to_have_text(
             "1 node is offline, 150 guests are down"
         )
-        save_screenshot(visit, tmp_path / "3000-guests.png", height=1800)
+        visit.check_accessibility()
         assert len(page.request.get(f"{url}page/overview").body()) < 50_000
 
         page.get_by_role("button", name="Next").click()
