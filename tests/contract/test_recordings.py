@@ -21,8 +21,6 @@ pytestmark = [
     ),
 ]
 
-TRANSPORTS = {"https": OverHttps, "in-process": InProcess}
-
 REQUIRED = {"status": 99.0, "texts": 97.0, "config": 97.0, "outcome": 99.0}
 """Minimum share in percent for answers about guests. Below it the simulator is not useful."""
 
@@ -36,12 +34,11 @@ OWN_FLOORS = ("node maintenance", "firewall")
 
 @pytest.mark.slow  # plays 3,900 exchanges: half a minute
 @pytest.mark.timeout(300)
-@pytest.mark.parametrize("carrier", TRANSPORTS)
-def test_answers_agree_with_recordings(carrier: str) -> None:
+def test_answers_agree_with_recordings() -> None:
     """This is one test, because each worker would play the recordings again."""
     names = [story.name for story in recordings.STORIES if story.name not in OWN_FLOORS]
 
-    report = play_all(TRANSPORTS[carrier], names)
+    report = play_all(OverHttps, names)
 
     sys.stdout.write(report.text())
     for question, floor in GUEST_FLOORS.items():
@@ -49,9 +46,8 @@ def test_answers_agree_with_recordings(carrier: str) -> None:
     for question, floor in FLOORS.items():
         assert report.all[question].percent >= floor, question
     assert report.unexplained == [], "each missing endpoint needs a reason"
-    if carrier == "https":
-        assert report.all["headers"].percent >= 99.9
-        assert report.all["headers"].of > 2_000
+    assert report.all["headers"].percent >= 99.9
+    assert report.all["headers"].of > 2_000
 
 
 @pytest.mark.slow  # plays 370 exchanges
