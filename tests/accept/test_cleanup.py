@@ -75,12 +75,14 @@ def test_disk_that_has_outlasted_its_guest_is_reported(bench, vmid):
 
 
 def test_run_is_remembered_until_its_disabled_storage_is_back(bench):
+    """The killed run needs only the version of qlop, which a cold start prints fastest."""
+
     def kill(request):
         if request.method == "POST":
             bench.process.kill()
 
     options = f"{OPTIONS} --first-vmid 500"
-    killed = bench.accept(f"{options} --yes", after_call=kill)
+    killed = bench.accept(f"{options} --yes", after_call=kill, is_cold=True)
     assert killed.code == -9, killed.output
     bench.as_root("PUT", "/storage/vault", disable=1)
     first = bench.accept(f"{options} --clean")
