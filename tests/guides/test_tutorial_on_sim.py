@@ -1,9 +1,12 @@
 """A new user follows the tutorial on ``qlop sim``, beside a real installation."""
 
+import contextlib
 import re
 import shlex
 import subprocess
 import urllib.request
+from collections.abc import Callable, Iterator
+from itertools import takewhile
 from pathlib import Path
 
 import pytest
@@ -19,7 +22,7 @@ pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.timeout(400)]  # s
 HTTP_CHECK = "  health: [{http: {port: 80}, interval: 1s, timeout: 1s}]"
 
 
-def pasted(environment: dict[str, str], words: list[str], text: str, code: int = 0) -> str:
+def pasted(environment: dict[str, str], words: list[str], text: str) -> str:
     """Return the output of a command of qlop that reads ``text``."""
     done = subprocess.run(
         [programs.python(), "-m", "qlop", *words],
@@ -30,8 +33,33 @@ def pasted(environment: dict[str, str], words: list[str], text: str, code: int =
         text=True,
         check=False,
     )
-    assert done.returncode == code, text + done.stdout
+    assert done.returncode == 0, text + done.stdout
     return done.stdout
+
+
+@contextlib.contextmanager
+def opened(environment: dict[str, str], words: list[str]) -> Iterator[Callable[..., str]]:
+    """Open the shell of a command of qlop, and yield a function that runs a script in it."""
+    with subprocess.Popen(
+        [programs.python(), "-m", "qlop", *words],
+        env=environment,
+        stdin=subprocess.PIPE,
+        stdout=subprocess.PIPE,
+        stderr=subprocess.STDOUT,
+        text=True,
+    ) as shell:
+
+        def run(script: str, code: int = 0) -> str:
+            assert shell.stdin is not None
+            assert shell.stdout is not None
+            shell.stdin.write(f"(set -eu\n{script}\n) </dev/null; printf '\\nEND\\n%s\\n' $?\n")
+            shell.stdin.flush()
+            output = "".join(takewhile(lambda line: line != "END\n", shell.stdout))
+            assert shell.stdout.readline() == f"{code}\n", script + output
+            return output
+
+        yield run
+    assert shell.returncode == 0
 
 
 @pytest.mark.guide(
@@ -56,9 +84,6 @@ def test_tutorial_needs_no_cluster(guide: Guide, tmp_path: Path) -> None:
         shlex.split(line, comments=True)[1:] for line in guide.take("qlop sim").splitlines()
     )
 
-    def run(script: str, code: int = 0) -> str:
-        return pasted(environment, shell, f"set -eu\n{script}", code)
-
     with PseudoTerminal(environment, *sim, "--port=0") as cluster:
         try:
             cluster.wait_for("To cause an accident")
@@ -73,20 +98,23 @@ def test_tutorial_needs_no_cluster(guide: Guide, tmp_path: Path) -> None:
                     terminal.wait_for("]: ")
                     terminal.type("\n")
                 assert "Next: qlop apply" in terminal.wait_for("(sim) ")
-            assert "FAILURES: 0" in run(guide.take("qlop doctor"))
-            assert "To log in: ssh debian@" in run(guide.take("qlop apply"))
+            with opened(environment, shell) as run:
+                assert "FAILURES: 0" in run(guide.take("qlop doctor"))
+                assert "To log in: ssh debian@" in run(guide.take("qlop apply"))
 
-            run(f"echo '{HTTP_CHECK}' >> \"$SIM/etc/qlop/desired-state/web.yaml\"")
-            run(guide.take("git init") + guide.take("systemctl restart") + guide.take("sed -i"))
-            assert "description  [no impact]" in run(guide.take("qlop plan"), code=2)
-            report = run(guide.take("qlop report"))
-            assert "not interrupted" in report
-            assert "by Ani: Describe the web server" in " ".join(report.split())
-            run(guide.take("qlop new shop"))
-            assert "shop" in run(guide.take("git add shop.yaml"))
-            status = guide.take("qlop status")
-            wait_until(lambda: "Nothing is down." in run(status), why=lambda: run(status))
-            assert "running, healthy" in run("qlop status --all")
+                run(f"echo '{HTTP_CHECK}' >> \"$SIM/etc/qlop/desired-state/web.yaml\"")
+                run(
+                    guide.take("git init") + guide.take("systemctl restart") + guide.take("sed -i")
+                )
+                assert "description  [no impact]" in run(guide.take("qlop plan"), code=2)
+                report = run(guide.take("qlop report"))
+                assert "not interrupted" in report
+                assert "by Ani: Describe the web server" in " ".join(report.split())
+                run(guide.take("qlop new shop"))
+                assert "shop" in run(guide.take("git add shop.yaml"))
+                status = guide.take("qlop status")
+                wait_until(lambda: "Nothing is down." in run(status), why=lambda: run(status))
+                assert "running, healthy" in run("qlop status --all")
             (page,) = re.findall(r"http://127\S+", terminal.text)
             with urllib.request.urlopen(f"{page}page/overview") as answer:
                 assert b'"web"' in answer.read()
