@@ -137,10 +137,15 @@ def test_last_valid_commit_stays_in_force(site: Site, clone: Clone) -> None:
     assert site.cluster.files().keys() >= {10_010}
 
 
-def test_pull_request_is_planned_before_the_merge(site: Site, clone: Clone) -> None:
+@pytest.mark.guide(
+    "git.md#manifests-from-git", "See the impact before a merge", "Comments on pull requests"
+)
+def test_pull_request_is_planned_before_the_merge(guide: Guide, site: Site, clone: Clone) -> None:
     """By the daemon, from the settings without a daemon, and from a clone."""
+    merged = clone.git("rev-parse", "HEAD")
     clone.git("switch", "--quiet", "-c", "more-memory")
-    clone.push(manifests("768MiB"), "Give the ward more memory")
+    head = clone.push(manifests("768MiB"), "Give the ward more memory")
+    clone.git("push", "--quiet", "origin", "HEAD:refs/pull/7/head")
     clone.git("switch", "--quiet", "main")
     expected = (
         f"### Predicted impact of commit {clone.git('rev-parse', '--short=10', 'more-memory')}"
@@ -157,6 +162,13 @@ def test_pull_request_is_planned_before_the_merge(site: Site, clone: Clone) -> N
         unknown = site.qlop("plan", "--revision", "less-memory")
         assert unknown.returncode == 1
         assert "less-memory can't be fetched" in unknown.stdout + unknown.stderr
+
+        variables = {**site.environment, "HEAD_COMMIT": head, "MERGE_COMMIT": merged}
+        shell = Shell(directory=site.home, environment=variables)
+        assert guide.run(shell, "more-memory", code=2).count("1 to change") == 2
+        guide.run(shell, "--markdown")
+        assert head[:10] in (site.home / "impact.md").read_text()
+        assert merged[:10] in (site.home / "result.md").read_text()
 
     assert site.qlop(*asked, "--markdown").stdout.startswith(expected)
     here = site.qlop(
@@ -248,23 +260,3 @@ def test_commands_read_the_repository(site: Site, clone: Clone) -> None:
     assert refused.returncode == 1
     assert f"{clone.origin} can't be used" in refused.stderr
     assert f"{clone.origin} can't be used" in site.qlop("doctor").stdout
-
-
-@pytest.mark.guide(
-    "git.md#manifests-from-git", "See the impact before a merge", "Comments on pull requests"
-)
-def test_commands_for_pull_requests_work(guide: Guide, site: Site, clone: Clone) -> None:
-    merged = clone.git("rev-parse", "HEAD")
-    clone.git("switch", "--quiet", "-c", "more-memory")
-    head = clone.push(manifests("768MiB"))
-    clone.git("push", "--quiet", "origin", "HEAD:refs/pull/7/head")
-    variables = {**site.environment, "HEAD_COMMIT": head, "MERGE_COMMIT": merged}
-    shell = Shell(directory=site.home, environment=variables)
-    with run_daemon(site) as daemon:
-        wait_until(daemon.is_converged, why=daemon.log)
-
-        assert guide.run(shell, "more-memory", code=2).count("1 to change") == 2
-        guide.run(shell, "--markdown")
-
-    assert head[:10] in (site.home / "impact.md").read_text()
-    assert merged[:10] in (site.home / "result.md").read_text()

@@ -95,9 +95,8 @@ def limit_files(daemon: Daemon, limit: tuple[int, int]) -> None:
     resource.prlimit(daemon.pid, resource.RLIMIT_FSIZE, limit)
 
 
-def test_nothing_is_changed_while_the_disk_of_the_journal_is_full(
-    site: Site,
-) -> None:
+def test_full_disk_of_the_journal_starts_no_action_and_repeats_none(site: Site) -> None:
+    site.confirm_missing()
     with run_daemon(site, is_forked=False) as daemon:
         wait_until(daemon.is_converged, why=daemon.log)
         limit_files(daemon, (1, resource.RLIM_INFINITY))
@@ -114,25 +113,23 @@ def test_nothing_is_changed_while_the_disk_of_the_journal_is_full(
         wait_until(daemon.is_converged, why=daemon.log)
         wait_until(lambda: daemon.metric("qlop_journal_failing") == 0, why=daemon.log)
         assert daemon.get("/readyz") == (200, "ok\n")
-    assert len(site.cluster.changes) == 1
-    assert fold(site.records()).inflight == {}
+        assert len(site.cluster.changes) == 1
+        assert fold(site.records()).inflight == {}
 
-
-def test_action_is_not_repeated_after_the_disk_was_full(site: Site) -> None:
-    site.cluster.is_late = lambda request: "/tasks/UPID" in request.path
-    site.declare(STEADY, service("web"))
-    site.confirm_missing()
-    with run_daemon(site, is_forked=False) as daemon:
-        wait_until(lambda: len(site.actions()) == 2, why=daemon.log)
+        # Now the disk fills while a task runs.
+        earlier = len(site.actions())
+        site.cluster.is_late = lambda request: "/tasks/UPID" in request.path
+        site.declare(CHANGED, service("web"))
+        wait_until(lambda: len(site.actions()) == earlier + 2, why=daemon.log)
         limit_files(daemon, (1, resource.RLIM_INFINITY))
         site.cluster.is_late = lambda _: False
         # The request that hangs has a timeout. The next one is answered.
         wait_until(lambda: daemon.metric("qlop_journal_failing") == 1, within_s=60, why=daemon.log)
-        assert len(site.actions()) == 2
+        assert len(site.actions()) == earlier + 2
         daemon.kill()
     with run_daemon(site) as second:
         wait_until(second.is_converged, why=second.log)
-    assert len(site.cluster.changes) == 1
+    assert len(site.cluster.changes) == 2
     assert fold(site.records()).inflight == {}
 
 

@@ -44,10 +44,9 @@ def site(tmp_path: Path) -> Iterator[Site]:
         yield found
 
 
-@pytest.mark.cold_start
 def test_sigterm_stops_the_daemon_but_not_running_tasks(site: Site) -> None:
     site.declare(COPY, STEADY)
-    with run_daemon(site) as first:
+    with run_daemon(site, is_forked=False) as first:
         wait_until(lambda: len(site.cluster.changes) == 1 and site.running_tasks(), why=first.log)
         task = site.running_tasks()
         seconds = first.terminate()
@@ -95,21 +94,26 @@ def test_sigterm_does_not_wait_for_a_hanging_observation(site: Site) -> None:
         assert daemon.terminate() < 10
 
 
-def test_start_and_stop_of_the_daemon_change_no_guest(site: Site) -> None:
+def test_daemons_start_wait_and_stop_without_a_change_and_keep_apply_out(site: Site) -> None:
     site.declare(STEADY)
     before = site.cluster.files()
     with run_daemon(site) as daemon:
         wait_until(daemon.is_converged, why=daemon.log)
+        refused = site.qlop("apply")
+        with run_daemon(site) as standby:
+            wait_until(standby.answers, why=standby.log)
+            assert standby.terminate() < 10
         daemon.terminate()
     with run_daemon(site) as daemon:
         wait_until(daemon.is_converged, why=daemon.log)
         daemon.kill()
 
+    assert refused.returncode == 1
+    assert "another qlop is running" in refused.stderr
     assert site.cluster.files() == before
     assert site.cluster.changes == []
 
 
-@pytest.mark.cold_start
 def test_sighup_starts_a_cycle(site: Site) -> None:
     site.declare(STEADY)
     with run_daemon(site, QLOP_INTERVAL="2m") as daemon:
@@ -202,24 +206,6 @@ def test_second_daemon_takes_over_when_the_first_one_is_killed(site: Site) -> No
             wait_until(second.is_converged, why=second.log)
             assert second.get("/readyz") == (200, "ok\n")
             assert second.metric("qlop_leading") == 1
-
-
-def test_standby_daemon_stops_at_once(site: Site) -> None:
-    site.declare(STEADY)
-    with run_daemon(site) as first:
-        wait_until(first.is_converged, why=first.log)
-        with run_daemon(site) as second:
-            wait_until(second.answers, why=second.log)
-            assert second.terminate() < 10
-
-
-def test_apply_is_refused_while_a_daemon_runs(site: Site) -> None:
-    site.declare(STEADY)
-    with run_daemon(site) as first:
-        wait_until(first.is_converged, why=first.log)
-        done = site.qlop("apply")
-    assert done.returncode == 1
-    assert "another qlop is running" in done.stderr
 
 
 def test_daemon_continues_after_a_revoked_token_is_valid_again(site: Site) -> None:

@@ -3,16 +3,16 @@
 import json
 import signal
 import subprocess
-import sys
 from pathlib import Path
 
 import pytest
 
 from pvesim.serve import running
+from tests.warm_start import programs
 
 pytestmark = [
     pytest.mark.real,
-    pytest.mark.slow,  # starts a Python
+    pytest.mark.slow,  # starts a process
     pytest.mark.timeout(90),
 ]
 
@@ -24,7 +24,7 @@ def test_simulator_prints_its_address_carries_out_commands_and_stops(
     home = tmp_path / "home"
     options = ["--port", "0", "--json", "--directory", str(home), *site]
     program = subprocess.Popen(
-        [sys.executable, "-m", "qlop", "sim", *options],
+        [programs.python(), "-m", "qlop", "sim", *options],
         stdout=subprocess.PIPE,
         text=True,
     )

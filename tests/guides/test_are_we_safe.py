@@ -34,7 +34,9 @@ BY_HAND = [
 
 @pytest.mark.guide("install.md", "Are we safe?")
 @pytest.mark.guide("tutorial.md", "Take a first look")
-def test_first_step_of_the_readme(guide: Guide, tmp_path: Path) -> None:
+def test_first_step_only_reads_and_later_tokens_have_the_rights_asked_for(
+    guide: Guide, tmp_path: Path
+) -> None:
     (script,) = {guide.take("qlop setup"), guide.take("qlop setup")}
     setup, status = (shlex.split(line)[1:] for line in script.splitlines())
     (answer,) = re.findall(r"```text\n(Are we safe.*?)```", README, re.DOTALL)
@@ -76,26 +78,16 @@ def test_first_step_of_the_readme(guide: Guide, tmp_path: Path) -> None:
             assert terminal.exit_code() == 0, terminal.text
         assert "FAILURES: 0" in terminal.text
 
-
-def test_token_only_reads_although_another_token_of_qlop_may_change_guests(tmp_path: Path) -> None:
-    def set_up(folder: str, *options: str, paste: bool = True) -> str:
-        words = ("setup", site.server.url, "--no-import", "--no-start", "--no-images", *options)
-        environment = served.clean_environment({"COLUMNS": "400"})
-        config = str(tmp_path / folder / "qlop.yaml")
-        with PseudoTerminal(environment, *words, "--config", config) as terminal:
-            if paste:
-                printed = commands_in(terminal.wait_for("Paste the output here"))
-                terminal.paste(node_shell.run(site.server, tmp_path / "node", printed))
-            assert terminal.exit_code() == 0, terminal.text
-            return terminal.text
-
-    with served.serve_site(tmp_path, spec_of(GUESTS), speed=30) as site:
-        set_up("full")
-        reused = set_up("full", "--read-only", "--yes", paste=False)
-        new = set_up("trial", "--read-only", "--token-id", "trial@pve!status")
-
-    assert "can also change the cluster" in reused
-    assert "can also change the cluster" not in new
+        # A token that only reads is possible beside that one.
+        with PseudoTerminal(environment, *again, "--no-images", "--read-only", "--yes") as reused:
+            assert reused.exit_code() == 0, reused.text
+        trial = ("--token-id", "trial@pve!status", "--config", f"{tmp_path}/trial/qlop.yaml")
+        with PseudoTerminal(environment, *again, "--no-images", "--read-only", *trial) as new:
+            printed = commands_in(new.wait_for("Paste the output here"))
+            new.paste(node_shell.run(site.server, tmp_path / "node", printed))
+            assert new.exit_code() == 0, new.text
+        assert "can also change the cluster" in reused.text
+        assert "can also change the cluster" not in new.text
 
 
 def test_daemon_gives_the_answer_without_and_with_manifests(tmp_path: Path) -> None:

@@ -19,6 +19,12 @@ pytestmark = pytest.mark.real
 WITHOUT = """
 import importlib, pkgutil, sys
 sys.modules["pvesim"] = None  # Python then says that there is no such module.
+from qlop.cli import main
+print([main.outcome(words.split()) for words in ("sim", "sim do help", "sim shell", "demo")])
+import qlop
+for module in pkgutil.walk_packages(qlop.__path__, "qlop."):
+    module.name.endswith("__main__") or importlib.import_module(module.name)
+sys.exit(main.outcome(["--help"]) or main.outcome(["validate", "desired-state"]))
 """
 
 
@@ -92,36 +98,17 @@ def test_variable_sets_the_simulated_network(connection: Connection, tmp_path: P
         loaded("/a")
 
 
-def without_pvesim(program: str) -> subprocess.CompletedProcess[str]:
-    return subprocess.run(
-        [sys.executable, "-c", WITHOUT + program], capture_output=True, text=True, check=False
-    )
-
-
 @pytest.mark.slow  # imports all of qlop
 @pytest.mark.timeout(90)
-def test_qlop_works_without_the_simulator() -> None:
-    done = without_pvesim(
-        "import qlop\n"
-        "for module in pkgutil.walk_packages(qlop.__path__, 'qlop.'):\n"
-        "    module.name.endswith('__main__') or importlib.import_module(module.name)\n"
-        "from qlop.cli import main\n"
-        "sys.exit(main.outcome(['--help']) or main.outcome(['validate', 'desired-state']))"
+def test_only_sim_and_demo_need_the_simulator_and_say_how_to_install_it() -> None:
+    done = subprocess.run(
+        [sys.executable, "-c", WITHOUT], capture_output=True, text=True, check=False
     )
 
-    assert (done.returncode, done.stderr) == (0, "")
-    assert "valid: 10 services" in done.stdout
-
-
-@pytest.mark.slow  # starts a Python
-@pytest.mark.timeout(90)
-@pytest.mark.parametrize("arguments", [["sim"], ["sim", "do", "help"], ["sim", "shell"], ["demo"]])
-def test_missing_simulator_is_an_error_with_the_install_command(arguments: list[str]) -> None:
-    done = without_pvesim(f"from qlop.cli import main; sys.exit(main.outcome({arguments}))")
-
-    assert done.returncode == 1
-    assert done.stdout == ""
-    assert done.stderr == (
+    error = (
         "error: This command needs the simulated cluster, which is not installed. "
         "In qlop's source directory: pip install ./pvesim\n"
     )
+    assert (done.returncode, done.stderr) == (0, error * 4)
+    assert done.stdout.startswith("[1, 1, 1, 1]\n")
+    assert "valid: 10 services" in done.stdout
