@@ -335,7 +335,7 @@ def test_failed_download_of_a_colleague_does_not_fail_this_one(
 def test_interruption_and_full_disk_leave_nothing(
     desk: Desk, path: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    desk.back_up(201, f"write /d/a {'x' * 300_000}")
+    desk.back_up(201, f"write /d/a {('x' * 999 + ' ') * 300}")
     limits, read, parts = resource.getrlimit(resource.RLIMIT_FSIZE), Download.read, []
     resource.setrlimit(resource.RLIMIT_FSIZE, (200_000, limits[1]))
     try:
