@@ -5,7 +5,6 @@ As under systemd, the service can write below /mnt only if a drop-in allows it.
 
 import contextlib
 import os
-import shlex
 import subprocess
 import sys
 from collections.abc import Iterator, Mapping
@@ -14,6 +13,7 @@ from pathlib import Path
 
 from tests.e2e.pseudo_terminal import PseudoTerminal
 from tests.e2e.served import clean_environment, free_port
+from tests.warm_start import programs
 
 DAEMON_USER = 10650
 SETTINGS = "/srv/qlop/qlop.yaml"
@@ -37,18 +37,25 @@ restart)
         fi
         echo $$ > /srv/pid
         exec setpriv --reuid {user} --regid {user} --clear-groups \\
-            --inh-caps +dac_read_search --ambient-caps +dac_read_search qlop run
+            --inh-caps +dac_read_search --ambient-caps +dac_read_search {python} -m qlop run
     ' >> /srv/log 2>&1 < /dev/null &
     until test -S /srv/state/qlop.sock; do sleep 0.1; done ;;
 esac
 """
 """The capability lets the daemon read the source of qlop, wherever that is."""
 _PROGRAMS = {
-    "systemctl": _SYSTEMCTL.format(user=DAEMON_USER),
-    "qlop": f'#!/bin/sh\nexec {shlex.quote(sys.executable)} -m qlop "$@"\n',
+    "systemctl": _SYSTEMCTL.format(user=DAEMON_USER, python=f'"{sys.executable}"'),
     # Git refuses a local repository of another user. That of a real site is on a server.
     "git": '#!/bin/sh\nGIT_CONFIG_NOSYSTEM=0 GIT_CONFIG_SYSTEM=/srv/gitconfig exec /usr/bin/git "$@"\n',
 }
+_WARM_START = """
+import sys
+from tests.warm_start import programs
+with programs.serving({name: programs.IMPORTS[name] for name in sys.argv[1:]}) as python:
+    print(python.with_name("qlop"), flush=True)
+    sys.stdin.read()
+"""
+"""Commands need servers with the mounts of this machine. The service starts a new Python."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -101,4 +108,15 @@ def own_machine(home: Path, variables: Mapping[str, str]) -> Iterator[OwnMachine
             machine.path(f"/srv/bin/{name}").chmod(0o755)
         machine.path("/srv/gitconfig").write_text("[safe]\ndirectory = *\n")
         machine.path("/srv/log").symlink_to(home / "daemon.log")
-        yield machine
+        modules = ("qlop", programs.READER) if programs.python() != sys.executable else ()
+        inside = ["nsenter", f"--target={process.pid}", "--mount", sys.executable]
+        with subprocess.Popen(
+            [*inside, "-c", _WARM_START, *modules],
+            env=environment,
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            text=True,
+        ) as servers:
+            assert servers.stdout is not None
+            machine.path("/srv/bin/qlop").symlink_to(servers.stdout.readline().strip())
+            yield machine

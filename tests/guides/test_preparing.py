@@ -23,7 +23,7 @@ from tests.scenarios import setup_token
 
 pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.timeout(600)]  # real guests
 
-GIT = "# Ani's settings\ngit: {url: /srv/origin, interval: 1s}  # no line end"
+GIT = "# Ani's settings\ngit: {url: /srv/origin, interval: 3s}  # no line end"
 CLUSTER = served.PREAMBLE.replace("interval: 1s", "interval: 2s  # for tests")
 DATABASE = GuestSpec(
     vmid=101,
