@@ -57,6 +57,7 @@ def repeating(request: SimRequest, response: SimResponse) -> SimResponse:
     return replace(response, status=400, errors={"env": f"invalid: {request.params['env']}"})
 
 
+@pytest.mark.real
 @pytest.mark.slow  # a real daemon
 def test_secret_is_nowhere_as_new_old_changed_or_removed_value(tmp_path, trail):
     home, shown = tmp_path / "site", []
