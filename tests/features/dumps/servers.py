@@ -109,13 +109,6 @@ class Server:
             self.process.send_signal(signal.SIGCONT)
 
 
-def _run(command: list[str], **options: object) -> None:
-    done = subprocess.run(
-        command, user=_OWNER, capture_output=True, text=True, check=False, **options
-    )  # type: ignore[call-overload]
-    assert done.returncode == 0, done.stdout + done.stderr
-
-
 @contextlib.contextmanager
 def _folder() -> Iterator[Path]:
     """Give a folder that the server owns and every user can enter, as its socket is there.
@@ -135,7 +128,7 @@ def _folder() -> Iterator[Path]:
 
 
 @functools.cache
-def _installed(*command: str) -> Path:
+def _installed(*command: str, user: str = _OWNER) -> Path:
     """Return the folder ``data`` that a command creates, once for each process.
 
     A copy of it takes a twentieth of the time. ``{}`` in the command is the folder above.
@@ -143,7 +136,9 @@ def _installed(*command: str) -> Path:
     kept = contextlib.ExitStack()
     atexit.register(kept.close)
     folder = kept.enter_context(_folder())
-    _run([one.format(folder) for one in command], cwd="/")
+    words = [one.format(folder) for one in command]
+    done = subprocess.run(words, user=user, cwd="/", capture_output=True, text=True, check=False)
+    assert done.returncode == 0, done.stdout + done.stderr
     return folder / "data"
 
 
@@ -268,7 +263,7 @@ def _mysqld(privileges: Mapping[str, str], prefix: Path) -> Iterator[Server]:
         socket, log = folder / "socket", folder / "log"
         command = [
             shutil.which("mysqld", path=f"{prefix}/bin:{prefix}/sbin") or "mysqld", "--no-defaults",
-            f"--user={USER}", f"--datadir={folder}/data", f"--tmpdir={folder}", LOG_SIZE,
+            f"--user={USER}", LOG_SIZE,
             "--innodb-flush-log-at-trx-commit=0", "--performance-schema=OFF", "--loose-mysqlx=OFF",
             "--loose-auto-generate-certs=OFF", "--loose-sha256-password-auto-generate-rsa-keys=OFF",
             "--loose-caching-sha2-password-auto-generate-rsa-keys=OFF", "--secure-file-priv=NULL",
@@ -278,10 +273,11 @@ def _mysqld(privileges: Mapping[str, str], prefix: Path) -> Iterator[Server]:
             f"--lc-messages-dir={one.parents[1]}"
             for one in prefix.glob("share/*/english/errmsg.sys")
         ]
-        made = subprocess.run(
-            [*command, "--initialize-insecure"], capture_output=True, check=False
+        new = _installed(
+            *command, "--datadir={}/data", "--tmpdir={}", "--initialize-insecure", user=USER
         )
-        assert made.returncode == 0, made.stderr
+        _copy(new, folder)
+        (folder / "data/auto.cnf").unlink()  # Each server needs its own UUID for its GTIDs.
         (folder / "my.cnf").write_text(f"[client]\nsocket={socket}\n")
         (folder / "start.sql").write_text(
             f"CREATE USER {ADMIN}@localhost;\n"
@@ -292,7 +288,7 @@ def _mysqld(privileges: Mapping[str, str], prefix: Path) -> Iterator[Server]:
         command += [
             f"--socket={socket}", "--skip-networking", f"--pid-file={folder}/pid", "--server-id=1",
             f"--init-file={folder}/start.sql", "--log-bin=binlog", "--gtid-mode=ON",
-            "--enforce-gtid-consistency",
+            "--enforce-gtid-consistency", f"--datadir={folder}/data", f"--tmpdir={folder}",
         ]  # fmt: skip
         with _running(command, log, USER, signal.SIGKILL) as process:
             ready = [f"{prefix}/bin/mysql", "-e", "SELECT 1"]

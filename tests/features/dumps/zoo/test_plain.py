@@ -126,17 +126,28 @@ def during_the_dump(guest: Guest, sql: str, times: int = 1) -> Iterator[None]:
     assert runs.read_text()
 
 
-def test_dump_has_one_moment_and_its_exact_counts(
+@contextlib.contextmanager
+def existing_account_kept(server: Server) -> Iterator[None]:
+    """Give the definer another password, and check that a restore in the block keeps it."""
+    show = "SHOW CREATE USER app@localhost"
+    before = server.sql(f"CREATE USER app@localhost IDENTIFIED BY 'newer'; {show}")
+    yield
+    assert server.sql(show) == before
+    assert server.sql("SELECT count(*) FROM billed", "his_main") == "4"
+
+
+def test_own_name_gets_the_rows_of_one_moment_with_values_objects_and_accounts(
     pair: Pair, root: Path, dump: StoredDump
 ) -> None:
+    source, test = pair.source.server, pair.test.server
     assert steps.problem(dump) == ""
     assert (dump.is_plain, dump.test.other_server) == (True, "")
     assert dump.server_version.startswith("MySQL " if PREFIX else "MariaDB ")
-    assert databases(pair.test.server) == []
+    assert databases(test) == []
 
-    restore(pair.test, root, dump, accounts=True)
+    assert restore(pair.test, root, dump, accounts=True) == ""
 
-    visits = int(pair.test.server.sql("SELECT count(*) FROM visits", "his_main"))
+    visits = int(test.sql("SELECT count(*) FROM visits", "his_main"))
     counts = {
         "audit": 0,
         "wards": 1,
@@ -147,15 +158,6 @@ def test_dump_has_one_moment_and_its_exact_counts(
     }
     assert visits >= 300
     assert dump.database("his_main").rows == {f"`{name}`": (n, n) for name, n in counts.items()}
-
-
-def test_own_name_gets_values_objects_and_accounts(
-    pair: Pair, root: Path, dump: StoredDump
-) -> None:
-    source, test = pair.source.server, pair.test.server
-
-    assert restore(pair.test, root, dump, accounts=True) == ""
-
     assert databases(test) == ["billing", "his_main"]
     created = "SHOW CREATE DATABASE his_main; SHOW TABLES; SHOW CREATE USER app@localhost"
     for query in (ROWS, OBJECTS, "SELECT count(*) FROM billed", "SHOW GRANTS FOR app@localhost"):
@@ -202,10 +204,11 @@ def test_taken_name_is_refused_and_a_copy_never_writes_to_it(
     assert test.sql(ROWS, "his_main") == pair.source.server.sql(ROWS, "his_main")
 
 
-def test_one_table_comes_back_beside_the_existing_one(
+def test_existing_account_keeps_its_password_and_one_table_comes_back(
     pair: Pair, root: Path, dump: StoredDump
 ) -> None:
-    restore(pair.test, root, dump, accounts=True)
+    with existing_account_kept(pair.test.server):
+        restore(pair.test, root, dump, accounts=True)
     pair.test.server.sql("DELETE FROM patients WHERE id < 3", "his_main")
 
     said = pair.test.using(
@@ -260,21 +263,11 @@ def test_script_restores_without_qlop(
     assert "ERROR 1007 " in run_script(test, root, dump, tmp_path).stderr
 
 
-@pytest.mark.parametrize("by_script", [False, True], ids=["qlop", "script"])
-def test_existing_account_keeps_its_password(
-    pair: Pair, root: Path, dump: StoredDump, tmp_path: Path, *, by_script: bool
+def test_script_leaves_an_existing_account_its_password(
+    pair: Pair, root: Path, dump: StoredDump, tmp_path: Path
 ) -> None:
-    test = pair.test.server
-    created = "CREATE USER app@localhost IDENTIFIED BY 'newer'"
-    before = test.sql(f"{created}; SHOW CREATE USER app@localhost")
-
-    if by_script:
-        assert run_script(test, root, dump, tmp_path).returncode == 0
-    else:
-        restore(pair.test, root, dump, accounts=True)
-
-    assert test.sql("SHOW CREATE USER app@localhost") == before
-    assert test.sql("SELECT count(*) FROM billed", "his_main") == "4"
+    with existing_account_kept(pair.test.server):
+        assert run_script(pair.test.server, root, dump, tmp_path).returncode == 0
 
 
 def test_printed_privileges_allow_a_restore_and_then_only_dumps(
