@@ -24,7 +24,7 @@ from tests.remote import sshd
 pytestmark = [
     pytest.mark.real,
     pytest.mark.slow,  # a real database server, and a daemon as a process of its own
-    pytest.mark.timeout(180),
+    pytest.mark.timeout(240),
 ]
 
 MACS = [
@@ -128,42 +128,21 @@ def status_of(daemon: Daemon) -> dict[str, Any]:
     return found[0] if found else {}
 
 
-@pytest.mark.guide("dumps.md", "Restore a dump")
-def test_dumps_are_taken_verified_shown_and_restored(guide: Guide, hospital: Hospital) -> None:
-    place = hospital.place
-    place.confirm_missing()
-    hospital.declare()
-    with served.run_daemon(place) as daemon:
-        wait_until(
-            lambda: status_of(daemon).get("verified_at"),
-            why=lambda: (status_of(daemon), daemon.log()[-3000:]),
-        )
+def check_first_dump_is_shown_and_tested_again(place: Site, daemon: Daemon) -> None:
+    assert daemon.metric('qlop_dump_failed{dump="lis"}') == 0
+    shown = place.qlop("dumps", "lis")
+    assert shown.returncode == 0, shown.stderr
+    assert "verified in lis-test" in shown.stdout
 
-        assert daemon.metric('qlop_dump_failed{dump="lis"}') == 0
-        shown = place.qlop("dumps", "lis")
-        assert shown.returncode == 0, shown.stderr
-        assert "verified in lis-test" in shown.stdout
+    checked = " ".join(place.qlop("doctor").stdout.split())
+    assert re.search(r"Dump lis: lis-db has postgresql (\S+), and lis-test has \1\.", checked)
 
-        checked = " ".join(place.qlop("doctor").stdout.split())
-        assert re.search(r"Dump lis: lis-db has postgresql (\S+), and lis-test has \1\.", checked)
-
-        names = {"--into simrs-db": "--into lis-test", "simrs-db": "lis", "simrs": "lis"}
-        shell = Shell(directory=place.home, environment=place.environment, replace=names)
-        shell.run("qlop dump lis")
-        assert len(status_of(daemon)["dumps"]) == 2
-
-        before = json.loads(place.qlop("restore-test", "report", "--json").stdout)["tests"][-1]
-        tested = place.qlop("restore-test", "lis", "--dump", "--json")
-        after = json.loads(tested.stdout)["tests"][-1]
-        assert (after["guest"], after["result"]) == ("lis (dump)", "passed")
-        assert after["lost_s"] > before["lost_s"]
-        assert after["recovery_s"] > 0
-
-        guide.run(shell, "restore-dump", typed="lis-test\n")
-        assert hospital.test.sql("SELECT count(*) FROM patients", "lis_restored") == "2"
-        again = ("restore-dump", "lis", "--into=lis-test", "--database=lis", "--as=lis_restored")
-        assert "already exists" in place.qlop(*again, "--confirm", "lis-test").stderr
-    assert place.cluster.changes == []
+    before = json.loads(place.qlop("restore-test", "report", "--json").stdout)["tests"][-1]
+    tested = place.qlop("restore-test", "lis", "--dump", "--json")
+    after = json.loads(tested.stdout)["tests"][-1]
+    assert (after["guest"], after["result"]) == ("lis (dump)", "passed")
+    assert after["lost_s"] > before["lost_s"]
+    assert after["recovery_s"] > 0
 
 
 @pytest.mark.parametrize("hospital", [servers.mariadb], indirect=True)
@@ -193,9 +172,13 @@ def test_plain_level_is_named_and_its_way_around_replace_works(hospital: Hospita
         assert source.sql("SELECT count(*) FROM lis.patients") == "2"
 
 
-def test_each_printed_remedy_works(hospital: Hospital, tmp_path: Path) -> None:
+@pytest.mark.guide("dumps.md", "Restore a dump")
+def test_dumps_are_taken_verified_and_restored_and_each_printed_remedy_works(
+    guide: Guide, hospital: Hospital, tmp_path: Path
+) -> None:
     place, source, key = hospital.place, hospital.source, tmp_path / "age.key"
-    shell = Shell(directory=place.home, environment=place.environment)
+    names = {"--into simrs-db": "--into lis-db", "simrs-db": "lis", "simrs": "lis"}
+    shell = Shell(directory=place.home, environment=place.environment, replace=names)
     (offline := tmp_path / "offline.key").write_text(f"{OFFLINE_KEY}\n")
     source.sql("INSERT INTO patients SELECT generate_series(3, 40)", "lis")
     place.confirm_missing()
@@ -205,15 +188,25 @@ def test_each_printed_remedy_works(hospital: Hospital, tmp_path: Path) -> None:
         return " ".join(text.split()).split("`")[1::2]
 
     with served.run_daemon(place) as daemon:
-        wait_until(lambda: status_of(daemon).get("verified_at"))
+        wait_until(
+            lambda: status_of(daemon).get("verified_at"),
+            why=lambda: (status_of(daemon), daemon.log()[-3000:]),
+        )
         first = status_of(daemon)["verified_at"]
+        check_first_dump_is_shown_and_tested_again(place, daemon)
 
-        copy = "qlop restore-dump lis --into lis-db --database lis --as lis_restored"
+        copy = guide.take("restore-dump")
         refusal = shell.run(copy, code=1)
         assert "Type the name" not in refusal
         source.sql(remedies(refusal)[0])
-        source.sql(remedies(shell.run(copy, typed="lis-db\n"))[-1])
+        revoke = remedies(shell.run(copy, typed="lis-db\n"))[-1]
+        assert source.sql("SELECT count(*) FROM patients", "lis_restored") == "40"
+        again = ("restore-dump", "lis", "--into=lis-db", "--database=lis", "--as=lis_restored")
+        assert "already exists" in place.qlop(*again, "--confirm", "lis-db").stderr
+        source.sql(revoke)
         shell.run("qlop dump lis")
+        assert len(status_of(daemon)["dumps"]) == 2
+
         source.sql("DROP DATABASE lis_restored")
         source.sql("DELETE FROM patients WHERE id > 5", "lis")
         [accept] = remedies(shell.run("qlop dump lis"))
@@ -244,6 +237,7 @@ def test_each_printed_remedy_works(hospital: Hospital, tmp_path: Path) -> None:
         subprocess.run(["sh", "-c", append.replace("OFFLINE_KEY_FILE", str(offline))], check=True)
         assert place.qlop(*old).returncode == 0
         assert hospital.test.sql("SELECT count(*) FROM patients", "lis") == "40"
+    assert place.cluster.changes == []
 
 
 @pytest.mark.guide("emergencies.md#rows-or-a-table-were-deleted")
