@@ -42,11 +42,6 @@ def engine() -> str:
     return "mariadb"
 
 
-@pytest.fixture(scope="module")
-def scan_mib() -> int:
-    return 0
-
-
 def test_foreign_keys_between_databases_stay_with_those_in_use(ward: Ward, tmp_path: Path) -> None:
     live = ward.live
     live.sql(
@@ -161,7 +156,7 @@ def test_dump_is_loaded_after_the_server_got_stricter_settings(tmp_path: Path) -
 
 
 def test_view_that_is_missing_after_the_swap_is_named(ward: Ward, tmp_path: Path) -> None:
-    restore = own_dump(
+    own = taken(
         ward,
         tmp_path,
         "CREATE DATABASE bills; CREATE TABLE bills.b (a int); CREATE VIEW v AS SELECT a FROM bills.b",
@@ -169,7 +164,7 @@ def test_view_that_is_missing_after_the_swap_is_named(ward: Ward, tmp_path: Path
     ward.live.sql("DROP DATABASE bills")
 
     with pytest.raises(DumpError, match="view `v` is missing"):
-        restore()
+        own.restore()
 
 
 def test_comments_and_foreign_sequences_reach_a_read_only_server(
@@ -241,7 +236,7 @@ def test_tables_with_triggers_keep_the_names_of_their_foreign_keys(
     ward: Ward, tmp_path: Path
 ) -> None:
     live, show = ward.live, "SHOW CREATE TABLE visit; SHOW CREATE TABLE bed"
-    restore = own_dump(
+    own = taken(
         ward,
         tmp_path,
         """
@@ -255,7 +250,7 @@ def test_tables_with_triggers_keep_the_names_of_their_foreign_keys(
     before = live.sql(show, "ward")
     live.sql("CREATE TRIGGER later BEFORE INSERT ON bed FOR EACH ROW SET NEW.a = 1", "ward")
 
-    restore()
+    own.restore()
 
     assert live.sql(show, "ward") == live.sql(show, *beside(live)) == before
     assert live.sql("INSERT visit (id, no) VALUES (1, 2); SELECT n FROM visit", "ward") == "2"
