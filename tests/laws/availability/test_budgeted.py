@@ -16,12 +16,12 @@ from qlop.model.guest.impact import Impact
 from qlop.model.history.records import Outcome
 from qlop.model.ids import NodeName, ServiceName
 from qlop.model.plan.plan import PlannedAction
-from qlop.planner import planner
 from tests.laws.support.busy_worlds import Place, RunningWorld, busy_worlds
 from tests.laws.support.busy_worlds import takes_down as downs
 from tests.laws.support.owners import is_ours
 from tests.laws.support.reach import MORE_EXAMPLES, CaseCounter, requires_cases
-from tests.laws.support.world import config_of, limit_of, run
+from tests.laws.support.shared_worlds import PlannedWorld, for_all
+from tests.laws.support.world import config_of
 from tests.strategies.worlds import World, healthy_worlds, worlds
 
 
@@ -58,9 +58,9 @@ def wanted_running(world: World, planned: PlannedAction) -> bool:
     return want is not None and want.power is Power.RUNNING
 
 
-@given(worlds())
-def test_plan_keeps_max_unavailable(world: World) -> None:
-    plan = planner.plan(world.source)
+@for_all(worlds())
+def test_plan_keeps_max_unavailable(world: PlannedWorld) -> None:
+    plan = world.plan
     for name, service in world.desired.services.items():
         taken = {
             planned.index
@@ -72,9 +72,9 @@ def test_plan_keeps_max_unavailable(world: World) -> None:
             assert len(taken | before) <= service.update.max_unavailable
 
 
-@given(healthy_worlds())
-def test_budget_is_kept_at_every_step(world: World) -> None:
-    for stage in run(world, at_most=limit_of(world)):
+@for_all(healthy_worlds())
+def test_budget_is_kept_at_every_step(world: PlannedWorld) -> None:
+    for stage in world.stages:
         if stage.done is None or not takes_down(stage.done):
             continue
         if wanted_running(stage.world, stage.done):

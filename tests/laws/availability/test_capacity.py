@@ -3,8 +3,6 @@
 from collections import Counter
 from collections.abc import Iterator
 
-from hypothesis import given
-
 from qlop.model.action.action import CloneGuest, CreateGuest, GuestAction, MigrateGuest
 from qlop.model.guest.guest import Power
 from qlop.model.ids import NodeName, StorageId, VmId
@@ -12,8 +10,8 @@ from qlop.model.observed.node import ObservedStorage
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.reading import Known
 from qlop.model.units import GIB
-from qlop.planner import planner
 from tests.laws.support.owners import is_ours
+from tests.laws.support.shared_worlds import PlannedWorld, for_all
 from tests.strategies.desired import THICK
 from tests.strategies.worlds import World, worlds
 
@@ -35,9 +33,9 @@ def promised(guest: ObservedGuest, world: World) -> int:
     return 0 if guest.power is Power.STOPPED else guest.memory_bytes
 
 
-def arrivals(world: World) -> Iterator[tuple[GuestAction, NodeName, int]]:
+def arrivals(world: PlannedWorld) -> Iterator[tuple[GuestAction, NodeName, int]]:
     """Yield the memory that each action of the plan needs on its target node."""
-    for planned in planner.plan(world.source).on_guests:
+    for planned in world.plan.on_guests:
         action = planned.action
         want = world.desired.guests.get(action.subject)
         match action:
@@ -51,8 +49,8 @@ def arrivals(world: World) -> Iterator[tuple[GuestAction, NodeName, int]]:
                 pass
 
 
-@given(worlds())
-def test_no_prefix_of_plan_uses_more_memory_than_a_node_has(world: World) -> None:
+@for_all(worlds())
+def test_no_prefix_of_plan_uses_more_memory_than_a_node_has(world: PlannedWorld) -> None:
     """A migrated guest also counts on its old node: the migration may take long, or fail."""
     policy = world.desired.cluster.policy
     booked: Counter[NodeName] = Counter()
@@ -108,8 +106,8 @@ def _room(store: ObservedStorage, world: World) -> float:
     return store.free_bytes - reserve
 
 
-@given(worlds())
-def test_no_prefix_of_plan_uses_more_space_than_a_storage_has(world: World) -> None:
+@for_all(worlds())
+def test_no_prefix_of_plan_uses_more_space_than_a_storage_has(world: PlannedWorld) -> None:
     taken: Counter[tuple[StorageId, NodeName | None]] = Counter()
     for action, node, _ in arrivals(world):
         for storage, size in written(action, world).items():

@@ -10,7 +10,7 @@ from qlop.model.verdict import Held, Hold
 from qlop.planner import planner
 from tests.laws.support.owners import is_ours
 from tests.laws.support.reach import MORE_EXAMPLES, CaseCounter, requires_cases
-from tests.laws.support.world import limit_of, run
+from tests.laws.support.shared_worlds import PlannedWorld, for_all
 from tests.strategies.worlds import World, worlds
 
 COUNTER = CaseCounter()
@@ -51,7 +51,7 @@ def test_plan_disrupts_no_more_guests_than_the_fuse_allows(world: World) -> None
     check(world, planner.plan(world.source))
 
 
-@given(worlds())
-def test_fuse_limit_is_kept_at_every_step(world: World) -> None:
-    for stage in run(world, at_most=limit_of(world)):
+@for_all(worlds())
+def test_fuse_limit_is_kept_at_every_step(world: PlannedWorld) -> None:
+    for stage in world.stages:
         check(stage.world, stage.plan)

@@ -1,6 +1,6 @@
 """Orders: frozen, suspended and unapproved changes are not carried out, at any step."""
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from datetime import datetime, timedelta
 
@@ -38,7 +38,8 @@ from tests import builders as b
 from tests.laws.support.busy_worlds import busy_worlds
 from tests.laws.support.owners import is_ours
 from tests.laws.support.reach import MORE_EXAMPLES, CaseCounter, requires_cases
-from tests.laws.support.world import config_of, limit_of, run
+from tests.laws.support.shared_worlds import PlannedWorld, for_all
+from tests.laws.support.world import Stage, config_of, limit_of, run
 from tests.strategies.converged import converged_guest
 from tests.strategies.desired import NIGHT, SERVICES, WHOLE_DAY
 from tests.strategies.worlds import World, worlds
@@ -152,9 +153,12 @@ def ordered_worlds(draw: st.DrawFn, base: st.SearchStrategy[World] | None = None
     return replace(world, orders=(*world.orders, *found))
 
 
-def steps(world: World) -> Iterator[tuple[PlanInput, PlannedAction]]:
+ORDERED_WORLDS = ordered_worlds()
+
+
+def steps(stages: Iterable[Stage]) -> Iterator[tuple[PlanInput, PlannedAction]]:
     """Yield every following action, and the input of the plan that contained it."""
-    for stage in run(world, at_most=limit_of(world)):
+    for stage in stages:
         if stage.done is not None:
             yield stage.world.source, stage.done
 
@@ -164,17 +168,17 @@ def covered(scope: Scope, planned: PlannedAction) -> bool:
     return scope.covers(planned.action.subject, planned.service, nodes)
 
 
-@given(ordered_worlds())
-def test_frozen_or_suspended_guest_is_not_changed(world: World) -> None:
-    for source, planned in steps(world):
+@for_all(ORDERED_WORLDS)
+def test_frozen_or_suspended_guest_is_not_changed(world: PlannedWorld) -> None:
+    for source, planned in steps(world.stages):
         orders = in_force(source.orders, source.now)
         assert not orders.freezes
         assert not any(covered(order.scope, planned) for order in orders.suspensions)
 
 
-@given(ordered_worlds())
-def test_disruptive_change_waits_for_window_or_approval(world: World) -> None:
-    check_permissions(world)
+@for_all(ORDERED_WORLDS)
+def test_disruptive_change_waits_for_window_or_approval(world: PlannedWorld) -> None:
+    check_permissions(world, world.stages)
 
 
 @pytest.mark.slow  # draws three times as many worlds as others
@@ -186,18 +190,18 @@ def test_disruptive_change_waits_for_window_or_approval(world: World) -> None:
 def test_many_disruptive_changes_wait_for_window_or_approval(world: World) -> None:
     COUNTER.note("drawn")
     COUNTER.note("waits", when=bool(planner.plan(world.source).awaiting_approval))
-    for what in check_permissions(world):
+    for what in check_permissions(world, run(world, at_most=limit_of(world))):
         COUNTER.note(what)
 
 
-def check_permissions(world: World) -> set[str]:
+def check_permissions(world: World, stages: Iterable[Stage]) -> set[str]:
     """Check that each reboot, migration and stop was allowed, in its window, or approved.
 
     Return which of these occurred.
     """
     met: set[str] = set()
     dark = world.desired.cluster.policy.blackouts
-    for source, planned in steps(world):
+    for source, planned in steps(stages):
         want = source.desired.guests.get(planned.action.subject)
         if want is None or not isinstance(
             planned.action, RebootGuest | MigrateGuest | ShutdownGuest
@@ -247,9 +251,9 @@ def _approved(source: PlanInput, action: ActionId) -> bool:
     return approval is not None and (tried is None or tried < approval.at)
 
 
-@given(ordered_worlds())
-def test_waiting_change_is_held_with_approval_id(world: World) -> None:
-    plan = planner.plan(world.source)
+@for_all(ORDERED_WORLDS)
+def test_waiting_change_is_held_with_approval_id(world: PlannedWorld) -> None:
+    plan = world.plan
     remedies = {
         one.remedy
         for verdict in plan.verdicts.values()
@@ -279,10 +283,10 @@ def test_ended_order_has_no_effect(world: World, kind: type[Order]) -> None:
     )
 
 
-@given(ordered_worlds())
-def test_plan_is_repeated_when_an_order_ends(world: World) -> None:
+@for_all(ORDERED_WORLDS)
+def test_plan_is_repeated_when_an_order_ends(world: PlannedWorld) -> None:
     ends = [order.until for order in in_force(world.source.orders, b.NOW)]
-    plan = planner.plan(world.source)
+    plan = world.plan
     blocked = any(
         isinstance(one.verdict, Held)
         and one.verdict.reason in {Hold.NO_QUORUM, Hold.OBSERVATION_INCOMPLETE}
@@ -294,9 +298,9 @@ def test_plan_is_repeated_when_an_order_ends(world: World) -> None:
         assert plan.reconsider_at <= min(ends)
 
 
-@given(worlds())
-def test_acknowledged_fuse_allows_only_its_actions(world: World) -> None:
-    held = planner.plan(world.source)
+@for_all(worlds())
+def test_acknowledged_fuse_allows_only_its_actions(world: PlannedWorld) -> None:
+    held = world.plan
     acknowledged = tuple(
         Acknowledge(
             **heading(number, b.NOW + timedelta(hours=1)),  # type: ignore[arg-type]
@@ -322,8 +326,8 @@ def test_acknowledged_fuse_allows_only_its_actions(world: World) -> None:
     assert len(disrupted) <= max(fuse.guests, int(fuse.share * owned))
 
 
-@given(worlds())
-def test_emergency_order_changes_only_own_guests(world: World) -> None:
+@for_all(worlds())
+def test_emergency_order_changes_only_own_guests(world: PlannedWorld) -> None:
     emergency = BreakGlass(**heading(1, b.NOW + timedelta(hours=1)), scope=EVERYTHING)  # type: ignore[arg-type]
     plan = planner.plan(replace(world, orders=(*world.orders, emergency)).source)
     quorate = world.observed.quorate == Known(value=True)

@@ -8,6 +8,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from qlop.planner import planner
+from tests.laws.support.shared_worlds import PlannedWorld, for_all
 from tests.strategies.worlds import World, worlds
 
 K = TypeVar("K")
@@ -41,10 +42,10 @@ def test_order_of_input_does_not_change_the_plan(world: World, data: st.DataObje
     assert planner.plan(shuffled.source) == planner.plan(world.source)
 
 
-@given(worlds())
-def test_action_ids_do_not_depend_on_the_time(world: World) -> None:
+@for_all(worlds())
+def test_action_ids_do_not_depend_on_the_time(world: PlannedWorld) -> None:
     later = replace(world.source, now=world.source.now.replace(year=2030))
-    first = {planned.id: planned.action for planned in planner.plan(world.source).actions}
+    first = {planned.id: planned.action for planned in world.plan.actions}
     second = {planned.id: planned.action for planned in planner.plan(later).actions}
 
     assert {name: second[name] for name in first if name in second} == {

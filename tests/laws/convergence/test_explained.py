@@ -13,12 +13,13 @@ from qlop.model.verdict import Act, Converged, Held
 from qlop.planner import planner
 from qlop.safety.audit import audit
 from tests.laws.support.owners import is_ours
+from tests.laws.support.shared_worlds import PlannedWorld, for_all
 from tests.strategies.worlds import World, worlds
 
 
-@given(worlds())
-def test_every_subject_has_a_verdict_with_a_reason(world: World) -> None:
-    plan = planner.plan(world.source)
+@for_all(worlds())
+def test_every_subject_has_a_verdict_with_a_reason(world: PlannedWorld) -> None:
+    plan = world.plan
     planned_ids = [planned.id for planned in plan.actions]
 
     assert set(world.desired.guests) <= set(plan.verdicts)
@@ -37,9 +38,9 @@ def test_every_subject_has_a_verdict_with_a_reason(world: World) -> None:
                 assert not [one for one in planned_ids if one.startswith(f"{name}/")]
 
 
-@given(worlds())
-def test_every_managed_guest_is_in_a_verdict(world: World) -> None:
-    plan = planner.plan(world.source)
+@for_all(worlds())
+def test_every_managed_guest_is_in_a_verdict(world: PlannedWorld) -> None:
+    plan = world.plan
     vmids = {subject.vmid for subject in plan.verdicts.values()}
     duplicates = {
         word.strip(",")
@@ -52,19 +53,17 @@ def test_every_managed_guest_is_in_a_verdict(world: World) -> None:
             assert guest.vmid in vmids or str(guest.vmid) in duplicates
 
 
-@given(worlds())
-def test_every_action_has_a_reason(world: World) -> None:
-    for planned in planner.plan(world.source).actions:
+@for_all(worlds())
+def test_every_action_has_a_reason(world: PlannedWorld) -> None:
+    for planned in world.plan.actions:
         assert planned.reason
         assert planned.id.startswith(f"{planned.action.subject}/")
         assert all(change.field for change in planned.changes)
 
 
-@given(worlds())
-def test_audit_finds_no_mistake_in_any_plan(world: World) -> None:
-    source = world.source
-
-    assert audit(source, planner.plan(source)) == ()
+@for_all(worlds())
+def test_audit_finds_no_mistake_in_any_plan(world: PlannedWorld) -> None:
+    assert audit(world.source, world.plan) == ()
 
 
 @given(worlds(), st.data())

@@ -3,8 +3,6 @@
 from collections.abc import Mapping
 from dataclasses import replace
 
-from hypothesis import given
-
 from qlop.controller.prediction.agreed_actions import agreed_action, placement_in
 from qlop.controller.prediction.lookahead import look_ahead
 from qlop.model.guest.owner_mark import signed_description
@@ -15,11 +13,12 @@ from qlop.model.reading import Known
 from qlop.planner import planner
 from qlop.render.action import action_text
 from qlop.render.plan import action_document
+from tests.laws.support.shared_worlds import for_all
 from tests.laws.support.world import after, limit_of
 from tests.strategies.worlds import World, healthy_worlds
 
 
-@given(healthy_worlds())
+@for_all(healthy_worlds())
 def test_every_later_action_was_shown_before(world: World) -> None:
     world = _signed(world)
     plan = planner.plan(world.source)

@@ -14,14 +14,17 @@ from qlop.model.verdict import Converged
 from qlop.planner import planner
 from qlop.planner.unchanged import is_unchanged
 from tests import builders as b
+from tests.laws.support.shared_worlds import PlannedWorld, for_all
 from tests.laws.support.world import config_of
 from tests.strategies.converged import stores
 from tests.strategies.worlds import World, converged_worlds, worlds
 
+CONVERGED_WORLDS = converged_worlds()
 
-@given(converged_worlds())
-def test_converged_cluster_has_empty_plan(world: World) -> None:
-    plan = planner.plan(world.source)
+
+@for_all(CONVERGED_WORLDS)
+def test_converged_cluster_has_empty_plan(world: PlannedWorld) -> None:
+    plan = world.plan
 
     assert plan.actions == ()
     assert all(isinstance(one.verdict, Converged) for one in plan.verdicts.values()), plan.verdicts
@@ -50,8 +53,8 @@ def _with_more(guest: ObservedGuest) -> ObservedGuest:
     )
 
 
-@given(converged_worlds())
-def test_undeclared_options_cause_no_actions(world: World) -> None:
+@for_all(CONVERGED_WORLDS)
+def test_undeclared_options_cause_no_actions(world: PlannedWorld) -> None:
     guests = {
         vmid: guest if guest.template else _with_more(guest)
         for vmid, guest in world.observed.guests.items()

@@ -2,21 +2,18 @@
 
 import re
 
-from hypothesis import given
-
 from qlop.controller import guest_in_use, restore_orders
 from qlop.controller.cycle import CycleResult
 from qlop.model.command_error import CommandError
 from qlop.model.status import BEFORE_FIRST_CYCLE
 from qlop.model.verdict import held_in
-from qlop.planner import planner
-from tests.strategies.worlds import World, worlds
+from tests.laws.support.shared_worlds import PlannedWorld, for_all
+from tests.strategies.worlds import worlds
 
 
-@given(worlds())
-def test_refusal_has_the_reason_of_the_hold_and_a_command(world: World) -> None:
-    source = world.source
-    plan = planner.plan(source)
+@for_all(worlds())
+def test_refusal_has_the_reason_of_the_hold_and_a_command(world: PlannedWorld) -> None:
+    source, plan = world.source, world.plan
     seen = CycleResult(status=BEFORE_FIRST_CYCLE, plan=plan, source=source)
 
     for name, want in source.desired.guests.items():

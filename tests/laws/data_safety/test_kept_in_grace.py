@@ -2,8 +2,6 @@
 
 from datetime import timedelta
 
-from hypothesis import given
-
 from qlop.model.action.action import DestroyGuest
 from qlop.model.archives import Verification
 from qlop.model.desired.site_policy import BackupNeed, Prune
@@ -11,24 +9,24 @@ from qlop.model.guest.guest import Power
 from qlop.model.history.folds.fold import fold
 from qlop.model.plan.plan import PlannedAction
 from qlop.model.reading import Known
-from qlop.planner import planner
 from tests import builders as b
 from tests.laws.support.owners import is_ours
-from tests.laws.support.world import config_of, limit_of, run
+from tests.laws.support.shared_worlds import PlannedWorld, for_all
+from tests.laws.support.world import config_of
 from tests.strategies.worlds import World, worlds
 
 
-@given(worlds())
-def test_guest_is_destroyed_only_if_all_conditions_hold(world: World) -> None:
-    for planned in planner.plan(world.source).actions:
+@for_all(worlds())
+def test_guest_is_destroyed_only_if_all_conditions_hold(world: PlannedWorld) -> None:
+    for planned in world.plan.actions:
         if isinstance(planned.action, DestroyGuest):
             check(world, planned)
 
 
-@given(worlds())
-def test_conditions_of_destruction_hold_at_every_step(world: World) -> None:
+@for_all(worlds())
+def test_conditions_of_destruction_hold_at_every_step(world: PlannedWorld) -> None:
     before = world
-    for stage in run(world, at_most=limit_of(world)):
+    for stage in world.stages:
         if stage.done is not None and isinstance(stage.done.action, DestroyGuest):
             check(before, stage.done)
         before = stage.world
@@ -80,11 +78,11 @@ def check_backup(world: World, planned: PlannedAction) -> None:
     assert all(disk.properties.get("backup") != "0" for disk in have.disks.values())
 
 
-@given(worlds())
-def test_node_destroys_one_guest_at_a_time(world: World) -> None:
+@for_all(worlds())
+def test_node_destroys_one_guest_at_a_time(world: PlannedWorld) -> None:
     nodes = [
         planned.action.node
-        for planned in planner.plan(world.source).actions
+        for planned in world.plan.actions
         if isinstance(planned.action, DestroyGuest)
     ]
 

@@ -11,6 +11,7 @@ from qlop.model.ids import VmId
 from qlop.model.reading import Absent, Known, Reading, Unknown
 from qlop.planner import planner
 from tests import builders as b
+from tests.laws.support.shared_worlds import PlannedWorld, for_all
 from tests.planner import planning
 from tests.strategies.worlds import World, worlds
 
@@ -28,8 +29,8 @@ def test_nothing_is_done_without_quorum(
     assert planner.plan(half.source).actions == ()
 
 
-@given(worlds())
-def test_nothing_is_done_with_an_incomplete_list(world: World) -> None:
+@for_all(worlds())
+def test_nothing_is_done_with_an_incomplete_list(world: PlannedWorld) -> None:
     cut = replace(world, observed=replace(world.observed, complete=False))
 
     assert planner.plan(cut.source).actions == ()
@@ -50,18 +51,18 @@ def test_unreadable_guest_prevents_creation_migration_and_destruction(
         )
 
 
-@given(worlds())
-def test_offline_node_gets_no_actions(world: World) -> None:
+@for_all(worlds())
+def test_offline_node_gets_no_actions(world: PlannedWorld) -> None:
     online = {name for name, node in world.observed.nodes.items() if node.online}
 
-    for planned in planner.plan(world.source).on_guests:
+    for planned in world.plan.on_guests:
         action = planned.action
         targets = [action.target] if isinstance(action, CloneGuest | MigrateGuest) else []
         assert {action.node, *targets} <= online
 
 
-@given(worlds())
-def test_locked_or_busy_guest_is_not_changed(world: World) -> None:
+@for_all(worlds())
+def test_locked_or_busy_guest_is_not_changed(world: PlannedWorld) -> None:
     busy = {
         task.vmid
         for task in world.observed.tasks
@@ -69,7 +70,7 @@ def test_locked_or_busy_guest_is_not_changed(world: World) -> None:
     }
     in_flight = {one.intended.vmid for one in world.source.history.inflight.values()}
 
-    for planned in planner.plan(world.source).on_guests:
+    for planned in world.plan.on_guests:
         guest = world.observed.guests.get(planned.action.vmid)
         if guest is not None:
             assert guest.lock in {"", "suspended"}

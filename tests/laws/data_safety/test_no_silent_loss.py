@@ -2,8 +2,6 @@
 
 import re
 
-from hypothesis import given
-
 from qlop.model.action.action import (
     Action,
     ConfigureGuest,
@@ -16,17 +14,17 @@ from qlop.model.guest.impact import Impact
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.reading import Known
 from qlop.model.retention import is_scheduled
-from qlop.planner import planner
+from tests.laws.support.shared_worlds import PlannedWorld, for_all
 from tests.laws.support.world import config_of
-from tests.strategies.worlds import World, worlds
+from tests.strategies.worlds import worlds
 
 _DISK = re.compile(r"(scsi|virtio|sata|ide|efidisk|tpmstate|mp)\d+|rootfs|unused\d+")
 
 
-@given(worlds())
-def test_data_is_lost_only_if_a_manifest_allows_it(world: World) -> None:
+@for_all(worlds())
+def test_data_is_lost_only_if_a_manifest_allows_it(world: PlannedWorld) -> None:
     prune = world.desired.cluster.policy.prune.mode
-    for planned in planner.plan(world.source).on_guests:
+    for planned in world.plan.on_guests:
         match planned.action:
             case DestroyGuest(vmid=vmid):
                 assert prune is Prune.DESTROY
@@ -48,9 +46,9 @@ def _is_protected(guest: ObservedGuest) -> bool:
     return isinstance(guest.config, Known) and guest.config.value.options.get("protection") == "1"
 
 
-@given(worlds())
-def test_disk_is_never_shrunk_removed_or_replaced(world: World) -> None:
-    for planned in planner.plan(world.source).on_guests:
+@for_all(worlds())
+def test_disk_is_never_shrunk_removed_or_replaced(world: PlannedWorld) -> None:
+    for planned in world.plan.on_guests:
         guest = world.observed.guests.get(planned.action.vmid)
         if guest is not None:
             _check_disks(planned.action, guest)

@@ -8,6 +8,7 @@ from hypothesis import strategies as st
 from qlop.model.action.action import CloneGuest, CreateGuest
 from qlop.model.history.folds.fold import fold
 from qlop.planner import planner
+from tests.laws.support.shared_worlds import PlannedWorld, for_all
 from tests.laws.support.world import limit_of, run
 from tests.strategies.worlds import World, healthy_worlds
 
@@ -27,10 +28,10 @@ def test_truncated_journal_protects_guests_in_flight(world: World, data: st.Data
             assert planned.action.vmid not in busy
 
 
-@given(healthy_worlds())
-def test_lost_journal_creates_no_second_guest(world: World) -> None:
+@for_all(healthy_worlds())
+def test_lost_journal_creates_no_second_guest(world: PlannedWorld) -> None:
     """Clones without a mark are ignored: only the journal identifies them."""
-    for stage in run(world, at_most=limit_of(world)):
+    for stage in world.stages:
         without_journal = replace(stage.world, records=())
         there = {
             (guest.config.value.mark.service, guest.config.value.mark.index)  # type: ignore[union-attr]

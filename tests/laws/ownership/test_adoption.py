@@ -1,8 +1,8 @@
 """Adopted on proof: a guest is adopted only after an order, and only if nothing else changes."""
 
 from dataclasses import replace
+from functools import cache
 
-from hypothesis import given
 from hypothesis import strategies as st
 
 from qlop.guests.ownership import ownership
@@ -16,15 +16,17 @@ from qlop.model.observed.state import ObservedGuest
 from qlop.model.orders import Adopt, Order
 from qlop.model.reading import Known
 from qlop.model.verdict import Held
-from qlop.planner import adopt_guest, planner
+from qlop.planner import adopt_guest
 from qlop.safety.audit import audit
 from tests import builders as b
-from tests.laws.support.world import config_of, limit_of, run
+from tests.laws.support.shared_worlds import PlannedWorld, for_all
+from tests.laws.support.world import config_of
 from tests.strategies.worlds import World, converged_worlds
 
 LATER = b.NOW.replace(hour=23)
 
 
+@cache
 @st.composite
 def unmarked_worlds(draw: st.DrawFn) -> World:
     """A converged cluster in which some guests have lost their mark, and some differ."""
@@ -103,9 +105,9 @@ def unmanaged(world: World) -> set[VmId]:
     }
 
 
-@given(unmarked_worlds())
-def test_unmanaged_guest_only_gets_owner_mark_after_an_order(world: World) -> None:
-    plan = planner.plan(world.source)
+@for_all(unmarked_worlds())
+def test_unmanaged_guest_only_gets_owner_mark_after_an_order(world: PlannedWorld) -> None:
+    plan = world.plan
 
     assert audit(world.source, plan) == ()
     for planned in plan.on_guests:
@@ -123,14 +125,12 @@ def test_unmanaged_guest_only_gets_owner_mark_after_an_order(world: World) -> No
         assert (mark.vmid, mark.hardware_id) == (action.vmid, have.hardware_id)
 
 
-@given(unmarked_worlds())
-def test_only_guest_that_matches_its_manifest_is_adopted(world: World) -> None:
+@for_all(unmarked_worlds())
+def test_only_guest_that_matches_its_manifest_is_adopted(world: PlannedWorld) -> None:
     fitting = {
         one.vmid for one in adopt_guest.adoption_previews(world.source).values() if one.fits
     }
-    last = world
-    for stage in run(world, at_most=limit_of(world)):
-        last = stage.world
+    last = world.stages[-1].world
 
     for vmid in unmanaged(world):
         before, after = world.observed.guests[vmid], last.observed.guests[vmid]
@@ -140,10 +140,10 @@ def test_only_guest_that_matches_its_manifest_is_adopted(world: World) -> None:
             assert after == before
 
 
-@given(unmarked_worlds())
-def test_different_guest_is_held_with_a_reason(world: World) -> None:
+@for_all(unmarked_worlds())
+def test_different_guest_is_held_with_a_reason(world: PlannedWorld) -> None:
     proofs = adopt_guest.adoption_previews(world.source)
-    plan = planner.plan(world.source)
+    plan = world.plan
 
     for proof in proofs.values():
         have = config_of(world.observed.guests[proof.vmid])

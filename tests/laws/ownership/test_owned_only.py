@@ -1,19 +1,16 @@
 """Owned only: a guest is changed only if VMID, owner mark and hardware id match."""
 
-from hypothesis import given
-
 from qlop.model.action.action import CloneGuest, CreateGuest
 from qlop.model.reading import Known
-from qlop.planner import planner
 from tests.laws.support.owners import is_ours
-from tests.laws.support.world import limit_of, run
-from tests.strategies.worlds import World, worlds
+from tests.laws.support.shared_worlds import PlannedWorld, for_all
+from tests.strategies.worlds import worlds
 
 
-@given(worlds())
-def test_only_own_guests_and_free_vmids_are_used(world: World) -> None:
+@for_all(worlds())
+def test_only_own_guests_and_free_vmids_are_used(world: PlannedWorld) -> None:
     made = set()
-    for planned in planner.plan(world.source).on_guests:
+    for planned in world.plan.on_guests:
         vmid = planned.action.vmid
         if isinstance(planned.action, CreateGuest | CloneGuest):
             assert vmid not in world.observed.guests
@@ -22,16 +19,16 @@ def test_only_own_guests_and_free_vmids_are_used(world: World) -> None:
             assert is_ours(world.observed.guests[vmid], world)
 
 
-@given(worlds())
-def test_only_own_guests_are_changed_at_every_step(world: World) -> None:
-    for stage in run(world, at_most=limit_of(world)):
+@for_all(worlds())
+def test_only_own_guests_are_changed_at_every_step(world: PlannedWorld) -> None:
+    for stage in world.stages:
         if stage.done is None or isinstance(stage.done.action, CreateGuest | CloneGuest):
             continue
         assert is_ours(stage.world.observed.guests[stage.done.action.vmid], stage.world)
 
 
-@given(worlds())
-def test_guests_with_the_same_identity_are_not_changed(world: World) -> None:
+@for_all(worlds())
+def test_guests_with_the_same_identity_are_not_changed(world: PlannedWorld) -> None:
     places: dict[tuple[str, int], int] = {}
     for guest in world.observed.guests.values():
         if isinstance(guest.config, Known) and is_ours(guest, world):
@@ -40,5 +37,5 @@ def test_guests_with_the_same_identity_are_not_changed(world: World) -> None:
             place = (mark.service, mark.index)
             places[place] = places.get(place, 0) + 1
 
-    for planned in planner.plan(world.source).on_guests:
+    for planned in world.plan.on_guests:
         assert places.get((planned.service, planned.index), 0) <= 1

@@ -21,7 +21,8 @@ class CaseCounter(Counter[str]):
         """Count ``what``, and show it in the statistics of hypothesis."""
         if when:
             self[what] += 1
-            hypothesis.event(what)
+            if hypothesis.currently_in_test_context():
+                hypothesis.event(what)
 
 
 def requires_cases(counter: CaseCounter, **floors: int) -> Callable[[Law], Law]:
