@@ -1,10 +1,9 @@
 """Plans, plan files, the status and the page during a build."""
 
+import functools
 import json
-import tempfile
 from dataclasses import replace
 from datetime import timedelta
-from pathlib import Path
 
 import pytest
 
@@ -16,7 +15,7 @@ from qlop.render.explanation import explanations_of
 from qlop.render.page import attention, guests, overview
 from qlop.render.page.situation import situation_of
 from qlop.text.json_value import json_value
-from tests.features.templates.site import BASE, CHANGED, WEB, on_site, play
+from tests.features.templates.site import BASE, CHANGED, WEB, play
 from tests.web.views import VIEW
 
 pytestmark = pytest.mark.slow  # runs the daemon
@@ -26,42 +25,50 @@ PLAYBOOK = {
     "provision/base/site": "- hosts: all\n  tasks: [{shell: echo 1 > /etc/version}]\n",
 }
 SHARED = {"base": BASE.replace("local-lvm", "nas"), "web": WEB.replace("e}", "e, full: false}")}
+BUILDS = {"first": {}, "playbook": PLAYBOOK, "linked": SHARED, "next": {"built": True}}
+
+
+@functools.cache
+def built(name):
+    """Return the first cycle with an action, the records before it, and all cycles of a build."""
+    found = []
+
+    async def course(site):
+        await site.do(replace=CHANGED)
+        await site.until(lambda: site.last.plan.actions)
+        first, records = site.last, site.environment.disk.records
+        earlier = [one for one in records if one.at < first.source.now]
+        await site.green()
+        found.extend((first, earlier, [*site.cycles]))
+
+    play(course, **BUILDS[name])
+    return found
 
 
 def steps(actions):
     return {(one.action.subject, verb_of(one.action).value) for one in actions}
 
 
-@pytest.mark.parametrize(
-    "options", [{}, PLAYBOOK, SHARED, {"built": True}], ids=["first", "playbook", "linked", "next"]
-)
-def test_plan_predicts_the_whole_build_and_its_file_allows_it(options):
-    async def course(site):
-        await site.do(replace=CHANGED)
-        await site.until(lambda: site.last.plan.actions)
-        first, records = site.last, site.environment.disk.records
-        earlier = [one for one in records if one.at < first.source.now]
-        ahead = look_ahead(first.source, first.plan, earlier)
-        with tempfile.TemporaryDirectory() as folder:
-            plan_file.write(Path(folder, "plan"), first.plan, ahead.actions, now=first.source.now)
-            saved = plan_file.read(Path(folder, "plan"))
-        await site.green()
+@pytest.mark.parametrize("name", BUILDS)
+def test_plan_predicts_the_whole_build_and_its_file_allows_it(tmp_path, name):
+    first, earlier, cycles = built(name)
 
-        done = [one for cycle in site.cycles for one in cycle.plan.actions if not one.after]
-        assert ahead.whole
-        assert steps(done) == steps((*first.plan.actions, *ahead.actions))
-        assert [one.id for one in done if not saved.allows(one)] == []
-        other = replace(done[-1], action=replace(done[-1].action, subject="base@v7"))
-        assert not saved.allows(other)
+    ahead = look_ahead(first.source, first.plan, earlier)
+    plan_file.write(tmp_path / "plan", first.plan, ahead.actions, now=first.source.now)
+    saved = plan_file.read(tmp_path / "plan")
 
-    play(course, **options)
+    done = [one for cycle in cycles for one in cycle.plan.actions if not one.after]
+    assert ahead.whole
+    assert steps(done) == steps((*first.plan.actions, *ahead.actions))
+    assert [one.id for one in done if not saved.allows(one)] == []
+    other = replace(done[-1], action=replace(done[-1].action, subject="base@v7"))
+    assert not saved.allows(other)
 
 
-@on_site()
-async def test_status_and_page_show_each_moment_of_a_build(site):
-    await site.green()
+def test_status_and_page_show_each_moment_of_a_build():
+    *_, cycles = built("first")
 
-    for seen in (cycle.status for cycle in site.cycles):
+    for seen in (cycle.status for cycle in cycles):
         situation = situation_of(seen, now=seen.at, is_old=False)
         views = [
             guests.guest_view(replace(VIEW, status=seen), situation, one) for one in seen.subjects
@@ -78,12 +85,10 @@ async def test_status_and_page_show_each_moment_of_a_build(site):
         }
 
 
-@on_site(built=True)
-async def test_explain_has_the_verdict_on_a_template(site):
-    await site.green()
+def test_explain_has_the_verdict_on_a_template():
+    *_, cycles = built("first")
+    last = cycles[-1]
 
-    (found,) = explanations_of(
-        "template/base", given=site.last.source, plan=site.last.plan, records=()
-    )
+    (found,) = explanations_of("template/base", given=last.source, plan=last.plan, records=())
 
     assert found.verdict.verdict.note.startswith("version 1 of ")

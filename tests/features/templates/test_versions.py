@@ -21,7 +21,7 @@ from tests.features.templates.site import (
 
 pytestmark = pytest.mark.slow  # runs the daemon
 
-RENEWED = BASE + '  renew: "30 8 * * 1"\n'  # Half an hour after the start.
+RENEWED = BASE + '  renew: "15 8 * * 1"\n'  # A quarter of an hour after the start.
 SHORT = "source: {image: debian-13}\n  disks: [{slot: scsi0, storage: local-lvm, size: 8GiB}]"
 PRUNING = CLUSTER + "  policy: {prune: destroy}\n"
 
@@ -39,7 +39,7 @@ def changes_of(site, vmid):
 async def test_renewal_serves_new_guests_and_leaves_existing_ones_alone(site, edit):
     await site.do(replace=edit)
     await site.reach("install")
-    assert (site.last.source.now.minute == 30) is (not edit)
+    assert (site.last.source.now.minute == 15) is (not edit)
     await site.green()
     await site.do(write={"app.yaml": OTHER})
     await site.green()
@@ -218,7 +218,7 @@ async def test_removed_template_leaves_no_unfinished_vm(site, stage):
     assert site.leftovers() == []
 
 
-@on_site(built=True, base=RENEWED.replace("* 1", "* 2"), web=SINGLE)
+@on_site(built=True, base=RENEWED, web=SINGLE)
 async def test_idle_cycle_keeps_its_plan_and_asks_nothing_about_templates(site):
     await asyncio.sleep(120)
     api, seen = site.environment.api, len(site.cycles)
