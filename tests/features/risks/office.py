@@ -35,6 +35,11 @@ def spec_of(guests: Sequence[GuestSpec], *storages: StorageSpec) -> ClusterSpec:
     return replace(base, guests=(*base.guests, *guests), storages=(*base.storages, SAN, *storages))
 
 
+def names_in(report: dict, kind: str) -> list[str]:
+    risks = [one for one in report["risks"] if one["kind"] == kind]
+    return sorted(guest["name"] for one in risks for guest in one["guests"])
+
+
 class Office:
     """Without ``reads_only``, the token has the usual privileges. ``without`` are taken away."""
 
@@ -82,8 +87,7 @@ class Office:
 
     def names(self, kind: str, fault: Fault | None = None) -> list[str]:
         """Return the guests that have a kind of risk."""
-        risks = [one for one in self.report(fault)["risks"] if one["kind"] == kind]
-        return sorted(guest["name"] for one in risks for guest in one["guests"])
+        return names_in(self.report(fault), kind)
 
     def follow(self, containing: str) -> None:
         """Run the printed commands that contain a text."""

@@ -9,7 +9,7 @@ import pytest
 
 from pvesim.cluster_spec import GuestSpec
 from pvesim.messages import SimRequest
-from tests.features.risks.office import DAY_S, PBS, ZFS, Office, spec_of, vm
+from tests.features.risks.office import DAY_S, PBS, ZFS, Office, names_in, spec_of, vm
 from tests.laws.blindness.blind_api import Fault, Mode
 from tests.scenarios import setup_token
 
@@ -44,16 +44,19 @@ def test_guest_without_backup_and_job_is_named_until_the_commands_have_run(
     tmp_path, storage, reads_only
 ):
     office = with_one_backup(tmp_path, storage, reads_only=reads_only)
-    assert "Recent backups: 1 of 2 running guests." in office.text()
-    assert ("not that they still exist" in office.text()) == reads_only
-    assert (office.names("no-recent-backup"), office.names("no-job")) == (["web"], ["web"])
+    text, report = office.text(), office.report()
+    assert "Recent backups: 1 of 2 running guests." in text
+    assert ("not that they still exist" in text) == reads_only
+    assert names_in(report, "no-recent-backup") == names_in(report, "no-job") == ["web"]
 
     office.follow("/vzdump")
-    assert (office.names("no-recent-backup"), office.names("no-job")) == ([], ["web"])
+    report = office.report()
+    assert (names_in(report, "no-recent-backup"), names_in(report, "no-job")) == ([], ["web"])
     office.follow("/cluster/backup")
     office.wait(3 * DAY_S)
 
-    assert (office.report()["backed_up"], office.names("no-job")) == (2, [])
+    report = office.report()
+    assert (report["backed_up"], names_in(report, "no-job")) == (2, [])
 
 
 @BOTH_STORAGES
@@ -152,7 +155,9 @@ def test_storage_that_is_disabled_gives_unknown(tmp_path):
 def test_token_that_sees_no_storage_gives_unknown(tmp_path):
     office = with_one_backup(tmp_path, without="Datastore.Audit")
 
-    assert office.names("backup-unknown") == office.names("job-unknown") == ["erp", "web"]
+    report = office.report()
+
+    assert names_in(report, "backup-unknown") == names_in(report, "job-unknown") == ["erp", "web"]
 
 
 def test_guests_of_an_offline_node_are_not_called_safe(tmp_path):
@@ -214,10 +219,11 @@ def test_guests_stay_down_after_a_failure_until_they_are_in_pve_ha(tmp_path, rea
 
     office.follow("/cluster/ha/resources")
 
-    assert "If pve1 fails, PVE HA restarts all of its guests." in office.text()
-    assert ("Not checked: whether other nodes see the disks" in office.text()) == reads_only
-    assert "If pve2 fails, 1 of 1 stays down: files" in office.text()
-    assert "on local storage: files (mp0, rootfs)" in office.text()
+    text = office.text()
+    assert "If pve1 fails, PVE HA restarts all of its guests." in text
+    assert ("Not checked: whether other nodes see the disks" in text) == reads_only
+    assert "If pve2 fails, 1 of 1 stays down: files" in text
+    assert "on local storage: files (mp0, rootfs)" in text
 
 
 def test_guest_in_pve_ha_stays_down_without_copies_of_its_local_disks(tmp_path):
@@ -347,7 +353,8 @@ def test_backup_of_a_deleted_guest_is_not_that_of_the_next_one_with_its_vmid(tmp
     office.root_runs("qm shutdown 100", "qm destroy 100")
     office.root_runs("pvesh create /nodes/pve1/qemu --vmid 100 --name shop --start 1")
 
-    assert (office.report()["backed_up"], office.names("no-recent-backup")) == (0, ["shop", "web"])
+    report = office.report()
+    assert (report["backed_up"], names_in(report, "no-recent-backup")) == (0, ["shop", "web"])
     office.wait(DAY_S)
     assert office.names("no-recent-backup") == ["web"]
 
@@ -361,4 +368,5 @@ def test_backup_of_a_deleted_guest_stays_its_own_after_a_restore(tmp_path):
         f"pvesh create /nodes/pve1/qemu --vmid 100 --archive {backup.volid} --start 1"
     )
 
-    assert (office.report()["backed_up"], office.names("no-recent-backup")) == (1, ["web"])
+    report = office.report()
+    assert (report["backed_up"], names_in(report, "no-recent-backup")) == (1, ["web"])
