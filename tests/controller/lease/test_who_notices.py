@@ -64,15 +64,16 @@ async def test_node_is_dead_and_returns(tmp_path: Path) -> None:
     check_alerts(site, tmp_path, ALERTS)
 
 
-@pytest.mark.parametrize(("minutes", "alerts"), [(4, []), (7, ["NotRunning"])])
-async def test_vm_of_qlop_is_dead(tmp_path: Path, minutes: int, alerts: list[str]) -> None:
+async def test_vm_of_qlop_is_dead(tmp_path: Path) -> None:
     async with small_site() as site:
         before = guests(site)
-    site.cluster.advance(site.clock.now().timestamp() + 60 * minutes)
-    site.scrapes += [{}] * minutes
 
-    assert guests(site) == before
-    check_alerts(site, tmp_path, alerts)
+    for minutes, alerts in ((4, []), (7, ["NotRunning"])):
+        site.cluster.advance(site.clock.now().timestamp() + 60 * minutes)
+        scrapes = [*site.scrapes, *[{}] * minutes]
+
+        assert guests(site) == before
+        check(tmp_path, case(scrapes, expect(len(scrapes) - 1, alerts, EVER)))
 
 
 async def test_switch_is_replaced(tmp_path: Path) -> None:

@@ -48,7 +48,7 @@ def _served(site, minutes, accident):
     return seen
 
 
-def test_backups_of_a_lost_key_are_not_good_until_the_key_is_back(tmp_path):
+def test_backups_are_good_only_with_the_file_of_their_key_whatever_the_settings_say(tmp_path):
     site = _site(tmp_path)
     site.do("pbs pbs key new"), site.days("first"), site.do("pbs pbs key lose")
 
@@ -63,6 +63,15 @@ def test_backups_of_a_lost_key_are_not_good_until_the_key_is_back(tmp_path):
 
     assert _state(site) == "good"
     assert "encryption key" not in site.qlop("status", None)
+
+    site.do("pbs pbs keyfile lose")
+    assert _state(site) == "damaged"
+
+    site.do("pbs pbs key lose", "pbs pbs keyfile back")
+
+    assert _state(site) == "good"
+    site.qlop(SWAP)
+    assert site.in_use() == ["first"]
 
 
 @pytest.mark.parametrize("with_jobs", [True, False])
@@ -81,18 +90,6 @@ def test_new_key_is_reported_at_once_and_a_new_backup_is_made(tmp_path, with_job
     assert site.backups()[0].key[:23] in problem.details[0]
     assert _state(site) == "at-risk"
     assert "encryption key" in site.qlop("status", None)
-
-
-def test_file_of_the_key_decides_and_not_the_fingerprint_in_the_settings(tmp_path):
-    site = _site(tmp_path)
-    site.do("pbs pbs key new"), site.days("first"), site.do("pbs pbs keyfile lose")
-    assert _state(site) == "damaged"
-
-    site.do("pbs pbs key lose", "pbs pbs keyfile back")
-
-    assert _state(site) == "good"
-    site.qlop(SWAP)
-    assert site.in_use() == ["first"]
 
 
 @pytest.mark.parametrize("with_jobs", [True, False])

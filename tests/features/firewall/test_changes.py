@@ -142,7 +142,9 @@ async def test_group_and_rules_of_a_colleague_are_not_overridden(tmp_path: Path)
         assert clinic.clients() == ALL
 
 
-async def test_rules_stay_until_their_removal_is_approved(tmp_path: Path) -> None:
+async def test_rules_stay_until_their_removal_is_approved_and_all_guests_are_known(
+    tmp_path: Path,
+) -> None:
     async with running(tmp_path) as clinic:
         await clinic.enforce()
         await clinic.declare(manifests(""))
@@ -154,6 +156,17 @@ async def test_rules_stay_until_their_removal_is_approved(tmp_path: Path) -> Non
         assert (clinic.clients(), clinic.reads) == (ALL, reads)
         for path in ("/cluster/firewall/groups", "/cluster/firewall/ipset", f"{GUEST}/rules"):
             assert await clinic.by_hand("GET", path) == []
+
+    source = next(one.source for one in reversed(clinic.results) if one.plan and one.plan.actions)
+    assert source
+    seen = source.observed
+    web = next(one for one in seen.guests.values() if one.name == "web")
+    nodes = {**seen.nodes, web.node: replace(seen.nodes[web.node], online=False)}
+    guests = {**seen.guests, web.vmid: replace(web, config=Unknown("no answer"))}
+
+    assert planner.plan(source).actions
+    for observed in (replace(seen, nodes=nodes), replace(seen, guests=guests)):
+        assert not planner.plan(replace(source, observed=observed)).actions
 
 
 async def test_nothing_is_enforced_while_an_interface_has_no_firewall(tmp_path: Path) -> None:
@@ -207,23 +220,6 @@ async def test_adopted_guest_is_filtered_only_after_an_approval(tmp_path: Path) 
         assert "adopted guest 10000 will accept" in clinic.hold_text
         await clinic.order()
         assert (clinic.clients(), clinic.held) == ({WARD}, None)
-
-
-async def test_group_stays_while_a_guest_is_unknown(tmp_path: Path) -> None:
-    async with running(tmp_path) as clinic:
-        await clinic.enforce()
-        await clinic.declare(manifests(""))
-        await clinic.order()
-    source = next(one.source for one in reversed(clinic.results) if one.plan and one.plan.actions)
-    assert source
-    seen = source.observed
-    web = next(one for one in seen.guests.values() if one.name == "web")
-    nodes = {**seen.nodes, web.node: replace(seen.nodes[web.node], online=False)}
-    guests = {**seen.guests, web.vmid: replace(web, config=Unknown("no answer"))}
-
-    assert planner.plan(source).actions
-    for observed in (replace(seen, nodes=nodes), replace(seen, guests=guests)):
-        assert not planner.plan(replace(source, observed=observed)).actions
 
 
 async def test_new_guest_starts_after_its_rule(tmp_path: Path) -> None:

@@ -54,7 +54,7 @@ def events(site: Clinic) -> list[dict]:
     return [one for one in found if "by-hand" in one.get("notice", "")]
 
 
-def test_memory_and_disk_are_named_and_one_approval_undoes_the_memory(site):
+def test_memory_and_disk_are_named_and_the_memory_stays_until_one_approval_undoes_it(site):
     site.configure(10000, memory="2048", scsi2="local-lvm:50")
     press(site, "reboot")
 
@@ -65,20 +65,13 @@ def test_memory_and_disk_are_named_and_one_approval_undoes_the_memory(site):
         "Keep it: `qlop import db`. Let qlop undo it: `qlop approve db` (needs a reboot)."
         in status
     )
+    site.qlop("apply", 3)
+    assert (guest(site).config["memory"], guest(site).pending) == ("2048", {})
     site.follow(status, "approve db", "")
     site.qlop("apply")
     assert (guest(site).config["memory"], guest(site).pending) == ("1024", {})
     assert "scsi2" in guest(site).config
     assert f"changed in PVE by {PERSON}, and undone" in site.qlop("status")
-
-
-def test_nothing_is_written_before_the_answer_not_even_as_pending(site):
-    site.configure(10000, memory="2048")
-    press(site, "reboot")
-
-    site.qlop("apply", 3)
-
-    assert (guest(site).config["memory"], guest(site).pending) == ("2048", {})
 
 
 def test_pending_value_stays_and_causes_no_reboot(site):
