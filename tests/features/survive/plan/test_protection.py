@@ -13,6 +13,14 @@ pytestmark = pytest.mark.slow  # plays stories
 
 PVE_8 = replace(SPEC, nodes=tuple(replace(node, version="8.4.5") for node in SPEC.nodes))
 DISK = "size: 8GiB}"
+WRITES = (
+    "POST /cluster/replication",
+    "POST /cluster/ha/resources",
+    "POST /cluster/ha/rules",
+    "PUT /cluster/ha/resources/{sid}",
+    "DELETE /cluster/ha/resources/{sid}",
+    "DELETE /cluster/replication/{id}",
+)
 
 
 @on_site(runs_in=10000)
@@ -55,7 +63,7 @@ async def test_pve_8_gets_a_restricted_group(site):
 
 
 @on_site()
-async def test_new_disk_takes_nodes_out_of_the_rule_until_they_have_it(site):
+async def test_new_disk_takes_nodes_out_of_the_rule_until_they_have_it_or_for_good(site):
     await site.protected()
     await site.edit(DISK, DISK + "\n    - {slot: scsi1, storage: tank, size: 1GiB}")
     await site.until(lambda: site.allowed() == "pve1")
@@ -63,12 +71,9 @@ async def test_new_disk_takes_nodes_out_of_the_rule_until_they_have_it(site):
     volumes = site.cluster.world.volumes.values()
     assert sum(one.volid == "tank:vm-10000-disk-1" for one in volumes) == 3
 
-
-@on_site()
-async def test_disk_without_replication_leaves_only_the_own_node(site):
-    await site.protected()
+    added = "size: 1GiB}"
     await site.edit(
-        DISK, DISK + "\n    - {slot: scsi1, storage: tank, size: 1GiB, replicate: false}"
+        added, added + "\n    - {slot: scsi2, storage: tank, size: 1GiB, replicate: false}"
     )
     assert "replicate: false" in (await site.holds("no-storage")).message
     await site.until(lambda: site.allowed() == "pve1")
@@ -234,41 +239,34 @@ async def _calls_during(site, seconds):
 
 
 @pytest.mark.parametrize("effect", ["lose-answer", "5xx"])
-@pytest.mark.parametrize(
-    "route",
-    [
-        "POST /cluster/replication",
-        "POST /cluster/ha/resources",
-        "POST /cluster/ha/rules",
-        "PUT /cluster/ha/resources/{sid}",
-        "DELETE /cluster/ha/resources/{sid}",
-        "DELETE /cluster/replication/{id}",
-    ],
-)
 @on_site()
-async def test_protection_is_added_and_removed_after_a_fault(site, effect, route):
+async def test_protection_is_added_and_removed_after_a_fault_of_each_write(site, effect):
     async def until(condition):
         while not condition():
             await site.until(lambda: condition() or site.last.plan.awaiting_approval)
             if not condition():
                 await site.approve()
 
-    await site.do(sim=f"fault {effect} route='{route}'")
+    for route in WRITES:
+        await site.do(sim=f"fault {effect} route='{route}'")
+    faults = [*site.cluster.world.faults]
     await until(lambda: site.state() == "started" and site.is_green)
     assert (site.targets(), site.allowed()) == (["pve2", "pve3"], ALL)
     await site.edit(LINE, "")
     await until(lambda: not site.targets())
     assert (site.ha.rules, site.state()) == ({}, None)
     await asyncio.sleep(60)
+    assert [one.hits for one in faults] == [1] * len(WRITES)
     assert "action-failed" in site.text or "lost" in site.text or "unknown" in site.text, site.text
 
 
-@pytest.mark.parametrize("moment", ["intended", "sent"])
-@pytest.mark.parametrize("verb", ["add", "edit"])
+@pytest.mark.parametrize("moment", ["sending", "sent"])
 @on_site()
-async def test_protection_is_complete_after_a_kill(site, verb, moment):
-    await site.do(kill_when=f"{verb} {moment}")
+async def test_protection_is_complete_after_kills_at_an_addition_and_an_edit(site, moment):
+    for verb in ("add", "edit"):
+        await site.do(kill_when=f"{verb} {moment}")
     await site.protected()
+    assert site.environment.kill_points == []
     assert (site.targets(), site.allowed(), site.state()) == (["pve2", "pve3"], ALL, "started")
 
 
