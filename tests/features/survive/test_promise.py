@@ -27,7 +27,7 @@ from tests.scenarios.story import Expectation, Step
 pytestmark = pytest.mark.slow  # replication runs every minute
 
 STORY = story.read("guest-survives-its-node")
-READY_AT = 900
+APPROVED_AT, READY_AT = 100, 300
 MINUTE = timedelta(minutes=1)
 
 
@@ -42,7 +42,7 @@ class Run:
                 run.cycles.append(result)
                 run.records = self._records
 
-        script = [step for step in STORY.script if step.at < READY_AT]
+        script = [replace(STORY.script[0], at=APPROVED_AT)]
         script += [Step(at=at, verb=verb, what=what) for at, verb, what in steps]
         told = replace(STORY, script=tuple(script), until=until, expect=Expectation())
         self.played = stage.play(told, Watch)
@@ -70,7 +70,12 @@ class Run:
 
 @functools.cache
 def healthy():
-    return Run(until=1700)
+    return Run(until=1100)
+
+
+@functools.cache
+def failed_over():
+    return Run((300, "sim", "node pve1 down"), (700, "sim", "node pve1 up"), until=1300)
 
 
 def test_healthy_guest_has_no_alert_and_needs_no_new_plans():
@@ -89,25 +94,25 @@ def test_healthy_guest_has_no_alert_and_needs_no_new_plans():
 @pytest.mark.parametrize(
     "steps",
     [
-        [(900, "hand", "POST /cluster/ha/resources/vm:10000/migrate node=pve2")],
-        [(900, "order", "drain pve1 1m"), (1200, "order", "undrain pve1 1m")],
+        [(300, "hand", "POST /cluster/ha/resources/vm:10000/migrate node=pve2")],
+        [(300, "order", "drain pve1 1m"), (600, "order", "undrain pve1 1m")],
     ],
     ids=["by-hand", "drain"],
 )
 def test_planned_move_is_no_failover_and_has_no_alert(steps):
-    run = Run(*steps, until=1700)
+    run = Run(*steps, until=1100)
 
-    assert len({one.status.survive[0].node for one in run.after(READY_AT)}) == 2
+    assert len({one.status.survive[0].node for one in run.after(READY_AT - 60)}) == 2
     assert (run.alerts(), run.failovers()) == ([], [])
     assert run.last.survive[0].state is SurviveState.READY
 
 
-@pytest.mark.parametrize("at", [900, 920, 945])
+@pytest.mark.parametrize("at", [300, 320, 345])
 def test_alert_comes_a_minute_before_the_oldest_copy_is_too_old(at):
     run = Run(
-        (900, "order", "freeze all 1h"),
+        (300, "order", "freeze all 1h"),
         (at, "hand", "PUT /cluster/replication/10000-1 disable=1"),
-        until=1400,
+        until=660,
     )
 
     status, problem = run.alerts()[0]
@@ -116,20 +121,20 @@ def test_alert_comes_a_minute_before_the_oldest_copy_is_too_old(at):
 
 
 def test_guest_is_not_ready_while_another_node_is_down():
-    run = Run((900, "sim", "node pve3 down"), until=1600)
+    run = Run((300, "sim", "node pve3 down"), until=1000)
 
     assert run.text().endswith("Without pve3, the remaining nodes would have no quorum.")
     assert {problem.key for _, problem in run.alerts()} == {"survive/web/broken"}
 
 
 def test_cluster_without_quorum_promises_nothing():
-    run = Run((900, "sim", "quorum lose"), until=945)
+    run = Run((300, "sim", "quorum lose"), until=345)
 
     assert run.last.survive[0].state is SurviveState.UNKNOWN
 
 
 def test_history_has_bounds_for_the_outage_and_the_loss():
-    run = Run((900, "sim", "node pve1 down"), (1300, "sim", "node pve1 up"), until=1900)
+    run = failed_over()
 
     (failover,) = run.failovers()
     assert failover.node == "pve1" != failover.target
@@ -141,15 +146,15 @@ def test_history_has_bounds_for_the_outage_and_the_loss():
 
 @pytest.mark.parametrize("returns", [True, False])
 def test_failover_is_found_after_qlop_was_off(tmp_path, returns):
-    up = [(1200, "sim", "node pve1 up")] * returns
-    steps = [(890, "qlop", "kill"), (900, "sim", "node pve1 down"), *up, (1500, "qlop", "start")]
-    run = Run(*steps, until=1600)
+    up = [(600, "sim", "node pve1 up")] * returns
+    steps = [(290, "qlop", "kill"), (300, "sim", "node pve1 down"), *up, (900, "qlop", "start")]
+    run = Run(*steps, until=1000)
     before, after = FailoverWatch(tmp_path / "file"), FailoverWatch(tmp_path / "file")
 
     found = [
         failover
         for one in run.cycles
-        for failover in (after if one.status.at > BEGIN + 20 * MINUTE else before).ended(
+        for failover in (after if one.status.at > BEGIN + 10 * MINUTE else before).ended(
             one.source, one.plan, one.status.survive
         )
     ]
@@ -227,13 +232,14 @@ def test_alert_leaves_time_for_a_cycle_and_its_delivery(limit_s, interval_s, age
 
 
 def test_failover_is_recorded_if_the_fenced_node_is_back_before_it():
-    cycles = Run((900, "sim", "node pve1 down"), until=1300).after(850)
+    returns_at = BEGIN + timedelta(seconds=700)
+    cycles = [one for one in failed_over().after(250) if one.status.at < returns_at]
     watch, found = FailoverWatch(), []
 
     for one in cycles:
         observed = one.source.observed
         guest, node = observed.guests[10000], observed.nodes["pve1"]
-        if guest.node == "pve1" and one.status.at > BEGIN + timedelta(seconds=960):
+        if guest.node == "pve1" and one.status.at > BEGIN + timedelta(seconds=360):
             observed = replace(
                 observed,
                 nodes={**observed.nodes, "pve1": replace(node, online=True, uptime_s=5)},
