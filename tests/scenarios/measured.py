@@ -29,6 +29,7 @@ MEASURED = frozenset(
         "load-test-in-production",
         "load-test-of-a-playbook",
         "made-a-template",
+        "maintenance-night",
         "maintenance-stops",
         "missing-privilege-added",
         "node-fails-during-a-clone",

@@ -6,9 +6,13 @@ import pytest
 
 from tests.pve import compatibility
 from tests.scenarios import end_states, stage, stories, story
+from tests.scenarios.invariants import Invariants
+from tests.scenarios.maintenance_night import OneContainerAtATime
 from tests.scenarios.measured import MEASURED
 
 LINES_MAX = 150
+WATCHERS = {"maintenance-night": OneContainerAtATime}
+"""The stories that have more rules than all others."""
 
 
 def _cases() -> Iterator[object]:
@@ -18,14 +22,14 @@ def _cases() -> Iterator[object]:
         yield pytest.param(name, id=name, marks=marks)
 
 
-def test_measured_stories_exist() -> None:
-    assert MEASURED - {*story.names()} == set()
+def test_measured_and_watched_stories_exist() -> None:
+    assert {*MEASURED, *WATCHERS} - {*story.names()} == set()
 
 
 @pytest.mark.parametrize("name", [*_cases()])
 def test_story(name: str) -> None:
     told = story.read(name)
-    played = stage.play(told)
+    played = stage.play(told, WATCHERS.get(name, Invariants))
 
     assert not played.broken
     assert not stories.difference(name, played.transcript), (
