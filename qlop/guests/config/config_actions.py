@@ -14,10 +14,10 @@ from qlop.model.guest.impact import Impact
 from qlop.model.guest.option import base_of, is_met, merged, render
 from qlop.model.guest.option_table import DISK_BASES
 from qlop.model.guest.value_record import strip_record
+from qlop.model.guest.wording import DIFFERS
 from qlop.model.history.records import History
 from qlop.model.ids import NodeName, VmId
 from qlop.model.observed.state import GuestConfig, ObservedGuest
-from qlop.model.plan.change_text import DIFFERS
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.reading import Known
 

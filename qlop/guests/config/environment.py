@@ -16,9 +16,9 @@ from qlop.model.guest.guest import Power
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.option import is_met
 from qlop.model.guest.variables import OPTION, entries_of
+from qlop.model.guest.wording import DIFFERS
 from qlop.model.ids import NodeName, VmId
 from qlop.model.observed.state import GuestConfig, ObservedGuest
-from qlop.model.plan.change_text import DIFFERS
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.secret import in_option
 from qlop.model.verdict import Held, Hold

@@ -10,9 +10,9 @@ from qlop.model.desired.state import ArchiveSource, DesiredGuest
 from qlop.model.guest.guest import Power
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.option import is_windows
+from qlop.model.guest.wording import DIFFERS
 from qlop.model.ids import NodeName, VmId
 from qlop.model.observed.state import GuestConfig, ObservedGuest
-from qlop.model.plan.change_text import DIFFERS
 from qlop.model.plan.plan import PlanInput, ProposedAction
 from qlop.model.secret import PASSWORD_OPTION, ROOT_PASSWORD, in_option
 from qlop.model.verdict import Held, Hold

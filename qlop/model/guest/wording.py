@@ -21,6 +21,8 @@ from qlop.model.units import format_size, parse_pve_size
 
 NONE = "none"
 """The word with which a manifest says that a value is not set."""
+DIFFERS = "the guest differs from its manifest"
+"""The usual reason of a write. Its changes say how."""
 SECRET = frozenset({PASSWORD_OPTION, variables.OPTION, "sshkeys", "args", "entrypoint", "lxc"})
 """Command lines and the raw lines of LXC often contain passwords."""
 

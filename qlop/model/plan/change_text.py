@@ -17,8 +17,6 @@ from qlop.model.plan.plan import NOTES, Change, PlannedObject, ProposedAction
 from qlop.model.retention import parse_retention
 from qlop.model.subject import SubjectKind
 
-DIFFERS = "the guest differs from its manifest"
-"""The usual reason of a write. Its changes say how."""
 WITH_REBOOT = "will take effect with a reboot"
 """The end of the reason of an ordinary reboot."""
 

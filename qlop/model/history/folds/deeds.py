@@ -8,12 +8,12 @@ from qlop.model.action.verb import Verb
 from qlop.model.desired.change_policy import POWER
 from qlop.model.features.drain import NO_SERVICE
 from qlop.model.guest.impact import Impact
+from qlop.model.guest.wording import DIFFERS
 from qlop.model.history import by_hand_text
 from qlop.model.history.by_hand import HandState, Watched
 from qlop.model.history.deed import Deed
 from qlop.model.history.records import OURS, Finished, Intended, ObjectIntended, Outcome
 from qlop.model.history.trial import TrialRole
-from qlop.model.plan.change_text import DIFFERS
 
 SETUP_TIME = timedelta(hours=1)
 """For so long, the first settings of a new guest are part of its creation."""

@@ -6,8 +6,9 @@ from collections.abc import Iterator
 from qlop.model.action.action import RebootGuest
 from qlop.model.action.action_id import approval_key
 from qlop.model.guest.impact import Impact
+from qlop.model.guest.wording import DIFFERS
 from qlop.model.orders import approval_id
-from qlop.model.plan.change_text import DIFFERS, WITH_REBOOT, values_text
+from qlop.model.plan.change_text import WITH_REBOOT, values_text
 from qlop.model.plan.plan import Planned, PlannedAction
 from qlop.model.status import Status
 from qlop.render.action import action_text
