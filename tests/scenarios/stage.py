@@ -248,6 +248,8 @@ class StoryRun:
         broken = [*self._invariants.broken]
         for daemon in self._stopped:
             broken += daemon.errors
+        for moment, verb in self._environment.kill_points:
+            broken.append(f"qlop was never killed at: {verb} {moment}")
         for pattern, count in expect.sent.items():
             found = sum(fnmatch.fnmatchcase(sent, pattern) for sent in self._api.sent)
             if found != count:
