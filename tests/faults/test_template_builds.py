@@ -29,19 +29,24 @@ FAULTS = {
 }
 
 
-class Moments(list):
+class Moments:
     """Stands for the kill points of a story. It notes all moments, and kills at the ``nth``."""
 
     def __init__(self, nth=None):
-        super().__init__()
+        self.seen = []
         self._nth = nth
 
     def __contains__(self, moment):
-        self.append(moment)
-        return len(self) - 1 == self._nth
+        self.seen.append(moment)
+        return len(self.seen) - 1 == self._nth
+
+    def __iter__(self):
+        """Yield the kill, unless it has happened."""
+        if self._nth is not None:
+            yield "of the build", f"moment {self._nth}"
 
     def remove(self, _moment):
-        """Keep the moment, so that the count goes on."""
+        self._nth = None
 
 
 async def finish(site):
@@ -80,7 +85,7 @@ def run(*, kill_at=None, fault=None, call_at=None):
         def before(call, desired):
             check(call, desired)
             if call.params.get("name", "").startswith("web"):
-                ends.append((len(moments) - 2, len(calls)))
+                ends.append((len(moments.seen) - 2, len(calls)))
             if len(calls) == call_at:
                 route = f"{call.method.value} {call.path}"
                 site.cluster.arm(replace(fault, match=Match(route=route)))
@@ -94,7 +99,7 @@ def run(*, kill_at=None, fault=None, call_at=None):
             assert site.templates() == ["v1 pve1", "v1 pve2"], site.text
 
     sites.play(course, **FILES)
-    return moments[: ends[0][0]], calls[: ends[0][1]]
+    return moments.seen[: ends[0][0]], calls[: ends[0][1]]
 
 
 reference = functools.cache(run)
