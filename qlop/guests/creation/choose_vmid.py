@@ -16,6 +16,7 @@ from qlop.model.observed.state import ObservedGuest
 from qlop.model.observed.vmid_uses import NOT_READ, VmidUses
 from qlop.model.orders import Restore
 from qlop.model.plan.questions import Questions
+from qlop.model.reading import Known
 from qlop.model.verdict import Held, Hold
 
 
@@ -159,7 +160,11 @@ def owner_text(builder: PlanBuilder, guest: ObservedGuest) -> str:
     """Return a guest with its owner, such as ``VM shop on pve1, which qlop does not manage``."""
     kind = guest.kind.noun
     kind += " template" if guest.template else ""
-    described = f"{kind} {guest.name or '(unnamed)'} on {guest.node}"
+    # PVE lists a VM without a name as "VM 105".
+    name = "" if guest.name == f"VM {guest.vmid}" else guest.name
+    described = f"{kind} {name or '(unnamed)'} on {guest.node}"
+    if not isinstance(guest.config, Known):
+        return f"{described}, whose configuration qlop has not read"
     replica = ownership.replicas(builder.ownership).get(guest.vmid)
     if replica is None:
         return f"{described}, which qlop does not manage"

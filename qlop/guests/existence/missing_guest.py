@@ -86,6 +86,10 @@ def _reported_missing(builder: PlanBuilder, want: DesiredGuest, gone: VanishedGu
             f" {utc_text(task.started_at)}.",
             remedy="Wait for the restore to finish. qlop then manages the guest again.",
         )
+    may_be = f"That guest may be {want.name}, restored from a backup."
+    if unread := ownership.unread_at(builder.ownership, guest.vmid, may_be):
+        message = f"{who} was gone, and its VMID is in use again. {unread.message}"
+        return Held(reason=Hold.MISSING, message=message, remedy=unread.remedy)
     consequence, recreate = _NOT_RECREATED, ""
     if not isinstance(want.source, ExistingSource):
         recreate = f"To build an empty guest instead: `qlop recreate {want.name}`."

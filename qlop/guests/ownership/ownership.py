@@ -9,7 +9,7 @@ A replica that was replaced has several guests. Its lineage says which one is in
 
 from collections import defaultdict
 from collections.abc import Collection, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from qlop.guests.ownership.lineage import Generations, generations_of
 from qlop.guests.ownership.marks import mark_of
@@ -206,6 +206,12 @@ def unread_hold(found: Ownership, consequence: str) -> Held | None:
         else f"qlop tries again. If this lasts, check that {node} answers, and that the API token"
         " has VM.Audit on these guests. A container with variables also needs VM.Config.Options.",
     )
+
+
+def unread_at(found: Ownership, vmid: VmId, consequence: str) -> Held | None:
+    """Return ``unread_hold`` for the guest with this VMID alone, None if it was read or is absent."""
+    unread = tuple(guest for guest in found.unread if guest.vmid == vmid)
+    return unread_hold(replace(found, unread=unread), consequence)
 
 
 def needs_hardware_id(config: GuestConfig) -> bool:

@@ -196,6 +196,9 @@ def _vmid_hold(builder: PlanBuilder, want: DesiredGuest, known: KnownGuest) -> H
     if is_own and interrupted_creation.is_empty_vm(other):
         return None
     builder.reread.add(known.vmid)  # Root may restore it, and write its owner mark last.
+    unread = ownership.unread_at(builder.ownership, known.vmid, f"That guest may be {want.name}.")
+    if unread is not None:
+        return unread
     return possible_duplicate.why_it_may_exist(builder, want) or Held(
         reason=Hold.NOT_OURS,
         message=f"{want.name} can't be restored: its VMID {known.vmid} is used by"

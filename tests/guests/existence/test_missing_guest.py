@@ -186,6 +186,20 @@ def test_hold_gives_no_restore_command_if_the_vmid_is_reused() -> None:
     assert "Delete or renumber that guest." in held.remedy
 
 
+@pytest.mark.parametrize("backups", [(b.backup(),), ()], ids=["backup", "no-backup"])
+def test_unread_guest_with_the_vmid_may_be_the_missing_one(
+    backups: tuple[ObservedBackup, ...],
+) -> None:
+    unread = b.guest(name="VM 10000", config=Unknown("timeout"))
+    have = b.observed(unread, backups={b.WEB_VMID: Known(backups)})
+
+    held = planning.held(planned(WEB, have, LOST))
+
+    assert held.reason is Hold.MISSING
+    assert held.message.endswith("That guest may be web, restored from a backup.")
+    assert held.remedy.startswith("qlop tries again.")
+
+
 def successor(power: Power = Power.RUNNING) -> ObservedGuest:
     mark = replace(b.mark(vmid=10001), generation=1)
     return b.guest(10001, power=power, config=b.config(mark))

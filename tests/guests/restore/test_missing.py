@@ -116,6 +116,18 @@ def test_vmid_of_another_guest_is_not_touched() -> None:
     assert planning.answer(planned(with_guest(other), FAILED)) is Hold.NOT_OURS
 
 
+@pytest.mark.parametrize("records", [FAILED, LOST], ids=["own-remains", "restored-by-root"])
+def test_nobody_is_told_to_delete_an_unread_guest_with_the_vmid(
+    records: list[JournalRecord],
+) -> None:
+    unread = b.guest(name="VM 10000", config=Unknown("timeout"))
+
+    held = planning.held(planned(with_guest(unread), records))
+
+    assert (held.reason, "Delete" in held.remedy) == (Hold.CONFIG_UNREAD, False)
+    assert "The configuration of 10000 could not be read." in held.message
+
+
 @pytest.mark.parametrize(
     ("records", "answer"),
     [
