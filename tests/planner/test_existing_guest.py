@@ -254,11 +254,19 @@ def test_snippets_of_a_stopped_vm_that_qlop_has_not_changed_are_noted_as_unknown
     )
 
 
-def test_guest_stays_in_its_pool_if_the_token_may_not_see_it_outside() -> None:
+def test_guest_stays_in_its_pool_unless_the_token_is_known_to_see_it_outside() -> None:
     want = replace(b.desired_guest(), leaves_pool=True)
 
     assert planning.answer(planning.plan_one(want, b.guest(pool="ward"))) is Hold.NO_POOL
     assert planning.verdict(planning.plan_one(want, b.guest(pool="none"))) == Converged()
+
+
+def test_unread_privileges_are_not_reported_as_missing() -> None:
+    want = replace(b.desired_guest(), leaves_pool=True)
+
+    held = planning.held(planning.plan_one(want, b.guest(pool="ward")))
+
+    assert "the privileges of qlop's token have not been read" in held.message
 
 
 def test_disk_of_the_template_is_not_noted() -> None:

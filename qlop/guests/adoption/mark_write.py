@@ -45,8 +45,9 @@ def why_not_writable(builder: PlanBuilder, guest: ObservedGuest, change: str = "
     if not isinstance(guest.config, Known):
         return Held(
             reason=Hold.CONFIG_UNREAD,
-            message=f"{change} when its configuration can be read.",
-            remedy="Check that the node answers, and that the API token has VM.Audit on"
+            message=f"The configuration of guest {guest.vmid} could not be read. {change} when"
+            " qlop can read it.",
+            remedy=f"Check that {guest.node} answers, and that the API token has VM.Audit on"
             " this guest.",
         )
     if guest.lock or guest.power is Power.SUSPENDED:

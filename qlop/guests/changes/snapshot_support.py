@@ -56,7 +56,7 @@ def refusal(
     ``memory`` says whether the snapshot includes the memory of a running VM.
     """
     if not isinstance(guest.snapshots, Known):
-        return "the snapshots of the guest could not be listed"
+        return f"the snapshots of guest {guest.vmid} could not be listed"
     count = sum(not is_scheduled(found.name) for found in guest.snapshots.value)
     if count >= SNAPSHOTS_MAX:
         return f"the guest already has {count} snapshots; delete those that nobody needs"

@@ -34,7 +34,7 @@ def plan_snapshots(
     if not isinstance(guest.snapshots, Known):
         return Proposal.hold(
             Hold.OBSERVATION_INCOMPLETE,
-            message="The snapshots of the guest could not be listed.",
+            message=f"The snapshots of guest {guest.vmid} could not be listed.",
             remedy="Check that the node answers, and that the API token has VM.Audit"
             " on this guest.",
         )

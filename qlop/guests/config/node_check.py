@@ -150,9 +150,14 @@ def hold_back_disks(
 def pool_hold(want: DesiredGuest, capacity: Capacity, present: str | None = None) -> Held | None:
     """Return the hold of a guest whose pool does not exist, or that can't leave its pool."""
     rights = capacity.token_rights() if want.leaves_pool else None
-    if want.leaves_pool and (
-        rights is None or rights.lacks("VM.Audit", "/vms") or rights.only_in(present)
-    ):
+    if want.leaves_pool and rights is None:
+        return Held(
+            reason=Hold.NO_POOL,
+            message="The guest stays in its pool, because the privileges of qlop's token have not"
+            " been read. qlop must know that it may manage the guest outside the pool.",
+            remedy="qlop tries again. If this lasts, run `qlop doctor`.",
+        )
+    if rights is not None and (rights.lacks("VM.Audit", "/vms") or rights.only_in(present)):
         return Held(
             reason=Hold.NO_POOL,
             message="The guest stays in its pool, because qlop's token may not manage it outside.",

@@ -78,18 +78,8 @@ def _reported_missing(builder: PlanBuilder, want: DesiredGuest, gone: VanishedGu
     choice = own_backups.OwnBackups(builder, want).choice()
     kind = "VM" if guest.kind is GuestKind.VM else "Container"
     who = f"{kind} {guest.vmid} ({guest.name}), last seen on {guest.node},"
-    task = builder.tasks.get(guest.vmid)
-    if task is not None and task.verb in RESTORES:
-        return Held(
-            reason=Hold.MISSING,
-            message=f"{who} was deleted. {task.user} began to restore it at"
-            f" {utc_text(task.started_at)}.",
-            remedy="Wait for the restore to finish. qlop then manages the guest again.",
-        )
-    may_be = f"That guest may be {want.name}, restored from a backup."
-    if unread := ownership.unread_at(builder.ownership, guest.vmid, may_be):
-        message = f"{who} was gone, and its VMID is in use again. {unread.message}"
-        return Held(reason=Hold.MISSING, message=message, remedy=unread.remedy)
+    if coming_back := _coming_back(builder, want, guest.vmid, who):
+        return coming_back
     consequence, recreate = _NOT_RECREATED, ""
     if not isinstance(want.source, ExistingSource):
         recreate = f"To build an empty guest instead: `qlop recreate {want.name}`."
@@ -148,6 +138,23 @@ def _reported_missing(builder: PlanBuilder, want: DesiredGuest, gone: VanishedGu
         message=f"{message} {_backup_text(data, newest)}{dumps} {remains.lstrip()}".rstrip(),
         remedy=f"{restore} {'' if doubt else recreate}".rstrip(),
     )
+
+
+def _coming_back(builder: PlanBuilder, want: DesiredGuest, vmid: VmId, who: str) -> Held | None:
+    """Return the hold of a missing guest that somebody restores, or may have restored."""
+    task = builder.tasks.get(vmid)
+    if task is not None and task.verb in RESTORES:
+        return Held(
+            reason=Hold.MISSING,
+            message=f"{who} was deleted. {task.user} began to restore it at"
+            f" {utc_text(task.started_at)}.",
+            remedy="Wait for the restore to finish. qlop then manages the guest again.",
+        )
+    may_be = f"That guest may be {want.name}, restored from a backup."
+    if unread := ownership.unread_at(builder.ownership, vmid, may_be):
+        message = f"{who} was gone, and its VMID is in use again. {unread.message}"
+        return Held(reason=Hold.MISSING, message=message, remedy=unread.remedy)
+    return None
 
 
 def _deletion_text(builder: PlanBuilder, gone: VanishedGuest) -> str:

@@ -132,7 +132,7 @@ def test_snapshot_is_refused_while_the_list_is_unknown() -> None:
         guest, config, have, Capacity(want, have, owners), memory=False
     )
 
-    assert text == "the snapshots of the guest could not be listed"
+    assert text == "the snapshots of guest 10000 could not be listed"
     assert snapshot_support.old_snapshots(guest, have) == ()
 
 

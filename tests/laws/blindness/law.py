@@ -12,7 +12,7 @@ from tests.sampling import Sample
 _UNREAD = re.compile(
     r"(?:could not|can't|cannot|not) be (?:read|listed|checked)|(?:does|did|do) not answer"
     r"|no answer|unreadable|can't (?:read|list)|could not read|not been read|(?:is|are) unknown"
-    r"|does not report"
+    r"|does not report|has not reported"
 )
 _CONDITION = re.compile(r"If this is no backup|check that \S+ has no backup")
 _NONE = re.compile(

@@ -17,6 +17,7 @@ from qlop.model.observed.replication import ReplicationJob
 from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Known
+from qlop.model.text import first_names
 from qlop.model.units import format_span
 from qlop.model.verdict import Held, Hold
 
@@ -54,7 +55,7 @@ def judged(
     if len(observed.nodes) < 2:
         return _broken(one, "The cluster has no other node.", "Add nodes to the cluster.")
     if recovery is None or guest.node in recovery.nodes:
-        return unknown(one, "The configurations of some guests have not been read yet.")
+        return unknown(one, _unread_text(observed))
     needless = set() if recovery.needs_copy else {Fact.REPLICATION}
     if isinstance(observed.votes, Known) and not observed.votes.value.qdevice:
         needless.add(Fact.VOTES)
@@ -160,6 +161,14 @@ def _with_copies(one: SurviveStatus, guest: ObservedGuest, source: PlanInput) ->
     return one
 
 
+def _unread_text(observed: Observed) -> str:
+    guests = sorted(observed.guests.items())
+    unread = [str(vmid) for vmid, guest in guests if not isinstance(guest.config, Known)]
+    return (
+        f"The configuration of {first_names(unread, 5)} has not been read." if unread else NOT_READ
+    )
+
+
 def _without_copy(one: SurviveStatus, node: NodeName, job: ReplicationJob | None) -> SurviveStatus:
     if job is None:
         return _broken(
@@ -171,7 +180,10 @@ def _without_copy(one: SurviveStatus, node: NodeName, job: ReplicationJob | None
         # After a failover, the old node has an old copy, and the new one does not know its age.
         late = replace(one, state=SurviveState.LATE)
         return replace(late, reason=_job_text(job), remedy=_check_jobs(one.node))
-    reason = f"PVE HA may choose {node}, and {one.node} reports no complete copy there."
+    reason = (
+        f"PVE HA may choose {node}, and qlop knows of no complete copy there. Either the first copy"
+        f" has not ended, or the state of the replication on {one.node} could not be read."
+    )
     return replace(unknown(one, reason), remedy=_check_jobs(one.node))
 
 
