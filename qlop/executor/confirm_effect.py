@@ -72,12 +72,13 @@ async def wait_for_effect(
     ).total_seconds()
     pause_s, waited_s = POLL_FIRST_S, 0.0
     while True:
-        error_kind = ErrorKind.TRANSIENT
+        error_kind, asked_at = ErrorKind.TRANSIENT, clock.now()
         try:
-            text = await _missing(api, intended, clock.now())
+            text = await _missing(api, intended, asked_at)
             if text and await _has_switched_itself_off(api, intended):
                 return None
         except PortError as error:
+            waited_s += _lost_s(clock, asked_at)
             if intended.verb is Verb.BACK_UP and upid is not None and waited_s >= timeout_s:
                 return None  # Its task has succeeded. Repeated backups would push out older ones.
             text = f"the guest could not be read: {error}"
@@ -90,6 +91,11 @@ async def wait_for_effect(
         await clock.sleep(timedelta(seconds=pause_s))
         waited_s += pause_s
         pause_s = grown(pause_s, POLL_MAX_S)
+
+
+def _lost_s(clock: Clock, asked_at: datetime) -> float:
+    """Return how long a failed read has taken. A read that hangs takes far longer than a pause."""
+    return max((clock.now() - asked_at).total_seconds(), 0.0)
 
 
 async def _has_switched_itself_off(api: PveApi, intended: Intended) -> bool:
@@ -106,13 +112,14 @@ async def _wait_for_ha(api: PveApi, clock: Clock, intended: Intended) -> Missing
     """Wait until the HA manager has carried out a request, or no longer works on it."""
     pause_s, waited_s, is_command = POLL_FIRST_S, 0.0, intended.verb is not Verb.START
     while True:
-        error_kind, state = ErrorKind.TRANSIENT, None
+        error_kind, state, asked_at = ErrorKind.TRANSIENT, None, clock.now()
         try:
             state, node = await ha_state_of(api, intended.vmid)
             # The manager may start a guest on another node.
             found = replace(intended, node=NodeName(node) or intended.node)
             text = await _missing(api, found, clock.now())
         except PortError as error:
+            waited_s += _lost_s(clock, asked_at)
             text = f"the guest could not be read: {error}"
             if error.kind is ErrorKind.TRANSIENT:
                 error_kind = ErrorKind.AMBIGUOUS

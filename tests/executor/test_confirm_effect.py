@@ -1,14 +1,19 @@
 """An action has succeeded only when its effect is visible."""
 
+import asyncio
+
 import pytest
 
+from qlop.executor.confirm_effect import wait_for_effect
 from qlop.model.action.verb import Verb
 from qlop.model.history.records import Outcome
-from qlop.model.ids import NodeName
+from qlop.model.ids import NodeName, Upid
 from qlop.ports import ErrorKind, Json, PortError, PveCall
+from tests import builders as b
 from tests.executor.executor_harness import SUCCEEDED, Harness, result_of
 from tests.executor.fake_cluster import FakeCluster, now_s
 from tests.executor.planned import GUEST_VERBS, WITHOUT_TASK, cluster_for, planned
+from tests.virtual_time import VirtualClock
 
 MISSING = {
     Verb.CREATE: "guest 110 is not on pve1",
@@ -159,6 +164,21 @@ async def test_result_is_unknown_if_the_node_does_not_answer_for_a_minute() -> N
     message = "the task succeeded, but the guest could not be read: no answer"
     assert result_of(end) == (Outcome.UNKNOWN, "ambiguous", message)
     assert 60 < now_s() < 80
+
+
+@pytest.mark.parametrize(("task", "limit_s"), [("qmstart", 60), ("hastart", 1800)])
+async def test_time_of_a_read_that_hangs_is_part_of_the_limit(task: str, limit_s: int) -> None:
+    class Hanging:
+        async def call(self, _call: PveCall) -> Json:
+            await asyncio.sleep(45)
+            raise PortError(ErrorKind.TRANSIENT, "no answer")
+
+    upid = Upid(f"UPID:pve1:00000001:00000001:00000001:{task}:110:root@pam:")
+
+    missing = await wait_for_effect(Hanging(), VirtualClock(), b.intended(Verb.START), upid)
+
+    assert missing.error is ErrorKind.AMBIGUOUS
+    assert limit_s <= now_s() < limit_s + 50
 
 
 UNREADABLE = [
