@@ -44,6 +44,8 @@ def plan_moves(builder: PlanBuilder) -> list[Move]:
     obstacles.examine(builder, moves)
     held = obstacles.cluster_hold(builder)
     for move in moves:
+        if held is not None and move.held is None and obstacles.stays_off(builder, move, held):
+            builder.hold(move.name, held)
         move.held = move.held or held
     _choose_targets(
         builder, [move for move in moves if move.held is None and _needs_target(builder, move)]
