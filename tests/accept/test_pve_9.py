@@ -1,8 +1,7 @@
 """All checks pass on PVE 9 with ZFS, a backup server and a VLAN.
 
 Only the night run has all. The other runs leave out those that ``test_pve_8.py`` runs with the
-default token, and two that other files run on PVE 9: ``replication`` (``test_sites.py``) and ``ha``
-(``test_moved_by_ha.py``).
+default token, and the replication, which ``test_sites.py`` runs on PVE 9.
 """
 
 import pytest
@@ -20,7 +19,7 @@ pytestmark = [pytest.mark.real, pytest.mark.timeout(1800)]
 def test_all_checks_pass_on_a_cluster_whose_nodes_may_be_disturbed(tmp_path, pytestconfig):
     checks, only = {one.name for one in CHECKS} - {"scheduled-backup"}, ""  # PVE has the jobs.
     if sample_of(pytestconfig).seed is not None:
-        checks = WITH_MORE_RIGHTS - {"replication", "ha"}
+        checks = WITH_MORE_RIGHTS - {"replication"}
         only = f"--only {' '.join(checks)}"
     with serving(tmp_path) as bench:
         options = (

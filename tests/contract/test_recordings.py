@@ -21,6 +21,8 @@ pytestmark = [
     ),
 ]
 
+TRANSPORTS = {"https": OverHttps, "in-process": InProcess}
+
 REQUIRED = {"status": 99.0, "texts": 97.0, "config": 97.0, "outcome": 99.0}
 """Minimum share in percent for answers about guests. Below it the simulator is not useful."""
 
@@ -34,11 +36,12 @@ OWN_FLOORS = ("node maintenance", "firewall")
 
 @pytest.mark.slow  # plays 3,900 exchanges: half a minute
 @pytest.mark.timeout(300)
-def test_answers_agree_with_recordings() -> None:
+@pytest.mark.parametrize("carrier", TRANSPORTS)
+def test_answers_agree_with_recordings(carrier: str) -> None:
     """This is one test, because each worker would play the recordings again."""
     names = [story.name for story in recordings.STORIES if story.name not in OWN_FLOORS]
 
-    report = play_all(OverHttps, names)
+    report = play_all(TRANSPORTS[carrier], names)
 
     sys.stdout.write(report.text())
     for question, floor in GUEST_FLOORS.items():
@@ -46,8 +49,9 @@ def test_answers_agree_with_recordings() -> None:
     for question, floor in FLOORS.items():
         assert report.all[question].percent >= floor, question
     assert report.unexplained == [], "each missing endpoint needs a reason"
-    assert report.all["headers"].percent >= 99.9
-    assert report.all["headers"].of > 2_000
+    if carrier == "https":
+        assert report.all["headers"].percent >= 99.9
+        assert report.all["headers"].of > 2_000
 
 
 @pytest.mark.slow  # plays 370 exchanges

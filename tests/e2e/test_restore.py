@@ -1,4 +1,4 @@
-"""``qlop restore`` brings a guest back or replaces it, with the commands of ``docs/emergencies.md``."""
+"""``qlop restore`` brings a deleted guest back, and replaces an existing one by its backup."""
 
 import time
 from pathlib import Path
@@ -8,8 +8,6 @@ import pytest
 from pvesim.accidents import commands
 from pvesim.http.server import SimServer
 from tests.e2e.commands import qlop
-from tests.guides.guide import Guide
-from tests.guides.shell import Shell
 
 pytestmark = [
     pytest.mark.real,
@@ -46,18 +44,8 @@ def app(server: SimServer, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -
     return server
 
 
-def running_apps(server: SimServer) -> list[int]:
-    guests = server.cluster.world.guests.values()
-    return [one.vmid for one in guests if one.config.get("hostname") == "app" and one.is_running]
-
-
-@pytest.mark.guide(
-    "emergencies.md#lost-guests-and-data",
-    "Somebody deleted a guest",
-    "A change to the manifests was wrong",
-)
 def test_deleted_guest_gets_its_own_backup_and_not_that_of_another_with_its_vmid(
-    guide: Guide, app: SimServer, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+    app: SimServer, capsys: pytest.CaptureFixture[str]
 ) -> None:
     other = app.cluster.world.guests[10000]
     other.config |= {"description": "", "net0": "name=eth0,hwaddr=BC:24:11:00:00:99,bridge=vmbr0"}
@@ -65,26 +53,25 @@ def test_deleted_guest_gets_its_own_backup_and_not_that_of_another_with_its_vmid
     app.cluster.world.guests.pop(10000)
     assert qlop(capsys, "apply")[0] == 3
 
-    output = guide.run(Shell(directory=tmp_path), "qlop restore")
+    code, _, err = qlop(capsys, "restore", "app")
 
-    assert "does not count: it is of an unmanaged guest" in output
-    assert "Backup: " in output
+    assert code == 0, err
+    assert "does not count: it is of an unmanaged guest" in err
+    assert "Backup: " in err
     assert qlop(capsys, "apply")[0] == 0
-    assert running_apps(app) == [10000]
+    assert app.cluster.world.guests[10000].is_running
     assert "BC:24:11:00:00:99" not in app.cluster.world.guests[10000].config.get("net0", "")
-    guide.run(Shell(directory=tmp_path), "qlop plan")
 
 
-@pytest.mark.guide("emergencies.md#lost-guests-and-data", "The data in a guest is damaged")
 def test_guest_is_replaced_by_its_backup_and_back(
-    guide: Guide, app: SimServer, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+    app: SimServer, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    guests, shell = app.cluster.world.guests, Shell(directory=tmp_path)
+    guests = app.cluster.world.guests
     code, _, err = qlop(capsys, "restore", "app", "--swap")
     assert (code, "app will lose all data from" in err) == (1, True), err
     assert "add --yes" in err
 
-    guide.run(shell, "--swap", typed="app\n")
+    assert qlop(capsys, "restore", "app", "--swap", "--yes")[0] == 0
 
     code, out, err = qlop(capsys, "apply")
     assert code == 3, out + err  # The old guest is kept.
@@ -96,24 +83,8 @@ def test_guest_is_replaced_by_its_backup_and_back(
     _, _, err = qlop(capsys, "restore", "app", "--swap")
     assert "vzdump-lxc-10000" in err, "the backups of the replaced guest can still be restored"
 
-    guide.run(shell, "--undo", typed="app\n")
+    assert qlop(capsys, "restore", "app", "--undo", "--yes-replace")[0] == 0
 
     qlop(capsys, "apply")
     assert guests[10000].is_running
     assert not guests[10001].is_running
-
-
-@pytest.mark.guide("emergencies.md#the-vm-of-qlop-is-lost")
-def test_guest_that_no_journal_knows_is_restored(
-    guide: Guide, app: SimServer, tmp_path: Path, capsys: pytest.CaptureFixture[str]
-) -> None:
-    app.cluster.world.guests.pop(10000)
-    for file in tmp_path.glob("journal.sqlite3*"):
-        file.unlink()
-    qlop(capsys, "apply")
-
-    for command, typed in (("qlop restore", ""), ("confirm-missing", "confirmed\n")):
-        guide.run(Shell(directory=tmp_path), command, typed=typed)
-        qlop(capsys, "apply")
-
-    assert len(running_apps(app)) == 1

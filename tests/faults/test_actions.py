@@ -7,7 +7,6 @@ from dataclasses import dataclass
 import pytest
 
 from pvesim.core.faults import Effect, Fault, Match
-from qlop.model.action.verb import Verb
 from tests.faults.action_cases import ActionCase, all_cases, ordered_cases
 from tests.faults.trial import run_case
 
@@ -54,23 +53,18 @@ CALL_FAULTS = (
     CallFault(name="clock-forward", effect=Effect.CLOCK, seconds=3600.0),
     CallFault(name="clock-back", effect=Effect.CLOCK, seconds=-3600.0),
 )
-SAME_ERROR = {"refused": "595", "half": "596"}
-"""The executor gets the same error for both faults of a pair, and PVE is in the same state. So the
-first one only meets the action ``create``."""
 TIMES = {"once": 1, "twice": 2, "for-a-while": None}
 
 
 def cases() -> Iterator[tuple[ActionCase, CallFault, str]]:
     """Return all cases. A task can only fail if the action has one.
 
-    Each run tests every action with every error. How often the fault occurs, and whether the guest
+    Each run tests every action with every fault. How often the fault occurs, and whether the guest
     is a VM or a container, changes from run to run.
     """
     for case in (*all_cases(), *ordered_cases()):
         for call_fault in CALL_FAULTS:
             if call_fault.effect is Effect.TASK and not case.task:
-                continue
-            if call_fault.name in SAME_ERROR and case.verb is not Verb.CREATE:
                 continue
             for times in ("for-a-while",) if call_fault.effect is Effect.UNKNOWN else TIMES:
                 yield case, call_fault, times

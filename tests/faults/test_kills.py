@@ -19,15 +19,7 @@ from qlop.ports import Json, PortError, PveCall
 from tests import virtual_time
 from tests.faults.action_cases import ActionCase, all_cases
 from tests.faults.daemon_run import DaemonRun, Killed, seed_of
-from tests.faults.trial import (
-    Creation,
-    PreparedCase,
-    creation_of,
-    prepared_case,
-    state_of_guests,
-    steps,
-    violations,
-)
+from tests.faults.trial import PreparedCase, prepared_case, state_of_guests, steps, violations
 from tests.faults.watched_cluster import WatchedApi
 from tests.sampling import Sample
 
@@ -147,8 +139,8 @@ class RunResult:
     kill_switch: KillSwitch
 
 
-async def _run(case: ActionCase, creation: Creation, kill_point: KillPoint | None) -> RunResult:
-    prepared = await prepared_case(case, creation, seed=seed_of(case.id))
+async def _run(case: ActionCase, kill_point: KillPoint | None) -> RunResult:
+    prepared = await prepared_case(case, seed=seed_of(case.id))
     kill_switch = KillSwitch(kill_point=kill_point)
     first = _daemon(prepared, kill_switch)
     try:
@@ -231,12 +223,11 @@ def _without_repeated_cloudinit(done: list[str]) -> list[str]:
 def test_daemon_killed_at_any_step_reaches_the_same_state(
     turn: int, case: ActionCase, tally: Counter[str], sample: Sample
 ) -> None:
-    creation = creation_of(case)
-    reference = virtual_time.run(_run(case, creation, None))
+    reference = virtual_time.run(_run(case, None))
     assert reference.broken == []
     errors = []
     for kill_point in _selected(sample, reference.kill_switch, turn):
-        ended = virtual_time.run(_run(case, creation, kill_point))
+        ended = virtual_time.run(_run(case, kill_point))
         tally["kills at each step of each action"] += 1
         errors += [f"{kill_point}: {one}" for one in ended.broken]
         if ended.guests != reference.guests:

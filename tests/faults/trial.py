@@ -1,7 +1,6 @@
 """Run an action with faults, and return which laws were violated."""
 
 import asyncio
-import functools
 import re
 from collections.abc import Sequence
 from dataclasses import dataclass, field
@@ -10,14 +9,12 @@ from datetime import timedelta
 from pvesim.accidents import commands
 from pvesim.core.faults import Effect, Fault
 from pvesim.core.state import Guest
-from pvesim.messages import SimRequest
 from qlop.journal.memory import MemoryJournal
 from qlop.model.action.action_id import approval_key
 from qlop.model.action.verb import Verb
 from qlop.model.guest import lineage
 from qlop.model.guest.guest import GuestKind
 from qlop.model.history.folds.fold import fold
-from qlop.model.history.records import JournalRecord
 from qlop.model.ids import OrderId
 from qlop.model.orders import Approve
 from qlop.model.verdict import Held, Hold
@@ -34,7 +31,7 @@ from tests.faults.watched_cluster import (
     WatchedCluster,
     build_cluster,
 )
-from tests.virtual_time import VirtualClock, now_s
+from tests.virtual_time import VirtualClock
 
 PREPARED_S = 30.0
 """The time between the preparations and the change of the manifests."""
@@ -63,7 +60,7 @@ class PreparedCase:
     case: ActionCase
     cluster: WatchedCluster
     api: WatchedApi
-    journal: MemoryJournal
+    journal: MemoryJournal = field(default_factory=MemoryJournal)
     first_change: int = 0
     unmanaged: dict[int, str] = field(default_factory=dict)
 
@@ -83,50 +80,20 @@ class PreparedCase:
         return [one for one in own if not any(word in one.notes for word in later)]
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Creation:
-    """How qlop has brought an empty cluster to the manifests before a change."""
-
-    requests: tuple[tuple[SimRequest, float], ...]
-    changes: tuple[Change, ...]
-    records: tuple[JournalRecord, ...]
-    ended_s: float
-
-
-def creation_of(case: ActionCase) -> Creation:
-    """Return the start of a case. Cases with the same manifests share it."""
-    return _creation(case.before.text(case.kind))
-
-
-@functools.cache
-def _creation(manifests: str) -> Creation:
-    async def create() -> Creation:
-        api, journal = WatchedApi(build_cluster()), MemoryJournal()
-        daemon = DaemonRun(api=api, prober=api.prober, journal=journal, manifests=manifests)
-        await daemon.run_until_idle()
-        assert daemon.last is not None
-        assert all(one.is_ready for one in daemon.last.status.subjects), daemon.summary()
-        assert api.sent_without_quorum == []
-        return Creation(
-            requests=tuple(api.cluster.requests),
-            changes=tuple(api.cluster.changes),
-            records=tuple(journal.records()),
-            ended_s=now_s(),
-        )
-
-    return virtual_time.run(create())
-
-
-async def prepared_case(case: ActionCase, creation: Creation, *, seed: int) -> PreparedCase:
-    """Repeat a creation on a new cluster, and prepare it for the change of the manifests."""
-    cluster = build_cluster()
-    for request, at in creation.requests:
-        cluster.handle(request, at)
-    assert tuple(cluster.changes) == creation.changes
-    cluster.world.random.seed(seed)
-    await asyncio.sleep(creation.ended_s)
+async def prepared_case(case: ActionCase, *, seed: int) -> PreparedCase:
+    """Create a cluster, and prepare it for the change of the manifests."""
+    cluster = build_cluster(seed=seed)
     api = WatchedApi(cluster)
-    prepared = PreparedCase(case, cluster, api, MemoryJournal(creation.records))
+    prepared = PreparedCase(case, cluster, api)
+    before = DaemonRun(
+        api=api,
+        prober=api.prober,
+        journal=prepared.journal,
+        manifests=case.before.text(case.kind),
+    )
+    await before.run_until_idle()
+    assert before.last is not None
+    assert all(one.is_ready for one in before.last.status.subjects), before.summary()
     await prepare(case, api.inner, cluster)
     await asyncio.sleep(PREPARED_S)
     prepared.first_change = len(cluster.changes)
@@ -136,13 +103,11 @@ async def prepared_case(case: ActionCase, creation: Creation, *, seed: int) -> P
 
 def run_case(case: ActionCase, faults: Sequence[Fault], *, name: str) -> list[str]:
     """Run the action with ``faults`` until the daemon is idle. Return the violated laws."""
-    return virtual_time.run(_run_case(case, creation_of(case), faults, seed=seed_of(name)))
+    return virtual_time.run(_run_case(case, faults, seed=seed_of(name)))
 
 
-async def _run_case(
-    case: ActionCase, creation: Creation, faults: Sequence[Fault], *, seed: int
-) -> list[str]:
-    prepared = await prepared_case(case, creation, seed=seed)
+async def _run_case(case: ActionCase, faults: Sequence[Fault], *, seed: int) -> list[str]:
+    prepared = await prepared_case(case, seed=seed)
     for fault in faults:
         prepared.cluster.arm(fault)
     daemon = DaemonRun(

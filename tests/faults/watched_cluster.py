@@ -48,16 +48,9 @@ class WatchedCluster(Cluster):
 
     def __init__(self, spec: ClusterSpec, *, seed: int, now: float) -> None:
         super().__init__(spec, seed=seed, now=now)
-        self.requests: list[tuple[SimRequest, float]] = []
-        """All requests with their times. They bring a new cluster into the same state."""
         self.changes: list[Change] = []
         self.overlaps: list[str] = []
         """Changes of a guest during a task of an earlier change."""
-
-    @override
-    def handle(self, request: SimRequest, now: float) -> SimResponse:
-        self.requests.append((request, now))
-        return super().handle(request, now)
 
     @override
     def _run(self, call: Call, request: SimRequest) -> SimResponse:
@@ -112,7 +105,7 @@ def _vmids(call: Call) -> frozenset[int]:
     return frozenset(int(word) for text in words for word in text.split(",") if word)
 
 
-def build_cluster() -> WatchedCluster:
+def build_cluster(*, seed: int) -> WatchedCluster:
     """Return the cluster at the start."""
     base = hospital()
     spec = replace(
@@ -121,7 +114,7 @@ def build_cluster() -> WatchedCluster:
         pools=("ward",),
     )
     began = BEGAN.timestamp()
-    cluster = WatchedCluster(spec, seed=0, now=began - 60)
+    cluster = WatchedCluster(spec, seed=seed, now=began - 60)
     cluster.advance(began)
     return cluster
 

@@ -41,7 +41,7 @@ def loaded(text, *services):
         ("userData", "'runcmd: []'", "begin it with"),
         ("userData", '"#cloud-config\\na: 1\\n b: 2"', "line 3 of userData is not valid YAML"),
         ("userData", '"#cloud-config\\n- a"', "has no keys"),
-        ("userData", f'"#cloud-config\\n{"- " * 3000}a"', "not valid YAML"),  # too deep
+        ("userData", f'"#cloud-config\\n{"[" * 3000}"', "not valid YAML"),
         ("userData", "provision/none.yaml", "was not found"),
         ("userData", "nas:snippets/a.yaml", "can't use a snippet"),
         ("userData", f"'#!{'x' * 300_000}'", "more than"),

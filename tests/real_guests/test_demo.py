@@ -3,6 +3,7 @@
 import contextlib
 import re
 import subprocess
+import sys
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -12,7 +13,6 @@ from playwright.sync_api import expect
 from pvesim.real.network import closed_network
 from tests.e2e.served import ROOT, clean_environment, wait_until
 from tests.page.browser import chromium, visiting
-from tests.warm_start import programs
 
 pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.timeout(900)]
 
@@ -24,7 +24,7 @@ def real_demo(home: Path) -> Iterator[dict[str, str]]:
     with (
         log.open("wb") as output,
         subprocess.Popen(
-            [programs.python(), "-m", "qlop", "demo", "--real", "--port=0", "--speed=20"],
+            [sys.executable, "-m", "qlop", "demo", "--real", "--port=0", "--speed=20"],
             cwd=ROOT,
             env=clean_environment({"XDG_RUNTIME_DIR": str(home), "TMPDIR": str(home)}),
             stdout=output,

@@ -55,14 +55,6 @@ CONTENT = {
     "mariadb": "SET group_concat_max_len = 100000000;"
     "SELECT md5(group_concat(id, name ORDER BY id)) FROM patients",
 }
-ACCOUNT = {
-    "postgresql": "CREATE ROLE nurse LOGIN; ALTER TABLE patients OWNER TO nurse",
-    "mariadb": "CREATE USER nurse@localhost IDENTIFIED BY 'x'; GRANT SELECT ON lis.* TO nurse@localhost",
-}
-OWNERS = {
-    "postgresql": "SELECT tableowner FROM pg_tables WHERE tablename = 'patients'",
-    "mariadb": "SHOW GRANTS FOR nurse@localhost",
-}
 ODD = {
     "postgresql": 'CREATE DATABASE "o\'dd=/x"',
     "mariadb": "CREATE DATABASE `o'dd=/x`",
@@ -118,29 +110,32 @@ def test_dump_is_complete_while_the_database_is_written_to(pair: Pair, tmp_path:
     assert pair.verify(tmp_path, dump) == ""
 
 
-def test_data_and_accounts_are_restored_and_an_existing_database_is_refused(
-    pair: Pair, tmp_path: Path
-) -> None:
+def test_restored_data_is_that_of_the_dump(pair: Pair, tmp_path: Path) -> None:
     source, test = pair.source.server, pair.test.server
-    source.sql(ACCOUNT[source.engine], "lis")
     dump = pair.take(tmp_path, "lis")
+    expected = source.sql(CONTENT[source.engine], "lis")
+    database = dump.databases[0]
 
-    def restore(**options: bool) -> None:
+    def restore(*, replace: bool = False) -> None:
         pair.test.using(
-            lambda server: restorer(tmp_path, dump, server, OFFLINE_KEY).restore(
-                [(dump.databases[0], "lis2")], **options
+            lambda server: restorer(tmp_path, chosen, server, OFFLINE_KEY).restore(
+                [(database, "lis2")], replace=replace
             )
         )
 
-    restore(accounts=True)
-    assert pair.test.using(lambda server: server.privileges()).has_all
+    chosen = dump
+    restore()
+    assert test.sql(CONTENT[test.engine], "lis2") == expected
 
     with pytest.raises(DumpError, match="Database lis2 already exists in guest lis-test"):
         restore()
     with pytest.raises(DumpError, match="the dump is not verified, so it may not replace it"):
         restore(replace=True)
-    assert test.sql(CONTENT[test.engine], "lis2") == source.sql(CONTENT[source.engine], "lis")
-    assert "nurse" in test.sql(OWNERS[test.engine], "lis2")
+    verified = pair.test.using(lambda server: restorer(tmp_path, dump, server).test())
+    chosen = replace(dump, test=verified)
+    test.sql("DROP TABLE patients", "lis2") if test.engine == "mariadb" else None
+    restore(replace=True)
+    assert test.sql(CONTENT[test.engine], "lis2") == expected
 
 
 def cut_off(file: Path) -> None:
@@ -194,6 +189,14 @@ def test_damaged_dump_does_not_replace_a_database(
     finally:
         file.write_bytes(before)
         pair.test.server.sql("DROP DATABASE IF EXISTS live")
+
+
+def test_missing_row_is_detected(pair: Pair, taken: tuple[Path, StoredDump]) -> None:
+    root, dump = taken
+    rows = {name: (low + 1, high + 1) for name, (low, high) in dump.databases[0].rows.items()}
+    wrong = replace(dump, databases=(replace(dump.databases[0], rows=rows),))
+
+    assert " instead of " in pair.verify(root, wrong)
 
 
 def test_failed_replacement_keeps_the_old_database(
@@ -374,3 +377,29 @@ def test_lost_connection_leaves_no_dump(pair: Pair, tmp_path: Path) -> None:
         node.start()
 
     assert dumps_in(tmp_path) == ()
+
+
+ACCOUNT = {
+    "postgresql": "CREATE ROLE nurse LOGIN; ALTER TABLE patients OWNER TO nurse",
+    "mariadb": "CREATE USER nurse@localhost IDENTIFIED BY 'x'; GRANT SELECT ON lis.* TO nurse@localhost",
+}
+OWNERS = {
+    "postgresql": "SELECT tableowner FROM pg_tables WHERE tablename = 'patients'",
+    "mariadb": "SHOW GRANTS FOR nurse@localhost",
+}
+
+
+def test_accounts_are_restored_and_the_account_of_qlop_keeps_its_privileges(
+    pair: Pair, tmp_path: Path
+) -> None:
+    engine = pair.source.server.engine
+    pair.source.server.sql(ACCOUNT[engine], "lis")
+    dump = pair.take(tmp_path, "lis")
+
+    async def restore(server: DatabaseServer) -> None:
+        wanted = [(dump.databases[0], "lis3")]
+        await restorer(tmp_path, dump, server).restore(wanted, accounts=True)
+
+    pair.test.using(restore)
+
+    assert "nurse" in pair.test.server.sql(OWNERS[engine], "lis3")

@@ -7,16 +7,12 @@ import pytest
 from pvesim import cluster_spec
 from pvesim.accidents import commands
 from pvesim.cluster_spec import AclSpec, UserSpec
-from qlop.manifest.load import load
 from qlop.model.guest import variables
 from qlop.model.verdict import Hold
 from qlop.ports import ErrorKind, PortError
-from qlop.render.finding import findings_lines
-from qlop.text.line import plain
 from tests import virtual_time
 from tests.e2e import served
 from tests.features.images.site import APPLIANCE, OCI, Site, manifests
-from tests.manifest import trees
 from tests.simulated.api import InProcessApi
 from tests.virtual_time import VirtualClock
 
@@ -186,6 +182,7 @@ def test_secret_of_the_same_version_is_not_read_again():
         ("{env: [A=1]}", "expected a mapping"),
         ("{env: {a.b: 1}}", "only letters, digits and _"),
         ("{env: {QLOP_SECRET_RECORD: 1}}", "qlop itself sets"),
+        ("{env: {A: {secret: db}}}", "db.age is missing"),
         ("{env: {A: {value: a, localSecret: db}}}", "exactly one of"),
         ("{env: {DB_PASSWORD: abc}}", "looks like a secret"),
         ("{entrypoint: app --name='a b'}", "around a whole argument"),
@@ -193,17 +190,11 @@ def test_secret_of_the_same_version_is_not_read_again():
         ("{entrypoint: []}", "expected a command"),
     ],
 )
-def test_mistake_is_explained(container, text):
-    findings = load(trees.tree(declared(container))).findings
-
-    assert text in " ".join(plain(findings_lines(findings)).split())
-
-
-def test_validate_names_the_missing_file_of_a_secret(tmp_path):
-    (tmp_path / "site.yaml").write_text(declared("{env: {A: {secret: db}}}"))
+def test_mistake_is_explained(tmp_path, container, text):
+    (tmp_path / "site.yaml").write_text(declared(container))
     result = served.run({}, "validate", str(tmp_path))
 
-    assert "db.age is missing" in " ".join((result.stdout + result.stderr).split())
+    assert text in " ".join((result.stdout + result.stderr).split())
 
 
 def test_question_about_a_new_tag_names_the_variables():

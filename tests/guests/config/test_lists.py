@@ -70,10 +70,8 @@ class Site(Clinic):
         return {key: re.search("mp=([^,]+)", value)[1] for key, value in mounts}
 
 
-@pytest.mark.parametrize(
-    ("order", "power"),
-    [("nab", "running"), ("bn", "stopped"), ("b", "running"), ("ba", "stopped")],
-)
+@pytest.mark.parametrize("power", ["running", "stopped"])
+@pytest.mark.parametrize("order", ["nab", "b", "ba", "bn"])
 def test_shifted_mount_points_are_held_until_they_have_slots(tmp_path, power, order):
     mounts = {"a": mount("/a"), "b": mount("/b", size="2GiB"), "n": mount("/n", size="5GiB")}
     site = Site(tmp_path, mountPoints=[mounts["a"], mounts["b"]], power=power, changes=UNASKED)

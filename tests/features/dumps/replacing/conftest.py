@@ -5,17 +5,17 @@ from collections.abc import Iterator
 
 import pytest
 
-from qlop.features.dumps.run import swap
-from qlop.features.dumps.run.database_server import DatabaseServer
 from qlop.model.features.dumps import RestoreTest
 from tests.features.dumps import servers, site
 from tests.features.dumps.replacing.ward import (
     NEWER,
     Ward,
+    beside,
     fill,
 )
 from tests.features.dumps.servers import USER
 from tests.features.dumps.site import folder_in
+from tests.features.dumps.test_dumps import names
 
 
 @pytest.fixture(scope="module", params=["postgresql", "mariadb"])
@@ -25,8 +25,8 @@ def engine(request: pytest.FixtureRequest) -> str:
 
 @pytest.fixture(scope="module")
 def scan_mib() -> int:
-    """The size of the largest value in MariaDB."""
-    return 0
+    """The size of the largest value. From 8 MiB, its statement is too long for MariaDB's default."""
+    return 9
 
 
 @pytest.fixture(scope="module")
@@ -54,12 +54,7 @@ def ward(dumped: Ward) -> Iterator[Ward]:
     live = dumped.live
     fill(live, 2)
     yield dumped
-
-    async def drop_databases(server: DatabaseServer) -> None:
-        for name in await server.comments():
-            if name in {"ward", "copy", "bills"} or swap.is_side_name(name):
-                await server.drop(name)
-
-    dumped.pair.test.using(drop_databases)
+    for name in {*names(live)} & {"ward", "copy", "bills", *beside(live)}:
+        dumped.pair.test.using(lambda server, name=name: server.drop(name))
     is_postgresql = live.engine == "postgresql"
     live.sql(f"DROP USER IF EXISTS report{', unrelated' if is_postgresql else '@localhost'}")

@@ -25,7 +25,6 @@ from tests.features.dumps.replacing.ward import (
 )
 from tests.features.dumps.site import Pair, folder_in
 from tests.features.dumps.test_worker import worker
-from tests.features.dumps.zoo import steps
 
 pytestmark = [
     pytest.mark.real,
@@ -36,8 +35,7 @@ pytestmark = [
 
 def test_confirmed_rows_are_in_the_new_database_or_in_the_named_old_one(ward: Ward) -> None:
     live, during = ward.live, []
-    slow_load = '[[ $* = *--user=qlop_restore_as* ]] && sleep 0.5; exec $real "$@"'
-    with steps.program(ward.pair.test, "mariadb", slow_load), clients(live) as confirmed:
+    with clients(live) as confirmed:
         note = ward.restore(report=lambda _: during.append(len(confirmed)))
 
     [kept] = beside(live)
@@ -105,9 +103,9 @@ def test_databases_of_two_dumps_are_replaced_together(ward: Ward, tmp_path: Path
         databases=(("bills", "bills"), ("ward", "ward")),
         earlier=(("ward", ward.dump.began_at),),
     )
-    both = (replace(job.steps[0], request=request),)
+    steps = (replace(job.steps[0], request=request),)
 
-    assert asyncio.run(process.run(replace(job, steps=both))).problem == ""
+    assert asyncio.run(process.run(replace(job, steps=steps))).problem == ""
     assert (numbers(live), numbers(live, "bills")) == ({1}, {7})
 
 

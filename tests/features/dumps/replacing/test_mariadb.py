@@ -42,6 +42,11 @@ def engine() -> str:
     return "mariadb"
 
 
+@pytest.fixture(scope="module")
+def scan_mib() -> int:
+    return 0
+
+
 def test_foreign_keys_between_databases_stay_with_those_in_use(ward: Ward, tmp_path: Path) -> None:
     live = ward.live
     live.sql(
@@ -156,7 +161,7 @@ def test_dump_is_loaded_after_the_server_got_stricter_settings(tmp_path: Path) -
 
 
 def test_view_that_is_missing_after_the_swap_is_named(ward: Ward, tmp_path: Path) -> None:
-    own = taken(
+    restore = own_dump(
         ward,
         tmp_path,
         "CREATE DATABASE bills; CREATE TABLE bills.b (a int); CREATE VIEW v AS SELECT a FROM bills.b",
@@ -164,7 +169,7 @@ def test_view_that_is_missing_after_the_swap_is_named(ward: Ward, tmp_path: Path
     ward.live.sql("DROP DATABASE bills")
 
     with pytest.raises(DumpError, match="view `v` is missing"):
-        own.restore()
+        restore()
 
 
 def test_comments_and_foreign_sequences_reach_a_read_only_server(
@@ -236,7 +241,7 @@ def test_tables_with_triggers_keep_the_names_of_their_foreign_keys(
     ward: Ward, tmp_path: Path
 ) -> None:
     live, show = ward.live, "SHOW CREATE TABLE visit; SHOW CREATE TABLE bed"
-    own = taken(
+    restore = own_dump(
         ward,
         tmp_path,
         """
@@ -250,7 +255,7 @@ def test_tables_with_triggers_keep_the_names_of_their_foreign_keys(
     before = live.sql(show, "ward")
     live.sql("CREATE TRIGGER later BEFORE INSERT ON bed FOR EACH ROW SET NEW.a = 1", "ward")
 
-    own.restore()
+    restore()
 
     assert live.sql(show, "ward") == live.sql(show, *beside(live)) == before
     assert live.sql("INSERT visit (id, no) VALUES (1, 2); SELECT n FROM visit", "ward") == "2"

@@ -22,12 +22,6 @@ pytestmark = [
 ]
 
 
-@pytest.fixture(scope="module")
-def scan_mib() -> int:
-    """From 8 MiB, the statement for a value is too long for MariaDB's default."""
-    return 9
-
-
 @pytest.mark.guide("emergencies.md#only-a-dump-and-the-offline-key-are-left")
 def test_commands_in_the_folder_restore_a_dump_without_qlop(
     guide: Guide, dumped: Ward, tmp_path: Path

@@ -9,6 +9,8 @@ import subprocess
 import threading
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
+from dataclasses import replace
+from datetime import timedelta
 from pathlib import Path
 
 import pytest
@@ -65,8 +67,8 @@ def sql(pair: Pair, script: str) -> str:
 
 
 def restored(pair: Pair, root: Path, dump: StoredDump, query: str) -> str:
-    """Return the answer of a dump without flaws. A restore compares it just as a test does."""
-    assert dump.flaws == ()
+    """Return the answer of a restored dump, which must be verified."""
+    assert pair.verify(root, dump) == ""
     steps.restore(pair.test, root, dump)
     return pair.test.server.sql(query, "lab")
 
@@ -238,7 +240,6 @@ def test_no_committed_row_is_lost_silently_while_clients_insert_alter_and_trunca
         if dump.flaws:  # Changes that one dump left over can hit the next one.
             assert pair.verify(root, dump).startswith(dump.flaws[0])
             continue
-        assert pair.verify(root, dump) == ""
         assert restored(pair, root, dump, counts).split() == [str(committed), "1000", "1000"]
         pair.test.server.sql("DROP DATABASE lab")
     assert not taken[0][1].flaws
@@ -440,3 +441,15 @@ def test_failed_read_withdraws_the_word_until_a_test_passes(pair: Pair, tmp_path
     file.write_bytes(good)
     test()
     assert site.dumps_in(tmp_path)[0].is_verified
+
+
+@POSTGRESQL
+def test_dump_of_an_emptied_database_is_small(pair: Pair, tmp_path: Path) -> None:
+    folder, first = site.folder_in(tmp_path), pair.take(tmp_path, "lab")
+    earlier = replace(first, began_at=first.began_at - timedelta(days=1))
+    asyncio.run(folder.finish(folder.path_of(first), earlier))
+    sql(pair, "TRUNCATE patient")
+
+    dump = pair.take(tmp_path, "lab")
+
+    assert dump.small == "Database lab has 0 rows in the dump instead of 1,000."

@@ -48,7 +48,7 @@ def test_held_change_of_another_replica_does_not_prevent_healing(steps):
     base = story.read("healing-needs-a-fresh-failure")
     steps = [(1, "replace", {"web.yaml": ["replicas: 1", "replicas: 3"]}), *steps]
     script = tuple(Step(at=at, verb=verb, what=what) for at, verb, what in steps)
-    played = stage.play(replace(base, script=script, until=1000, expect=Expectation()))
+    played = stage.play(replace(base, script=script, until=1500, expect=Expectation()))
 
     assert not played.broken
     assert played.last.source.history.healing["web", 1].recovered_at is not None

@@ -239,15 +239,16 @@ async def _calls_during(site, seconds):
 
 
 @pytest.mark.parametrize("effect", ["lose-answer", "5xx"])
+@pytest.mark.parametrize("routes", [*zip(WRITES), WRITES], ids=[*WRITES, "all"])
 @on_site()
-async def test_protection_is_added_and_removed_after_a_fault_of_each_write(site, effect):
+async def test_protection_is_added_and_removed_after_faults(site, effect, routes):
     async def until(condition):
         while not condition():
             await site.until(lambda: condition() or site.last.plan.awaiting_approval)
             if not condition():
                 await site.approve()
 
-    for route in WRITES:
+    for route in routes:
         await site.do(sim=f"fault {effect} route='{route}'")
     faults = [*site.cluster.world.faults]
     await until(lambda: site.state() == "started" and site.is_green)
@@ -256,14 +257,15 @@ async def test_protection_is_added_and_removed_after_a_fault_of_each_write(site,
     await until(lambda: not site.targets())
     assert (site.ha.rules, site.state()) == ({}, None)
     await asyncio.sleep(60)
-    assert [one.hits for one in faults] == [1] * len(WRITES)
+    assert [one.hits for one in faults] == [1] * len(routes)
     assert "action-failed" in site.text or "lost" in site.text or "unknown" in site.text, site.text
 
 
 @pytest.mark.parametrize("moment", ["sending", "sent"])
+@pytest.mark.parametrize("verbs", ["add", "edit", "add edit"])
 @on_site()
-async def test_protection_is_complete_after_kills_at_an_addition_and_an_edit(site, moment):
-    for verb in ("add", "edit"):
+async def test_protection_is_complete_after_kills(site, verbs, moment):
+    for verb in verbs.split():
         await site.do(kill_when=f"{verb} {moment}")
     await site.protected()
     assert site.environment.kill_points == []

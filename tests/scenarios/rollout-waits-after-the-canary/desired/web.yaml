@@ -17,5 +17,5 @@ spec:
   changes: {impact: {reboot: do}}
   health:
     - {http: {port: 8080, path: /healthz}, interval: 10s, failures: 3, startPeriod: 60s}
-  update: {canary: 1, pauseAfterCanary: 15m, batchSize: 2, maxUnavailable: 2}
+  update: {canary: 1, pauseAfterCanary: 1h, batchSize: 2, maxUnavailable: 2}
   rollback: {mode: none}
