@@ -274,6 +274,7 @@ def _plan_guests(builder: PlanBuilder) -> None:
     plan_copies.plan_copies(builder)
     in_flight.hold_rest(builder)
     unreadable_guest.hold_orphans(builder)
+    unreadable_guest.hold_replaced(builder)
     journal_gap.hold_final_actions(builder)
 
 

@@ -43,6 +43,21 @@ def hold_orphans(builder: PlanBuilder) -> None:
         builder.set_verdict(name, guest.vmid, _unreadable(builder, guest, what))
 
 
+def hold_replaced(builder: PlanBuilder) -> None:
+    """Hold unreadable guests whose place another guest has taken. An offline node has its own row."""
+    ownership, last_known = builder.ownership, builder.source.history.last_known
+    with_verdict = {verdict.vmid for verdict in builder.verdicts.values()}
+    for guest in ownership.unreadable:
+        known = last_known.get(guest.vmid)
+        if known is None or guest.vmid in with_verdict or guest.node in ownership.offline:
+            continue
+        line = ownership.generations.get(known.replica) if known.replica else None
+        if line is not None and any(turn.vmid == guest.vmid for turn in line.lineage[:-1]):
+            name = GuestName(f"{known.name.partition('@')[0]}@{guest.vmid}")
+            what = f"According to qlop's records it was replaced by guest {line.lineage[-1].vmid}."
+            builder.set_verdict(name, guest.vmid, _unreadable(builder, guest, what))
+
+
 def unknown(builder: PlanBuilder) -> tuple[Unmanaged, ...]:
     """Return the guests with an unknown owner, by VMID, without templates."""
     with_verdict = {verdict.vmid for verdict in builder.verdicts.values()}

@@ -72,7 +72,8 @@ def _ha(
     if old is None and (known is None or not known.is_in_ha):
         return
     builder.ask(Questions(ha_rules=True))
-    new, rules = ha_id(guest), builder.source.observed.node_limits.rules
+    new, error = ha_id(guest), builder.source.observed.node_limits_error
+    rules = None if error else builder.source.observed.node_limits.rules
     had = known.ha_rules if known is not None else ()
     # Without --state, HA would start a guest that should be stopped.
     state = "stopped" if want.power is Power.STOPPED else "started"
@@ -101,6 +102,12 @@ def _ha(
         yield _Gap(
             f"The guest was in PVE HA before the restore, but guest {guest.vmid} {lacks}.",
             (run, "" if had else f"If the guest had an HA group or rules, add {new} to them."),
+        )
+    if error and had:
+        yield _Gap(
+            f"The HA rules could not be read ({error}), so qlop can't check that the restored"
+            f" guest is in {', '.join(had)} again.",
+            ("qlop tries again. If this lasts, run `qlop doctor`.",),
         )
     for name in sorted({*had} - {rule.name for rule in rules}) if rules is not None else ():
         yield _Gap(

@@ -289,6 +289,8 @@ class Observed:
     load_balancers: Mapping[VmId, Reading[ObservedBalancer]] = field(default_factory=dict)
     """HAProxy in the guests that were asked for. ``Absent``: it does not run."""
     node_limits: NodeLimits = field(default_factory=NodeLimits)
+    node_limits_error: str = field(default="", repr=False)
+    """Why the last read of the HA rules has failed. ``node_limits`` may then be outdated."""
     has_balancer: Reading[bool] | None = None
     """Whether the balancer of PVE HA is enabled. None if not read."""
     archives: Archives | None = None

@@ -234,6 +234,7 @@ class AnswerReader:
             load_balancers=self.balancers.found,
             has_balancer=self._migrations.has_balancer,
             node_limits=self._node_limits.found,
+            node_limits_error=self._node_limits.error,
             site=self._site.found,
             sought_files=self._site.sought,
             firewalls=self.firewalls.found,

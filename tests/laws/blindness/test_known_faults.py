@@ -81,6 +81,22 @@ def test_law_holds_for_a_known_fault(name: str) -> None:
 
 
 @pytest.mark.parametrize(
+    ("name", "pattern"),
+    [
+        pytest.param("purged-guest-in-ha-restored", "ha/rules", id="HA rules are outdated"),
+        pytest.param("user-data-has-a-typo", "10000/config", id="replaced guest is unreadable"),
+    ],
+)
+def test_law_holds_whenever_a_read_begins_to_fail(name: str, pattern: str) -> None:
+    run = _story(name)
+    seeing = run(None)
+    faults = [Fault(read, Mode.FOR_GOOD) for read in seeing.api.reads if pattern in read.text]
+
+    assert len(faults) > 1
+    assert [text for fault in faults for text in law.violations(run, seeing, fault)] == []
+
+
+@pytest.mark.parametrize(
     ("run", "pattern", "found"),
     [
         pytest.param(_command("usual day", "backups web"), "nas/content", "0 backups", id="none"),

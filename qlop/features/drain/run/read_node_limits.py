@@ -19,6 +19,7 @@ class NodeLimitReader:
         self._tried_at: datetime | None = None
         self.read_at: ReadTimes = {}
         self.found = NodeLimits()
+        self.error = ""
 
     async def read_due(self, now: datetime, *, often: bool) -> bool:
         """Read the rules if they are old, and return whether they have changed."""
@@ -31,5 +32,6 @@ class NodeLimitReader:
         """Read the rules now."""
         self._tried_at = now
         rules = await migration.read_ha_rules(self._api, TIMEOUT_S)
+        self.error = "" if isinstance(rules, Known) else rules.reason
         if isinstance(rules, Known):
             self.found, self.read_at = rules.value, {Fact.HA_RULES: now}
