@@ -6,7 +6,8 @@ and it writes nothing more.
 
 import asyncio
 from collections.abc import Callable, Iterable, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, fields
+from enum import Enum
 from pathlib import Path
 
 import structlog
@@ -32,10 +33,12 @@ from qlop.model.history.records import (
 from qlop.model.history.uptime import Heartbeat
 from qlop.model.ids import ActionId
 from qlop.model.observed.own_machine import OwnMachine
+from qlop.model.orders import Order
 from qlop.model.retention import RetentionApproved
 from qlop.observer.health.checked_guest import CheckedGuest
 from qlop.ports import ErrorKind, Json, PortError, Prober, PveApi, PveCall, RemoteShell
 from qlop.render.history import notice_text
+from qlop.render.order import order_text
 from qlop.sources import files
 from tests.journal.memory_order_book import MemoryOrderBook
 from tests.local_manifests import Manifests
@@ -96,6 +99,7 @@ class DaemonRun:
         self.triggers = Triggers()
         self._environment = environment
         self._alive = True
+        self._finished: dict[ActionId, Finished | None] = {}
         self._daemon: WholeDaemon | None = None
         self._task: asyncio.Task[None] | None = None
 
@@ -153,7 +157,10 @@ class DaemonRun:
             answer = await self._environment.api.call(call)
         except PortError as error:
             await self._block_if_dead()
-            self._environment.transcript.line("  answer", f"{error.kind.value}: {error}")
+            kind = error.kind.value
+            self._environment.transcript.line(
+                "  answer", f"{kind}: {error}", codes=kind, message=str(error)
+            )
             raise
         await self._block_if_dead()
         await self._block_if_killed_at("sent")
@@ -170,6 +177,7 @@ class DaemonRun:
             self._store(record)
             return
         verb = self._verb_of(record)
+        self._finished[record.action] = record if isinstance(record, Finished) else None
         if isinstance(record, Finished) and self._kill_at("ended", verb):
             return
         self._store(record)
@@ -229,7 +237,21 @@ class DaemonRun:
             message = transcript.revision(message)
         if BUG in message:
             self.errors.append(message)
-        transcript.line(event.subject, f"{event.kind.value}: {message}")
+        text, codes = f"{event.kind.value}: {message}", [event.kind.value, *self._codes(event)]
+        if event.need is not None:
+            reason, _, message = message.partition(": ")
+            codes += [reason, f"need={event.need.name.lower()}"]
+        transcript.line(event.subject, text, codes=" ".join(codes), message=message)
+
+    def _codes(self, event: Event) -> Iterable[str]:
+        """Yield the verb and the outcome of the event's action, or the kind of its order."""
+        if event.action is not None:
+            yield action_name(event.action).word
+            if finished := self._finished.get(event.action):
+                yield from filter(None, [finished.outcome.value, finished.error])
+        elif event.kind in {EventKind.ORDER_GIVEN, EventKind.ORDER_ENDED}:
+            orders = [one for one in self._environment.book.records() if isinstance(one, Order)]
+            yield from {type(one).__name__ for one in orders if order_text(one) in event.message}
 
     def _store(self, record: JournalRecord) -> None:
         if self._environment.disk.full:
@@ -239,7 +261,15 @@ class DaemonRun:
     def _note(self, notice: Notice) -> None:
         self._store(notice)
         if not isinstance(notice, RetentionApproved) or notice.approval is not None:
-            self._environment.transcript.line("  notes", notice_text(notice))
+            text, values = (
+                notice_text(notice),
+                [getattr(notice, one.name) for one in fields(notice)],
+            )
+            codes = [
+                type(notice).__name__,
+                *(one.value for one in values if isinstance(one, Enum)),
+            ]
+            self._environment.transcript.line("  notes", text, codes=" ".join(codes), message=text)
 
     def _verb_of(self, record: ActionRecord) -> str:
         if isinstance(record, Intended):

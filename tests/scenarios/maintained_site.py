@@ -104,4 +104,4 @@ class SimSite:
         return last
 
     def _say(self, text: str) -> None:
-        self.environment.transcript.line("> maintain", text)
+        self.environment.transcript.line("> maintain", text, codes="says", message=text)

@@ -26,7 +26,8 @@ from qlop.model.history.records import JournalRecord
 from qlop.model.ids import GuestName
 from qlop.model.observed.own_machine import OwnMachine
 from qlop.model.orders import Adopt, Claim, Drain, Rename, RenameCluster
-from qlop.model.verdict import Held
+from qlop.model.status import SubjectStatus
+from qlop.model.verdict import Held, held_in
 from qlop.ports import Method, PortError, PveCall
 from tests import virtual_time
 from tests.scenarios import converged_start, orders
@@ -54,6 +55,10 @@ class Played:
     """The transcript of a story, and the violated rules."""
 
     transcript: str
+    """The lines with qlop's words, for people."""
+    behaviour: str = ""
+    """The same lines with codes, names and numbers. ``transcript.expect`` has these."""
+    sentences: frozenset[str] = frozenset()
     broken: tuple[str, ...]
     last: CycleResult | None = None
     """The result of the last cycle."""
@@ -109,6 +114,7 @@ class StoryRun:
         self._commands: list[asyncio.Task[None]] = []
         self._cycled = asyncio.Event()
         self._stopped: list[DaemonRun] = []
+        self._names: set[str] = set()
         self._verbs: Mapping[str, Callable[[Any], Awaitable[None]]] = {
             "sim": self._sim,
             "try": self._try,
@@ -174,6 +180,8 @@ class StoryRun:
             self._stopped.append(daemon)
         return Played(
             transcript=self._script.text(self._story.transcript),
+            behaviour=self._script.behaviour(self._story.transcript, self._names),
+            sentences=self._script.sentences(self._names),
             broken=self._broken(),
             last=self._last,
             calls=frozenset(self._api.routes),
@@ -225,22 +233,34 @@ class StoryRun:
         if status is not None:
             self._script.closing(f"{status.ready}/{len(status.subjects)} as wanted")
             if status.stalled:
-                self._script.closing(f"stalled: {status.stalled}")
+                self._script.closing(
+                    f"stalled: {status.stalled}", codes="stalled", message=status.stalled
+                )
             for subject in status.subjects:
-                if not subject.is_ready:
-                    self._script.closing(f"{subject.name}: {_verdict_text(subject.verdict)}")
-                elif note := getattr(subject.verdict, "note", ""):
-                    self._script.closing(f"{subject.name}: converged ({note})")
+                self._write_verdict(subject)
             if status.unmanaged:
                 self._script.closing(f"unmanaged: {', '.join(map(str, status.unmanaged))}")
         for vmid, guest in sorted(self._cluster.world.guests.items()):
             if vmid in _TEMPLATES:
                 continue
             name = guest.config.get("name") or guest.config.get("hostname") or "unnamed"
+            self._names.add(name)
             kind = "template" if guest.is_template else guest.kind.value
             doing = "runs" if guest.is_running else "is down"
             lock = f", locked ({guest.lock})" if guest.lock else ""
             self._script.closing(f"{vmid} {name}: {kind} on {guest.node}, {doing}{lock}")
+
+    def _write_verdict(self, subject: SubjectStatus) -> None:
+        if not subject.is_ready:
+            held, verdict = held_in(subject.verdict), _verdict_text(subject.verdict)
+            self._script.closing(
+                f"{subject.name}: {verdict}",
+                codes=f"{subject.name}: {verdict.partition(':')[0]}",
+                message=f"{held.message} {held.remedy}".strip() if held else "",
+            )
+        elif note := getattr(subject.verdict, "note", ""):
+            codes = f"{subject.name}: converged"
+            self._script.closing(f"{codes} ({note})", codes=codes, message=note)
 
     def _broken(self) -> tuple[str, ...]:
         self._invariants.check_end()
@@ -272,6 +292,9 @@ class StoryRun:
 
     def _note_cycle(self, result: CycleResult) -> None:
         self._last = result
+        self._names.update(subject.name for subject in result.status.subjects)
+        if result.source is not None:
+            self._names.update(result.source.desired.services, self._cluster.world.storages)
         self._invariants.record_cycle(result)
         self._cycled.set()
 

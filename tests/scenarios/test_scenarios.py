@@ -5,10 +5,9 @@ from collections.abc import Iterator
 import pytest
 
 from tests.pve import compatibility
-from tests.scenarios import end_states, stage, stories, story
+from tests.scenarios import end_states, sentences, stage, stories, story
 from tests.scenarios.invariants import Invariants
 from tests.scenarios.maintenance_night import OneContainerAtATime
-from tests.scenarios.measured import MEASURED
 
 LINES_MAX = 150
 WATCHERS = {"maintenance-night": OneContainerAtATime}
@@ -18,21 +17,21 @@ WATCHERS = {"maintenance-night": OneContainerAtATime}
 def _cases() -> Iterator[object]:
     for name in story.names():
         marks = [pytest.mark.slow] if story.is_slow(name) else []
-        marks += [] if name in MEASURED else [pytest.mark.unmeasured]
         yield pytest.param(name, id=name, marks=marks)
 
 
-def test_measured_and_watched_stories_exist() -> None:
-    assert {*MEASURED, *WATCHERS} - {*story.names()} == set()
+def test_watched_stories_exist() -> None:
+    assert {*WATCHERS} - {*story.names()} == set()
 
 
 @pytest.mark.parametrize("name", [*_cases()])
-def test_story(name: str) -> None:
+def test_story(name: str, record_property) -> None:
     told = story.read(name)
     played = stage.play(told, WATCHERS.get(name, Invariants))
+    record_property(sentences.PROPERTY, (name, sorted(played.sentences)))
 
     assert not played.broken
-    assert not stories.difference(name, played.transcript), (
+    assert not stories.difference(name, played.behaviour), (
         f"run `scripts/stories {name}`, and accept the new transcript if it is correct"
     )
     assert played.transcript.count("\n") <= LINES_MAX, "nobody reviews this; set `transcript:`"
