@@ -1,12 +1,10 @@
 """Select the tests of ``scripts/test --unit`` and of ``scripts/test``, by markers and folders.
 
-A new test needs no entry here. Without a marker it is in both tiers. Other tests are in the sample
-of the quick tier if the checksum of their name says so. ``scripts/test --all`` runs all tests.
+A new test needs no entry here. The gate has all tests in virtual time, except that it takes a sample
+of the laws and faults. Of the real tests, it has the cheap ones. ``scripts/test --all`` has all.
 """
 
 import re
-from collections import defaultdict
-from collections.abc import Callable, Iterable
 from pathlib import Path
 from zlib import crc32
 
@@ -16,15 +14,18 @@ UNIT, QUICK = "unit", "quick"
 
 NOT_UNIT = ("contract", "e2e", "faults", "laws", "scenarios")
 """The folders that the unit tier does not import."""
-ALWAYS = ("scenarios/test_scenarios.py", "architecture/", "upgrades/", "sandbox/")
-"""The quick tier has all tests in these places."""
-ONE_IN, ONE_REAL_IN = 8, 25
-"""The size of the sample of the other tests, and of those with real processes or sockets."""
+ALWAYS = ("architecture/", "upgrades/", "sandbox/", "laws/convergence/test_edits.py")
+"""The gate has all tests in these places."""
+SAMPLED, ONE_IN = ("faults/", "laws/"), 8
+"""The gate has a sample of the tests in these places. The seed selects it."""
+COSTLY = (
+    "accept/", "contract/", "features/", "guides/", "laws/", "moving_in/", "packaging/",
+    "real_guests/",
+)  # fmt: skip
+"""The real tests in these places run databases, guests or installations. The gate has none."""
 LONG_S = 400
-"""A test with this time limit is in the quick tier only if its folder has no shorter one."""
+"""Elsewhere, the gate leaves out the real tests that have such a time limit."""
 
-_WITHOUT_REAL = ("not real", "measured", "not measured and not real")
-"""The selections of ``scripts/check`` that have no real test."""
 _ALL_REAL = re.compile(r"^pytestmark = \[?\s*pytest\.mark\.real\b", re.MULTILINE)
 
 
@@ -39,7 +40,7 @@ def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool 
         return True
     if not collection_path.match("test_*.py"):
         return None
-    if is_unit or config.option.markexpr in _WITHOUT_REAL:
+    if is_unit or config.option.markexpr == "not real":
         return bool(_ALL_REAL.search(collection_path.read_text(encoding="utf-8"))) or None
     if config.option.markexpr == "real":
         return "mark.real" not in collection_path.read_text(encoding="utf-8") or None
@@ -50,37 +51,21 @@ def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]):
     """Keep the tests of the tier, after all other selections."""
     tier = config.getoption("tier", None)
-    is_long = {item for item in items if tier and _limit_s(item) >= LONG_S}  # before its factor
+    # The choice comes first, because the time limits get a factor on a busy machine.
+    chosen = {*filter(_is_unit if tier == UNIT else _is_in_gate, items if tier else ())}
     yield
-    if tier is None:
-        return
-    chosen = {*filter(_is_unit, items)} if tier == UNIT else quick_tier(items, is_long)
-    config.hook.pytest_deselected(items=[item for item in items if item not in chosen])
-    items[:] = [item for item in items if item in chosen]
+    if tier is not None:
+        config.hook.pytest_deselected(items=[item for item in items if item not in chosen])
+        items[:] = [item for item in items if item in chosen]
 
 
-def quick_tier(items: list[pytest.Item], long: set[pytest.Item]) -> set[pytest.Item]:
-    """Return the unit tests, the stories, and a sample of the others with each folder in it."""
-    chosen = {item for item in items if _is_unit(item) or _place(item).startswith(ALWAYS)}
-    others = [item for item in items if item not in chosen and item not in long]
-    for item in others:
-        if _checksum(item) % (ONE_REAL_IN if _is_real(item) else ONE_IN) == 0:
-            chosen.add(item)
-    by_folder = _groups(items, lambda item: str(item.path.parent))
-    real_by_topic = _groups(filter(_is_real, others), lambda item: _place(item).partition("/")[0])
-    for group in (*by_folder, *real_by_topic):
-        if chosen.isdisjoint(group):
-            chosen.add(min(group, key=lambda item: (_limit_s(item), _checksum(item))))
-    return chosen
-
-
-def _groups(
-    items: Iterable[pytest.Item], key: Callable[[pytest.Item], str]
-) -> Iterable[list[pytest.Item]]:
-    groups = defaultdict(list)
-    for item in items:
-        groups[key(item)].append(item)
-    return groups.values()
+def _is_in_gate(item: pytest.Item) -> bool:
+    place, seed = _place(item), int(item.config.option.hypothesis_seed)
+    if place.startswith(ALWAYS):
+        return True
+    if _is_real(item):
+        return not place.startswith(COSTLY) and _limit_s(item) < LONG_S
+    return not place.startswith(SAMPLED) or (_checksum(item) + seed) % ONE_IN == 0
 
 
 def _is_unit(item: pytest.Item) -> bool:

@@ -77,7 +77,6 @@ def check_all_are_back(site):
     assert len([one for one in site.book.records() if isinstance(one, Restore)]) == len(counts)
 
 
-@pytest.mark.unmeasured
 def test_all_services_return_once_and_in_time_although_qlop_is_killed():
     lost()
     share, chance = 1.0 if ALL_KILLS else 0.02, random.Random(1)

@@ -7,7 +7,7 @@ import pytest
 from qlop.pve.parsers.parse_survive import parse_qdevice
 from tests.laws.availability.promise_site import Case, play
 
-pytestmark = [pytest.mark.slow, pytest.mark.unmeasured]  # plays stories
+pytestmark = pytest.mark.slow  # plays stories
 
 
 @pytest.mark.parametrize(

@@ -166,7 +166,6 @@ def test_failover_is_found_after_qlop_was_off(tmp_path, returns):
 
 @pytest.mark.parametrize(("node", "moved"), [("pve2", "bpjs"), ("pve1", "simrs-db")])
 @pytest.mark.alternative("nodes")
-@pytest.mark.unmeasured
 def test_database_and_claims_of_the_example_run_after_the_death_of_a_node(node, moved):
     told = story.read("whole-example-site")
     down = Step(at=900, verb="sim", what=f"node {node} down")

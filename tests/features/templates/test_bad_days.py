@@ -7,7 +7,7 @@ import pytest
 
 from tests.features.templates.site import BASE, CHANGED, HOUR, SINGLE, STAGES, on_site, play
 
-pytestmark = [pytest.mark.slow, pytest.mark.unmeasured]  # runs the daemon
+pytestmark = pytest.mark.slow  # runs the daemon
 
 BOTH = ["pve1", "pve2"]
 

@@ -12,7 +12,7 @@ from qlop.text import gauge
 from qlop.wiring import features
 from tests.features.templates.site import BASE, CHANGED, HOUR, OTHER, SINGLE, on_site
 
-pytestmark = [pytest.mark.slow, pytest.mark.unmeasured]  # runs the daemon
+pytestmark = pytest.mark.slow  # runs the daemon
 
 PLAYBOOK = "provision/base/site.yaml"
 TASK = "- hosts: all\n  tasks:\n    - shell: {}\n"

@@ -13,7 +13,7 @@ from tests.manifest import trees
 from tests.scenarios import stage as scenarios
 from tests.scenarios import story
 
-pytestmark = [pytest.mark.slow, pytest.mark.unmeasured]  # runs the daemon
+pytestmark = pytest.mark.slow  # runs the daemon
 
 
 def untouched(site, vmid):

@@ -4,7 +4,7 @@ import pytest
 
 from tests.laws.recovery.clinic import DAY_S, SWAP, Clinic
 
-pytestmark = [pytest.mark.slow, pytest.mark.unmeasured]  # runs commands
+pytestmark = pytest.mark.slow  # runs commands
 
 
 @pytest.mark.parametrize("has_begun", [False, True])

@@ -15,7 +15,7 @@ from qlop.render.plan import action_document
 from tests.scenarios import stage, story
 from tests.scenarios.story import Expectation, Step
 
-pytestmark = [pytest.mark.slow, pytest.mark.unmeasured]  # plays stories
+pytestmark = pytest.mark.slow  # plays stories
 
 CLONE, IMAGE = "user-data-has-a-typo", "user-data-installs-the-agent"
 SECRET, VALUE = "{localSecret: vpn-key}", "simulated guests accept any key"

@@ -71,7 +71,6 @@ def test_drain_does_not_stop_a_container_with_a_lost_disk():
 
 
 @pytest.mark.slow  # runs commands
-@pytest.mark.unmeasured
 def test_lost_bridge_holds_a_restart_until_an_emergency(tmp_path):
     site = Clinic(tmp_path, vm().replace("vmbr0", "vmbr9"))
     node = site.world.nodes["pve1"]
@@ -89,7 +88,6 @@ def test_lost_bridge_holds_a_restart_until_an_emergency(tmp_path):
 
 
 @pytest.mark.slow  # runs commands
-@pytest.mark.unmeasured
 def test_lost_cd_of_the_template_holds_a_replacement(tmp_path):
     site = Clinic(tmp_path)
     for one in site.world.guests.values():
@@ -104,7 +102,6 @@ def test_lost_cd_of_the_template_holds_a_replacement(tmp_path):
 
 
 @pytest.mark.slow  # runs commands
-@pytest.mark.unmeasured
 def test_swap_waits_until_the_lost_cd_of_the_backup_is_removed(tmp_path):
     site = Clinic(tmp_path)
     site.do(f"guest 10000 set ide0={ISO},media=cdrom")
@@ -120,7 +117,6 @@ def test_swap_waits_until_the_lost_cd_of_the_backup_is_removed(tmp_path):
 
 
 @pytest.mark.slow  # runs commands
-@pytest.mark.unmeasured
 def test_backup_job_that_would_leave_a_guest_down_gives_a_warning(tmp_path):
     site = Clinic(tmp_path)
     site.edit("storage: pbs,", "storage: pbs, mode: stop,")
@@ -130,7 +126,6 @@ def test_backup_job_that_would_leave_a_guest_down_gives_a_warning(tmp_path):
 
 
 @pytest.mark.slow  # runs commands
-@pytest.mark.unmeasured
 def test_pending_memory_beyond_the_node_holds_a_restart(tmp_path):
     site = Clinic(tmp_path, vm(more="changes: {fields: {memory: report}},"))
     site.configure(10000, memory="900000")
@@ -152,7 +147,6 @@ def _change_rows(monkeypatch, change):
 
 
 @pytest.mark.slow  # runs commands
-@pytest.mark.unmeasured
 @pytest.mark.parametrize(
     "change",
     [

@@ -8,7 +8,7 @@ from qlop.model.verdict import STOPS_CARE, held_in
 from tests.scenarios import stage, story
 from tests.scenarios.story import Expectation, Step
 
-pytestmark = [pytest.mark.slow, pytest.mark.unmeasured]  # plays stories
+pytestmark = pytest.mark.slow  # plays stories
 
 RESTORED_S, REVERTED_S = 460, 700
 

@@ -7,7 +7,7 @@ from qlop.model.verdict import Converged, Hold, held_in
 from tests.guests.rollback.test_running_values import BAD_CHANGE, SITE, edit
 from tests.laws.test_unseen_changes import play
 
-pytestmark = [pytest.mark.slow, pytest.mark.unmeasured]  # plays stories
+pytestmark = pytest.mark.slow  # plays stories
 
 REPAIR = "guest 10000 app needs memory=4096"
 SNAPSHOT = "/nodes/pve1/qemu/10000/snapshot"

@@ -5,7 +5,7 @@ import pytest
 from tests.laws.test_unseen_changes import SITE as CONTAINER
 from tests.laws.test_unseen_changes import play
 
-pytestmark = [pytest.mark.slow, pytest.mark.unmeasured]  # plays stories
+pytestmark = pytest.mark.slow  # plays stories
 
 SITE = """
 apiVersion: qlop/v1

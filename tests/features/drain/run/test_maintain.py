@@ -69,7 +69,6 @@ class Deadly:
 
 
 @pytest.mark.slow  # about forty runs
-@pytest.mark.unmeasured
 @pytest.mark.parametrize(
     ("by_hand", "pause_s"),
     [

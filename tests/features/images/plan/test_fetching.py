@@ -63,7 +63,6 @@ def test_newest_archive_for_the_architecture_is_chosen():
     ],
 )
 @pytest.mark.slow  # simulates hours of retries
-@pytest.mark.unmeasured
 def test_broken_mirror_holds_the_guest_until_it_is_repaired(source, fault, error, cure):
     async def main():
         site = Site(source)
@@ -80,7 +79,6 @@ def test_broken_mirror_holds_the_guest_until_it_is_repaired(source, fault, error
 
 
 @pytest.mark.slow  # simulates hours of retries
-@pytest.mark.unmeasured
 def test_wrong_checksum_is_tried_rarely_and_a_correction_at_once():
     async def main():
         site = Site(download("a.qcow2", checksum=WRONG))
