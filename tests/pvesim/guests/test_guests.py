@@ -2,6 +2,8 @@
 
 import re
 
+import pytest
+
 from pvesim.lab import Lab
 
 
@@ -121,6 +123,29 @@ def test_guest_that_ignores_shutdown_is_stopped_only_by_force(lab: Lab, guest: s
     text = "VM quit/powerdown failed - got timeout"
     assert lab.do("POST", f"{guest}/status/shutdown", timeout=10) == text
     assert lab.do("POST", f"{guest}/status/shutdown", timeout=10, forceStop=1) == "OK"
+
+
+@pytest.mark.parametrize(("is_reset", "later"), [(False, "stopped"), (True, "running")])
+def test_slow_shutdown_goes_on_after_its_task_unless_the_vm_is_reset(
+    lab: Lab, guest: str, later: str, *, is_reset: bool
+) -> None:
+    lab.do("POST", f"{guest}/status/start")
+    lab.by_hand("guest 101 slow-shutdown 100")
+    lab.later(30)
+    assert lab.do("POST", f"{guest}/status/shutdown", timeout=60).endswith("got timeout")
+    assert lab.get(f"{guest}/status/current")["status"] == "running"
+    if is_reset:
+        lab.do("POST", f"{guest}/status/reset")
+    lab.later(45)
+    assert lab.get(f"{guest}/status/current")["status"] == later
+
+
+def test_second_request_waits_only_for_the_rest_of_a_slow_shutdown(lab: Lab, guest: str) -> None:
+    lab.do("POST", f"{guest}/status/start")
+    lab.by_hand("guest 101 slow-shutdown 100")
+    lab.later(30)
+    assert lab.do("POST", f"{guest}/status/shutdown", timeout=60) != "OK"
+    assert lab.do("POST", f"{guest}/status/shutdown", timeout=60) == "OK"
 
 
 def test_starting_a_running_guest_fails_in_the_task(lab: Lab, guest: str) -> None:

@@ -22,6 +22,7 @@ guest VMID updates PACKAGE…                      apt-get finds newer versions 
 guest VMID agent hang | answer                   the guest agent stops answering, or answers again
 guest VMID agent block | allow                   the agent refuses programs and files, as in RHEL
 guest VMID acpi deaf | listen                    the guest ignores shutdown requests, or not
+guest VMID slow-shutdown SECONDS                 each shutdown takes so long, even if its task times out
 guest VMID app ok | slow | wrong | hung | down   how the guest's services answer, also after restarts
 guest VMID app needs KEY=VALUE                   the services fail without this option
 guest VMID load cpu | memory | disk PERCENT      use this much; above 95% of its memory a VM swaps
@@ -38,6 +39,7 @@ VERBS = frozenset(
         "unit",
         "agent",
         "acpi",
+        "slow-shutdown",
         "app",
         "address",
         "load",
@@ -130,6 +132,7 @@ def _set_load(guest: Guest, resource: str, percent: float) -> str:
 
 def _recover(world: World, guest: Guest) -> str:
     guest.agent_hung = guest.ignores_shutdown = False
+    guest.slow_shutdown_s = 0.0
     if power.root_volume(world, guest) is not None:
         _set_app(world, guest, [App.OK.value])
     if guest.run is not None:
@@ -162,6 +165,12 @@ def _set_condition(guest: Guest, verb: str, words: list[str]) -> str:
         guest.ignores_shutdown = words[0] == "deaf"
         how = "ignored" if guest.ignores_shutdown else "obeyed"
         return f"guest {guest.vmid}: shutdown requests are {how}"
+    if verb == "slow-shutdown":
+        if not 0 <= (seconds := float(words[0])) < float("inf"):
+            raise ValueError("write the seconds, or 0 for the usual time")
+        guest.slow_shutdown_s = seconds
+        needed = f"{seconds:g} s" if seconds else "the usual time"
+        return f"guest {guest.vmid}: a shutdown takes {needed}"
     if not ip_address(words[0]).is_loopback:
         raise ValueError(f"{words[0]} is not on the loopback network (127.A.B.C)")
     guest.address, guest.ports = words[0], tuple(int(port) for port in words[1:])

@@ -172,6 +172,8 @@ class Run:
     """The kernel hangs: nothing in the guest answers, reads, writes or sends."""
     frozen: bool = False
     shuts_down: bool = False
+    off_at: float | None = None
+    """When the slow shutdown ends that its system has begun."""
     haproxy: Haproxy | None = None
     agent_busy_until: float = 0.0
     processes: dict[int, Process] = field(default_factory=dict)
@@ -233,6 +235,8 @@ class Guest:
     row_key: tuple[object, ...] = ()
     agent_hung: bool = False
     ignores_shutdown: bool = False
+    slow_shutdown_s: float = 0.0
+    """How long its system needs to shut down. 0: the usual time."""
     restarting: bool = False
     """An API reboot has stopped the process; ``qmeventd`` will start it again."""
     address: str = ""

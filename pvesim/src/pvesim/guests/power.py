@@ -165,6 +165,7 @@ def restart_system(world: World, guest: Guest, *, boot_s: float) -> None:
     _clean_temporary(world, guest)
     run.booted_at = world.now + boot_s
     run.frozen = run.hung = run.shuts_down = False
+    run.off_at = None
     run.has_agent = installed(world, guest).os is Os.AGENT
     run.booted_with = guest.on_drive  # Only a new process gets a new drive.
     run.units.clear()
@@ -280,6 +281,8 @@ def ask_down(world: World, task: Task, guest: Guest, timeout_s: float, *, force:
         )
     needed_s = world.spec.timing.guest_shutdown_s
     listens = world.now >= run.booted_at and not run.hung and not guest.ignores_shutdown
+    if listens and guest.slow_shutdown_s:
+        needed_s = _shut_down_slowly(world, guest, run)
     if listens and needed_s <= timeout_s:
         run.shuts_down = True
         yield needed_s
@@ -290,8 +293,24 @@ def ask_down(world: World, task: Task, guest: Guest, timeout_s: float, *, force:
         if guest.run is run:
             task.say("VM still running - terminating now with SIGTERM")
             yield world.spec.timing.stop_s
-    if guest.run is run:
+    if guest.run is run or (guest.slow_shutdown_s and guest.run is None):
         stopped(world, guest)
+
+
+def _shut_down_slowly(world: World, guest: Guest, run: Run) -> float:
+    """Begin a shutdown that goes on without its task, and return the seconds until its end."""
+    if run.off_at is None:
+        off_at = run.off_at = world.now + guest.slow_shutdown_s
+
+        def end() -> None:
+            if guest.run is run and run.off_at == off_at:
+                run.off_at = None
+                if not run.hung and not run.paused:
+                    # Only the post-stop hook of a container applies pending changes.
+                    (kill if guest.kind is Kind.QEMU else stopped)(world, guest)
+
+        world.schedule(guest.slow_shutdown_s, end)
+    return run.off_at - world.now
 
 
 def ask_ct_down(
@@ -306,7 +325,10 @@ def ask_ct_down(
     if run is None:
         return
     needed_s = world.spec.timing.lxc_shutdown_s
-    if guest.ignores_shutdown or run.hung or needed_s > timeout_s:
+    listens = not guest.ignores_shutdown and not run.hung
+    if listens and guest.slow_shutdown_s:
+        needed_s = _shut_down_slowly(world, guest, run)
+    if not listens or needed_s > timeout_s:
         yield float(timeout_s)
         if not force:
             task.say(
