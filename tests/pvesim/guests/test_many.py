@@ -28,6 +28,27 @@ def finished(lab: Lab, path: str, **form: Any) -> tuple[str, list[str]]:
     return lab.exit_of(upid), lab.log_of(upid)
 
 
+@pytest.mark.parametrize(
+    ("form", "children"),
+    [
+        ({}, [("qmshutdown", "101")]),
+        ({"vms": "101,102"}, [("hastop", "102"), ("qmshutdown", "101")]),
+    ],
+)
+def test_stopall_starts_tasks_of_its_user_and_stops_ha_guests_only_by_name(
+    form: dict[str, str], children: list[tuple[str, str]]
+) -> None:
+    lab = lab_with(101, 102)
+    lab.must("POST", "/cluster/ha/resources", sid="vm:102")
+    lab.later(60)
+    before = len(lab.cluster.world.tasks)
+
+    assert lab.do("POST", "/nodes/pve1/stopall", **form) == "OK"
+
+    parent, *later = [*lab.cluster.world.tasks.values()][before:]
+    assert [(one.type, one.id) for one in later if one.user == parent.user] == children
+
+
 def test_migrateall_moves_all_guests_of_a_node() -> None:
     lab = lab_with(101)
 

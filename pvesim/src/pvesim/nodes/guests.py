@@ -1,6 +1,6 @@
-"""Suspend or migrate all guests of a node with one call.
+"""Stop, suspend or migrate all guests of a node with one call.
 
-It follows ``suspendall`` and ``migrateall`` in ``PVE/API2/Nodes.pm`` (pve-manager).
+It follows ``stopall``, ``suspendall`` and ``migrateall`` in ``PVE/API2/Nodes.pm`` (pve-manager).
 """
 
 from dataclasses import replace
@@ -10,6 +10,7 @@ from pvesim.core.access import denied
 from pvesim.core.call import Call, Handlers
 from pvesim.core.state import Guest, Kind, Task, Worker
 from pvesim.guests import routes_within
+from pvesim.ha import requests
 from pvesim.messages import ApiError, TaskError
 from pvesim.nodes import startall
 from pvesim.outside import Json
@@ -18,6 +19,7 @@ from pvesim.qemu.config import split_list
 
 _POLL_S = 1.0
 _WORKERS_MAX = 8
+_SHUTDOWN_TIMEOUT_S = 180
 _LAST = 2**63 - 1
 
 
@@ -55,6 +57,42 @@ def _wait(call: Call, upids: list[str], places: int) -> Worker:
         yield _POLL_S
 
 
+def _places(call: Call) -> int:
+    """Return how many guests may be stopped or suspended at the same time."""
+    places = max(1, min(call.world.nodes[call.node].cores - 1, _WORKERS_MAX))
+    return call.number("max-workers") or int(call.world.options.get("max_workers", places))
+
+
+def _in_stop_order(call: Call) -> list[list[Guest]]:
+    """Return the guests of each ``startup`` order, the last first. HA guests must be named."""
+    orders: dict[int, list[Guest]] = {}
+    for guest in reversed(chosen(call)):
+        is_left_to_ha = not call.text("vms") and requests.is_managed(call.world, guest.vmid)
+        if not guest.is_template and not is_left_to_ha:
+            orders.setdefault(startall.startup(guest, "order", _LAST), []).append(guest)
+    return [orders[order] for order in sorted(orders, reverse=True)]
+
+
+def stop_all(call: Call, task: Task) -> Worker:
+    """Shut guests down in a worker. Each one gets a task of its own, with the caller's user."""
+    places, usual_s = _places(call), call.number("timeout", _SHUTDOWN_TIMEOUT_S)
+    for guests in _in_stop_order(call):
+        started: list[str] = []
+        for guest in guests:
+            if guest.run is None or guest.node != call.node:
+                continue
+            name = "VM" if guest.kind is Kind.QEMU else "CT"
+            timeout_s = startall.startup(guest, "down", usual_s)
+            task.say(f"Stopping {name} {guest.vmid} (timeout = {timeout_s} seconds)")
+            params = {"timeout": str(timeout_s), "forceStop": call.text("force-stop", "1")}
+            try:
+                started.append(_call_guest(call, guest, "status/shutdown", **params))
+            except ApiError as error:
+                task.say(error.text)
+            yield from _wait(call, started, places)
+        yield from _wait(call, started, 1)
+
+
 def suspend_all(call: Call) -> Json:
     """Answer ``POST /nodes/{node}/suspendall``."""
     check(call, "VM.PowerMgmt", "VM.Config.Disk")
@@ -62,16 +100,10 @@ def suspend_all(call: Call) -> Json:
 
 
 def _suspend_all(call: Call, task: Task) -> Worker:
-    world, is_named = call.world, bool(call.text("vms"))
-    orders: dict[int, list[Guest]] = {}
-    for guest in chosen(call):
-        if not guest.is_template and (is_named or world.ha.of(guest.vmid) is None):
-            orders.setdefault(startall.startup(guest, "order", _LAST), []).append(guest)
-    places = max(1, min(world.nodes[call.node].cores - 1, _WORKERS_MAX))
-    places = call.number("max-workers") or int(world.options.get("max_workers", places))
-    for _, guests in sorted(orders.items(), reverse=True):
+    places = _places(call)
+    for guests in _in_stop_order(call):
         started: list[str] = []
-        for guest in reversed(guests):
+        for guest in guests:
             if guest.kind is not Kind.QEMU:
                 task.warn(f"skipping {guest.vmid}, only VMs can be suspended")
                 continue

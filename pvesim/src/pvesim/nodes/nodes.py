@@ -4,7 +4,7 @@ import hashlib
 
 from pvesim.accidents import failures
 from pvesim.core.call import Call, Handlers, constant
-from pvesim.core.state import Kind, Task, Worker
+from pvesim.core.state import Task, Worker
 from pvesim.datacenter import resources
 from pvesim.guests import option_rules, power, processor
 from pvesim.messages import ApiError, Row, bad_parameters
@@ -210,17 +210,7 @@ def start_all(call: Call) -> Json:
 def stop_all(call: Call) -> Json:
     """Answer ``POST /nodes/{node}/stopall``."""
     guests.check(call, "VM.PowerMgmt")
-    return call.fork("stopall", "", lambda task: _stop_all(call, task))
-
-
-def _stop_all(call: Call, task: Task) -> Worker:
-    for guest in guests.chosen(call):
-        if guest.run is None:
-            continue
-        name = "VM" if guest.kind is Kind.QEMU else "CT"
-        task.say(f"Stopping {name} {guest.vmid} (timeout = {call.text('timeout', '180')} seconds)")
-        yield call.world.spec.timing.guest_shutdown_s
-        power.stopped(call.world, guest)
+    return call.fork("stopall", "", lambda task: guests.stop_all(call, task))
 
 
 def shut_down(call: Call) -> None:
