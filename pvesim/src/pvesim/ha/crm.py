@@ -74,7 +74,10 @@ def _update(world: World, service: Service) -> None:
     guest = world.guests.get(service.vmid)
     if guest is None:
         return
-    if service.request == "ignored" or world.ha.disarmed == "ignore":
+    if world.ha.disarmed == "ignore":  # The manager keeps the last state, however old it gets.
+        service.result, service.is_running, service.command = "", False, None
+        return
+    if service.request == "ignored":
         service.state, service.is_running, service.command = "", False, None
         return
     is_frozen = world.ha.disarmed or service.node in world.ha.stopped_lrms

@@ -63,6 +63,9 @@ def _check_services(world: World, name: str) -> None:
         return
     if world.nodes[name].boot_at > world.ha.heard_at.get(name, world.now):
         world.ha.active_nodes.discard(name)  # A node boots without an armed watchdog.
+    if world.ha.disarmed == "ignore":
+        world.ha.heard_at[name] = world.now
+        return
     if not world.is_quorate() or name in world.ha.lock_ends_at:
         _check_watchdog(world, name)
         return

@@ -151,6 +151,8 @@ def listed_state(world: World, vmid: int) -> str | None:
 def displayed_state(world: World, service: Service) -> str:
     """Return the state of a service as the status of the manager shows it."""
     request, state = service.request, service.state
+    if world.ha.disarmed == "ignore":
+        return "ignore"
     if service.sid in world.ha.leaving:
         return "deleting"
     if request == "ignored":

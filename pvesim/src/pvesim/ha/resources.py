@@ -188,6 +188,10 @@ def disarm(call: Call) -> None:
     """Answer ``POST …/disarm-ha`` and ``POST …/arm-ha``."""
     call.world.need_quorum("domain-ha")
     mode = call.text("resource-mode")
+    if not mode and call.world.ha.disarmed == "ignore":  # People may have migrated guests.
+        for service in call.world.ha.services.values():
+            if guest := call.world.guests.get(service.vmid):
+                service.node = guest.node
     call.world.ha.disarmed = mode and (call.world.ha.disarmed or mode)
 
 
