@@ -6,7 +6,9 @@ import re
 import sys
 import time
 from collections import Counter
+from collections.abc import Collection
 from random import Random
+from types import ModuleType
 
 import structlog
 
@@ -14,42 +16,49 @@ from tests.laws.edits import drawing, sequences
 from tests.laws.edits.cluster import SITES
 from tests.laws.edits.site import ORACLES
 from tests.laws.edits.table import ROWS
+from tests.laws.edits.wide import sequences as wide
 
 
 def _say(text: object) -> None:
     print(text, flush=True)  # noqa: T201
 
 
-def _replay(sequence: str, oracles: list[str]) -> bool:
-    outcome = sequences.play(sequence, oracles)
+def _replay(world: ModuleType, sequence: str, oracles: Collection[str]) -> bool:
+    outcome = world.play(sequence, oracles)
     _say("\n".join(outcome.site.log))
     _say(outcome.fault or "All oracles agree.")
     return outcome.fault is None
 
 
-def _explore(count: int, seed: int, oracles: list[str], site: str, *, shortens: bool) -> bool:
+def _explore(
+    world: ModuleType, drawn: list[str], oracles: Collection[str], *, shortens: bool
+) -> bool:
     reached, groups, spent_s = Counter[str](), Counter[str](), 0.0
-    unset = {row.key for rows in ROWS.values() for row in rows}
-    for number in range(count):
+    for number, sequence in enumerate(drawn):
         began_s = time.process_time()
-        sequence = sequences.on_site(drawing.sequence(Random(f"{seed}/{number}")), site)
-        outcome = sequences.play(sequence, oracles)
+        outcome = world.play(sequence, oracles)
         spent_s += time.process_time() - began_s
         reached += outcome.site.reached
-        unset -= {re.sub(r"\.\d+\.", ".*.", key) for key in re.findall(r"set (\S+)", sequence)}
         if (fault := outcome.fault) is not None:
             groups[fault.group] += 1
             if groups[fault.group] == 1:
-                sequence = sequences.shortest(sequence, fault, oracles) if shortens else sequence
-                _say(f"#{number} {sequences.report(sequence, fault)}")
+                shown = world.shortest(sequence, fault, oracles) if shortens else sequence
+                _say(f"#{number} {world.report(shown, fault)}")
     _say("Reached: " + ", ".join(f"{what} {times}" for what, times in sorted(reached.items())))
-    _say(f"Keys that were never set: {', '.join(sorted(unset)) or 'none'}")
+    if world is sequences:
+        _say(f"Keys that were never set: {', '.join(_never_set(drawn)) or 'none'}")
     for group, times in groups.most_common():
         _say(f"{times:5} {group}")
+    count = len(drawn)
     _say(
         f"{groups.total()} of {count} sequences failed. Each took {spent_s / count:.2f} s of CPU."
     )
     return not groups
+
+
+def _never_set(drawn: list[str]) -> list[str]:
+    found = {re.sub(r"\.\d+\.", ".*.", key) for key in re.findall(r"set (\S+)", " ".join(drawn))}
+    return sorted({row.key for rows in ROWS.values() for row in rows} - found)
 
 
 def main() -> bool:
@@ -60,17 +69,29 @@ def main() -> bool:
     parser.add_argument("--whole", action="store_true", help="do not shorten failures")
     parser.add_argument("--replay", metavar="SEQUENCE", help="show the calls and verdicts of one")
     parser.add_argument(
-        "--oracles", nargs="+", choices=ORACLES, default=ORACLES, help="progress is always on"
+        "--world",
+        choices=("service", "cluster"),
+        default="service",
+        help="edits of one service (default), or stops and failures on three nodes",
+    )
+    parser.add_argument(
+        "--oracles", nargs="+", choices=(*ORACLES, *wide.ORACLES), help="progress is always on"
     )
     given = parser.parse_args()
+    world, draw = (wide, wide.draw) if given.world == "cluster" else (sequences, drawing.sequence)
+    oracles = given.oracles or world.ORACLES
+    if {*oracles} - {*world.ORACLES}:
+        parser.error(f"the oracles of this world are: {', '.join(world.ORACLES)}")
+    if world is wide and given.site:
+        parser.error("--site requires --world service")
     gc.freeze()
     gc.set_threshold(50_000, 20, 20)
     with structlog.testing.capture_logs():
         if given.replay:
-            return _replay(sequences.on_site(given.replay, given.site), given.oracles)
-        return _explore(
-            given.sequences, given.seed, given.oracles, given.site, shortens=not given.whole
-        )
+            return _replay(world, sequences.on_site(given.replay, given.site), oracles)
+        randoms = (Random(f"{given.seed}/{number}") for number in range(given.sequences))
+        drawn = [sequences.on_site(draw(one), given.site) for one in randoms]
+        return _explore(world, drawn, oracles, shortens=not given.whole)
 
 
 if __name__ == "__main__":

@@ -79,6 +79,10 @@ class Daemon:
             process.triggers.request_read()
             await asyncio.sleep(30)
 
+    async def wake(self) -> None:
+        """Request one cycle that reads the manifests. A killed daemon starts first."""
+        (self._process or await self._start()).triggers.request_read()
+
     def notice(self, vmid: int) -> None:
         """Read a guest in the next cycle, and not only some minutes after a change by hand."""
         if self._process is not None:

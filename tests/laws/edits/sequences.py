@@ -5,7 +5,7 @@ The last word of the start may name a site of pvesim: ``vm zfs; set cpu.cores 4`
 """
 
 import re
-from collections.abc import Collection, Iterator
+from collections.abc import Callable, Collection, Iterator
 from dataclasses import dataclass, field
 
 from tests.laws.edits import facts, manifests, protection, remedies, steps, twin
@@ -111,13 +111,18 @@ def _simpler(parts: list[str], at: int) -> Iterator[list[str]]:
 
 def shortest(sequence: str, fault: LawError, oracles: Collection[str] = ORACLES) -> str:
     """Return a sequence with the same fault, of which no step can be left out."""
+    return shortened(sequence, fault, lambda text: play(text, oracles).fault)
+
+
+def shortened(sequence: str, fault: LawError, fault_of: Callable[[str], LawError | None]) -> str:
+    """Leave out steps and words for as long as ``fault_of`` finds the same fault."""
     parts, tried = sequence.split("; "), set()
 
     def fails(candidate: list[str]) -> bool:
         if (text := "; ".join(candidate)) in tried:
             return False
         tried.add(text)
-        found = play(text, oracles).fault
+        found = fault_of(text)
         return found is not None and found.group == fault.group
 
     before = None

@@ -1,0 +1,55 @@
+"""A start never waits for a change, and old knowledge destroys nothing."""
+
+from random import Random
+
+import pytest
+
+from tests.laws.edits.wide import sequences
+
+PINNED = {
+    "refused pool": "cluster; pool db",
+    "refused startup": "cluster; startup db; node-off pve1",
+    "fuse about others": "cluster; trip; crash db",
+    "refused backup job": "cluster sys-modify images",
+    "disarmed HA": "cluster ha; disarm",
+    "startup order": "cluster ordered",
+    "UPS script with HA": "cluster ask ha; ups pve2",
+    "UPS script": "cluster ask; ups pve1",
+    "stop in the watch": "cluster; good db; stop db",
+    "start in the watch": "cluster ask; good db; shutdown db; start db",
+    "node reboot in the watch": "cluster; good db; node-reboot pve1",
+    "repair in a freeze": "cluster; good db; freeze; fail db; wait 30; repair db; thaw",
+    "older retention": "cluster; keep db 2; backup; go-back 2",
+    "older retention of a job": "cluster jobs; keep db 2; go-back 1",
+    "older setting": "cluster; good db; go-back 1",
+    "older power state": "cluster; retire db; go-back 1",
+    "bulk shutdown": "cluster ask; bulk-shutdown pve2",
+    "slow shutdown": "cluster ask; slow-shutdown db",
+    "HA state": "cluster ask ha; ha-state stopped",
+    "pause with HA": "cluster ask ha; pause app",
+}
+"""The shortest sequences of faults that qlop has had."""
+
+
+def _check(sequence: str) -> sequences.Outcome:
+    outcome = sequences.play(sequence)
+    assert outcome.fault is None, sequences.report(sequence, outcome.fault)
+    return outcome
+
+
+@pytest.mark.parametrize("name", PINNED)
+def test_known_fault_does_not_return(name: str) -> None:
+    _check(PINNED[name])
+
+
+@pytest.mark.parametrize("number", range(10))
+def test_guests_get_care_and_keep_their_data(number: int) -> None:
+    _check(sequences.draw(Random(f"1/{number}")))
+
+
+def test_bad_change_is_rolled_back_and_old_backups_are_deleted() -> None:
+    site = _check("cluster; bad db; wait 60").site
+
+    assert site.reached["disks rolled back"] == 1
+    assert site.truth.works("db")
+    assert len(site.truth.backups("db")) == 1

@@ -1,0 +1,1 @@
+"""The world ``cluster``: stops, failures and restores of qlop, with several services."""
