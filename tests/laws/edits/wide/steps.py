@@ -3,6 +3,7 @@
 A step that is impossible at its time does nothing, so each part of a sequence can be played.
 """
 
+import asyncio
 from collections.abc import Awaitable, Callable
 from typing import NamedTuple
 
@@ -309,6 +310,8 @@ OF_HA = ("ha-state", "disarm", "arm")
 async def take(site: Site, step: str) -> None:
     """Take a step, or several that are joined by ``&``, and let qlop work."""
     site.save()
+    await asyncio.sleep(2)  # The traces of this step have a later second than the backup.
+    site.look()
     site.log.append(f"{step} (at {now_s():.0f}s)")
     for part in step.split(" & "):
         verb, _, argument = part.partition(" ")
