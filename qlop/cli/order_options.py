@@ -246,6 +246,7 @@ class State:
     at: datetime | None = None
     with_restart: Mapping[str, str] = field(default_factory=dict)
     """The waiting changes that a restart would apply, by guest."""
+    fuse_limit: int | None = None
 
     def guests_of(self, service: str) -> list[str]:
         """Return the guests that the manifests have for a service."""
@@ -302,6 +303,7 @@ def parse_state(document: Plain) -> State:
     guests = documents_in(status.get("guests"))
     return State(
         known=bool(guests),
+        fuse_limit=limit if isinstance(limit := status.get("fuse_limit"), int) else None,
         guests={str(guest.get("name")): str(guest.get("service")) for guest in guests},
         running={
             str(guest.get("name")): (str(guest.get("service")), index, vmid)

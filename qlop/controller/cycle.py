@@ -7,7 +7,13 @@ from typing import TYPE_CHECKING, Protocol
 
 from qlop.controller.cluster_clock import ClusterClock
 from qlop.controller.cycle_reads import unhealthy_guests, wanted_reads
-from qlop.controller.cycle_records import Uptime, record_notes, settle_dead_nodes, settle_lost
+from qlop.controller.cycle_records import (
+    Uptime,
+    check_absence,
+    record_notes,
+    settle_dead_nodes,
+    settle_lost,
+)
 from qlop.controller.features import CycleFeatures
 from qlop.controller.git import commit_progress
 from qlop.controller.manifests.active import ActiveManifests, ManifestSource
@@ -16,6 +22,7 @@ from qlop.controller.status import cycle_warnings, status, status_events, workin
 from qlop.controller.status.cycle_status import StatusBuilder
 from qlop.controller.waiting_marks import WaitingMarks
 from qlop.guests import dead_nodes
+from qlop.guests.existence import lost_time
 from qlop.guests.removal import backup_check
 from qlop.model.desired.state import Desired
 from qlop.model.event import Event
@@ -31,6 +38,7 @@ from qlop.model.observed.state import Observed, ObservedTask
 from qlop.model.plan.plan import Plan, PlanInput, VerifiedDumps
 from qlop.model.plan.questions import FIRST, Questions
 from qlop.model.plan.questions import NONE as NO_QUESTIONS
+from qlop.model.reading import Absent, Reading
 from qlop.model.secret import SecretRef
 from qlop.model.status import Status
 from qlop.model.waits import WaitClock
@@ -103,6 +111,8 @@ class CycleRunner:
     trail: "DecisionTrail | None" = None
     lease_obstacle: Callable[[], str] = str
     """Returns why the lease in the cluster allows no change now, empty if it does."""
+    journal_in_lease: Callable[[], Reading[datetime]] = Absent
+    """Returns the end of the journal according to the last holder of the lease."""
     caller: str = ""
     """The id of the API token. Messages about missing privileges name it."""
     machine: OwnMachine = field(default_factory=OwnMachine)
@@ -202,7 +212,7 @@ class CycleRunner:
             if self.trail is not None:
                 self.trail.note_cycle(source, active.commit, plan, result.started)
             is_unread = plan.questions.past_of and source.observed.past_tasks is None
-            if not result.status.stalled and not is_unread:
+            if not result.status.stalled and not (is_unread or self._is_absence_unchecked()):
                 self.checks_journal = False
         return self._publish(result)
 
@@ -264,6 +274,8 @@ class CycleRunner:
         """Return all data for a plan, also for ``questions``. Settle lost answers with it."""
         self.observer.note_named(self.order_watch.newly_named())
         asked = questions.joined(self.also_read).joined(self.for_previews)
+        if executor is not None and self._is_absence_unchecked():
+            asked = asked.joined(lost_time.questions(self.history(), self.caller))
         wanted = replace(self._wanted_reads(desired, now), questions=asked)
         observed = await self.observer.observe(self.features.with_reads(wanted, desired, now))
         if own := self.guest_tasks():
@@ -279,7 +291,7 @@ class CycleRunner:
         if executor is None:
             history = dead_nodes.without_settled(history, observed)
         ahead = self.cluster_clock.ahead if self.cluster_clock is not None else timedelta()
-        return PlanInput(
+        source = PlanInput(
             desired=desired,
             observed=observed,
             history=as_of_observation(history, observed.taken_at),
@@ -297,6 +309,22 @@ class CycleRunner:
             cluster_ahead=ahead,
             unusable_secrets=self.use_secrets(desired),
         )
+        if (
+            executor
+            and self.is_leading()
+            and check_absence(executor, source, self.journal_in_lease())
+        ):
+            return replace(source, history=as_of_observation(self.history(), observed.taken_at))
+        return source
+
+    def _is_absence_unchecked(self) -> bool:
+        absence = self.history().absence
+        return absence is not None and not absence.signs
+
+    def journal_end(self) -> datetime | None:
+        """Return the end of the journal for the lease, None until the last end was compared with it."""
+        is_checked = self._uptime.has_begun and not self._is_absence_unchecked()
+        return self.history().written_at if is_checked else None
 
     def _wanted_reads(self, desired: Desired, now: datetime) -> WantedReads:
         """Return what the manifests, the history and the last plan need to know."""

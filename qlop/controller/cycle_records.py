@@ -1,17 +1,20 @@
 """Write what a cycle has learned to the journal: lost answers, notes, and the uptime of qlop."""
 
 from collections.abc import Callable
+from dataclasses import replace
 from datetime import datetime, timedelta
 from typing import TYPE_CHECKING
 
 from qlop.controller.features import settle_object
 from qlop.guests import dead_nodes
+from qlop.guests.existence import lost_time
 from qlop.guests.lost_answers import FollowTask, Settled, settle
 from qlop.model.history.records import History, Outcome
 from qlop.model.history.uptime import HEARTBEAT_INTERVAL, first_beat, next_beat
 from qlop.model.ids import VmId
 from qlop.model.observed.state import Observed
-from qlop.model.plan.plan import Plan
+from qlop.model.plan.plan import Plan, PlanInput
+from qlop.model.reading import Reading
 
 if TYPE_CHECKING:  # Commands that only read start faster without this.
     from qlop.executor.executor import Executor
@@ -33,11 +36,25 @@ class Uptime:
     ) -> None:
         """Record how long qlop has run, if the last record of this is older than ``every``."""
         runs = history().runs
-        beat = next_beat(runs, now, every) if self.has_begun else first_beat(runs, now)
+        if self.has_begun:
+            beat = next_beat(runs, now, every)
+        else:
+            beat = replace(first_beat(runs, now), absence=lost_time.before_start(history(), now))
         if beat is not None:
             executor.note([beat])
             # If the disk is full, nothing was written. Then the next record is the first again.
             self.has_begun = history().runs != runs
+
+
+def check_absence(executor: "Executor", source: PlanInput, in_lease: Reading[datetime]) -> bool:
+    """Record what is new about the time before qlop's start, and return whether there was news."""
+    before, runs = source.history.absence, source.history.runs
+    after = before and lost_time.checked(before, source, in_lease)
+    if after != before:
+        executor.note(
+            [replace(next_beat(runs, source.now, timedelta()) or runs[-1].last, absence=after)]
+        )
+    return after != before
 
 
 def record_notes(executor: "Executor", history: Callable[[], History], plan: Plan) -> bool:

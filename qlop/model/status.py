@@ -218,6 +218,8 @@ class Status:
     """The time zone of the site."""
     acting: bool = True
     """False if qlop only observes and plans (``--dry-run``)."""
+    fuse_limit: int | None = None
+    """The lowest limit of the fuse for the interruptions that wait for an approval."""
     has_lost_quorum: bool = False
     """PVE has reported that there is no quorum. ``quorate`` is also False if this is unknown."""
     facts: Facts = field(default_factory=Facts, compare=False, repr=False)

@@ -9,6 +9,7 @@ from typing import Final, assert_never
 
 from qlop.features.backups.show.backups import HARMLESS
 from qlop.model import outage
+from qlop.model.action.action import ResumeGuest, StartGuest
 from qlop.model.action.action_id import approval_key
 from qlop.model.features.survive import SurviveState
 from qlop.model.finding import Severity
@@ -157,7 +158,9 @@ def _decisions(status: Status) -> Iterator[Problem]:
                 key=f"approval/{key}/{checksum(planned.reason)}",
                 is_request=True,
                 topic=Topic.APPROVALS,
-                title=f"{planned.action.subject} was changed in PVE. Keep it, or undo it?",
+                title=f"{planned.action.subject} was stopped in PVE. Leave it off, or start it?"
+                if isinstance(planned.action, StartGuest | ResumeGuest)
+                else f"{planned.action.subject} was changed in PVE. Keep it, or undo it?",
                 details=(sentence(planned.reason), *planned.hints),
                 subject=planned.action.subject,
                 proof=Proof.VERDICT,
@@ -181,7 +184,9 @@ def _decisions(status: Status) -> Iterator[Problem]:
             key=f"fuse/{fuse.fingerprint}",
             is_request=True,
             topic=Topic.APPROVALS,
-            title="Changes to many guests wait for an approval.",
+            title="qlop went back in time, and waits for your confirmation."
+            if fuse.is_old_state
+            else "Changes to many guests wait for an approval.",
             details=(
                 fuse.message,
                 f"See `qlop plan`, then run `qlop approve {fuse.fingerprint}`.",

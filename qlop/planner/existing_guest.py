@@ -10,6 +10,7 @@ from qlop.guests.by_hand import question
 from qlop.guests.changes import (
     migration,
     pending_changes,
+    plain_start,
     power,
     reboot,
     refused_values,
@@ -31,14 +32,14 @@ from qlop.guests.config import (
 from qlop.guests.creation import choose_vmid, first_boot, swapped_guest
 from qlop.guests.data.disk_data import DiskData
 from qlop.guests.existence import interrupted_creation
-from qlop.guests.ownership.marks import config_of, mark_of
+from qlop.guests.ownership.marks import config_of, is_pending, mark_of
 from qlop.guests.ownership.ownership import generations, previous
 from qlop.guests.placement import choose_node, find_template
 from qlop.guests.preconditions import availability
 from qlop.guests.replacement import handover, other_changes, predecessor, replace_guest
 from qlop.guests.restore import missing, old_tag, swap, undo
 from qlop.guests.reverts import kept_values, recording, removed_keys
-from qlop.guests.rollback import bad_revision, rollback_snapshot, trial
+from qlop.guests.rollback import bad_revision, interrupted_watch, rollback_snapshot, trial
 from qlop.model.action import expect
 from qlop.model.action.action import AssignPool, RegenerateCloudInit, ShutdownGuest
 from qlop.model.action.action_id import action_id
@@ -62,6 +63,11 @@ def plan_guest(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -
     kept = question.protected(builder, want, guest)
     proposal = first_boot.with_cd(builder, kept, needs(builder, kept, guest))
     proposal = question.without_start(builder, want, proposal)
+    is_new = interrupted_creation.never_started(builder, want, guest) or is_pending(
+        config_of(guest)
+    )
+    if not is_new:
+        plain_start.note(builder, want, guest, proposal.steps)
     proposal = ordered_backups.first(builder, want, guest, proposal)
     builder.add_actions(want.name, guest.vmid, want.replica, proposal)
     missing.offer_earlier(builder, want)
@@ -85,7 +91,7 @@ def needs(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> Pro
     proposal = undo.plan_undo(builder, want, guest, have)
     if proposal is not None:
         return _until_replaced(builder, want, guest, have, proposal)
-    if not swapped_guest.is_ordered(want):
+    if not (swapped_guest.is_ordered(want) or interrupted_watch.is_paused(builder, want, guest)):
         proposal = run_trial.plan_trial(builder, want, guest) or trial.plan_trial(
             builder, removed_keys.with_earlier(want, guest, have), guest, have
         )
@@ -101,7 +107,24 @@ def needs(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> Pro
             proposal = first_boot.with_cd(builder, want, proposal)
             return _until_replaced(builder, want, guest, have, proposal)
     held = _unsupported_hold(builder, want, guest)
-    return Proposal(held=held) if held is not None else _changes(builder, want, guest, have)
+    if held is not None:
+        return _with_start(builder, want, guest, Proposal(held=held))
+    return _changes(builder, want, guest, have)
+
+
+def _with_start(
+    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, proposal: Proposal
+) -> Proposal:
+    """Return the hold of a guest that can't get its manifest, with its start as it is.
+
+    If another guest has the VMID of the manifest, that may be the one which people use.
+    """
+    has_rival = want.vmid != guest.vmid and want.vmid in builder.source.observed.guests
+    is_new = interrupted_creation.never_started(builder, want, guest)
+    if proposal.steps or has_rival or is_new or want.power is not Power.RUNNING:
+        return proposal
+    start = _start_before(builder, replace(want, kind=guest.kind), guest, config_of(guest))
+    return replace(proposal, steps=start.steps) if start is not None else proposal
 
 
 def _until_replaced(
@@ -114,7 +137,7 @@ def _until_replaced(
     """Return the replacement of a guest or, while it waits, the other changes of the guest."""
     waiting = replace_guest.waiting_reason(builder, replacement)
     if guest.kind is not want.kind:
-        return replacement
+        return _with_start(builder, want, guest, replacement)
     if replacement.steps and waiting is None:
         return _start_before(builder, want, guest, have) or replacement
     if waiting is not None and mark_of(guest).next_build:

@@ -2,7 +2,7 @@
 
 1. *Propose* compares the manifests with the cluster, and adds each change that they allow now.
 2. *Gate* removes the changes that must wait: for a suspension, their turn, a budget or the fuse.
-3. *Care* looks after each guest that has no action left: restarts, healing, backups, and drains.
+3. *Care* looks after each guest that has no action left: starts, restarts, healing, backups, and drains.
    So a change that waits delays none of these. They pass the same gates.
 4. *Describe* adds what goes with the remaining actions, and the warnings. It interrupts nobody.
 
@@ -55,8 +55,11 @@ from qlop.guests.gates import (
     fuse,
     ha_manager,
     interruption,
+    old_state,
     restore_order,
     rollout,
+    second_look,
+    start_order,
 )
 from qlop.guests.new_vmid import announce, left_behind
 from qlop.guests.placement import spread
@@ -79,7 +82,7 @@ from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.plan.questions import FIRST
 from qlop.model.reading import Known
 from qlop.model.verdict import Held, Hold
-from qlop.planner import adopt_guest, existing_guest, removed_guest
+from qlop.planner import adopt_guest, existing_guest, removed_guest, stopped_guest
 
 
 def plan(source: PlanInput) -> Plan:
@@ -155,6 +158,7 @@ def _gate(builder: PlanBuilder, proposed: _Proposed) -> None:
     # What must not happen at all now. The fuse does not count it.
     interruption.hold_interruptions(builder)
     suspend.hold_suspended(builder)
+    old_state.hold_changes(builder)
     wrong_clock.hold_destructive(builder)
     restore_proof.hold_unproven(builder)
     fuse.note_disruptions(builder, proposed.shorter_retentions)
@@ -168,11 +172,16 @@ def _gate(builder: PlanBuilder, proposed: _Proposed) -> None:
     budgets.hold_over_budget(builder)
     os_updates.hold_further_updates(builder)
     fuse.trip(builder, proposed.shorter_retentions)
+    # What depends on the actions that are left.
+    start_order.hold_later(builder)
+    second_look.hold_rollbacks(builder)
     builder.passed = frozenset(builder.actions)
 
 
 def _care(builder: PlanBuilder, proposed: _Proposed) -> _Cared:
     """Give each guest without an action the first of these that is due."""
+    with _gated(builder, proposed):
+        stopped_guest.start_as_they_are(builder)
     with _gated(builder, proposed):
         ordered_restarts.plan_restarts(builder)
         heal_guests.heal_guests(builder)
@@ -215,6 +224,8 @@ def _describe(builder: PlanBuilder, proposed: _Proposed, cared: _Cared) -> Plan:
     routine_copies.plan_left_over(builder, cared.busy)
     foreign_jobs.hold_deleting_jobs(builder)
     restored_backup.protect_before_swaps(builder)
+    old_state.hold_changes(builder)
+    old_state.ask(builder)
     announce.add_hints(builder)
     left_behind.warn_of_access(builder)
     without_backups = left_behind.findings(builder)

@@ -10,11 +10,12 @@ from datetime import timedelta
 from qlop.guests.builder import backoff
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import on_guest
-from qlop.guests.changes import reboot
+from qlop.guests.changes import plain_start, reboot
 from qlop.guests.config import allowed_changes, device_check, waiting_changes
 from qlop.guests.config.allowed_changes import AllowedWrites
 from qlop.guests.gates import address_conflicts
 from qlop.guests.ownership.ownership import needs_hardware_id
+from qlop.guests.preconditions.idle import idle_guest
 from qlop.guests.rollback import bad_revision
 from qlop.model.action.action import StartGuest
 from qlop.model.action.action_id import action_id
@@ -26,6 +27,7 @@ from qlop.model.guest.impact import Impact
 from qlop.model.history.records import REPETITION_GAP_MAX, Failure
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.plan.plan import Change
+from qlop.model.verdict import STOPS_CARE
 
 _JUST_COMMITTED = timedelta(minutes=2)
 """The time after a commit in which qlop configures and starts a guest that it had shut down."""
@@ -35,6 +37,17 @@ def plan_writes(
     builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, have: GuestConfig
 ) -> AllowedWrites:
     """Return the writes to a stopped guest that has run, without those that its users must agree to."""
+    writes = _agreed_writes(builder, want, guest, have)
+    if builder.since_last_start(want.name, Verb.RESTORE):
+        writes.steps = (
+            plain_start.needed_writes(builder, want, guest, writes.steps) or writes.steps
+        )
+    return writes
+
+
+def _agreed_writes(
+    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, have: GuestConfig
+) -> AllowedWrites:
     modes = waiting_changes.modes(want, guest)
     if not modes or needs_hardware_id(have):
         return allowed_changes.plan_writes(builder, want, guest, have)
@@ -133,3 +146,12 @@ def _failed_start(
     failure = source.history.failures.get(action_id(StartGuest(**on_guest(want.name, guest))))
     is_recent = failure and source.now <= backoff.retry_at(failure, policy) + policy.backoff_max
     return failure if is_recent else None
+
+
+def start_as_they_are(builder: PlanBuilder) -> None:
+    """Add the start of each guest that has lost it with the changes before it."""
+    for name, (*changes, start) in sorted(builder.plain_starts.items()):
+        want = builder.source.desired.guests[name]
+        is_idle = idle_guest(builder, want, STOPS_CARE) is not None
+        if changes and is_idle and not plain_start.waits_briefly(builder, name):
+            builder.add_care(want, [start])

@@ -176,6 +176,7 @@ def status_document(status: Status) -> Document:
         "balance": status.balance,
         "drains": json_value(status.drains),
         "fuses": json_value(status.fuses),
+        "fuse_limit": status.fuse_limit,
         "windows": json_value(status.windows),
         "backups": backup_document(status),
     }

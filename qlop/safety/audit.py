@@ -43,6 +43,7 @@ from qlop.safety.lineage import check_lines
 from qlop.safety.managed_guests import known_config
 from qlop.safety.node_resources import check_node_limits
 from qlop.safety.objects import check_objects
+from qlop.safety.old_state import check_old_state
 from qlop.safety.orders import check_fuse, check_orders
 from qlop.safety.replacements import check_replacements, is_predecessor
 from qlop.safety.restore_tests import check_copies, check_load_test, removes_remains
@@ -98,6 +99,7 @@ def audit(source: PlanInput, plan: Plan) -> tuple[Finding, ...]:
         *check_runs(source, plan),
         *check_deleted_copies(source, plan),
         *check_budgets(source, plan),
+        *check_old_state(source, plan),
         *check_rollbacks(source, plan),
         *check_replacements(source, plan),
         *check_followers(source, plan),

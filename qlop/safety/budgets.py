@@ -170,6 +170,8 @@ def _is_late(source: PlanInput, planned: PlannedAction, trial: Trial) -> bool:
     is_broken = guest.power is not Power.RUNNING or (
         health is not None and health.condition is Condition.UNHEALTHY
     )
+    if isinstance(planned.action, RollbackSnapshot) and not is_broken:
+        return True
     if not has_begun:  # A later failure may have another cause.
         is_broken &= guest.power is Power.RUNNING and health is not None and health.since <= last
         is_broken &= not isinstance(planned.action, RollbackSnapshot)

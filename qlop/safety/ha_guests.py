@@ -70,7 +70,9 @@ def _objection(source: PlanInput, planned: PlannedAction, guest: ObservedGuest) 
     action, state = planned.action, guest.ha_state
     if isinstance(action, _AGAINST_HA | act.DestroyGuest) or _ends_turn(planned, guest):
         return "relies on a stopped guest that PVE HA could start"
-    if not isinstance(action, _THROUGH_HA | _RESTARTS):
+    if not isinstance(action, _THROUGH_HA | _RESTARTS) or (
+        source.observed.ha_ignores_guests and not isinstance(action, act.MigrateGuest)
+    ):
         return ""
     if state not in _RESTING or (state == "started" and guest.power is Power.STOPPED):
         return f"changes a guest on which PVE HA is working, or has failed (state: {state})"

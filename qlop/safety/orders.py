@@ -4,6 +4,7 @@ This uses only the orders, the manifests and the clock, not the results of ``pla
 """
 
 from collections.abc import Collection, Iterator
+from dataclasses import replace
 
 from qlop.model import backup_job
 from qlop.model.action.action import (
@@ -94,8 +95,17 @@ def check_fuse(source: PlanInput, plan: Plan) -> Iterator[Finding]:
     fuse, total = source.desired.cluster.policy.fuse, len(managed_guests(source))
     acknowledged = {action for order in orders.acknowledged for action in order.actions}
     disrupted: dict[Disruption, set[VmId]] = {}
+    later = replace(
+        orders, approvals={key: one for key, one in orders.approvals.items() if one.since}
+    )
+    timed = [one for one in plan.on_guests if later.approvals and is_approved(source, later, one)]
     for planned in plan.on_guests:
         disruption = planned.disruption
+        if planned.impact is not Impact.DATA_LOSS and any(
+            one is planned or (planned.prepares and one.action.vmid == planned.action.vmid)
+            for one in timed
+        ):
+            continue  # `qlop approve` has asked about the number.
         if disruption is None or planned.id in acknowledged or _is_emergency(orders, planned):
             continue
         disrupted.setdefault(disruption, set()).add(planned.action.vmid)

@@ -78,7 +78,9 @@ def components(
             parts.cycle_runner.trail = DecisionTrail(trail, ledger.history)
             parts.recorded = RecordedApi(api=acting, trail=trail, token_id=settings.api.token_id)
             _add_executor(parts, watched(parts.recorded), ledger, metrics, lease)
-            yield parts
+            parts.cycle_runner.journal_in_lease = lease.last_journal_end
+            with lease.following(parts.cycle_runner.journal_end):
+                yield parts
 
 
 def _add_executor(

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Mapping
 from dataclasses import replace
-from datetime import datetime
+from datetime import datetime, timedelta
 from itertools import count
 
 from qlop.cli.commands.features.drain.drain import unmanaged_on
@@ -209,8 +209,14 @@ def _confirm_missing(sign: Sign, _what: str, seen: CycleResult) -> list[Order]:
 
 def _approve(sign: Sign, what: str, seen: CycleResult) -> list[Order]:
     assert seen.plan is not None
-    asks = [ask for ask in seen.plan.awaiting_approval if ask.action.subject == what]
+    asks = [ask for ask in seen.plan.awaiting_approval if ask.action.subject in what.split(",")]
     return [Approve(**sign(), action=approval_key(ask.action)) for ask in asks]
+
+
+def _approve_later(sign: Sign, what: str, seen: CycleResult) -> list[Order]:
+    return [
+        replace(one, since=one.at + timedelta(minutes=10)) for one in _approve(sign, what, seen)
+    ]
 
 
 def _refuse(sign: Sign, what: str, seen: CycleResult) -> list[Order]:
@@ -279,6 +285,7 @@ _KINDS: Mapping[str, Callable[[Sign, str, CycleResult], list[Order]]] = {
     "rename-cluster": _rename_cluster,
     "confirm-missing": _confirm_missing,
     "approve": _approve,
+    "approve-later": _approve_later,
     "refuse": _refuse,
     "acknowledge": _acknowledge,
     "suspend": lambda sign, what, seen: [Suspend(**sign(), scope=_scope(what, seen))],

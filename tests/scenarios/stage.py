@@ -14,6 +14,7 @@ from typing import Any
 
 import structlog
 
+from pvesim.accidents import colleague
 from pvesim.accidents import commands as sim_script
 from pvesim.cluster import Cluster
 from pvesim.cluster_spec import UserSpec
@@ -310,10 +311,17 @@ class StoryRun:
             self._script.line("> sim", f"is refused: {error}")
 
     async def _hand(self, text: str) -> None:
-        method, path, *words = shlex.split(text)
+        user, *words = shlex.split(text if "@" in text.split(maxsplit=1)[0] else f"'' {text}")
+        method, path, *words = words
         params = dict(word.partition("=")[::2] for word in words)
         call = PveCall(method=Method(method), route=path, params=params)
-        self._script.line("> hand", call_text(call))
+        self._script.line("> hand", f"{user} {call_text(call)}".strip())
+        if user:
+            self._cluster.advance(self._world_clock.now().timestamp())
+            colleague.act(
+                self._cluster, user, [colleague.Step(method=method, path=path, params=params)]
+            )
+            return
         try:
             await self._hand_api.call(call)
         except PortError as error:

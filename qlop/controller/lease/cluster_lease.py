@@ -7,18 +7,20 @@ machines. A host name or machine id can't identify the holder, because a copied 
 """
 
 import asyncio
+import re
 import secrets
 import time
 from collections import deque
-from collections.abc import AsyncIterator, Awaitable, Callable
-from contextlib import asynccontextmanager, suppress
-from datetime import timedelta
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
+from contextlib import asynccontextmanager, contextmanager, suppress
+from datetime import UTC, datetime, timedelta
 from enum import Enum
 
 from qlop.controller.background import in_background
 from qlop.controller.lease.fence import Fence
 from qlop.model.finding import Finding
 from qlop.model.privileges import LEASE_FREE, LEASE_HELD
+from qlop.model.reading import Absent, Known, Reading, Unknown
 from qlop.ports import ErrorKind, LeaseStore, PortError
 
 RENEW_S = 5.0
@@ -40,6 +42,7 @@ FENCE_STEPS = 2
 TEXTS_OF_LIVE_HOLDER = 3
 """Two texts do not prove that their writer runs: its last write may have arrived late."""
 OWN_TEXTS_KEPT = 16
+_JOURNAL_END = re.compile(r" written=(\d{1,10})\b")
 
 
 class LeaseState(Enum):
@@ -88,10 +91,32 @@ class ClusterLease:
         self.on_change: Callable[[], None] = lambda: None
         self.on_loss: Callable[[], None] = lambda: None
         """Called when the lease turns out to belong to another qlop."""
+        self._own_end: Callable[[], datetime | None] = lambda: None
+        self._journal_end: datetime | None = None
         self.note: Callable[[], Awaitable[str]] | None = None
         """Returns what a successor must know, for the end of each text."""
         self.missing: Callable[[str], str] = lambda _: ""
         """Returns why this qlop can't take over from the writer of a text, empty if it can."""
+
+    @contextmanager
+    def following(self, journal_end: Callable[[], datetime | None]) -> Iterator[None]:
+        """Write the time of the newest record into each text. With None, the last time stays."""
+        self._own_end = journal_end
+        try:
+            yield
+        finally:
+            self._note_own_end()
+            self._own_end = lambda: None
+
+    def _note_own_end(self) -> None:
+        if self._other is None:  # Otherwise this VM may just have woken up from a snapshot.
+            self._journal_end = self._own_end() or self._journal_end
+
+    def last_journal_end(self) -> Reading[datetime]:
+        """Return the end of the journal in the last text. A restored journal ends before it."""
+        if self.state is LeaseState.UNKNOWN:
+            return Unknown(self._error)
+        return Known(self._journal_end) if self._journal_end is not None else Absent()
 
     def is_held_by(self, process: str) -> bool:
         """Return whether this other process wrote the text that was read last."""
@@ -243,14 +268,18 @@ class ClusterLease:
 
     async def _new_text(self, head: str) -> str:
         """Return a unique text. An equal one would keep the digest, and two writers could succeed."""
+        self._note_own_end()
+        end = f" written={int(self._journal_end.timestamp())}" if self._journal_end else ""
         note = await self.note() if self.note is not None else ""
-        return f"{head} #{self.process}.{secrets.token_hex(6)}{note}"
+        return f"{head} #{self.process}.{secrets.token_hex(6)}{end}{note}"
 
     def _may_take(self, text: str) -> bool:
         """Note the text of another qlop, and return whether it may be replaced now."""
         if self._other is None or self._other[0] != text:
             self._other = text, self._steady()
             self._other_texts += 1
+        end = _JOURNAL_END.search(text)
+        self._journal_end = datetime.fromtimestamp(int(end[1]), UTC) if end else None
         self._lacks = self.missing(text)
         return not self._lacks and self.abandoned_text() is not None
 

@@ -69,6 +69,7 @@ class StatusBuilder:
             restore_tests=source.history.last_restore_tests,
             awaiting_approval=plan.awaiting_approval,
             fuses=plan.fuses,
+            fuse_limit=status.fuse_limit(source.desired, plan),
             windows=status.windows(source.desired, source.now),
             unhealthy=working.reported_unhealthy(
                 source, subjects, last.unhealthy if last is not None else frozenset()

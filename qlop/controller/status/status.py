@@ -27,7 +27,7 @@ from qlop.model.ids import CycleId, GuestName, NodeName, ReplicaId, ServiceName,
 from qlop.model.observed.node import ObservedNode
 from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.orders import Order, Restore, UndoRestore
-from qlop.model.plan.plan import Plan, PlanInput
+from qlop.model.plan.plan import Plan, PlanInput, PlannedAction
 from qlop.model.reading import Known
 from qlop.model.renames import former_names
 from qlop.model.status import BEFORE_FIRST_CYCLE, NodeStatus, ObjectStatus, Status, SubjectStatus
@@ -160,6 +160,13 @@ def _marks(service: ServiceName, index: int, observed: Observed) -> list[OwnerMa
     configs = (guest.config for guest in observed.guests.values())
     marks = (config.value.mark for config in configs if isinstance(config, Known))
     return [mark for mark in marks if mark and (mark.service, mark.index) == (service, index)]
+
+
+def fuse_limit(desired: Desired, plan: Plan) -> int | None:
+    """Return the lowest limit of the fuse for the waiting interruptions, None without one."""
+    kinds = {one.disruption for one in plan.awaiting_approval if isinstance(one, PlannedAction)}
+    fuse = desired.cluster.policy.fuse
+    return min((fuse.limit(kind, len(desired.guests)) for kind in kinds - {None}), default=None)
 
 
 def windows(desired: Desired, now: datetime) -> tuple[Opening, ...]:

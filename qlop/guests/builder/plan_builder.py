@@ -16,6 +16,7 @@ from qlop.model.history.by_hand import Watched
 from qlop.model.history.records import GuestsSeen, Notice
 from qlop.model.history.trial import TrialJudged
 from qlop.model.ids import (
+    ActionId,
     GuestName,
     NodeName,
     ObjectId,
@@ -28,6 +29,7 @@ from qlop.model.orders import NO_END, ScopeKind
 from qlop.model.plan.plan import (
     Plan,
     PlanInput,
+    Planned,
     ProposedAction,
     TrippedFuse,
 )
@@ -51,6 +53,10 @@ class PlanBuilder(Decisions):
         """Missing guests that may exist under an old name, and why they are not created."""
         self.waiting_writes: dict[GuestName, tuple[ProposedAction, ...]] = {}
         """The writes whose reboot waits for an approval or a window."""
+        self.plain_starts: dict[GuestName, tuple[ProposedAction, ...]] = {}
+        """The steps up to the start of each guest in use that can also start without them."""
+        self.outdated: dict[ActionId, Planned] = {}
+        """The actions that wait because qlop went back in time."""
         self.stray_changes: dict[GuestName, str] = {}
         self.watched: dict[VmId, Watched] = {}
         """The values and changes by hand of the guests in use."""

@@ -16,6 +16,8 @@ from qlop.guests.existence.interrupted_creation import never_started
 from qlop.guests.ownership.marks import config_of
 from qlop.guests.ownership.ownership import needs_hardware_id
 from qlop.guests.reverts.fields import key_of
+from qlop.guests.stops import memory
+from qlop.guests.stops.why_off import Cause, read_older, why_off
 from qlop.model.action import action as act
 from qlop.model.desired.change_policy import POOL, POWER, ChangeMode
 from qlop.model.desired.state import DesiredGuest
@@ -28,13 +30,11 @@ from qlop.model.ids import GuestName, VmId
 from qlop.model.observed.config_versions import as_running, as_written
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import NOTES, PlannedAction
-from qlop.model.reading import Known, Unknown
+from qlop.model.reading import Known
 from qlop.model.units import format_size
 
 KEPT_FOR = timedelta(days=30)
 """How long a change that has ended can be brought back."""
-_OUTLIVED = "power.outlived"
-"""The name of the stored value with the task of ``authors.outlived_stop``."""
 _ANY = "*"
 """The expected value of a field that PVE may change together with a write of qlop."""
 
@@ -64,11 +64,8 @@ def watch(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> Wat
             changes[name] = replace(changes[name], state=HandState.KEPT, ended_at=now.at)
     power, change = _of_power(builder, want, guest, before, changes.get(POWER))
     changes |= {POWER: change} if change else {}
-    stop = authors.outlived_stop(builder, guest)
-    outlived = stop.upid if stop else _last_value(before, _OUTLIVED)
-    found = live.snapshot() | {
-        key: one for key, one in ((POWER, power), (_OUTLIVED, outlived)) if one
-    }
+    found = live.snapshot() | ({POWER: power} if power else {})
+    found |= memory.to_remember(builder, guest, changes.get(POWER))
     return replace(now, values=found, changes=tuple(one for _, one in sorted(changes.items())))
 
 
@@ -167,7 +164,7 @@ def _of_power(
         return old, None
     differs = guest.power is not want.power and policy.of_field(POWER) is not ChangeMode.IGNORE
     if last is not None and last.state is HandState.OPEN:
-        if power == last.after and not authors.has_started_since(builder, guest, last.at):
+        if power == last.after and (guest.power is Power.RUNNING or _stays_off(builder, guest)):
             kept = replace(last, state=HandState.KEPT, ended_at=source.now)
             return power, None if differs else kept
         is_own = before is not None and before.expected.get(POWER) == power
@@ -178,20 +175,32 @@ def _of_power(
     is_watched = before.values is not None if before is not None else policy.asks_by_hand
     if not differs or not is_watched:
         return power, last
-    task = authors.of_power(builder, guest, must_know=policy.asks_by_hand and old != power)
-    if isinstance(task, Unknown):
-        builder.unread_tasks[want.name] = task.reason
+    must_know = policy.asks_by_hand and old != power
+    if must_know and (unread := read_older(builder, guest)):
+        builder.unread_tasks[want.name] = unread
         return old, last
-    if task is None or task.upid == _last_value(before, _OUTLIVED):
-        return power, last
-    at = task.started_at - source.cluster_ahead
+    if guest.power is Power.RUNNING:
+        if (task := authors.of_start(builder, guest)) is None:
+            return power, last
+        by, at = task.user, task.started_at - source.cluster_ahead
+    else:
+        off = why_off(builder, guest)
+        if off.cause is not Cause.PERSON or off.at is None:
+            return old if off.is_settling else power, last
+        by, at = off.by, off.at
     if before is not None and old == power and at <= before.at:
         return power, last  # The manifest has changed since.
     earlier = old if old not in {"", power} else want.power.value
     change = HandChange(
-        field=POWER, before=earlier, after=power, at=at, noticed_at=source.now, by=task.user
+        field=POWER, before=earlier, after=power, at=at, noticed_at=source.now, by=by
     )
     return power, _dated(builder, change, before)
+
+
+def _stays_off(builder: PlanBuilder, guest: ObservedGuest) -> bool:
+    """Return whether the stop in the journal is still the reason why a guest is off."""
+    is_recorded = memory.stop_by_hand(builder, guest) is not None
+    return is_recorded and why_off(builder, guest).cause is Cause.PERSON
 
 
 def noted(builder: PlanBuilder, seen: GuestsSeen | None) -> GuestsSeen | None:

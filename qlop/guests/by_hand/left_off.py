@@ -1,12 +1,13 @@
 """Find the guests that a person has shut down on purpose, and that qlop leaves off.
 
-The proof is the task of that person in PVE. A crash leaves no task, and neither does ``poweroff``
-in the guest. So both stay outages, also during a suspension.
+A crash stays an outage, also during a suspension. So does the stop of a guest that had failed
+before, until somebody suspends the guest.
 """
 
 from datetime import datetime
 
 from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.stops.why_off import Cause, Off, why_off
 from qlop.model.action.traits import TRAITS
 from qlop.model.action.verb import Verb
 from qlop.model.desired.change_policy import POWER
@@ -28,11 +29,14 @@ def find(builder: PlanBuilder) -> dict[GuestName, datetime | None]:
         guest = source.observed.guests.get(verdict.vmid) if verdict and verdict.vmid else None
         if guest is None or want.power is not Power.RUNNING:
             continue
-        is_off, until = _is_off_by_hand(builder, guest), suspended_until(builder, want, guest)
-        if until is not None and (is_off or _is_shutting_down(builder, guest)):
+        off = why_off(builder, guest) if guest.power is not Power.RUNNING else Off(Cause.UNKNOWN)
+        is_off = off.cause is Cause.PERSON and _is_undecided(builder, guest)
+        until = suspended_until(builder, want, guest)
+        if until is not None and (is_off or off.is_settling or _is_shutting_down(builder, guest)):
             found[want.name] = until
-        elif is_off and (builder.orders.freezes or want.change_policy.asks_by_hand):
-            found[want.name] = None
+        elif builder.orders.freezes or want.change_policy.asks_by_hand:
+            is_planned = off.is_settling or (is_off and not off.was_failing)
+            found |= {want.name: None} if is_planned else {}
     return found
 
 
@@ -45,10 +49,8 @@ def suspended_until(
     return max(ends, default=None)
 
 
-def _is_off_by_hand(builder: PlanBuilder, guest: ObservedGuest) -> bool:
-    """Return whether a person has stopped or paused a guest, and nobody has allowed its start."""
-    if guest.power is Power.RUNNING:
-        return False
+def _is_undecided(builder: PlanBuilder, guest: ObservedGuest) -> bool:
+    """Return whether nobody has allowed qlop to undo a person's stop."""
     watched = builder.watched.get(guest.vmid) or builder.source.history.watched.get(guest.vmid)
     changes = watched.open if watched is not None else ()
     return any(one.field == POWER and one.approval is None for one in changes)

@@ -1,6 +1,7 @@
 """Start guests that should run, and shut down guests that should not."""
 
 from collections.abc import Iterable
+from dataclasses import replace
 from datetime import timedelta
 from typing import assert_never
 
@@ -66,6 +67,8 @@ def plan_power(
     match want.power:
         case Power.RUNNING:
             step = _start(want, guest, have)
+            if is_ha_managed(guest) and not obeys_ha(builder, guest):
+                step = replace(step, reason=f"{step.reason}, and PVE HA is disarmed")
             held = _full_storage_hold(builder, guest, have, step)
             return Proposal(held=held) if held else Proposal(steps=(step,))
         case Power.STOPPED:
@@ -91,6 +94,11 @@ def shutdown(
 def is_ha_managed(guest: ObservedGuest) -> bool:
     """Return whether PVE HA controls the power and placement of a guest."""
     return bool(guest.ha_state) and guest.ha_state != "ignored"
+
+
+def obeys_ha(builder: PlanBuilder, guest: ObservedGuest) -> bool:
+    """Return whether PVE passes the starts and stops of a guest to PVE HA now."""
+    return is_ha_managed(guest) and not builder.source.observed.ha_ignores_guests
 
 
 def is_in_unmanaged_ha(builder: PlanBuilder, guest: ObservedGuest) -> bool:

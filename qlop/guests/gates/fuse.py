@@ -4,6 +4,7 @@ import hashlib
 from collections.abc import Iterable, Mapping, Sequence
 from collections.abc import Set as AbstractSet
 
+from qlop.guests.builder import approvals
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.config import waiting_changes
 from qlop.guests.ownership.marks import config_of
@@ -11,6 +12,7 @@ from qlop.guests.preconditions.readiness import is_uncertain
 from qlop.guests.removal import waiting_for_deletion
 from qlop.model.action.action_id import action_name
 from qlop.model.action.traits import TRAITS, Aim, nodes_of
+from qlop.model.action.verb import Verb
 from qlop.model.desired.change_policy import POWER, ChangeMode
 from qlop.model.desired.site_policy import Disruption, Fuse, Prune
 from qlop.model.desired.state import DesiredGuest
@@ -66,8 +68,8 @@ def trip(builder: PlanBuilder, losses: Losses) -> None:
     """Hold all changes if they affect too many guests, or if too many services were removed.
 
     Guests that are locked, offline or unreadable count too. Otherwise a plan that is too large
-    could be carried out in parts. Backups and healing go on, unless they trip a fuse themselves.
-    They are no part of a larger plan, so the guests of a dead node do not count against them.
+    could be carried out in parts. Starts, backups and healing go on, unless they trip a fuse
+    themselves. They are no part of a larger plan, so the guests of a dead node do not count against them.
     """
     tombstones = [note for note in builder.journal_notes if isinstance(note, Tombstone)]
     cuts = _on_objects(builder, losses)
@@ -100,6 +102,7 @@ def trip(builder: PlanBuilder, losses: Losses) -> None:
     changing = [
         subject
         for subject, chain in builder.actions.items()
+        if not (_is_for_later(builder, chain) or _brings_back(builder, chain))
         if subject not in builder.cared_for
         or (too_many is not None and any(one.disruption for one in chain))
     ]
@@ -107,6 +110,43 @@ def trip(builder: PlanBuilder, losses: Losses) -> None:
         builder.hold(subject, held)
     for planned in cuts:
         builder.set_object_verdict(planned.action.subject, held)
+
+
+def _is_for_later(builder: PlanBuilder, chain: Sequence[PlannedAction]) -> bool:
+    """Return whether a person has approved the interruptions of a guest for this time.
+
+    Nobody is there now, so ``qlop approve`` has asked about their number. A loss of data always counts.
+    """
+    source = builder.source
+    answers = [
+        approvals.approval_of(builder.orders, source.history, planned.action, source.now)
+        for planned in chain
+        if planned.disruption is not None and not planned.prepares
+    ]
+    return (
+        bool(answers)
+        and all(
+            one is not None and one.since is not None and one.since <= source.now
+            for one in answers
+        )
+        and all(planned.impact is not Impact.DATA_LOSS for planned in chain)
+    )
+
+
+def _brings_back(builder: PlanBuilder, chain: Sequence[PlannedAction]) -> bool:
+    """Return whether the actions only end an outage: a start, or the rest of a restore or a swap."""
+    name, replica = chain[0].action.subject, (chain[0].service, chain[0].index)
+    guest, steps = builder.ownership.owned.get(replica), builder.plain_starts.get(name)
+    if name not in builder.source.desired.guests or any(planned.disruption for planned in chain):
+        return False
+    if steps and chain[0].action == steps[-1].action:
+        return True
+    if guest is None:
+        return replica in builder.orders.restores
+    return guest.power is Power.STOPPED and (
+        any(builder.since_last_start(name, verb) for verb in (Verb.RESTORE, Verb.REPLACE))
+        or (replica in builder.orders.restores and builder.was_stopped(name))
+    )
 
 
 def _on_objects(builder: PlanBuilder, losses: Losses) -> list[PlannedObject]:
@@ -120,7 +160,8 @@ def _disruption_fuse(
     builder: PlanBuilder, losses: Losses, disruptions: frozenset[ActionId]
 ) -> TrippedFuse | None:
     """Return the fuse that trips because the plan disrupts too many guests."""
-    actions = [planned for chain in builder.actions.values() for planned in chain]
+    chains = (chain for chain in builder.actions.values() if not _is_for_later(builder, chain))
+    actions = [planned for chain in chains for planned in chain]
     disrupted = _disrupted_guests(builder, losses, actions)
     in_plan = {planned.action.subject for planned in actions if planned.disruption is not None}
     later = (_removed_later(builder) | builder.possibly_disrupted) - in_plan
@@ -183,7 +224,7 @@ def _exceeded_limit(
         if count and count + unseen > limit.of(owned):
             return frozenset({kind}), limit.of(owned)
     others = frozenset(disrupted.keys() - fuse.kinds.keys())
-    allowed = max(fuse.guests, int(fuse.share * owned))
+    allowed = fuse.limit(None, owned)
     count = len({guest for kind in others for guest in disrupted[kind]})
     return (others, allowed) if count and count + unseen > allowed else None
 

@@ -64,6 +64,8 @@ _WORK = {
 
 def ha_busy_hold(builder: PlanBuilder, guest: ObservedGuest) -> Held | None:
     """Return the hold while PVE HA starts, stops, moves or recovers a guest."""
+    if not power.obeys_ha(builder, guest):
+        return None  # A disarmed HA still lists the last state.
     state = guest.ha_state
     is_restarted = state == "started" and guest.power is Power.STOPPED
     if (state in _RESTING and not is_restarted) or not power.is_in_own_ha(builder, guest):

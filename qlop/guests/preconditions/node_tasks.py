@@ -69,11 +69,16 @@ def _running_hold(task: ObservedTask, node: NodeName | None) -> Held:
         message=f"{_started(task, where)}. qlop does not change {whose} until the task has finished.",
         remedy="The task list of PVE shows its progress."
         + (
-            f" To keep the guests as the task leaves them: `qlop suspend --node {node}`."
+            f" To keep the guests as the task leaves them: `qlop suspend --node {node} --for 4h`."
             if node
             else ""
         ),
     )
+
+
+def may_end_node(task: ObservedTask, now: datetime) -> bool:
+    """Return whether a task may be the first step of its node's shutdown."""
+    return (task.verb == "stopall" and not task.exit_status) or _is_recent_stopall(task, now)
 
 
 def _is_recent_stopall(task: ObservedTask, now: datetime) -> bool:
@@ -92,9 +97,8 @@ def _after_stopall(builder: PlanBuilder, node: NodeName) -> Held | None:
             reason=Hold.TASK_RUNNING,
             message=f"{task.user} ran {task_text(task.verb)} on {node} until"
             f" {utc_clock_text(task.ended_at)}. The node may be about to shut down.",
-            remedy="No action needed: qlop starts the guest after two minutes if the"
-            " node stays up. To keep its guests stopped: `qlop suspend --node"
-            f" {node}`.",
+            remedy="If the node stays up for two minutes, qlop treats this like any other shutdown"
+            f" in PVE. To keep its guests stopped: `qlop suspend --node {node} --for 4h`.",
             until=until,
         )
     return None

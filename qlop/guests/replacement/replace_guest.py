@@ -24,7 +24,7 @@ from qlop.guests.builder.proposal import (
     relying_on,
     unchanged_guest,
 )
-from qlop.guests.changes import power
+from qlop.guests.changes import plain_start, power
 from qlop.guests.config import (
     allowed_changes,
     environment,
@@ -343,6 +343,8 @@ def _successor_writes(
     # What no write can change must not stop a restore. It is reported when the guest is in use.
     lasting = _LASTING if isinstance(want.source, BackupSource) else ()
     held = next((one for one in writes.holds if one.reason not in lasting), None)
+    if isinstance(want.source, BackupSource):
+        writes.steps = plain_start.needed_writes(builder, present, successor, writes.steps)
     return tuple(relying_on(guest, step) for step in writes.steps), held
 
 

@@ -13,7 +13,8 @@ from qlop.guests.builder.proposal import Proposal
 from qlop.guests.changes import power
 from qlop.guests.ownership.marks import config_of
 from qlop.guests.preconditions.readiness import condition_of, has_failed_since
-from qlop.guests.rollback import questions, rollback_snapshot
+from qlop.guests.rollback import interrupted_watch, questions, rollback_snapshot
+from qlop.guests.stops.why_off import why_off
 from qlop.model.action.action import ConfigureGuest, ResumeGuest, RollbackSnapshot, StartGuest
 from qlop.model.action.action_id import action_id
 from qlop.model.desired.change_policy import POWER, ChangeMode
@@ -40,6 +41,9 @@ def why_late(
     loses_data = isinstance(undoing.steps[0].action, RollbackSnapshot)
     begun_at = None if loses_data else trial.undone_at
     condition, _ = condition_of(builder, want)
+    is_about_health = trial.run is None and trial.applied_at is not None
+    if condition is Condition.HEALTHY and (loses_data or (begun_at is None and is_about_health)):
+        return "the guest works now"
     if _has_passed(builder, (begun_at or trial.bad.at) + PROMPT):
         if condition is Condition.HEALTHY:
             return "the guest works now"
@@ -49,8 +53,29 @@ def why_late(
             return "the guest may have worked since then"
     if begun_at is None and is_watch_long_over(builder, want, guest, trial):
         return "the watch ended long ago"
-    if loses_data and _is_only_silent(builder, guest):
+    return _doubt(builder, want, guest, trial.bad.at) if loses_data else ""
+
+
+def _doubt(
+    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, bad_at: datetime
+) -> str:
+    """Return why the present failure is too weak for a rollback of the disks, empty if it is not."""
+    source = builder.source
+    health, watched = source.observed.health.get(guest.vmid), builder.watched.get(guest.vmid)
+    has_recovered = health is not None and (health.recovered_at or bad_at) > bad_at
+    if has_recovered or interrupted_watch.started_after(builder, guest, bad_at):
+        return "the guest may have worked since then"
+    if watched is not None and any((one.ended_at or bad_at) > bad_at for one in watched.changes):
+        return "somebody has changed the guest in PVE"
+    if guest.power is not Power.RUNNING:
+        can_start = not why_off(builder, guest).has_failed_to_start
+        return f"the guest is {guest.power.value}, so no check shows a fault" if can_start else ""
+    if _is_only_silent(builder, guest):
         return "only its agent has fallen silent, so the guest may work"
+    for service in sorted(source.desired.services[want.service].depends_on):
+        for name in source.desired.services[service].guests:
+            if condition_of(builder, source.desired.guests[name])[0] is not Condition.HEALTHY:
+                return f"the guest depends on {name}, which is not healthy either"
     return ""
 
 

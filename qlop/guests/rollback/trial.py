@@ -22,6 +22,7 @@ from qlop.guests.preconditions.readiness import condition_of
 from qlop.guests.rollback import (
     as_before,
     bad_revision,
+    interrupted_watch,
     late_rollback,
     previous_values,
     rollback_snapshot,
@@ -110,13 +111,23 @@ def watch(
 ) -> Proposal:
     """Return the hold of a watched guest, and judge the trial when its result is known."""
     assert trial.applied_at is not None
-    now, until = builder.source.now, trial.applied_at + service.rollback.watch
+    guest, now = builder.ownership.owned.get(want.replica), builder.source.now
+    resumed_at = guest and interrupted_watch.resumed_at(builder, guest, trial.applied_at)
+    began = resumed_at or trial.applied_at
+    until = began + service.rollback.watch
     condition, why = condition_of(builder, want)
-    settled_at = min(until, _settled_at(builder, want, trial.applied_at, service))
-    if now < max(settled_at, trial.applied_at + SETTLE):
-        builder.replan_at(max(settled_at, trial.applied_at + SETTLE))
+    is_booting = resumed_at is not None or _has_failed_before(builder, guest, began)
+    settled_at = max(
+        began + SETTLE, min(until, began + _boot_time(service)) if is_booting else began
+    )
+    if now < settled_at:
+        builder.replan_at(settled_at)
     elif condition is Condition.UNHEALTHY:
-        guest = builder.ownership.owned.get(want.replica)
+        if guest is not None and interrupted_watch.is_shutting_down(builder, guest):
+            builder.replan_at(now)
+            return verifying(
+                "The guest is shutting down. Its change is judged after its next start."
+            )
         if guest is not None and late_rollback.is_watch_long_over(builder, want, guest, trial):
             why += " (seen long after the change, so it may have another cause)"
         judge(builder, want, trial, TrialResult.BAD, why)
@@ -139,15 +150,14 @@ def watch(
     )
 
 
-def _settled_at(
-    builder: PlanBuilder, want: DesiredGuest, applied_at: datetime, service: DesiredService
-) -> datetime:
-    """Return the end of the start period if the guest has failed since before its change."""
-    guest = builder.ownership.owned.get(want.replica)
+def _has_failed_before(builder: PlanBuilder, guest: ObservedGuest | None, at: datetime) -> bool:
     health = builder.source.observed.health.get(guest.vmid) if guest is not None else None
-    if health is None or health.condition is not Condition.UNHEALTHY or health.since >= applied_at:
-        return applied_at
-    return applied_at + max(
+    return health is not None and health.condition is Condition.UNHEALTHY and health.since < at
+
+
+def _boot_time(service: DesiredService) -> timedelta:
+    """Return how long the checks may need to pass after a start."""
+    return max(
         (one.start_period + one.interval * one.successes for one in service.checks),
         default=timedelta(0),
     )

@@ -94,6 +94,11 @@ class Fuse:
     lost_services: int = 3
     lost_share: float = 0.2
 
+    def limit(self, kind: Disruption | None, owned: int) -> int:
+        """Return how many of ``owned`` guests one plan may disrupt. None: the common limit."""
+        own = self.kinds.get(kind) if kind is not None else None
+        return own.of(owned) if own is not None else max(self.guests, int(self.share * owned))
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Limits:

@@ -22,6 +22,7 @@ from qlop.model.features.survive import Failover
 from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.owner_mark import OwnerMark
+from qlop.model.history.absence import Absence
 from qlop.model.history.by_hand import Watched
 from qlop.model.history.commits import CommitActive, CommitDone
 from qlop.model.history.deed import Deed
@@ -449,6 +450,19 @@ class History:
     """The last values of each managed guest, and its changes by hand."""
     deeds: tuple[Deed, ...] = field(default=(), compare=False, repr=False)
     """What qlop has done, oldest first. Only the status shows it, and no plan depends on it."""
+    written_at: datetime | None = field(default=None, compare=False, repr=False)
+    """The time of the newest record."""
+    last_task_at: datetime | None = field(default=None, compare=False, repr=False)
+    """When the last task of an action began, by the clock of the cluster."""
+    job_retentions: Mapping[ObjectId, tuple[str, ...]] = field(
+        default_factory=dict, compare=False, repr=False
+    )
+    """The last retention that qlop has written to each backup job, and those that it has tried since."""
+
+    @property
+    def absence(self) -> Absence | None:
+        """Return the time for which the journal may lack the work of qlop."""
+        return self.runs[-1].last.absence if self.runs else None
 
     @property
     def is_empty(self) -> bool:

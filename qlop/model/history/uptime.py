@@ -10,6 +10,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
+from qlop.model.history.absence import Absence
 from qlop.model.lifetime import Lifetime
 
 HEARTBEAT_INTERVAL = timedelta(minutes=10)
@@ -26,6 +27,8 @@ class Heartbeat:
     lifetime = Lifetime.ONLY_IN_HISTORY
     at: datetime
     uptime: timedelta
+    absence: Absence | None = None
+    """The time before a start in which qlop may have worked with a newer journal."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -58,7 +61,11 @@ def next_beat(
     """Return the next heartbeat of a running qlop, or None if it is not due yet."""
     last = runs[-1].last
     since = now - last.at
-    return Heartbeat(at=now, uptime=last.uptime + since) if since >= every else None
+    return (
+        Heartbeat(at=now, uptime=last.uptime + since, absence=last.absence)
+        if since >= every
+        else None
+    )
 
 
 def protection_end(runs: Sequence[Run], since: datetime, until: datetime) -> datetime:

@@ -20,6 +20,8 @@ class HaServices:
     working: frozenset[NodeName]
     long_silent: frozenset[NodeName] = field(default=frozenset(), repr=False)
     """The nodes that have not reported for longer than a recovery takes."""
+    ignores_guests: bool = field(default=False, repr=False)
+    """It is disarmed in the mode ``ignore``. PVE then starts and stops guests directly."""
     counts_guests: bool = field(default=True, repr=False)
     """The scheduler is ``basic``. The others look at the load of the nodes."""
 

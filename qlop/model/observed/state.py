@@ -131,6 +131,10 @@ class ObservedGuest:
     """The process of the VM waits for the data of a live migration."""
 
 
+GUEST_TASKS_MAX = 50
+"""How many tasks of a guest qlop reads on each node."""
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ObservedTask:
     """A task in a task list of PVE. ``exit_status`` is empty while the task runs."""
@@ -347,6 +351,11 @@ class Observed:
         """Return the firewall of a service, None if it is unknown."""
         reading = self.firewalls.get(service)
         return reading.found.value if reading and isinstance(reading.found, Known) else None
+
+    @property
+    def ha_ignores_guests(self) -> bool:
+        """Return whether PVE HA is known to leave starts and stops to PVE (PVE/HA/Config.pm)."""
+        return isinstance(self.ha_services, Known) and self.ha_services.value.ignores_guests
 
     def is_online(self, name: NodeName) -> bool:
         """Return whether a node exists and is online."""

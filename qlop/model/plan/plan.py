@@ -21,6 +21,7 @@ from qlop.model.guest.impact import Impact
 from qlop.model.guest.owner_mark import OwnerMark
 from qlop.model.guest.purpose import purpose_of
 from qlop.model.guest.source_file import DesiredImage
+from qlop.model.history.absence import Absence
 from qlop.model.history.by_hand import Watched
 from qlop.model.history.records import GuestsSeen, History, Notice
 from qlop.model.history.trial import TrialJudged, TrialRole
@@ -79,6 +80,14 @@ class PlanInput:
     dumps: Mapping[tuple[str, str], tuple[datetime, ...]] | None = None
     """When the stored dumps were taken, by name and place. Only the daemon reads them."""
     verified_dumps: VerifiedDumps = field(default_factory=dict, repr=False)
+
+    @property
+    def absence(self) -> Absence | None:
+        """Return the time that the journal may have lost, unless a person has confirmed it."""
+        found = self.history.absence
+        if found is None or any(one.fuse == found.fingerprint for one in self.orders.acknowledged):
+            return None
+        return found if found.signs or self.checks_journal else None
 
     @property
     def cluster_now(self) -> datetime:
@@ -269,6 +278,8 @@ class TrippedFuse:
     services: frozenset[ServiceName] = frozenset()
     later: frozenset[GuestName] = frozenset()
     """Unreachable guests to which the same may happen later."""
+    is_old_state: bool = field(default=False, repr=False)
+    """The fuse has tripped because qlop went back in time, and not for a number of guests."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -7,6 +7,7 @@ from datetime import datetime
 from qlop.model.archives import PruneRequest
 from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import NodeName, StorageId, Upid, VmId
+from qlop.model.observed.state import GUEST_TASKS_MAX
 from qlop.ports import Method, PveCall, Scalar
 
 LOG_LINES = 200
@@ -160,7 +161,7 @@ def task_log(node: NodeName, upid: Upid, *, limit: int) -> PveCall:
     return _read("/nodes/{node}/tasks/{upid}/log", {"node": node, "upid": upid}, limit=limit)
 
 
-def node_tasks(node: NodeName, vmid: VmId, *, limit: int = 50) -> PveCall:
+def node_tasks(node: NodeName, vmid: VmId, *, limit: int = GUEST_TASKS_MAX) -> PveCall:
     """Read the newest tasks of a guest on one node, including running ones."""
     return _read("/nodes/{node}/tasks", {"node": node}, vmid=vmid, limit=limit, source="all")
 

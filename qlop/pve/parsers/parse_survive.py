@@ -77,6 +77,7 @@ def parse_ha_services(payload: Json) -> HaServices:
         ),
         counts_guests=not any(" load CRS" in text(row, "status") for row in rows),
         is_armed=all(row.get("armed-state") in (None, "armed", "standby") for row in rows),
+        ignores_guests=any(row.get("resource_mode") == "ignore" for row in rows),
         has_manager=any(row.get("type") == "master" for row in working),
         working=frozenset(
             NodeName(text(row, "node")) for row in working if row.get("type") == "lrm"

@@ -120,7 +120,7 @@ def _fuses(situation: Situation) -> Iterator[Item]:
     for fuse in situation.status.fuses:
         yield Item(
             topic="fuse",
-            message=f"{fuse.message} {short('; '.join(held_by(fuse)), FUSE_LENGTH_MAX)}",
+            message=f"{fuse.message} {short('; '.join(held_by(fuse)), FUSE_LENGTH_MAX)}".strip(),
             remedy=f"Read the plan. If it is right, run `qlop approve {fuse.fingerprint}`.",
         )
 

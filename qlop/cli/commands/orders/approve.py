@@ -7,9 +7,10 @@ from typing import Annotated
 
 import typer
 
-from qlop.cli import arguments, options, order_options
+from qlop.cli import arguments, options, order_options, terminal
 from qlop.cli.commands.orders import suspend
 from qlop.cli.order_options import EndOptions, OrderOptions, State
+from qlop.cli.setup.dialog import Dialog
 from qlop.cli.terminal import CommandError
 from qlop.model.action.action_id import action_name
 from qlop.model.guest.impact import Impact
@@ -24,6 +25,7 @@ from qlop.model.orders import (
     BreakGlass,
     Order,
 )
+from qlop.model.units import counted
 from qlop.text.json_value import Plain, json_value, texts_in
 
 FROM_FOR = timedelta(hours=1)
@@ -102,6 +104,7 @@ def approve(
     at: OldFrom = None,
     window: InWindow = None,
     refuse: Refuse = False,
+    yes: options.Yes = False,
     end: EndOptions,
     urgent: EmergencyOptions,
     given: OrderOptions,
@@ -114,7 +117,8 @@ def approve(
     qlop asks again. To take an approval back, use `qlop revoke`.
 
     A fuse holds a plan that would interrupt or remove too many guests at once. To allow exactly
-    that plan, give the fingerprint of the fuse, which `qlop status` shows.
+    that plan, give the fingerprint of the fuse, which `qlop status` shows. If you approve changes
+    for later, the command asks about their number at once, and the fuse does not ask again.
     """
     option, since = ("--from", since) if at is None else ("--at", at)
     if refuse:
@@ -144,7 +148,33 @@ def approve(
             head = order_options.head(given, default=APPROVED_FOR)
             head["at"], head["until"] = now, until
             orders.append(Approve(**head, action=action, since=begin))
+    _ask_for_fuse(state, orders, Dialog(says_yes=yes or as_json))
     return order_options.give(orders, given, as_json=as_json)
+
+
+def _ask_for_fuse(state: State, orders: list[Order], dialog: Dialog) -> None:
+    """Ask now if the fuse would object to approvals for later. Then nobody is there to answer."""
+    approved = {order.action for order in orders if isinstance(order, Approve) and order.since}
+    harmless = (json_value(Impact.NONE), json_value(Impact.HOT))
+    found = [
+        one
+        for one in state.awaiting_approval
+        if one["action"] in approved and one["impact"] not in harmless
+    ]
+    count = len({str(one["subject"]) for one in found})
+    if state.fuse_limit is None or count <= state.fuse_limit:
+        return
+    loses_data = any(one["impact"] == json_value(Impact.DATA_LOSS) for one in found)
+    later = (
+        "Changes that lose data then wait for the fuse: approve fewer of them for one time."
+        if loses_data
+        else "qlop will not ask again."
+    )
+    terminal.show_note(
+        f"This interrupts {counted(count, 'guest')}, and the safety limit (policy.fuse) allows {state.fuse_limit}. {later}"
+    )
+    if dialog.can_ask and not dialog.confirm("Approve them all?", default=False):
+        raise CommandError("nothing was approved", "Name fewer guests, or answer with yes.")
 
 
 def _refusals(

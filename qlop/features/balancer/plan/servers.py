@@ -84,7 +84,9 @@ def _server(builder: PlanBuilder, balancer: BalancerGuest, replica: ReplicaId) -
     want, guest = builder.wanted.get(replica), builder.ownership.owned.get(replica)
     if want is None:
         settle = builder.source.desired.cluster.policy.prune.settle
-        is_removed = builder.source.reads.is_settled(replica, settle) and not builder.fuses
+        is_removed = builder.source.reads.is_settled(replica, settle) and not (
+            builder.fuses or builder.source.absence
+        )
         return None if have is None or (is_removed and balancer.can_spare(replica)) else have
     if guest is None or replica in builder.in_flight or builder.is_busy(guest):
         return have

@@ -58,7 +58,7 @@ from qlop.model.observed.state import ObservedGuest, ObservedTask
 from qlop.model.orders import Order, Revoke
 from qlop.model.orders import Restore as RestoreOrder
 from qlop.model.plan.plan import PlanInput
-from qlop.model.retention import Kept, approved_policy
+from qlop.model.retention import Kept, Retention, approved_policy
 from qlop.model.units import rounded_size
 from qlop.ports import Clock, ErrorKind, Ids, PortError, PveApi
 
@@ -162,7 +162,7 @@ class DumpRunner:
         assert source is not None, "without a plan there are no dumps"
         key = Kept.DUMP.of(dump.name)
         approved = approved_policy(source.history.retentions, key, dump.retention)
-        keep = approved.keep.at_least(dump.keep)
+        keep = approved.keep.at_least(dump.keep if source.absence is None else Retention())
         return replace(dump, keep=keep, schedule=approved.follow(dump.schedule))
 
     def statuses(self) -> tuple[DumpStatus, ...]:

@@ -12,6 +12,7 @@ from functools import cached_property
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.existence import passed_checks
 from qlop.guests.preconditions.readiness import readiness_of
+from qlop.guests.stops.why_off import Cause, why_off
 from qlop.model.action.traits import RESTARTING_TASKS
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Nic, Power
@@ -34,6 +35,8 @@ COOLDOWN = timedelta(minutes=5)
 
 RECONNECT = timedelta(minutes=1)
 """How long an application may need to notice that its dependency works again."""
+
+_STOPPED = frozenset({Cause.PERSON, Cause.QLOP, Cause.BACKUP})
 
 Network = tuple[str, str]
 """A bridge and a VLAN."""
@@ -159,12 +162,18 @@ class SharedFailures:
         """Return the number of all guests, and of unhealthy guests, in each group.
 
         Guests are left out if they are probably unhealthy only because they depend on another one.
+        So are those that somebody has stopped.
         """
         totals, unhealthy = Counter[str](), Counter[str]()
         for name, guest in self._checked.items():
             want = self._builder.source.desired.guests[name]
             is_healthy = self._is_healthy(name, COOLDOWN)
             if not is_healthy and self.unhealthy_dependency(want) is not None:
+                continue
+            if (
+                guest.power is not Power.RUNNING
+                and why_off(self._builder, guest).cause in _STOPPED
+            ):
                 continue
             groups = set(_groups(want, guest))
             totals.update(groups)

@@ -26,6 +26,7 @@ from qlop.model.history.commits import CommitActive, CommitDone, CommitFold
 from qlop.model.history.folds.deeds import DeedFold
 from qlop.model.history.folds.drain import DrainFold
 from qlop.model.history.folds.healing import HealingFold
+from qlop.model.history.folds.journal_end import JournalEnd
 from qlop.model.history.folds.objects import ObjectFold
 from qlop.model.history.folds.outcomes import Outcomes
 from qlop.model.history.folds.restore_tests import CopyFold
@@ -96,6 +97,7 @@ class HistoryFold:
         self._drains = DrainFold()
         self._commits = CommitFold()
         self._deeds = DeedFold()
+        self._end = JournalEnd()
         self._stale_cloud_init: set[GuestName] = set()
         self._trials = Trials()
         self._guest_runs = RunFold()
@@ -124,6 +126,7 @@ class HistoryFold:
     def add(self, record: JournalRecord) -> None:  # noqa: C901, PLR0912 - one case for each record
         """Update the history with a new record."""
         self._history = None
+        self._end.add(record)
         self._written_at = record.at  # Compared with orders, which have the same clock.
         if self._now is not None and record.at > self._now and not isinstance(record, Heartbeat):
             record = replace(record, at=self._now)
@@ -222,6 +225,9 @@ class HistoryFold:
                 load_tests=dict(self._copies.load_tests),
                 restore_tests=dict(self._copies.results),
                 drains=self._drains.history(),
+                written_at=self._end.written_at,
+                last_task_at=self._end.last_task_at,
+                job_retentions=dict(self._objects.job_retentions),
                 deeds=self._deeds.deeds(),
                 commit=self._commits.last,
                 incomplete_commits=dict(self._commits.incomplete),

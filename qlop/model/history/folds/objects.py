@@ -2,6 +2,7 @@
 
 from dataclasses import replace
 
+from qlop.model import backup_job
 from qlop.model.action.verb import Verb
 from qlop.model.features.firewall import AccessProbed
 from qlop.model.guest.source_file import VOLUME
@@ -27,11 +28,15 @@ class ObjectFold:
         self.security_groups: set[ServiceName] = set()
         self.has_images = False
         self.access_proofs: dict[ServiceName, AccessProbed] = {}
+        self.job_retentions: dict[ObjectId, tuple[str, ...]] = {}
         self.retentions: dict[str, RetentionApproved] = {}
 
     def intend(self, record: ObjectIntended) -> None:
         """Add an action that is about to be sent."""
         self.in_flight[record.subject] = Inflight(intended=record)
+        if keep := record.options.get(backup_job.PRUNE):
+            tried = (*self.job_retentions.get(record.subject, ()), keep)
+            self.job_retentions[record.subject] = tuple(dict.fromkeys(tried))
         self.has_images |= VOLUME in record.options
         if service := service_of_access(record.subject):
             self.security_groups.add(service)
@@ -58,6 +63,8 @@ class ObjectFold:
             for name, other in self.ended.items()
             if other.ended_at and abs(record.at - other.ended_at) <= OBSERVATION_TIME_MAX
         } | {subject: replace(found, ambiguous=False, ended_at=record.at)}
+        if record.outcome is Outcome.SUCCEEDED and backup_job.PRUNE in found.intended.options:
+            self.job_retentions[subject] = (found.intended.options[backup_job.PRUNE],)
         is_removed = found.intended.verb is Verb.REMOVE and record.outcome is Outcome.SUCCEEDED
         if is_removed and (service := service_of_access(subject)):
             self.security_groups.discard(service)

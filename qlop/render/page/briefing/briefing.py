@@ -8,6 +8,7 @@ from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition
 from qlop.model.outage import CLUSTER, Cause
 from qlop.model.status import SubjectStatus
+from qlop.model.text import first_names
 from qlop.model.units import counted
 from qlop.render.page.briefing.done import done_rows
 from qlop.render.page.briefing.present import present_rows
@@ -91,9 +92,12 @@ def _headline(situation: Situation, doubt: str) -> tuple[str, Tone]:
     if doubt:
         return doubt, Tone.BAD
     unsure = Counter(filter(None, map(_uncertainty, situation.status.subjects)))
-    if unsure:
-        found = " ".join(f"{word}: {counted(count, 'guest')}." for word, count in unsure.items())
-        return f"{found} Nothing else is down.", Tone.WARN
+    found = [f"{word}: {counted(count, 'guest')}." for word, count in unsure.items()]
+    guests = situation.status.subjects
+    if off := [guest.name for guest in guests if guest.is_left_off and guest.off_until is None]:
+        found.insert(0, f"Stopped in PVE: {first_names(off, 5)}.")
+    if found:
+        return f"{' '.join(found)} Nothing else is down.", Tone.WARN
     return NOTHING_DOWN, Tone.GOOD
 
 

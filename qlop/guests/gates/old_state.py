@@ -1,0 +1,185 @@
+"""Act on no manifest and no order that may have gone back in time, until a person confirms them.
+
+Backups, healing and the starts of crashed guests go on. So does what people order or approve now.
+The same holds for the moment after a start, until ``existence.lost_time`` has read its evidence.
+"""
+
+from collections import Counter
+from collections.abc import Sequence
+
+from qlop.guests.builder import approvals
+from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.changes import power
+from qlop.guests.stops import power_tasks
+from qlop.guests.stops.why_off import Cause, why_off
+from qlop.model import backup_job
+from qlop.model.action import action as act
+from qlop.model.action.action import EditObject
+from qlop.model.action.traits import Aim, traits_of
+from qlop.model.action.verb import Verb, verb_of
+from qlop.model.action.verb_words import infinitive
+from qlop.model.guest.guest import Power
+from qlop.model.history.absence import Absence
+from qlop.model.history.records import Tombstone
+from qlop.model.history.trial import TrialRole
+from qlop.model.ids import ReplicaId
+from qlop.model.local_time import utc_text
+from qlop.model.observed.state import GUEST_TASKS_MAX, ObservedGuest
+from qlop.model.plan import change_text
+from qlop.model.plan.plan import Planned, PlannedAction, PlannedObject, TrippedFuse
+from qlop.model.retention import RetentionApproved
+from qlop.model.subject import SubjectKind
+from qlop.model.text import first_names, sentence
+from qlop.model.verdict import Held, Hold
+
+
+def hold_changes(builder: PlanBuilder) -> None:
+    """Hold each action that depends on the manifests or the orders being current."""
+    absence = builder.source.absence
+    if absence is None:
+        return
+    for name, chain in [*builder.actions.items()]:
+        if waiting := _waiting(builder, absence, chain):
+            builder.hold_from(name, waiting[0].id, _held(builder, absence, waiting))
+    for subject, planned in [*builder.object_actions.items()]:
+        if not _may_write(builder, absence, planned):
+            builder.set_object_verdict(subject, _held(builder, absence, [planned]))
+    builder.journal_notes = [
+        note
+        for note in builder.journal_notes
+        if not isinstance(note, Tombstone | RetentionApproved)
+    ]
+
+
+def ask(builder: PlanBuilder) -> None:
+    """Add the question as a fuse, with what qlop would do. Its approval opens no other fuse."""
+    absence = builder.source.absence
+    if absence is None or not absence.signs:
+        return
+    subjects = sorted({planned.action.subject for planned in builder.outdated.values()})
+    would = f"would change {first_names(subjects, 5)}" if subjects else "would change nothing now"
+    message = (
+        f"qlop went back in time, as after a restore of its VM: its journal ends at"
+        f" {utc_text(absence.since)}, but {absence.signs[0]}. Later commits, approvals and freezes"
+        f" may be lost. Check the manifests first, especially backup.keep. With them, qlop {would}."
+        " Backups, healing and starts after a crash go on."
+    )
+    builder.fuses.append(
+        TrippedFuse(fingerprint=absence.fingerprint, message=message, is_old_state=True)
+    )
+
+
+def _held(builder: PlanBuilder, absence: Absence, waiting: Sequence[Planned]) -> Held:
+    if not absence.signs:
+        builder.replan_at(builder.source.now)
+        error = builder.source.observed.past_tasks_error
+        why = f"its tasks could not be read: {error}" if error else "its lease has not been read"
+        return Held(
+            reason=Hold.OBSERVATION_INCOMPLETE,
+            message=sentence(f"qlop must first check that its journal is current, but {why}"),
+            remedy="qlop tries again. If this lasts, run `qlop doctor`.",
+        )
+    builder.outdated |= {planned.id: planned for planned in waiting}
+    counts = Counter(map(_what, waiting))
+    would = ", and ".join(f"{what} ({n} times)" if n > 1 else what for what, n in counts.items())
+    return Held(
+        reason=Hold.FUSE,
+        message=f"qlop went back in time, so its manifests may be old. It would {would}.",
+        remedy="Bring the manifests up to date, and check `qlop plan`. Then run"
+        f" `qlop approve {absence.fingerprint}`.",
+    )
+
+
+def _what(planned: Planned) -> str:
+    if isinstance(planned, PlannedAction):
+        changes = change_text.changes_text(planned.action.kind, planned.changes)
+    else:
+        changes = "; ".join(
+            f"{one.field} {one.old or 'none'} -> {one.new or 'none'}" for one in planned.changes
+        )
+    return f"{infinitive(planned.id)} ({changes})" if changes else infinitive(planned.id)
+
+
+def _waiting(
+    builder: PlanBuilder, absence: Absence, chain: Sequence[PlannedAction]
+) -> Sequence[PlannedAction]:
+    """Return the steps from the first one that must wait. A preparation waits with its step."""
+    is_ordered = _is_brought_back(builder, absence, (chain[0].service, chain[0].index))
+    for position, planned in enumerate(chain):
+        step = next((one for one in chain[position:] if not one.prepares), planned)
+        deletes = (
+            traits_of(planned.action).may_lose_data and verb_of(planned.action) is not Verb.REPLACE
+        )
+        if is_ordered and not deletes:
+            continue
+        if not (_is_approved(builder, absence, step) or _is_care(builder, absence, planned)):
+            return chain[position:]
+    return ()
+
+
+def _is_brought_back(builder: PlanBuilder, absence: Absence, replica: ReplicaId) -> bool:
+    """Return whether a new order restores or creates a guest, and the guest has not started yet."""
+    orders, want = builder.orders, builder.wanted.get(replica)
+    confirmed = (
+        orders.confirmed if orders.confirmed and replica in orders.confirmed.replicas else None
+    )
+    return want is not None and any(
+        order is not None
+        and order.at >= builder.last_starts.get(want.name, order.at)
+        and order.at >= absence.orders_since
+        for order in (orders.restores.get(replica), orders.recreations.get(replica), confirmed)
+    )
+
+
+def _is_approved(builder: PlanBuilder, absence: Absence, planned: Planned) -> bool:
+    source = builder.source
+    approval = approvals.approval_of(builder.orders, source.history, planned.action, source.now)
+    return approval is not None and approval.at >= absence.orders_since and not approval.is_refusal
+
+
+def _is_care(builder: PlanBuilder, absence: Absence, planned: PlannedAction) -> bool:
+    action, replica = planned.action, (planned.service, planned.index)
+    guest = builder.source.observed.guests.get(action.vmid)
+    match action:
+        case act.StartGuest():
+            return guest is not None and _has_crashed(builder, absence, guest)
+        case act.ShutdownGuest():  # The owner marks say that another guest has its addresses.
+            return guest in builder.ownership.predecessors.get(replica, ())
+        case act.ProtectBackup(protected=protected):
+            return protected
+        case act.RestartGuest(order=str()) | act.ResetGuest(order=str()):
+            return builder.orders.restarts[replica].at >= absence.orders_since
+    verb = verb_of(action)
+    is_copy = verb in {Verb.BACK_UP, Verb.SNAPSHOT} and planned.role is TrialRole.NONE
+    return is_copy or verb is Verb.SET_SERVERS or traits_of(action).aim is Aim.HEALTH
+
+
+def _has_crashed(builder: PlanBuilder, absence: Absence, guest: ObservedGuest) -> bool:
+    """Return whether it is certain that nobody wanted a guest to be off."""
+    off = why_off(builder, guest, must_know=True)
+    if not absence.signs:  # Nearly each start of qlop is an ordinary one.
+        return off.at is None or not absence.since < off.at < absence.until
+    if off.cause in {Cause.PERSON, Cause.UNKNOWN} or guest.power is not Power.STOPPED:
+        return False
+    if off.at is not None:
+        is_for_node = off.task is not None and power_tasks.bulk_of(builder, off.task) is not None
+        return off.at >= absence.until or off.cause is Cause.BACKUP or is_for_node
+    times = {task.upid: task.started_at for task in power_tasks.known(builder, guest)}.values()
+    return off.task is not None or len(times) < GUEST_TASKS_MAX or min(times) < absence.since
+
+
+def _may_write(builder: PlanBuilder, absence: Absence, planned: PlannedObject) -> bool:
+    """Return whether a write only keeps backups, or is part of a restore that was ordered now."""
+    action, about = planned.action, planned.action.about
+    if _is_approved(builder, absence, planned):
+        return True
+    if about.kind is SubjectKind.BACKUP_JOB:
+        keeps_all = {backup_job.PRUNE: backup_job.KEEP_ALL}
+        return isinstance(action, EditObject) and action.options == keeps_all
+    for replica in builder.wanted:
+        if _is_brought_back(builder, absence, replica):
+            guest = builder.ownership.owned.get(replica)
+            is_in_ha = guest is not None and about.name == power.ha_id(guest)
+            if is_in_ha or (planned.access is not None and about.name == replica[0]):
+                return True
+    return False

@@ -1,0 +1,39 @@
+"""Check a guest once more, right before its disks are rolled back unasked.
+
+This is the last gate, because each other one may hold the rollback while people repair the guest.
+"""
+
+from qlop.guests.builder import approvals
+from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.model.action.action import RollbackSnapshot
+from qlop.model.guest.guest import Power
+from qlop.model.guest.health import Condition, Health
+from qlop.model.verdict import Held, Hold
+
+_CHECKING = Held(
+    reason=Hold.VERIFYING,
+    message="qlop checks the guest once more, before it rolls back the disks.",
+    remedy="No action needed. If the guest works, qlop asks you.",
+)
+
+
+def hold_rollbacks(builder: PlanBuilder) -> None:
+    """Hold the rollback of each running guest until a new check has failed."""
+    source = builder.source
+    rollbacks = builder.first_actions(lambda planned: isinstance(planned.action, RollbackSnapshot))
+    for name, planned in rollbacks.items():
+        vmid = planned.action.vmid
+        if source.observed.guests[vmid].power is not Power.RUNNING or approvals.is_approved(
+            builder.orders, source.history, planned.action, source.now
+        ):
+            continue
+        builder.recheck.add(vmid)
+        if not _fails_now(source.observed.health.get(vmid)):
+            builder.hold_from(name, planned.id, _CHECKING)
+
+
+def _fails_now(health: Health | None) -> bool:
+    if health is None or health.condition is not Condition.UNHEALTHY:
+        return False
+    failed = [check for check in health.checks if check.condition is Condition.UNHEALTHY]
+    return not failed or not all(check.is_in_doubt for check in failed)

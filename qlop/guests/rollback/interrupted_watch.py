@@ -1,0 +1,61 @@
+"""Give no verdict on a change while its guest is down for another reason.
+
+A person, a backup or the node may stop a watched guest. The watch begins again with its next start.
+"""
+
+from datetime import datetime
+
+from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.stops import power_tasks
+from qlop.guests.stops.why_off import Cause, why_off
+from qlop.model.desired.state import DesiredGuest
+from qlop.model.guest.guest import Power
+from qlop.model.observed.state import ObservedGuest
+
+_RESTARTS = power_tasks.REBOOTS | {"qmreset"}
+_INTERRUPTIONS = (power_tasks.SWITCHES - power_tasks.STARTS) | _RESTARTS
+
+
+def is_paused(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> bool:
+    """Return whether a watched guest is off, and not because of its change."""
+    trial = builder.trial(want, guest)
+    if trial is None or trial.bad is not None or trial.applied_at is None:
+        return False
+    if guest.power in {Power.RUNNING, Power.UNKNOWN}:
+        return False
+    off = why_off(builder, guest, must_know=True)
+    return off.cause is not Cause.CRASH and not (trial.failed and off.cause is Cause.QLOP)
+
+
+def is_shutting_down(builder: PlanBuilder, guest: ObservedGuest) -> bool:
+    """Return whether the checks only fail since a person's shutdown, which takes long."""
+    source, task = builder.source, power_tasks.slow_shutdown(builder, guest)
+    health = source.observed.health.get(guest.vmid)
+    return (
+        task is not None
+        and health is not None
+        and power_tasks.is_person(builder, task.user)
+        and health.since + source.cluster_ahead >= task.started_at
+    )
+
+
+def started_after(builder: PlanBuilder, guest: ObservedGuest, at: datetime) -> datetime | None:
+    """Return when a guest was last started or restarted, if that was after ``at``."""
+    task = power_tasks.newest(power_tasks.recent(builder, guest), power_tasks.STARTS | _RESTARTS)
+    if task is None or not power_tasks.has_succeeded(task):
+        return None
+    started_at = task.started_at - builder.source.cluster_ahead
+    return started_at if started_at > at else None
+
+
+def resumed_at(
+    builder: PlanBuilder, guest: ObservedGuest, applied_at: datetime
+) -> datetime | None:
+    """Return the start after an interruption of the watch. A start after a crash extends nothing."""
+    since = applied_at + builder.source.cluster_ahead
+    stop = power_tasks.newest(power_tasks.recent(builder, guest), _INTERRUPTIONS)
+    if (stop and stop.started_at > since) or power_tasks.has_booted_since(
+        builder, guest.node, since
+    ):
+        return started_after(builder, guest, applied_at)
+    return None

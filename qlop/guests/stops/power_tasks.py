@@ -1,0 +1,120 @@
+"""Read from PVE's task lists who has started and stopped a guest. Times are those of the cluster."""
+
+from collections.abc import Collection, Iterable, Sequence
+from datetime import datetime, timedelta
+
+from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.builder.plan_facts import PlanFacts, once_per_plan
+from qlop.model.action.traits import kept_running
+from qlop.model.guest.guest import Power
+from qlop.model.ids import NodeName, VmId
+from qlop.model.observed.state import ObservedGuest, ObservedTask
+from qlop.model.observed.users import is_qlop
+from qlop.model.reading import Known
+
+STARTS = frozenset({"qmstart", "vzstart", "qmresume", "vzresume"})
+SHUTDOWNS = frozenset({"qmshutdown", "vzshutdown"})
+REBOOTS = frozenset({"qmreboot", "vzreboot"})
+POWER_AFTER = {
+    **dict.fromkeys((*STARTS, "hastart"), Power.RUNNING),
+    **dict.fromkeys((*SHUTDOWNS, "qmstop", "vzstop", "hastop"), Power.STOPPED),
+    "qmpause": Power.PAUSED,
+    "qmsuspend": Power.SUSPENDED,
+}
+HA_REQUESTS = frozenset({"hastart", "hastop"})
+"""PVE HA carries these requests out with tasks of root, which are no person's."""
+SWITCHES = frozenset(POWER_AFTER) - HA_REQUESTS
+
+LAG = timedelta(minutes=1)
+"""After this time, PVE's list of guests shows what a task has done."""
+SLOW_SHUTDOWN = timedelta(hours=1)
+"""How long a guest may go on shutting down after its task has timed out, as Windows does with
+updates (``_do_vm_stop`` in PVE/QemuServer.pm only stops waiting)."""
+
+
+def is_person(facts: PlanFacts, user: str) -> bool:
+    """Return whether a user is known not to be qlop."""
+    return bool(facts.source.caller and user) and not is_qlop(user, facts.source.caller)
+
+
+def recent(facts: PlanFacts, guest: ObservedGuest) -> Sequence[ObservedTask]:
+    """Return the tasks of a guest in the list of the cluster, which has 25 of each node."""
+    return _by_guest(facts).get(guest.vmid, ())
+
+
+def known(facts: PlanFacts, guest: ObservedGuest) -> Sequence[ObservedTask]:
+    """Return the recent tasks of a guest, and the older ones if they were read."""
+    older = facts.source.observed.guest_tasks.get(guest.vmid)
+    return (*recent(facts, guest), *(older.value if isinstance(older, Known) else ()))
+
+
+def has_succeeded(task: ObservedTask) -> bool:
+    """Return whether a task has ended well."""
+    return task.exit_status.startswith(("OK", "WARN"))
+
+
+def newest(tasks: Iterable[ObservedTask], verbs: Collection[str]) -> ObservedTask | None:
+    """Return the last of these tasks that had an effect, or that was a start."""
+    done = (task for task in tasks if task.verb in verbs)
+    done = (task for task in done if has_succeeded(task) or "start" in task.verb)
+    return max(done, key=lambda task: (task.started_at, task.upid), default=None)
+
+
+def slow_shutdown(facts: PlanFacts, guest: ObservedGuest) -> ObservedTask | None:
+    """Return the shutdown that has timed out, if the guest may still follow it."""
+    tasks = known(facts, guest)
+    last = newest(tasks, SWITCHES | REBOOTS | {"qmreset"})
+    ignored = (
+        task
+        for task in tasks
+        if task.verb in SHUTDOWNS
+        and kept_running(task.exit_status)
+        and facts.source.cluster_now < (task.ended_at or task.started_at) + SLOW_SHUTDOWN
+        and (last is None or last.started_at <= task.started_at)
+    )
+    return max(ignored, key=lambda task: task.started_at, default=None)
+
+
+def outlived_stop(builder: PlanBuilder, guest: ObservedGuest) -> ObservedTask | None:
+    """Return the last stop of a guest that runs again without a task for its start.
+
+    A backup and the rollback of a snapshot start a VM in that way. The stop explains no later one.
+    """
+    task = newest(recent(builder, guest), SWITCHES)
+    if task is None or guest.power is not Power.RUNNING or task.verb in STARTS:
+        return None
+    certain_at = (task.ended_at or task.started_at) + LAG - builder.source.cluster_ahead
+    if builder.source.now < certain_at:
+        builder.replan_at(certain_at)
+        return None
+    return task
+
+
+def bulk_of(facts: PlanFacts, task: ObservedTask) -> ObservedTask | None:
+    """Return the task on all guests of the node to which a start or a shutdown belongs."""
+    verb = "startall" if POWER_AFTER[task.verb] is Power.RUNNING else "stopall"
+    found = (
+        bulk
+        for bulk in facts.node_tasks
+        if (bulk.verb, bulk.node) == (verb, task.node) or bulk.verb == "bulk-shutdown"
+        if bulk.user == task.user
+        and bulk.started_at <= task.started_at <= (bulk.ended_at or task.started_at)
+    )
+    return next(found, None)
+
+
+def has_booted_since(facts: PlanFacts, node: NodeName, at: datetime) -> bool | None:
+    """Return whether a node has booted after a time, None if it does not report."""
+    found = facts.source.observed.nodes.get(node)
+    if found is None or not found.online or found.uptime_s <= 0:
+        return None
+    return at < facts.source.cluster_now - timedelta(seconds=found.uptime_s)
+
+
+@once_per_plan
+def _by_guest(facts: PlanFacts) -> dict[VmId, list[ObservedTask]]:
+    found: dict[VmId, list[ObservedTask]] = {}
+    for task in facts.source.observed.tasks:
+        if task.vmid is not None:
+            found.setdefault(task.vmid, []).append(task)
+    return found

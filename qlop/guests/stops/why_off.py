@@ -1,0 +1,201 @@
+"""Answer why a guest does not run: from the journal if it has the stop, else from PVE's tasks.
+
+A crash leaves no task, and neither does ``poweroff`` in the guest. So both are crashes.
+"""
+
+from dataclasses import dataclass, replace
+from datetime import datetime, timedelta
+from enum import Enum
+
+from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.changes import power
+from qlop.guests.data.backup_jobs import known_jobs
+from qlop.guests.preconditions import node_tasks
+from qlop.guests.stops import memory, power_tasks
+from qlop.guests.stops.power_tasks import REBOOTS, SHUTDOWNS, STARTS, SWITCHES
+from qlop.model import backup_job
+from qlop.model.guest.guest import Power
+from qlop.model.ids import NodeName
+from qlop.model.observed.state import ObservedGuest, ObservedTask
+from qlop.model.observed.users import ROOT
+from qlop.model.plan.questions import Questions
+from qlop.model.reading import Known, Unknown
+
+REQUEST_LASTS = timedelta(hours=4)
+"""For so long after a guest has ignored qlop's shutdown, a person's stop completes that step."""
+_STOPPED_IN_HA = frozenset({"request_stop", "stopped", "disabled"})
+
+
+class Cause(Enum):
+    """Why a guest is off."""
+
+    CRASH = "crash"
+    """Nobody has stopped it. That includes a start that has failed."""
+    NODE = "node"
+    """It has stopped with its node, or for the shutdown of its node."""
+    BACKUP = "backup"
+    QLOP = "qlop"
+    """qlop has stopped it, or a person at qlop's request."""
+    PERSON = "person"
+    UNKNOWN = "unknown"
+
+
+@dataclass(frozen=True, slots=True)
+class Off:
+    """The cause, with the user and the time of the stop as far as PVE shows them."""
+
+    cause: Cause
+    by: str = ""
+    at: datetime | None = None
+    task: ObservedTask | None = None
+    """The last start or stop."""
+    was_failing: bool = False
+    """The guest was unhealthy before a person stopped it, so its outage goes on."""
+    is_settling: bool = False
+    """The cause is unknown, until a reboot or the shutdown of the node has or has not followed."""
+    unread: str = ""
+    """The cause is unknown, because of this error of the task lists."""
+
+    @property
+    def has_failed_to_start(self) -> bool:
+        """Return whether the last start has failed."""
+        task = self.task if self.cause is Cause.CRASH else None
+        return task is not None and bool(task.exit_status) and not power_tasks.has_succeeded(task)
+
+
+def why_off(builder: PlanBuilder, guest: ObservedGuest, *, must_know: bool = False) -> Off:
+    """Return why a managed guest is stopped, paused or hibernated.
+
+    With ``must_know``, the nodes are asked for older tasks if the list of the cluster has none.
+    """
+    off = _from_journal(builder, guest) or _from_tasks(builder, guest, must_know=must_know)
+    failing = memory.recalled(builder, guest, memory.FAILING)
+    if off.cause is Cause.PERSON and off.at is not None and failing:
+        return replace(off, was_failing=datetime.fromisoformat(failing) <= off.at)
+    return off
+
+
+def read_older(builder: PlanBuilder, guest: ObservedGuest) -> str:
+    """Ask for older tasks unless a recent one has switched the guest. Return why they are missing."""
+    if power_tasks.newest(power_tasks.recent(builder, guest), SWITCHES) is not None:
+        return ""
+    builder.ask(Questions(deleted=frozenset({guest.vmid})))
+    older = builder.source.observed.guest_tasks.get(guest.vmid)
+    if isinstance(older, Known):
+        return ""
+    return older.reason if isinstance(older, Unknown) else "they were not read yet"
+
+
+def _from_journal(builder: PlanBuilder, guest: ObservedGuest) -> Off | None:
+    change = memory.stop_by_hand(builder, guest)
+    if change is None:
+        return None
+    nodes = (
+        memory.recalled(builder, guest, name) for name in (memory.BEFORE_NODE, memory.IN_BULK)
+    )
+    at = change.at + builder.source.cluster_ahead
+    has_followed = any(power_tasks.has_booted_since(builder, NodeName(node), at) for node in nodes)
+    return Off(Cause.NODE if has_followed else Cause.PERSON, change.by, change.at)
+
+
+def _from_tasks(builder: PlanBuilder, guest: ObservedGuest, *, must_know: bool) -> Off:
+    if guest.lock == "backup":
+        return Off(Cause.BACKUP)
+    if must_know and (unread := read_older(builder, guest)):
+        return Off(Cause.UNKNOWN, unread=unread)
+    task = _last_switch(builder, guest)
+    if guest.power is Power.UNKNOWN or (task is None and not must_know):
+        return Off(Cause.UNKNOWN)
+    if _is_rebooting(builder, guest, task):
+        return Off(Cause.UNKNOWN, is_settling=True)
+    if (
+        task is None
+        or power_tasks.POWER_AFTER[task.verb] is not guest.power
+        or task.upid == memory.recalled(builder, guest, memory.OUTLIVED)
+    ):
+        was_cut = task and power_tasks.has_booted_since(builder, task.node, task.started_at)
+        return Off(Cause.NODE if was_cut else Cause.CRASH, task=task)
+    return _stopped_by(builder, guest, task)
+
+
+def _last_switch(builder: PlanBuilder, guest: ObservedGuest) -> ObservedTask | None:
+    """Return the last start or stop. For a stop through PVE HA, that is the request."""
+    tasks = power_tasks.known(builder, guest)
+    if guest.power is not Power.STOPPED:
+        return power_tasks.newest(tasks, SWITCHES)
+    request = power_tasks.newest(tasks, STARTS | power_tasks.HA_REQUESTS)
+    if request is not None and request.verb == "hastop":
+        return request
+    return power_tasks.slow_shutdown(builder, guest) or power_tasks.newest(tasks, SWITCHES)
+
+
+def _is_rebooting(builder: PlanBuilder, guest: ObservedGuest, last: ObservedTask | None) -> bool:
+    """Return whether PVE's list shows the moment between the halves of a person's reboot."""
+    reboot = power_tasks.newest(power_tasks.recent(builder, guest), REBOOTS)
+    if reboot is None or not power_tasks.is_person(builder, reboot.user):
+        return False
+    until = (reboot.ended_at or reboot.started_at) + power_tasks.LAG - builder.source.cluster_ahead
+    if builder.source.now >= until or (last is not None and last.verb not in STARTS):
+        return False
+    builder.replan_at(until)
+    return True
+
+
+def _stopped_by(builder: PlanBuilder, guest: ObservedGuest, task: ObservedTask) -> Off:
+    source, bulk = builder.source, power_tasks.bulk_of(builder, task)
+    off = Off(Cause.PERSON, task.user, task.started_at - source.cluster_ahead, task)
+    if not power_tasks.is_person(builder, task.user) or _was_requested(builder, guest, task):
+        return replace(off, cause=Cause.QLOP)
+    if (task.user == ROOT or bulk) and power_tasks.has_booted_since(
+        builder, task.node, task.started_at
+    ):
+        return replace(off, cause=Cause.NODE)
+    if task.user != ROOT:
+        return off
+    if bulk is not None and node_tasks.may_end_node(bulk, source.now):
+        return Off(Cause.UNKNOWN, is_settling=True)  # A node stops its guests in the same way.
+    if _is_in_backup(builder, guest, task):
+        return replace(off, cause=Cause.BACKUP)
+    if task.verb in SWITCHES and guest.power is Power.STOPPED and power.obeys_ha(builder, guest):
+        # A state that was set under Datacenter > HA leaves only this task of PVE HA.
+        return replace(off, by="") if guest.ha_state in _STOPPED_IN_HA else Off(Cause.UNKNOWN)
+    return off
+
+
+def _was_requested(builder: PlanBuilder, guest: ObservedGuest, stop: ObservedTask) -> bool:
+    """Return whether qlop has asked for a stop: its own has failed, or PVE HA has given up."""
+    if guest.power is not Power.STOPPED:
+        return False
+    tasks, since = power_tasks.known(builder, guest), stop.started_at - REQUEST_LASTS
+    start = power_tasks.newest(tasks, STARTS | {"qmreset"})
+    since = max(since, start.started_at) if start is not None else since
+    return bool(memory.recalled(builder, guest, memory.HA_ERROR)) or any(
+        task.verb in SHUTDOWNS | REBOOTS
+        and since <= task.started_at <= stop.started_at
+        and not (power_tasks.has_succeeded(task) or power_tasks.is_person(builder, task.user))
+        for task in tasks
+    )
+
+
+def _is_in_backup(builder: PlanBuilder, guest: ObservedGuest, task: ObservedTask) -> bool:
+    """Return whether a backup in the mode ``stop`` has shut a VM down (``stop_vm`` of vzdump).
+
+    It does so once, and keeps the VM locked meanwhile. So an unlocked VM that is off during the
+    backup, or after a second shutdown, was shut down by a person.
+    """
+    observed, jobs = builder.source.observed, known_jobs(builder)
+    own = jobs.value.selecting(guest.vmid, guest.pool) if isinstance(jobs, Known) else ()
+    has_job = any(one.found.options.get(backup_job.MODE) == "stop" for one in own)
+    older = observed.guest_tasks.get(guest.vmid)
+    tasks = (*observed.tasks, *(older.value if isinstance(older, Known) else ()))
+    starts = [
+        one.started_at for one in tasks if (one.verb, one.vmid) == ("qmshutdown", guest.vmid)
+    ]
+    return task.verb == "qmshutdown" and any(
+        (one.verb, one.node) == ("vzdump", task.node)
+        and (one.vmid == guest.vmid or (one.vmid is None and has_job))
+        and one.ended_at is not None
+        and one.started_at <= task.started_at <= one.ended_at
+        and not any(one.started_at <= at < task.started_at for at in starts)
+        for one in tasks
+    )

@@ -1,0 +1,68 @@
+"""Disks are rolled back only for a check that fails now, and that the change can have broken."""
+
+import pytest
+
+from tests.guests.stops.ward import ASK, CHECKED, edit, hold, in_gui, play, runs, times
+
+pytestmark = pytest.mark.slow  # plays stories
+
+WEB = [CHECKED, "rollback: {mode: auto, watch: 5m, disks: true}"]
+CHANGE = [edit(100, "web", "2GiB", "4GiB"), (200, "order", "approve web 1h")]
+STOPS = {
+    "shutdown": [
+        in_gui(320, "shutdown"),
+        (380, "hand", "root@pam POST /nodes/pve1/qemu/10000/status/start"),
+    ],
+    "pause": [in_gui(320, "suspend"), in_gui(420, "resume")],
+    "reboot": [in_gui(320, "reboot")],
+    "node": [(320, "sim", "node pve1 down"), (400, "sim", "node pve1 up")],
+}
+
+
+@pytest.mark.parametrize("policy", [[], [ASK]], ids=["undo", "ask"])
+@pytest.mark.parametrize("stop", STOPS)
+def test_good_change_outlasts_a_stop_during_its_watch(stop, policy):
+    played = play([*CHANGE, *STOPS[stop]], until=1300, web=[*WEB, *policy])
+
+    assert "TrialJudged bad" not in played.behaviour
+    assert (runs(played), hold(played, "web")) == (True, None)
+
+
+def test_watch_begins_again_with_the_next_start():
+    steps = [
+        in_gui(320, "shutdown"),
+        in_gui(600, "start"),
+        (750, "sim", "guest 10000 app needs memory=2048"),
+    ]
+
+    played = play([*CHANGE, *steps], until=1100, web=[*WEB, ASK])
+
+    assert len(times(played, "web", "rollback")) == 1
+
+
+@pytest.mark.parametrize("thawed_after", [0, 1, 15, 40])
+def test_guest_that_was_repaired_during_a_short_freeze_keeps_its_data(thawed_after):
+    steps = [
+        (300, "order", "freeze all 1h"),
+        (310, "sim", "guest 10000 app wrong"),
+        (380, "sim", "guest 10000 app ok"),
+        (380 + thawed_after, "order", "thaw all 1m"),
+    ]
+
+    played = play([*CHANGE, *steps], until=700, web=WEB)
+
+    assert (times(played, "web", "rollback"), hold(played, "web")) == ([], "approval")
+
+
+def test_guest_that_has_switched_itself_off_starts_with_its_data():
+    played = play([*CHANGE, (320, "sim", "guest 10000 crash")], until=700, web=WEB)
+
+    assert (times(played, "web", "rollback"), runs(played)) == ([], True)
+
+
+def test_failure_of_a_dependency_costs_no_data():
+    fail = [(310, "sim", "guest 10000 app wrong"), (320, "sim", "guest 10001 app wrong")]
+
+    played = play([*CHANGE, *fail], until=600, db=[CHECKED], web=[*WEB, "dependsOn: [db]"])
+
+    assert (times(played, "web", "rollback"), hold(played, "web")) == ([], "approval")
