@@ -15,6 +15,7 @@ from urllib.parse import quote, urlsplit
 from qlop.settings.git import GitSettings
 from qlop.sources import git_command
 from qlop.sources.git_command import GitError
+from qlop.system import atomic_file
 
 FETCH_S: Final = 300.0
 """The time limit of a fetch. Usually it takes less than a second."""
@@ -52,6 +53,8 @@ class GitCopy:
         place = sha256(f"{settings.url}\0{settings.ref}".encode()).hexdigest()[:12]
         self.directory = directory / place
         self.repository = self.directory / "repository.git"
+        self._in_use = directory / "in-use"
+        """The file that names the copy with the commit in force, and ``git.path``."""
         self.lock = asyncio.Lock()
         self._descriptor = -1
         """The open lock file, while this process holds the lock."""
@@ -72,6 +75,35 @@ class GitCopy:
     def size(self) -> int:
         """Return the size of the copy in bytes."""
         return _bytes_in(self.repository)
+
+    def note_in_use(self) -> None:
+        """Remember that this copy has the commit in force."""
+        own = self.directory.name, self.settings.path or ""
+        if self._last_used() != own:
+            atomic_file.write(self._in_use, "\n".join(own).encode())
+
+    async def inherit(self, refs: Sequence[str]) -> None:
+        """Take these refs from the copy that was in use before the URL or the branch was changed.
+
+        Another ``git.path`` would select manifests of that commit that were never in force.
+        """
+        place, path = self._last_used()
+        if place in {"", self.directory.name} or path != (self.settings.path or ""):
+            return
+        former = (self.directory.parent / place / self.repository.name).absolute()
+        patterns = (f"+{ref}*:{ref}*" for ref in refs)  # With a pattern, a ref may be missing.
+        fetch = ("fetch", "--quiet", "--no-tags", "--prune", "--", str(former), *patterns)
+        with contextlib.suppress(GitError):  # That copy may be deleted or damaged.
+            await self._clean_up()
+            await self.local("-c", "protocol.file.allow=always", *fetch)
+            self.note_in_use()
+
+    def _last_used(self) -> tuple[str, str]:
+        try:
+            place, _, path = self._in_use.read_text("utf-8", "replace").partition("\n")
+        except FileNotFoundError:
+            return "", ""
+        return place if place.isalnum() else "", path
 
     async def push(self, refspec: str) -> None:
         """Push one ref."""

@@ -49,11 +49,6 @@ class GitMirror:
         """Return the place of the newest manifests."""
         return GitSource(repository=self._copy.repository, path=self.settings.path or "")
 
-    @property
-    def exists(self) -> bool:
-        """Return whether the repository was fetched before."""
-        return self._copy.repository.exists()
-
     async def fetch(self, allowed: Collection[str] | None = None) -> Fetched | None:
         """Fetch the newest commit, check it, and let ``source`` use it.
 
@@ -136,6 +131,7 @@ class GitMirror:
 
     async def _update(self, allowed: Collection[str] | None) -> Fetched:
         """Fetch the branch or tag, and use its commit if all checks allow it."""
+        await self._copy.inherit((NEWEST, ACTIVE))
         found = await self._checked_newest()
         if allowed is not None and found.commit not in {*allowed, self._accepted()}:
             commit = await self._newest_of(allowed, found)
@@ -164,6 +160,7 @@ class GitMirror:
         if not commit == self._accepted() == await self._commit(NEWEST):
             await self._copy.local("update-ref", NEWEST, commit)
             self._copy.write("accepted", commit)
+        self._copy.note_in_use()
 
     async def _checked_newest(self) -> Fetched:
         """Fetch the branch or tag, and check its signature and history."""

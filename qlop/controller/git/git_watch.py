@@ -13,7 +13,7 @@ from qlop.sources.git_command import GitError
 from qlop.sources.git_mirror import GitMirror
 
 FIRST_FETCH_S: Final = 30.0
-"""How long the first cycle of a new installation waits for the manifests."""
+"""How long the first cycle after a start waits for a fetch. The git server may be a crashed guest."""
 PAUSE_S: Final = 1.0
 """The minimum time between two fetches, however many requests arrive."""
 REFUSED: Final = frozenset({"git-unsigned", "git-rewritten", "git-too-large"})
@@ -59,7 +59,8 @@ class GitWatch:
         """Fetch until this task is cancelled."""
         while True:
             self._requested.clear()
-            await self.fetch()
+            while not await self.fetch():  # noqa: ASYNC110 - a file lock has no event
+                await asyncio.sleep(PAUSE_S)
             self._was_tried.set()
             await asyncio.sleep(PAUSE_S)
             try:
@@ -69,9 +70,7 @@ class GitWatch:
                 continue
 
     async def await_first(self) -> None:
-        """Wait for the first fetch, if the repository was never fetched before."""
-        if self.mirror.exists:
-            return
+        """Wait for the first fetch, because the commit in the local copy may be outdated."""
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(FIRST_FETCH_S):
                 await self._was_tried.wait()
@@ -84,8 +83,8 @@ class GitWatch:
         """Remember which commit is in force. After a restart, it is used if the newest is invalid."""
         self._active = commit
 
-    async def fetch(self) -> None:
-        """Fetch once, and keep the result."""
+    async def fetch(self) -> bool:
+        """Fetch once, and keep the result. Return False if another process uses the local copy."""
         before = self.problem
         try:
             if self._active is not None:
@@ -94,14 +93,16 @@ class GitWatch:
         except GitError as error:
             self.problem = self._problem(error)
         else:
-            self.problem = None
-            self.waiting = found.waiting if found is not None else self.waiting
-            if found is not None and found.commit != self._commit:
+            if found is None:
+                return False
+            self.problem, self.waiting = None, found.waiting
+            if found.commit != self._commit:
                 self._commit = found.commit
                 self._note = self._rewritten(found.rewritten) if found.rewritten else None
                 self.on_commit()
         if self.problem != before:
             self.on_problem()
+        return True
 
     def _problem(self, error: GitError) -> Finding:
         """Return an error for a refused commit, and a warning for a repository out of reach."""

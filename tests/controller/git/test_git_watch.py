@@ -9,6 +9,7 @@ from qlop.controller.git.git_watch import GitWatch
 from qlop.model.finding import Severity
 from qlop.settings.git import GitSettings
 from qlop.sources import git_tree
+from qlop.sources.git_copy import GitCopy
 from qlop.sources.git_mirror import GitMirror
 from qlop.telemetry.clock import SystemClock
 from tests.sources import git_server
@@ -112,3 +113,41 @@ def test_active_commit_is_kept_for_the_next_start(tmp_path: Path, clone: Clone) 
         assert git_tree.commit_of(found) == active
 
     asyncio.run(story())
+
+
+@pytest.mark.parametrize("is_locked", [False, True])
+def test_start_waits_for_the_commit_that_was_pushed_meanwhile(tmp_path, clone, is_locked):
+    asyncio.run(watch_of(tmp_path, clone, []).fetch())
+    newest, watch = clone.push({"a.yaml": "a: 1\n"}), watch_of(tmp_path, clone, [])
+
+    async def story() -> None:
+        running = asyncio.create_task(watch.run())
+        if is_locked:  # As by a standby that has just taken over.
+            async with GitCopy(watch.mirror.settings, tmp_path / "git").locked():
+                await asyncio.sleep(0)
+        await watch.await_first()
+        assert git_tree.commit_of(watch.mirror.source).id == newest
+        running.cancel()
+        await asyncio.wait([running])
+
+    asyncio.run(story())
+
+
+def test_last_commit_stays_in_force_until_another_url_works(tmp_path, clone):
+    other = git_server.clone(tmp_path / "others")
+    old, new = clone.push({"a.yaml": "a: 1\n"}), other.push({"b.yaml": "b: 1\n"})
+
+    def start_with(server: Clone) -> tuple[str, list[str]]:
+        watch = watch_of(tmp_path, server, [])
+        asyncio.run(watch.fetch())
+        return git_tree.commit_of(watch.mirror.source).id, [one.code for one in watch.findings()]
+
+    start_with(clone)
+    away = other.origin.rename(tmp_path / "away")
+    assert start_with(other) == (old, ["git-failed"])
+
+    away.rename(other.origin)
+    assert start_with(other) == (new, [])
+
+    clone.origin.rename(away)
+    assert start_with(clone) == (new, ["git-failed"])
