@@ -110,6 +110,10 @@ def test_what_was_not_read_is_not_called_none():
     )
 
 
+def test_journal_is_not_called_missing_when_the_manifests_are():
+    assert "journal" not in text_of(replace(worlds.STATUS, revision=None, deeds=None))
+
+
 def test_guests_that_were_not_checked_keep_the_backups_from_being_green():
     risks = (at_risk(RiskKind.UNREAD, GOOD.subjects[:3]),)
     status = replace(GOOD, risks=RiskReport(running={worlds.PVE1: 9}, backed_up=9, risks=risks))

@@ -1,7 +1,7 @@
 """Answer four questions: what needs a person, what waits, what was done, and whether data is safe."""
 
 from collections import Counter
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 
 from qlop.model.guest.guest import Power
@@ -45,6 +45,8 @@ class Briefing:
     """None if no journal was read."""
     done_since: datetime
     safe: tuple[Safety, ...]
+    has_manifests: bool = field(default=True, repr=False)
+    """Without manifests, a cycle does not read the journal."""
 
 
 def briefing_of(
@@ -66,6 +68,7 @@ def briefing_of(
         done=None if status.deeds is None else done_rows(status, since),
         done_since=since,
         safe=safety_of(status, now),
+        has_manifests=status.revision is not None,
     )
 
 

@@ -45,7 +45,12 @@ def briefing_lines(
     since = "in the last 24 hours"
     if briefing.done_since != now - DONE_FOR:
         since = f"since {utc_text(briefing.done_since)}"
-    past = since if briefing.done is not None else "The journal is missing or empty."
+    unread = (
+        "The journal is missing or empty."
+        if briefing.has_manifests
+        else "No manifests are in force."
+    )
+    past = since if briefing.done is not None else unread
     done_title = _title("DONE", done, is_read=briefing.done is not None)
     room = None if height is None else height - len(first) - len(last) - 2
     if room is not None and (briefing.down or briefing.needs_you):
