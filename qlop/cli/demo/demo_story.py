@@ -50,6 +50,8 @@ class Story:
 
     is_built: bool = False
     """The site is complete, and has its first backups."""
+    awaited: set[str] = field(default_factory=set)
+    """What has not been ready yet. A guest matches its manifest before its health checks pass."""
     _begun: set[str] = field(default_factory=set)
     _ready: set[str] = field(default_factory=set)
     _disturbed: set[str] = field(default_factory=set)
@@ -116,6 +118,7 @@ class Story:
     def _readiness(self, status: Document) -> Iterator[tuple[str, str, str]]:
         objects = documents_in(status["objects"])
         milestones = (one for one in objects if _kind_of(str(one["name"])) in _MILESTONES)
+        self.awaited = set()
         for one in (*milestones, *documents_in(status["guests"])):
             name, health = str(one["name"]), one.get("health")
             is_healthy = not isinstance(health, dict) or health["condition"] == "healthy"
@@ -129,6 +132,8 @@ class Story:
                 yield "ready again" if name in self._ready else "ready", name, text
                 self._ready.add(name)
                 self._disturbed.discard(name)
+            if name not in self._ready and not template_in_name(name):
+                self.awaited.add(name)
 
 
 def _kind_of(name: str) -> SubjectKind:

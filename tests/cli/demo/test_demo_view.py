@@ -18,6 +18,7 @@ from qlop.cli.demo.demo_story import Story
 from qlop.cli.demo.demo_view import Dashboard, DemoStatus, EventLines
 from qlop.model.event import EventKind
 from qlop.model.guest.guest import Power
+from qlop.model.guest.health import Condition, Health
 from qlop.model.needs import Need
 from qlop.model.verdict import Act
 from qlop.render import event, status
@@ -184,3 +185,14 @@ def test_story_of_the_build_has_only_the_holds_that_need_a_person(need, is_told)
 
     assert Story().tells(event.event_document(held)) is is_told
     assert Story(is_built=True).tells(event.event_document(held))
+
+
+def test_story_awaits_a_guest_that_matches_before_its_health_checks_pass() -> None:
+    story = Story()
+    for condition, count in ((Condition.UNKNOWN, 1), (Condition.HEALTHY, 0)):
+        health = Health(condition=condition, since=worlds.STATUS.at)
+        guest = replace(worlds.STATUS.subjects[2], health=health)
+
+        story.news(status.status_document(replace(worlds.STATUS, objects=(), subjects=(guest,))))
+
+        assert len(story.awaited) == count

@@ -190,7 +190,8 @@ def _make_first_backups(setup: DemoSetup, view: View, progress: _Progress) -> No
 def _result(progress: _Progress) -> tuple[int, str] | None:
     """Return the exit code and a message if the demo is finished."""
     now, status = time.monotonic(), progress.status
-    if status is not None and status.is_converged and not progress.backups:
+    is_starting = progress.story.awaited and now - progress.active_s <= HELD_TIMEOUT_S
+    if status is not None and status.is_converged and not (progress.backups or is_starting):
         return options.CONVERGED, status.headline
     if now - progress.started_s > ONCE_LIMIT_S:
         return options.ERROR, "the guests do not match their manifests after 15 minutes"
