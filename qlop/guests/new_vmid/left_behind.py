@@ -10,7 +10,7 @@ from functools import partial
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.plan_facts import PlanFacts, once_per_plan
 from qlop.guests.data.backup_jobs import known_jobs
-from qlop.guests.new_vmid import job_edits
+from qlop.guests.new_vmid import job_edits, old_archives
 from qlop.guests.new_vmid.references import JOBS, References
 from qlop.guests.ownership import ownership
 from qlop.guests.ownership.catalogue import Ours
@@ -39,14 +39,14 @@ def warn_of_access(builder: PlanBuilder) -> None:
 
 
 def findings(builder: PlanBuilder) -> tuple[Finding, ...]:
-    """Return a problem for each guest whose backups have not followed it to its VMID."""
+    """Return a problem for each guest whose backups have not followed it to its VMID, or pile up."""
     former, owned = _former_vmids(builder), builder.ownership.owned
     moved = {old: replica for replica, olds in former.items() for old in olds}
     found = (
         _finding(builder, builder.wanted[replica], owned[replica], olds, moved)
         for replica, olds in sorted(former.items())
     )
-    return tuple(filter(None, found))
+    return (*filter(None, found), *old_archives.findings(builder))
 
 
 @once_per_plan

@@ -201,3 +201,5 @@ class GuestBackups:
     hint: str = ""
     hidden: str = field(default="", repr=False)
     """Why PVE lists none of them. Empty if the API token may see them."""
+    cleanup: tuple[str, ...] = field(default=(), repr=False)
+    """The commands that delete the backups of its destroyed guests which ``keep`` does not need."""

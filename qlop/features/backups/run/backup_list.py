@@ -4,6 +4,7 @@ from qlop.guests.adoption import lost_mark
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.existence import deleted_guests
 from qlop.guests.existence.own_backups import FUTURE, Judged, OwnBackups
+from qlop.guests.new_vmid import old_archives
 from qlop.guests.ownership.catalogue import summary
 from qlop.model.archives import Archive, Verification, no_key_text
 from qlop.model.desired.state import DesiredGuest
@@ -118,6 +119,9 @@ def backups_of(source: PlanInput, plan: Plan, want: DesiredGuest) -> GuestBackup
         unreadable=tuple(_unreadable(source, want, found)),
         hidden=hidden_by_pve(source, plan, want),
         hint=_hint(PlanBuilder(source), want, has_backups=bool(found)),
+        cleanup=tuple(
+            map(old_archives.deletion_command, old_archives.surplus(PlanBuilder(source), want))
+        ),
     )
 
 

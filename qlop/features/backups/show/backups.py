@@ -34,6 +34,10 @@ NEEDS_QLOP = (
     "No backup is made while qlop is off, because its token may not create backup jobs in PVE."
     " `qlop doctor` shows the missing privileges."
 )
+_CLEANUP = (
+    "backup.keep does not need these backups of destroyed guests, but no retention deletes them."
+    " To delete them, run as root on any node:"
+)
 _TONES: Mapping[BackupState, Tone] = {
     BackupState.GOOD: Tone.GOOD,
     BackupState.LATE: Tone.BAD,
@@ -116,7 +120,10 @@ def list_lines(found: GuestBackups, *, now: datetime) -> list[Line]:
     doubts = (found.hidden,) if found.hidden else found.unreadable
     unread += [line(Span(f"  It may have more: {why}.", Tone.BAD)) for why in doubts]
     unread += [line(Span(f"  {found.hint}", Tone.WARN))] if found.hint else []
-    return [title, *table((_listed_row(one, now) for one in found.backups), indent="  "), *unread]
+    cleanup = [line(Span(f"  {_CLEANUP}", Tone.WARN))] if found.cleanup else []
+    cleanup += [line(f"    {command}") for command in found.cleanup]
+    rows = table((_listed_row(one, now) for one in found.backups), indent="  ")
+    return [title, *rows, *unread, *cleanup]
 
 
 def _listed_row(backup: ListedBackup, now: datetime) -> tuple[Span, ...]:
