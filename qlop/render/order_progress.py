@@ -1,7 +1,7 @@
 """Say how far an ordered restore, copy, backup, restart or creation is, and how it has ended."""
 
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime
 from enum import Enum
 from typing import Final, assert_never
@@ -9,6 +9,7 @@ from typing import Final, assert_never
 from qlop.model.action import expect
 from qlop.model.action.action_id import action_name
 from qlop.model.action.traits import Aim, kept_running, verbs_for
+from qlop.model.action.verb import Verb
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.features.restore_tests import TestResult
 from qlop.model.guest.guest import Power
@@ -34,6 +35,24 @@ Records = Callable[[], Sequence[JournalRecord]]
 ROUTINE: Final = verbs_for(Aim.BACKUPS)
 """Actions on a guest that are no part of its restore."""
 
+OPTIONAL: Final = ROUTINE | {Verb.ASSIGN_POOL, Verb.SNAPSHOT, Verb.DELETE_SNAPSHOT}
+"""Actions whose failure never fails a restore or a restart."""
+
+FAILURES_MAX: Final = 3
+"""After so many failures in a row, an action is not expected to succeed."""
+
+_STOPS: Final = frozenset({Verb.SHUTDOWN, Verb.REBOOT, Verb.RESTART})
+_NEEDED: Final = _STOPS | {
+    Verb.CREATE,
+    Verb.CLONE,
+    Verb.RESTORE,
+    Verb.REPLACE,
+    Verb.HAND_OVER,
+    Verb.START,
+    Verb.RESUME,
+}
+"""Actions that an order always needs. A write may be needed, or may only be for a tag."""
+
 _ENDING: Final = frozenset({Hold.AMBIGUOUS, Hold.LOAD_BALANCER, Hold.TASK_RUNNING, Hold.VERIFYING})
 """Holds that end without a person, but may take long."""
 
@@ -58,6 +77,8 @@ class OrderProgress:
     remedy: str = ""
     need: Need = Need.PERSON
     """What the order needs if it stays at this stage."""
+    is_off: bool = False
+    """Whether qlop has shut the guest down for the order, and has not started it yet."""
 
 
 def end_word(stage: Stage, need: Need) -> Span:
@@ -70,16 +91,46 @@ def end_word(stage: Stage, need: Need) -> Span:
 REVOKED: Final = OrderProgress(Stage.FAILED, "The order was revoked, or a later one replaced it.")
 
 
-def progress(  # noqa: C901 - a case for each order
+def progress(
     order: Followed, source: PlanInput | None, status: Status, records: Records
 ) -> OrderProgress:
     """Return the progress of an order that was not revoked."""
-    if source is None or status.stalled or order not in source.orders:
+    if source is None or order not in source.orders:
         return OrderProgress(Stage.UNSURE, status.stalled)
     guests = source.desired.guests.values()
     want = next((one for one in guests if (one.service, one.index) == order.replica), None)
+    is_off = want is not None and _is_off(order, want, source, status)
+    if status.stalled:
+        return stalled(status.stalled, is_off=is_off)
     if want is None:
         return OrderProgress(Stage.HELD, "The guest is not in the manifests that are in force.")
+    found = replace(_by_kind(order, want, source, status, records), is_off=is_off)
+    if found.stage in {Stage.DONE, Stage.FAILED}:
+        return found
+    if order.until <= source.now and not found.is_off:
+        return OrderProgress(Stage.FAILED, f"The order ended at {utc_text(order.until)}.")
+    return found if status.acting else OrderProgress(Stage.HELD, "qlop runs with --dry-run.")
+
+
+def stalled(why: str, *, is_off: bool) -> OrderProgress:
+    """Return the progress while PVE or the daemon can't work. That often ends by itself."""
+    need = Need.WAITS if is_off else Need.PERSON
+    return OrderProgress(Stage.UNSURE, why, need=need, is_off=is_off)
+
+
+def _is_off(order: Followed, want: DesiredGuest, source: PlanInput, status: Status) -> bool:
+    """Return whether a guest is between the shutdown and the start of an order."""
+    if not isinstance(order, Restore | UndoRestore | Restart) or want.power is not Power.RUNNING:
+        return False
+    guest = status.guest_named(want.name)
+    tried = (action_name(one) for one, at in source.history.tried.items() if at >= order.at)
+    is_stopped = any(one.subject == want.name and one.verb in _STOPS for one in tried)
+    return is_stopped and (guest is None or guest.power is not Power.RUNNING)
+
+
+def _by_kind(
+    order: Followed, want: DesiredGuest, source: PlanInput, status: Status, records: Records
+) -> OrderProgress:
     match order:
         case BackUp():
             found = _backup(order, want, source, status, records)
@@ -97,11 +148,7 @@ def progress(  # noqa: C901 - a case for each order
             found = _working(order, want, source, status)
         case _:
             assert_never(order)
-    if found.stage in {Stage.DONE, Stage.FAILED}:
-        return found
-    if order.until <= source.now:
-        return OrderProgress(Stage.FAILED, f"The order ended at {utc_text(order.until)}.")
-    return found if status.acting else OrderProgress(Stage.HELD, "qlop runs with --dry-run.")
+    return found
 
 
 def _backup(
@@ -130,7 +177,7 @@ def _restart(
     attempt = _attempt(order, source, records)
     if attempt is None:
         return _unfinished(status.guest_named(want.name))
-    if attempt[1].outcome is not Outcome.SUCCEEDED:
+    if attempt[1].outcome is not Outcome.SUCCEEDED and not _is_off(order, want, source, status):
         message = f"The restart of {want.name} has failed: {attempt[1].message}"
         remedy = (
             "The VM does not shut down. To reset it, repeat the command with `--reset`."
@@ -198,7 +245,8 @@ def _working(
         return _unfinished(guest)
     is_restored = order not in status.orders and guest.power is not None and guest.vmid != old
     if not is_restored or (want.power is Power.RUNNING and guest.power is not Power.RUNNING):
-        return _failure(order, want.name, source, guest) or _unfinished(guest)
+        is_off = _is_off(order, want, source, status)
+        return _failure(order, want.name, source, guest, is_off=is_off) or _unfinished(guest)
     where = f"{want.name} is guest {guest.vmid} on {guest.node}"
     health = guest.health if want.power is Power.RUNNING else None
     if health is not None and guest.is_unhealthy and guest.name in status.unhealthy:
@@ -229,17 +277,31 @@ def _is_being_changed(guest: SubjectStatus) -> bool:
 
 
 def _failure(
-    order: Followed, name: str, source: PlanInput, guest: SubjectStatus | None = None
+    order: Followed,
+    name: str,
+    source: PlanInput,
+    guest: SubjectStatus | None = None,
+    *,
+    is_off: bool = False,
 ) -> OrderProgress | None:
-    """Return the failure of an action on a guest since the order, None if none has failed."""
+    """Return the failure of a step that the order needs, None if none has failed.
+
+    While the guest is off, qlop gets several attempts. ``guest`` is None for a copy.
+    """
     held = held_in(guest.verdict) if guest is not None else None
     remedy = (held and held.remedy) or "qlop may try again."
     for action, failure in source.history.failures.items():
-        subject, verb, _ = action_name(action)
-        if subject == name and failure.at >= order.at:
+        step = action_name(action)
+        if step.subject != name or failure.at < order.at or step.verb in OPTIONAL:
+            continue
+        is_needed = step.verb in _NEEDED or guest is None
+        is_paused = held is not None and held.reason is Hold.BACKOFF
+        is_final = is_paused and failure.count >= FAILURES_MAX
+        is_repeated = is_off and (held is None or need_of(held) is Need.WAITS)
+        if is_final or (is_needed and not is_repeated):
             return OrderProgress(
                 Stage.FAILED,
-                f"The {noun_of(verb)} of {name} has failed: {failure.message}",
+                f"The {noun_of(step.word)} of {name} has failed: {failure.message}",
                 f"{remedy} To end the order: `qlop revoke {order.id}`.",
             )
     return None

@@ -18,12 +18,11 @@ from qlop.model.plan.plan import PlanInput
 from qlop.model.status import ObjectStatus, Status, SubjectStatus
 from qlop.model.subject import IN_GUEST_KINDS, parse_subject
 from qlop.model.verdict import TEMPORARY_HOLDS, Act, Hold, held_in
-from qlop.render.order_progress import ROUTINE, Stage
+from qlop.render.order_progress import FAILURES_MAX, OPTIONAL, ROUTINE, Stage
 
 PATIENCE: Final = timedelta(minutes=3)
 """How long a guest may wait for something that often ends by itself, while nothing happens."""
 SETTLED: Final = timedelta(seconds=5)
-FAILURES_MAX: Final = 3
 _RUNNING: Final = frozenset({Hold.AMBIGUOUS, Hold.IN_FLIGHT, Hold.TASK_RUNNING, Hold.VERIFYING})
 _WAITING: Final = TEMPORARY_HOLDS | {Hold.JOURNAL_INCOMPLETE, Hold.MISSING, Hold.NO_TEMPLATE}
 
@@ -135,7 +134,9 @@ def _guest(
     why = f"{held.message} {held.remedy}".strip() if held is not None else ""
     if held is not None and guest.power is not want.power:
         for action, failure in source.history.failures.items():
-            if action_name(action).subject == want.name and failure.count >= FAILURES_MAX:
+            step = action_name(action)
+            is_needed = step.subject == want.name and step.verb not in OPTIONAL
+            if is_needed and failure.count >= FAILURES_MAX:
                 return Stage.FAILED, why
         return Stage.UNSURE if held.reason in _WAITING else Stage.HELD, why
     if guest.power is not want.power:

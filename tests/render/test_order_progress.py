@@ -192,3 +192,38 @@ def test_deletion_of_a_copy_is_done_when_its_order_is_used():
 
     assert found(order, orders=(order,)).stage is Stage.UNSURE
     assert found(order).stage is Stage.DONE
+
+
+def failed(verb: str, count: int = 1, *, is_shut_down: bool = False) -> History:
+    failure = Failure(count=count, at=b.NOW, error="", message="refused")
+    tried = {ActionId("web/shutdown/1"): b.NOW} if is_shut_down else {}
+    return History(failures={ActionId(f"web/{verb}/1"): failure}, tried=tried)
+
+
+@pytest.mark.parametrize("verb", ["protect-backup", "assign-pool", "configure", "snapshot"])
+@pytest.mark.parametrize("reason", [Hold.IN_FLIGHT, Hold.CONFIG_UNREAD, Hold.DENIED, Hold.BACKOFF])
+def test_refused_optional_step_does_not_fail_a_swap(verb, reason):
+    assert found(SWAP, replace(GUEST, **held(reason)), failed(verb)).stage is not Stage.FAILED
+
+
+@pytest.mark.parametrize("verb", ["start", "configure"])
+def test_step_after_the_shutdown_is_repeated_before_the_swap_fails(verb):
+    off = replace(GUEST, power=Power.STOPPED, **held(Hold.BACKOFF))
+
+    first, third = (found(SWAP, off, failed(verb, count, is_shut_down=True)) for count in (1, 3))
+
+    assert (first.stage, first.is_off) == (Stage.UNSURE, True)
+    assert (third.stage, third.is_off) == (Stage.FAILED, True)
+
+
+def test_failed_or_expired_restart_is_followed_until_its_guest_runs_again():
+    order = Restart(**HEAD, service=b.WEB, index=1, vmid=b.WEB_VMID)
+    intended = replace(INTENDED, service=b.WEB, expects={expect.ORDER.name: order.id})
+    finished = Finished(
+        at=b.NOW, action=intended.action, attempt=intended.attempt, outcome=Outcome.FAILED
+    )
+    history = History(restarted=frozenset({order.id}), tried={ActionId("web/restart/1"): b.NOW})
+    off = replace(GUEST, power=Power.STOPPED, verdict=Act(actions=(ActionId("web/start/1"),)))
+
+    for one in (order, replace(order, until=b.NOW)):
+        assert found(one, off, history, (intended, finished)).stage is Stage.WORKING

@@ -23,6 +23,7 @@ from qlop.model.action.action import BackUpGuest, ProtectBackup
 from qlop.model.action.verb import Verb, verb_of
 from qlop.model.guest.purpose import Purpose, service_of_copy
 from qlop.model.ids import GuestName, ObjectId, OrderId
+from qlop.model.needs import Need
 from qlop.model.orders import BackUp, DeleteCopy, MakeCopy, Recreate, Restore, Revoke, UndoRestore
 from qlop.model.plan.plan import Plan, PlannedAction
 from qlop.render import order_progress, site_progress, site_restore
@@ -36,6 +37,8 @@ from qlop.wiring import for_commands
 POLL_S: Final = 0.5
 HELD_S: Final = 3.0
 """An order counts as held if it is still held after this time."""
+OFF_S: Final = 900.0
+"""How long to wait for a hold that ends by itself, between the shutdown and the start of a guest."""
 INTERRUPTED: Final = 130
 
 Wait = Annotated[
@@ -87,6 +90,13 @@ def give(
         if left_out and end.stage is Stage.DONE:
             more = (text for text in left_out if text not in end.message)
             results.ends[number] = OrderProgress(Stage.HELD, " ".join([end.message, *more]))
+        elif end.is_off:
+            then = "" if has_daemon else " No daemon is running. To continue: `qlop apply`."
+            results.ends[number] = replace(
+                end,
+                message=f"The guest has not started again. {end.message}",
+                remedy=f"{end.remedy}{then}".strip(),
+            )
     return _report(results, as_json=as_json)
 
 
@@ -103,6 +113,9 @@ class _Results:
     def open(self) -> list[Followed]:
         return [order for order in self.orders if order.id not in self.ends]
 
+    def was_off(self, order: Followed) -> bool:
+        return order.id in self._last and self._last[order.id][0].is_off
+
     def note(self, order: Followed, found: OrderProgress) -> None:
         """Show the progress of an order. End the waiting if it has not moved for too long."""
         now = time.monotonic()
@@ -116,6 +129,8 @@ class _Results:
             since = now
         self._last[order.id] = found, since
         limit = {Stage.HELD: HELD_S, Stage.UNSURE: apply_state.TIMEOUT.total_seconds()}
+        if found.is_off and found.need is Need.WAITS:
+            limit = dict.fromkeys(limit, OFF_S)
         if found.stage in {Stage.DONE, Stage.FAILED}:
             self.ends[order.id] = found
         elif found.stage in limit and now - since > limit[found.stage]:
@@ -124,6 +139,7 @@ class _Results:
                 found.message or "qlop has not begun. See `qlop status`.",
                 f"{found.remedy} The order stays. To end it: `qlop revoke {order.id}`.".lstrip(),
                 found.need,
+                found.is_off,
             )
         elif found.message and found.stage is not Stage.HELD and found != before:
             self._show(found.message)
@@ -143,7 +159,7 @@ def _await_daemon(results: _Results, given: OrderOptions) -> None:
                 results.note(order, adapter.validate_python(reply.document))
             else:  # It may be restarting.
                 problem = (reply or daemon_client.NO_DAEMON).message
-                results.note(order, OrderProgress(Stage.UNSURE, problem))
+                results.note(order, order_progress.stalled(problem, is_off=results.was_off(order)))
 
 
 def _has_dumps(order: Followed) -> bool:
@@ -188,11 +204,10 @@ async def _carry_out(results: _Results, given: OrderOptions) -> None:
                 if _has_dumps(order) and result.source is not None:
                     dumps = parts.dumps.statuses() if parts.dumps is not None else ()
                     site = site_progress.progress(result.source, result.status, dumps)
-                    found = _with_dumps(order, site)
-                if found == OrderProgress(Stage.WORKING, "") and not result.started:
-                    found = OrderProgress(
-                        Stage.UNSURE, "", "Other changes must come first: run `qlop apply`."
-                    )
+                    found = found if found.is_off else _with_dumps(order, site)
+                if found.stage is Stage.WORKING and not (found.message or result.started):
+                    remedy = "Other changes must come first: run `qlop apply`."
+                    found = replace(found, stage=Stage.UNSURE, remedy=remedy)
                 results.note(order, found)
             if not (results.open or _is_changed(jobs, result) or _protects(results, result)):
                 rest = (
