@@ -15,6 +15,7 @@ from qlop.safety.templates import is_on_template
 
 def check_creations(source: PlanInput, plan: Plan) -> Iterator[Finding]:
     """Yield the creations that would give a replica an empty guest instead of its old one."""
+    yield from _second_copies(source, plan)
     created = [
         planned
         for planned in plan.on_guests
@@ -46,6 +47,18 @@ def check_creations(source: PlanInput, plan: Plan) -> Iterator[Finding]:
             yield refused(
                 planned, "recreated", "would create an empty guest in place of one that has run"
             )
+
+
+def _second_copies(source: PlanInput, plan: Plan) -> Iterator[Finding]:
+    """Yield the creations and restores of replicas that have an unreadable guest on an offline node."""
+    created = [one for one in plan.on_guests if isinstance(one.action, Creation)]
+    for guest in source.observed.guests.values() if created else ():
+        known = source.history.last_known.get(guest.vmid)
+        if known is None or known_config(guest) or source.observed.is_online(guest.node):
+            continue
+        for planned in created:
+            if (planned.service, planned.index) == known.replica:
+                yield refused(planned, "second-copy", "would duplicate a guest on an offline node")
 
 
 def _is_unchecked(source: PlanInput, planned: PlannedAction) -> bool:

@@ -1,9 +1,12 @@
 """The audit refuses an empty guest in place of one that has run."""
 
+from dataclasses import replace
+
 from qlop.model.action.action import CreateGuest, StartGuest
 from qlop.model.desired.state import WhenMissing
 from qlop.model.observed.vmid_uses import VmidUses
 from qlop.model.orders import ConfirmMissing, Recreate
+from qlop.model.reading import NOT_READ
 from tests import builders as b
 from tests.safety.cases import (
     EARLIER,
@@ -29,6 +32,17 @@ CREATE = Case(steps=[step(CreateGuest, B)], guests=[])
 MISSING = CREATE.but("recreated", history=vanished())
 RAN = {"last_known": {A: known()}}
 SECOND_CREATION = step(CreateGuest, C, service="db")
+
+
+def test_guest_on_an_offline_node_gets_no_second_copy():
+    away, own = replace(vm(), node="pve9", config=NOT_READ), known(has_run=False)
+    other = replace(vm(C), node="pve9", config=NOT_READ)
+    same = CREATE.but("second-copy", guests=[away], history={"last_known": {A: own}})
+    assert_refusals(
+        same_replica=same,
+        after_an_unknown_guest=same.but("second-copy", guests=[other, away]),
+        template=same.but(history={"last_known": {A: known(replica=None, is_template=True)}}),
+    )
 
 
 def test_guest_that_ran_is_recreated_only_on_request():

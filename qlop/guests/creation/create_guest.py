@@ -16,6 +16,7 @@ from qlop.guests.creation import (
 from qlop.guests.existence import (
     interrupted_creation,
     missing_guest,
+    offline_guests,
     possible_duplicate,
     unreadable_guest,
     unrecorded_creation,
@@ -162,5 +163,5 @@ def existence_hold(builder: PlanBuilder, want: DesiredGuest, generation: int) ->
         builder.renamed.get(want.name)
         or possible_duplicate.why_it_may_exist(builder, want, generation=generation)
         or missing_guest.why_not_recreated(builder, want)
-        or ownership.unread_hold(builder.ownership, f"One of them may be {want.name}.")
+        or offline_guests.why_it_may_exist(builder, want)
     )

@@ -18,12 +18,18 @@ from qlop.guests.ownership.marks import mark_of
 from qlop.model import guest_addresses
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Power
-from qlop.model.guest.owner_mark import OPEN_HARDWARE_ID
+from qlop.model.guest.owner_mark import OPEN_HARDWARE_ID, parse_damaged_mark
 from qlop.model.history.records import GuestsSeen
 from qlop.model.ids import NodeName, ReplicaId, VmId
 from qlop.model.observed.ha_objects import resource_of
-from qlop.model.observed.last_known import Deletion, KnownDisks, KnownGuest, VanishedGuest
-from qlop.model.observed.state import ObservedGuest, ObservedTask
+from qlop.model.observed.last_known import (
+    ANY_SERVICE,
+    Deletion,
+    KnownDisks,
+    KnownGuest,
+    VanishedGuest,
+)
+from qlop.model.observed.state import GuestConfig, ObservedGuest, ObservedTask
 from qlop.model.reading import Known
 
 _DESTROY_TASKS = frozenset({"qmdestroy", "vzdestroy"})
@@ -162,10 +168,12 @@ def _in_flight(builder: PlanBuilder) -> frozenset[VmId]:
 def _known(
     builder: PlanBuilder, guest: ObservedGuest, replica: ReplicaId | None
 ) -> KnownGuest | None:
-    """Return the journal entry of a guest, None for templates and unreadable guests."""
-    if guest.template or not isinstance(guest.config, Known):
+    """Return the journal entry of a guest, None if the last one stays."""
+    if not isinstance(guest.config, Known):
         return None
     before = builder.source.history.last_known.get(guest.vmid)
+    if guest.template and (replica or (before and before.replica in builder.wanted)):
+        return None  # Somebody has converted a managed guest.
     hardware_id, name, generation = guest.config.value.hardware_id, guest.name, 0
     if replica is not None:
         # A new clone still has another hardware id than its owner mark.
@@ -190,7 +198,9 @@ def _known(
         node=guest.node,
         replica=replica,
         hardware_id=hardware_id,
-        claims=tuple(sorted(set(guest_addresses.observed_addresses(guest)))),
+        claims=()
+        if guest.template
+        else tuple(sorted({*guest_addresses.observed_addresses(guest)})),
         has_run=has_run,
         storage=(root.storage if root is not None else None) or "",
         fingerprint=_fingerprint(builder, replica, before) if replica is not None else "",
@@ -201,7 +211,16 @@ def _known(
         ha_rules=ha_rules(builder, guest, replica) if replica else (),
         replications=replications(builder, guest, replica) if replica else (),
         disks=disks,
+        is_template=guest.template,
+        marked_as="" if replica else _marked_service(guest.config.value),
     )
+
+
+def _marked_service(config: GuestConfig) -> str:
+    if config.mark is not None:
+        return config.mark.service
+    notes = config.options.get("description", "")
+    return ANY_SERVICE if isinstance(notes, str) and parse_damaged_mark(notes) else ""
 
 
 def _fingerprint(builder: PlanBuilder, replica: ReplicaId, before: KnownGuest | None) -> str:

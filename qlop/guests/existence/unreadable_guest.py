@@ -61,6 +61,9 @@ def hold_replaced(builder: PlanBuilder) -> None:
 def unknown(builder: PlanBuilder) -> tuple[Unmanaged, ...]:
     """Return the guests with an unknown owner, by VMID, without templates."""
     with_verdict = {verdict.vmid for verdict in builder.verdicts.values()}
+    templates = {
+        vmid for vmid, one in builder.source.history.last_known.items() if one.is_template
+    }
     return tuple(
         Unmanaged(
             vmid=guest.vmid,
@@ -70,7 +73,7 @@ def unknown(builder: PlanBuilder) -> tuple[Unmanaged, ...]:
             why="its configuration could not be read, so it is unknown whether qlop manages it",
         )
         for guest in sorted(builder.ownership.unread, key=lambda guest: guest.vmid)
-        if not guest.template and guest.vmid not in with_verdict
+        if not (guest.template or guest.vmid in templates or guest.vmid in with_verdict)
     )
 
 

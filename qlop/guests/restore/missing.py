@@ -11,7 +11,13 @@ from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal
 from qlop.guests.changes import leftovers
 from qlop.guests.creation import choose_vmid, creation_actions, restored_disks, restored_options
-from qlop.guests.existence import interrupted_creation, last_seen, own_backups, possible_duplicate
+from qlop.guests.existence import (
+    interrupted_creation,
+    last_seen,
+    offline_guests,
+    own_backups,
+    possible_duplicate,
+)
 from qlop.guests.ownership import ownership
 from qlop.guests.placement import choose_node
 from qlop.model.action.action_id import does
@@ -221,6 +227,5 @@ def _locked_remains(guest: ObservedGuest) -> Held:
 
 def _existence_hold(builder: PlanBuilder, want: DesiredGuest) -> Held | None:
     """Return why the guest may still exist with another VMID, None if it certainly does not."""
-    return possible_duplicate.why_it_may_exist(builder, want) or ownership.unread_hold(
-        builder.ownership, f"One of them may be {want.name}."
-    )
+    held = possible_duplicate.why_it_may_exist(builder, want)
+    return held or offline_guests.why_it_may_exist(builder, want)

@@ -20,6 +20,8 @@ OTHER_DISKS = "*"
 """The same when the journal first sees a guest: its last backup may have disks that it lacks."""
 BEFORE = " before "
 """In the cut of an exchanged disk, this joins the slot and its new volume."""
+ANY_SERVICE = "*"
+"""The service in a damaged owner mark."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -75,6 +77,9 @@ class KnownGuest:
     replications: tuple[tuple[NodeName, str], ...] = ()
     """The target and the schedule of each of its replication jobs, for the same time."""
     disks: KnownDisks = field(default=KnownDisks(), repr=False)
+    is_template: bool = field(default=False, repr=False)
+    marked_as: str = field(default="", repr=False)
+    """The service in the owner mark of a guest without ``replica``, such as a copy by hand."""
 
     @property
     def is_only_named(self) -> bool:

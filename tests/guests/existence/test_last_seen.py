@@ -38,7 +38,7 @@ def test_journal_keeps_the_replica_and_the_addresses_of_a_guest() -> None:
     found = seen([MANAGED])
 
     assert found is not None
-    (known,) = found.guests
+    (known,) = (one for one in found.guests if not one.is_template)
     assert (known.vmid, known.name, known.replica, known.has_run) == (10000, "web", REPLICA, True)
     assert known.claims == (("BC:24:11:00:00:01", "vmbr0", ""),)
 

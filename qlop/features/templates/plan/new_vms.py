@@ -11,8 +11,7 @@ from qlop.guests.builder.proposal import Proposal
 from qlop.guests.config import node_check
 from qlop.guests.creation import choose_vmid, cloud_init_cd, creation_actions, source_images
 from qlop.guests.creation.creation_actions import CreationRequest
-from qlop.guests.existence import interrupted_creation, unrecorded_creation
-from qlop.guests.ownership import ownership
+from qlop.guests.existence import interrupted_creation, offline_guests, unrecorded_creation
 from qlop.guests.ownership.built_templates import TemplateVm
 from qlop.guests.ownership.marks import config_of
 from qlop.guests.placement import choose_node, find_template
@@ -229,7 +228,7 @@ def _request(
     vmid = (
         _leftover_hold(builder, want.service)
         or unrecorded_creation.why_it_may_appear(builder, want)
-        or ownership.unread_hold(builder.ownership, "One of them may be this template.")
+        or offline_guests.why_it_may_exist(builder, want, "this template")
         or choose_vmid.choose(builder, want)
     )
     if isinstance(vmid, Held):
