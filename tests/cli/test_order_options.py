@@ -1,6 +1,7 @@
 """Commands that give orders: what is recorded, and what is refused."""
 
 import asyncio
+import io
 import json
 import os
 import socket
@@ -159,6 +160,21 @@ def test_approval_for_a_time_of_day_begins_at_the_next_one(tmp_path: Path) -> No
     assert order.since.strftime("%H:%M %Z") == "10:00 UTC"
     assert timedelta(0) < order.since - order.at <= timedelta(hours=25)
     assert order.until - order.since == timedelta(hours=1)
+
+
+@pytest.mark.parametrize(("limit", "answer", "approvals"), [(0, "n", 0), (0, "y", 1), (1, "n", 1)])
+def test_fuse_asks_at_once_about_approvals_for_later(
+    tmp_path, monkeypatch, limit, answer, approvals
+):
+    typed = io.StringIO(f"{answer}\n")
+    typed.isatty = lambda: True
+    monkeypatch.setattr("sys.stdin", typed)
+
+    code = run(
+        tmp_path, ["approve", "db", "--from", "23:00"], status=replace(STATUS, fuse_limit=limit)
+    )
+
+    assert (code == 0, len(recorded(tmp_path))) == (bool(approvals), approvals)
 
 
 def test_approval_for_a_window_lasts_while_it_is_open(tmp_path: Path) -> None:

@@ -1,7 +1,12 @@
 """After its VM was restored, qlop destroys and undoes nothing until a person confirms."""
 
+from dataclasses import replace
+
 import pytest
 
+from qlop.model.action.action_id import action_name
+from qlop.planner import planner
+from qlop.safety.audit import audit
 from tests.guests.stops.ward import add, edit, hold, play, runs, times
 
 pytestmark = pytest.mark.slow  # plays stories
@@ -112,3 +117,14 @@ def test_ordinary_restart_asks_nothing(moment):
     )
 
     assert (played.last.status.fuses, played.last.status.ready) == ((), 2)
+
+
+def test_audit_refuses_the_deletions_of_a_planner_that_trusts_the_old_journal():
+    source = play([*LATER, *RESTORE, START], until=START[0] + 60, **SITE).last.source
+    trusting = replace(source, history=replace(source.history, runs=()))
+    plan = planner.plan(trusting)
+
+    assert audit(trusting, plan) == ()
+    assert {action_name(finding.action).word for finding in audit(source, plan)} == {
+        "delete-backup"
+    }

@@ -9,7 +9,7 @@ pytestmark = pytest.mark.slow  # plays stories
 
 BULK = (100, "hand", "root@pam POST /nodes/pve1/stopall")
 AS_ROOT = (100, "hand", "root@pam POST /nodes/pve1/qemu/10000/status/shutdown")
-PROTECT = [add(5, "web", "survive: {maxDataLoss: 5m}"), (60, "order", "approve web 1h")]
+PROTECT = [add(5, "web", "survive: {maxDataLoss: 5m}"), (60, "order", "approve ha/vm:10000 1h")]
 SURVIVE = [ASK, "shutdown: {thenStop: true}"]
 
 

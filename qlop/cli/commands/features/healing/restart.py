@@ -46,8 +46,8 @@ def restart(
     if not running:
         raise CommandError(
             f"{name} is not a running guest that qlop manages",
-            "`qlop status --all` lists all guests. A stopped guest is started by itself, unless its"
-            " manifest says power: stopped, or a person has stopped it: then `qlop status` asks.",
+            "`qlop status --all` lists all guests. qlop starts a stopped guest by itself. If it"
+            f" stays off, `qlop explain {name}` says why.",
         )
     if stopped := [one for one in named if one not in running]:
         terminal.show_note(f"Not running, so not restarted: {', '.join(stopped)}.")

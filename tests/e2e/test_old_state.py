@@ -1,0 +1,45 @@
+"""The lease shows a restored qlop that it went back in time, although it has run no task since."""
+
+import json
+import shutil
+
+import pytest
+
+from qlop.model.privileges import LEASE_FREE, LEASE_MAP, LEASE_MAPPING
+from tests.e2e.served import managed_vm, run_daemon, serve_site, service, spec, wait, wait_until
+
+pytestmark = [pytest.mark.real, pytest.mark.slow]  # starts three daemons
+
+
+def fuses(site):
+    return json.loads(site.qlop("status", "--json").out)["fuses"]
+
+
+def test_restored_journal_undoes_nothing_until_the_printed_command(tmp_path):
+    with serve_site(tmp_path, spec(managed_vm("db", 10_010, onboot="1"))) as site:
+        world, saved = site.cluster.world, tmp_path / "saved"
+        world.mappings["dir"] = {LEASE_MAPPING: {"map": LEASE_MAP, "description": LEASE_FREE}}
+        site.declare(service("db", onBoot="true"))
+        with run_daemon(site) as daemon:
+            wait_until(daemon.is_converged, why=daemon.log)
+            daemon.terminate()
+        shutil.copy(site.journal, saved)
+
+        site.do("guest 10010 set onboot=0")
+        site.declare(service("db", onBoot="false"))
+        with run_daemon(site) as daemon:
+            wait_until(daemon.is_converged, why=daemon.log)
+            assert fuses(site) == []
+            wait(1)  # The lease counts whole seconds.
+            daemon.terminate()
+
+        shutil.copy(saved, site.journal)
+        site.declare(service("db", onBoot="true"))
+        with run_daemon(site) as daemon:
+            wait_until(lambda: daemon.answers() and fuses(site), why=daemon.log)
+            (fuse,) = fuses(site)
+            assert world.guests[10_010].config["onboot"] == "0"
+            assert fuse["fingerprint"] in site.qlop("status").out
+
+            assert site.qlop("approve", fuse["fingerprint"]).code == 0
+            wait_until(lambda: world.guests[10_010].config["onboot"] == "1", why=daemon.log)
