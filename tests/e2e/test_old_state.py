@@ -12,7 +12,7 @@ pytestmark = [pytest.mark.real, pytest.mark.slow]  # starts three daemons
 
 
 def fuses(site):
-    return json.loads(site.qlop("status", "--json").out)["fuses"]
+    return json.loads(site.qlop("status", "--json").stdout)["fuses"]
 
 
 def test_restored_journal_undoes_nothing_until_the_printed_command(tmp_path):
@@ -39,7 +39,7 @@ def test_restored_journal_undoes_nothing_until_the_printed_command(tmp_path):
             wait_until(lambda: daemon.answers() and fuses(site), why=daemon.log)
             (fuse,) = fuses(site)
             assert world.guests[10_010].config["onboot"] == "0"
-            assert fuse["fingerprint"] in site.qlop("status").out
+            assert fuse["fingerprint"] in site.qlop("status").stdout
 
             assert site.qlop("approve", fuse["fingerprint"]).code == 0
             wait_until(lambda: world.guests[10_010].config["onboot"] == "1", why=daemon.log)

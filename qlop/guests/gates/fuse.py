@@ -7,6 +7,7 @@ from collections.abc import Set as AbstractSet
 from qlop.guests.builder import approvals
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.config import waiting_changes
+from qlop.guests.existence import offline_guests
 from qlop.guests.ownership.marks import config_of
 from qlop.guests.preconditions.readiness import is_uncertain
 from qlop.guests.removal import waiting_for_deletion
@@ -167,7 +168,7 @@ def _disruption_fuse(
     later = (_removed_later(builder) | builder.possibly_disrupted) - in_plan
     later |= _changed_later(builder, in_plan | later) if disrupted else set()
     is_only_care = in_plan <= builder.cared_for.keys() and not _on_objects(builder, losses)
-    unseen = 0 if is_only_care else len(later) + len(builder.ownership.unread)
+    unseen = 0 if is_only_care else len(later) + len(offline_guests.exposed(builder, in_plan))
     owned = len(builder.ownership.owned)
     fuse = builder.source.desired.cluster.policy.fuse
     exceeded = _exceeded_limit(fuse, disrupted, owned=owned, unseen=unseen)
