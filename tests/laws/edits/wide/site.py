@@ -62,7 +62,7 @@ class Site:
     async def begin(self) -> None:
         """Let qlop create the guests. Their applications work only with two cores."""
         for _ in range(10):
-            await self.run_for(30)
+            await self.run_for(40)  # With the last pause, PVE's scheduler has seen the jobs.
             found = self.world.guests.values()
             names = {one.config.get("name") or one.config["hostname"]: one for one in found}
             if all(name in names and names[name].is_running for name in cluster.NAMES):

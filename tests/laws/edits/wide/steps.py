@@ -39,9 +39,11 @@ async def good(site: Site, name: str) -> None:
 
 
 async def keep(site: Site, words: str) -> None:
+    """Commit a retention. A shorter one needs an approval, unless no backup exists yet."""
     name, number = words.split()
     _commit(site, name, f"set backup.keep.last {number}")
-    site.truth.keep[name] = max(site.truth.keep[name], int(number))
+    if int(number) > site.truth.keep[name] or not site.truth.backups(name):
+        _accept_retention(site, name)
 
 
 async def trip(site: Site, _: str) -> None:

@@ -41,7 +41,7 @@ class Truth:
     vmids: dict[str, int] = field(default_factory=dict)
     stops: dict[str, Stop] = field(default_factory=dict)
     keep: dict[str, int] = field(default_factory=dict)
-    """How many backups people may expect. Only an approval or a confirmation lowers it."""
+    """How many backups people may expect. An older state of qlop does not lower it."""
     failing: set[str] = field(default_factory=set)
     """The guests whose application fails, or has failed or crashed when they last ran."""
     may_roll_back: set[str] = field(default_factory=set)
