@@ -315,3 +315,12 @@ def test_action_that_ended_during_the_observation_was_not_undone() -> None:
     assert held.message == (
         "The attempt to add file pve1/a.qcow2 has just ended. qlop is reading the result."
     )
+
+
+def test_each_unsent_action_of_a_guest_keeps_its_own_wait() -> None:
+    lost = replace(b.finished(Verb.CONFIGURE), outcome=Outcome.SUPERSEDED, error="transient")
+    starts = unsent(2)
+
+    found = fold([*starts[:2], b.intended(Verb.CONFIGURE), lost, *starts[2:]]).unsent
+
+    assert {name: one.count for name, one in found.items()} == {START_ID: 2, lost.action: 1}

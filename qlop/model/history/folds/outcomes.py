@@ -23,7 +23,8 @@ class Outcomes:
 
     def __init__(self) -> None:
         self.failures: dict[ActionId, Failure] = {}
-        self.unsent: dict[SubjectId, tuple[ActionId, Failure]] = {}
+        self.unsent: dict[ActionId, tuple[ActionId, Failure]] = {}
+        self._unsent_of: dict[SubjectId, set[ActionId]] = {}
         self.repetitions: dict[ActionId, Repetition] = {}
         self.tried: dict[ActionId, datetime] = {}
         self._failing: dict[tuple[SubjectId, Verb], set[ActionId]] = {}
@@ -52,12 +53,14 @@ class Outcomes:
             self.repetitions[record.action] = Repetition(count=count, at=record.at)
 
     def _count_unsent(self, subject: SubjectId, record: Finished) -> None:
-        action, before = self.unsent.pop(subject, (None, None))
+        """Count each action by itself, so that two of them do not end each other's wait."""
         if record.outcome is Outcome.SUPERSEDED and record.error:
-            self.unsent[subject] = (
-                record.action,
-                _failure(record, before if action == record.action else None),
-            )
+            _, before = self.unsent.get(record.action, (None, None))
+            self.unsent[record.action] = record.action, _failure(record, before)
+            self._unsent_of.setdefault(subject, set()).add(record.action)
+        else:
+            for action in self._unsent_of.pop(subject, ()):
+                self.unsent.pop(action, None)
 
 
 def _failure(record: Finished, before: Failure | None, revision: str = "") -> Failure:
