@@ -216,7 +216,18 @@ def _step_or_reason(
         return _waiting(unhealthy, f"{being_healed} is being healed first")
     if held := _gate_hold(builder, unhealthy, chosen):
         return _instead_of_restart(builder, unhealthy, held)
-    return _step_hold(builder, unhealthy, chosen) or chosen
+    held = _step_hold(builder, unhealthy, chosen)
+    if held is not None and chosen.step.kind is StepKind.RESTART:
+        return _allowed_reset(builder, unhealthy) or held
+    return held or chosen
+
+
+def _allowed_reset(builder: PlanBuilder, unhealthy: UnhealthyGuest) -> NextStep | None:
+    """Return the reset that may replace a restart. It needs no start, and applies nothing pending."""
+    reset = next_step.next_step(unhealthy.rules, unhealthy.steps, without=StepKind.RESTART)
+    if reset and (_gate_hold(builder, unhealthy, reset) or _step_hold(builder, unhealthy, reset)):
+        return None
+    return reset
 
 
 def _gate_hold(builder: PlanBuilder, unhealthy: UnhealthyGuest, chosen: NextStep) -> Held | None:
@@ -232,10 +243,7 @@ def _instead_of_restart(
 ) -> Held | NextStep:
     """Return the reset of a VM whose next start would fail, else the hold. A reset needs no start."""
     want = unhealthy.want
-    reset = next_step.next_step(unhealthy.rules, unhealthy.steps, without=StepKind.RESTART)
-    if reset and not (
-        _gate_hold(builder, unhealthy, reset) or _step_hold(builder, unhealthy, reset)
-    ):
+    if reset := _allowed_reset(builder, unhealthy):
         return reset
     message = held.message.replace("Not rebooted", "Not restarted", 1)
     held = replace(held, message=f"{_failure(unhealthy)} {message}")

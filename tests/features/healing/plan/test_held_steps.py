@@ -49,3 +49,14 @@ def test_vm_that_could_not_start_is_reset_only_when_it_is_silent():
     held = site.plan().verdicts["web"].verdict
     assert "the start would fail" in held.message
     assert "`qlop restart web --reset`" in held.remedy
+
+
+def test_vm_with_a_pending_change_is_reset_only_when_it_is_silent():
+    site = Site(rules={"web": (rule(RESTART, RESET),)}, silent_s=120)
+    guest = site.guest("web")
+    config = replace(config_of(guest), pending=frozenset({"bios"}))
+    site.changed["web"] = replace(guest, config=Known(config))
+    assert _steps(site) == [("web", ResetGuest)]
+
+    site.silent_s = 119
+    assert "pending changes of bios" in site.plan().verdicts["web"].verdict.message
