@@ -41,7 +41,7 @@ SKEW = timedelta(seconds=5)
 """How much the clock of a node may be behind the clock of qlop."""
 
 SEEN = "the answer was lost, but the change has taken effect"
-_NOT_ARRIVED = "the request did not arrive"
+NOT_ARRIVED = "the request did not arrive"
 
 _REPEATED = "it is unknown whether it was done; repeating it does no harm"
 """The message for an action without a visible effect: the update of a cloud-init drive. PVE creates
@@ -109,7 +109,7 @@ def _settle_call(
     if intended.verb is Verb.WRITE_FILE:
         return Settled(outcome=Outcome.FAILED, message=_FILE_NOT_SEEN)
     is_visible = TRAITS[intended.verb].effect is not Effect.NOTHING
-    return Settled(outcome=Outcome.FAILED, message=_NOT_ARRIVED if is_visible else _REPEATED)
+    return Settled(outcome=Outcome.FAILED, message=NOT_ARRIVED if is_visible else _REPEATED)
 
 
 def _may_have_unlisted_task(intended: Intended, observed: Observed) -> bool:
@@ -141,7 +141,7 @@ def settle_object(
         if node is not None and node.maintenance == (intended.options[HA_MODE] == ENABLE):
             return Settled(outcome=Outcome.SUCCEEDED, message=SEEN)
         is_over = observed.complete and min(now, observed.taken_at) - lost_at >= HA_SETTLE
-        return Settled(outcome=Outcome.FAILED, message=_NOT_ARRIVED) if is_over else None
+        return Settled(outcome=Outcome.FAILED, message=NOT_ARRIVED) if is_over else None
     if subject is not None and subject.kind is SubjectKind.IMAGE:
         return _settle_image(intended, observed, lost_at)
     objects = observed.objects.get(subject.kind) if subject is not None else None
@@ -158,7 +158,7 @@ def settle_object(
         return Settled(outcome=Outcome.SUCCEEDED, message=SEEN)
     if min(now, objects.read_at) - lost_at < SETTLE:
         return None
-    return Settled(outcome=Outcome.FAILED, message=_NOT_ARRIVED)
+    return Settled(outcome=Outcome.FAILED, message=NOT_ARRIVED)
 
 
 def _settle_image(
@@ -191,7 +191,7 @@ def _settle_image(
         if "!" in task.upid
     )
     if (planned_id(volume) in files.value) is not (intended.verb is Verb.ADD):
-        return Settled(outcome=Outcome.FAILED, message=next(iter(errors), _NOT_ARRIVED))
+        return Settled(outcome=Outcome.FAILED, message=next(iter(errors), NOT_ARRIVED))
     if uploads:
         message = "; ".join(["the upload may be incomplete", *errors[-1:]])
         return Settled(outcome=Outcome.FAILED, message=message)

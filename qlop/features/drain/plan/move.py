@@ -18,7 +18,7 @@ from qlop.model.history.records import Intended
 from qlop.model.ids import GuestName, NodeName, ReplicaId
 from qlop.model.observed.migration import MigrationCheck
 from qlop.model.observed.state import Observed, ObservedGuest
-from qlop.model.plan.plan import PlanInput
+from qlop.model.plan.plan import PlanInput, PlannedAction
 from qlop.model.reading import Known
 from qlop.model.verdict import Held, Hold
 
@@ -40,6 +40,8 @@ class Move:
     check: MigrationCheck = field(default_factory=MigrationCheck)
     not_live: str = ""
     """Why a running guest must be shut down before it can move."""
+    start: PlannedAction | None = None
+    """The start of a guest that was shut down for this move. It has passed the gates."""
     is_recovery: bool = False
     """The node of the guest is assumed to have failed."""
     target: NodeName | None = None

@@ -8,7 +8,7 @@ qlop runs is the last one.
 from collections.abc import Iterable, Sequence
 from datetime import timedelta
 
-from qlop.features.drain.plan import ha_mode, homes
+from qlop.features.drain.plan import downtime, ha_mode, homes
 from qlop.features.drain.plan.move import Move, waiting
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.gates import dependency
@@ -35,6 +35,7 @@ def hold_later_moves(builder: PlanBuilder, moves: Sequence[Move]) -> None:
     modes = {NodeName(name.partition("/")[2]) for name in builder.source.history.drains.ha_modes}
     for node in sorted(modes | {move.drain for move in moves}):
         _order(builder, node, [move for move in moves if move.drain == node])
+    downtime.wait_or_start(builder, moves)
     for move in moves:
         verdict = builder.verdicts.get(move.name)
         if (

@@ -2,8 +2,8 @@
 
 from collections.abc import Sequence
 from dataclasses import replace
-from datetime import datetime, timedelta
 
+from qlop.features.drain.plan import downtime
 from qlop.features.drain.plan.move import Move, blocked, waiting
 from qlop.guests import dead_nodes
 from qlop.guests.builder.plan_builder import PlanBuilder
@@ -12,8 +12,7 @@ from qlop.guests.config import device_check
 from qlop.guests.ownership import marks, ownership
 from qlop.guests.ownership.marks import config_of
 from qlop.guests.preconditions import availability
-from qlop.model.action.action import StartGuest
-from qlop.model.action.action_id import action_name, does
+from qlop.model.action.action_id import does
 from qlop.model.action.traits import kept_running
 from qlop.model.action.verb import Verb
 from qlop.model.guest.guest import MigrationMode, Power
@@ -24,9 +23,6 @@ from qlop.model.plan.questions import Questions
 from qlop.model.reading import Known, Unknown
 from qlop.model.text import sentence
 from qlop.model.verdict import Held, Hold, held_in
-
-STAYS_OFF_MAX = timedelta(minutes=2)
-"""How long a guest that was shut down for its move may wait for a read."""
 
 _UNCERTAIN = frozenset(
     {Hold.VERIFYING, Hold.HALF_MADE, Hold.MISSING, Hold.IDENTITY_MISMATCH, Hold.JOURNAL_INCOMPLETE}
@@ -41,6 +37,7 @@ def examine(builder: PlanBuilder, moves: Sequence[Move]) -> None:
     """Hold the moves that are not possible now, and ask PVE about the others."""
     asked = []
     for move in moves:
+        move.start = downtime.replaceable_start(builder, move)
         move.held = _state_hold(builder, move) or _plan_hold(builder, move)
         if move.held is not None:
             continue
@@ -128,7 +125,7 @@ def _plan_hold(builder: PlanBuilder, move: Move) -> Held | None:
     """Return what qlop has to finish with a guest before it moves."""
     guest, have = move.guest, config_of(move.guest)
     is_changed = any(chain[0].action.vmid == guest.vmid for chain in builder.actions.values())
-    if is_changed and _stopped_to_move_at(builder, move) is None:
+    if is_changed and move.start is None:
         return waiting("qlop makes other changes to the guest first.")
     if not move.is_managed:
         return None
@@ -152,30 +149,6 @@ def _plan_hold(builder: PlanBuilder, move: Move) -> Held | None:
             f"The guest moves afterwards. For details: `qlop explain {move.name}`.",
         )
     return None
-
-
-def stays_off(builder: PlanBuilder, move: Move, held: Held) -> bool:
-    """Return whether a guest that was shut down for its move waits for ``cluster_hold``.
-
-    Each migration makes qlop read its guest again. A start during that read would waste the
-    shutdown and its approval. If a read fails or takes long, the guest is started where it is.
-    """
-    at = _stopped_to_move_at(builder, move)
-    is_being_read = held.reason is Hold.CONFIG_UNREAD and not builder.ownership.unreadable
-    return is_being_read and at is not None and abs(builder.source.now - at) < STAYS_OFF_MAX
-
-
-def _stopped_to_move_at(builder: PlanBuilder, move: Move) -> datetime | None:
-    """Return when qlop shut down a guest that should run, None if it has tried anything since."""
-    chain = builder.actions.get(move.name, ())
-    if len(chain) != 1 or not isinstance(chain[0].action, StartGuest):
-        return None
-    history = builder.source.history
-    tried = [(at, action_name(action)) for action, at in history.tried.items()]
-    last = max(((at, one.word) for at, one in tried if one.subject == move.name), default=None)
-    is_unsent = any(action_name(action).subject == move.name for action in history.unsent)
-    is_stopped = last is not None and last[1] == Verb.SHUTDOWN.value and not is_unsent
-    return last[0] if last is not None and is_stopped else None
 
 
 def _hardware_hold(builder: PlanBuilder, move: Move) -> Held | None:

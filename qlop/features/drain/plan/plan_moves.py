@@ -44,8 +44,6 @@ def plan_moves(builder: PlanBuilder) -> list[Move]:
     obstacles.examine(builder, moves)
     held = obstacles.cluster_hold(builder)
     for move in moves:
-        if held is not None and move.held is None and obstacles.stays_off(builder, move, held):
-            builder.hold(move.name, held)
         move.held = move.held or held
     _choose_targets(
         builder, [move for move in moves if move.held is None and _needs_target(builder, move)]
@@ -133,8 +131,6 @@ def _plan(builder: PlanBuilder, move: Move, target: NodeName) -> None:
         return
     paused = builder.backoff_hold(action_id(proposal.steps[0].action))
     move.is_planned = True
-    if paused is not None and move.name in builder.actions:
-        return  # Its start stays in the plan: the guest is not down for a backoff.
     if (verdict := builder.verdicts.get(move.name)) is not None:
         proposal = replace(proposal, warnings=verdict.warnings)
     builder.add_actions(move.name, move.guest.vmid, move.replica, proposal)

@@ -42,7 +42,8 @@ def test_only_a_failed_read_blocks_a_drain(config, state):
         pytest.param(ours().config, 0, ("migrate",), id="all-read"),
         pytest.param(CHANGED, 0, (), id="being-read"),
         pytest.param(CHANGED, 5, ("start",), id="being-read-for-long"),
-        pytest.param(Unknown("403"), 0, ("start",), id="unreadable"),
+        pytest.param(Unknown("403"), 0, (), id="unreadable"),
+        pytest.param(Unknown("403"), 2, ("start",), id="unreadable-for-long"),
     ],
 )
 def test_vm_that_was_shut_down_for_its_move_waits_a_moment_for_a_read(config, minutes, verbs):

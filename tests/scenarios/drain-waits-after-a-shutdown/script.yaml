@@ -1,0 +1,10 @@
+base: web
+script:
+  - {at: 5, hand: POST /nodes/pve1/qemu/10000/snapshot snapname=before}
+  - {at: 20, order: drain pve1 1m}
+  - {at: 60, order: approve web 1h}
+  - {at: 62, sim: "fault 595 route='GET */migrate'"}
+  - {at: 62, sim: "fault 595 route='POST */migrate'"}
+  - {at: 80, sim: "fault 5xx status=502 route='POST */migrate'"}
+until: 400
+expect: {ready: 1, sent: {"*/shutdown": 1, "POST /nodes/pve1/*/start": 0}}
