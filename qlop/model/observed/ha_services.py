@@ -22,6 +22,8 @@ class HaServices:
     """The nodes that have not reported for longer than a recovery takes."""
     counts_guests: bool = field(default=True, repr=False)
     """The scheduler is ``basic``. The others look at the load of the nodes."""
+    has_rebalance_option: bool = field(default=False, repr=False)
+    """Resources have the option ``auto-rebalance``. The version of PVE does not tell this."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -25,7 +25,11 @@ def parse_job(row: Row) -> ObservedObject | None:
 def parse_resource(row: Row) -> ObservedObject:
     """Return an HA resource."""
     found = _object(
-        SubjectKind.HA_RESOURCE, row, "sid", "state group max_restart max_relocate", ""
+        SubjectKind.HA_RESOURCE,
+        row,
+        "sid",
+        "state group max_restart max_relocate auto-rebalance",
+        "",
     )
     defaults = {"state": "started", "max_restart": "1", "max_relocate": "1"}
     return ObservedObject(subject=found.subject, options={**defaults, **found.options})
@@ -76,6 +80,8 @@ def parse_ha_services(payload: Json) -> HaServices:
             NodeName(text(row, "node")) for row in silent if row.get("type") == "lrm"
         ),
         counts_guests=not any(" load CRS" in text(row, "status") for row in rows),
+        # The GUI reads it from these rows too (www/manager6/ha/StatusView.js).
+        has_rebalance_option=any("auto-rebalance" in row for row in rows_of(payload)),
         is_armed=all(row.get("armed-state") in (None, "armed", "standby") for row in rows),
         has_manager=any(row.get("type") == "master" for row in working),
         working=frozenset(

@@ -8,6 +8,7 @@
 4. The rule is added, or gets the nodes with a new copy.
 5. The resource gets the state that the guest has. qlop does not write this state again.
 6. Jobs that are no longer needed are removed.
+7. A container leaves the balancer of PVE, which would restart it without an approval.
 """
 
 from datetime import timedelta
@@ -25,7 +26,7 @@ from qlop.model.action.verb import Verb
 from qlop.model.cluster_object import COMMENT, ObservedObject, without_mark
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.features.survive import MINUTE, Ha, Survival
-from qlop.model.guest.guest import Power
+from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.ids import NodeName
 from qlop.model.observed import ha_objects
 from qlop.model.observed.replication import FIRST_COPY_PERIOD
@@ -166,6 +167,7 @@ class GuestProtection:
             or self._adopt_jobs()
             or self._missing_copy()
             or obstacles.too_short(wanted, self._needs)
+            or self._leave_balancer()
         )
         others = ", ".join(
             sorted(self._nodes - {self._guest.node} if wanted.ha else self._targets)
@@ -293,6 +295,20 @@ class GuestProtection:
             remedy="To give the guest back to PVE HA, run on a node: `ha-manager set"
             f" {resource.subject.name} --state {state_wanted}`.{after}",
         )
+
+    def _leave_balancer(self) -> Held | None:
+        """Set ``auto-rebalance=0``. This is a write of its own, because an older node refuses it."""
+        resource, services = self._have.resource, self._builder.source.observed.ha_services
+        if (
+            self._guest.kind is not GuestKind.CONTAINER
+            or self._wanted.ha is None
+            or resource is None
+            or resource.options.get("auto-rebalance") == "0"
+            or not (isinstance(services, Known) and services.value.has_rebalance_option)
+        ):
+            return None
+        reason = "the balancer of PVE would restart the container to move it"
+        return self._send(writes.edit(resource, {"auto-rebalance": "0"}, reason))
 
     def _why_power_may_change(self) -> Held | None:
         """Return a hold while the power of the guest may be about to change."""
