@@ -6,7 +6,7 @@ A copied comment on another object does not count.
 
 import re
 from collections.abc import Collection, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import datetime
 
 from qlop.model.finding import Origin
@@ -81,6 +81,15 @@ class ObservedObjects:
     found: Reading[Mapping[ObjectId, ObservedObject]]
     lacking: str = ""
     """The privilege that the token lacks to change them, empty if it may."""
+    may_allocate: Mapping[str, bool] = field(default_factory=dict, repr=False)
+    """Whether the token has ``Datastore.Allocate``, by storage. The empty name is for all others."""
+
+    def lacking_for(self, storage: str) -> str:
+        """Return the privilege that the token lacks for backup jobs on a storage, or empty text."""
+        if self.may_allocate.get(storage, self.may_allocate.get("", True)):
+            return self.lacking
+        needed = f"Datastore.Allocate on /storage/{storage}"
+        return needed if needed.startswith(self.lacking) else f"{self.lacking} and {needed}"
 
 
 def is_ours(found: ObservedObject, clusters: Collection[ClusterName]) -> bool:

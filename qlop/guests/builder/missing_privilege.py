@@ -64,12 +64,16 @@ def grant(path: str, privilege: str, caller: str) -> str:
     user = caller.partition("!")[0]
     grantees = f"--users {user}" + (f" --tokens '{caller}'" if caller != user else "")
     role_path, role = privileges.role_on(path)
+    inherited = "QlopCluster"
+    if privilege == "Datastore.Allocate" and path.startswith("/storage/"):
+        # It allows deleting each file, so it is granted only on the storage that needs it.
+        inherited, role_path, role = role, path, "QlopBackups"
     if not role:
         role = f"Qlop{privilege.replace('.', '')}"
     is_new = all(
         grant.role != role for grant in privileges.grants_of([Feature.GUESTS, Feature.READ])
     )
-    roles = f"QlopCluster,{role}" if is_new and role_path != "/" else role
+    roles = f"{inherited},{role}" if is_new and role_path != "/" else role
     return (
         f"Grant the user and the token {privilege} on {role_path}. As root on any node: `"
         + (f"pveum role add {role} 2>/dev/null; " if is_new else "")

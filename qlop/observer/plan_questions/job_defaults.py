@@ -48,7 +48,7 @@ class JobDefaultsReader:
         if is_fresh and asked_for == self._asked_for:
             return
         self._asked_for = asked_for
-        places = sorted({*_places(listing, declared if listing.lacking else (), overview)})
+        places = sorted({*_places(listing, [*filter(listing.lacking_for, declared)], overview)})
         if is_fresh and places == [*self.found]:
             return
         calls = (read_calls.backup_defaults(node, storage) for node, storage in places)

@@ -90,3 +90,13 @@ def missing_to_change(kind: SubjectKind, rights: Mapping[str, frozenset[str]]) -
         ):
             return f"{privilege} on {path}"
     return ""
+
+
+def may_allocate(rights: Mapping[str, Mapping[str, bool]]) -> Mapping[str, bool]:
+    """Return ``ObservedObjects.may_allocate``. ``rights`` say whether each privilege propagates."""
+    privilege, above = "Datastore.Allocate", rights.get("/storage", rights.get("/", {}))
+    return {"": above.get(privilege, False)} | {
+        path.removeprefix("/storage/"): privilege in given
+        for path, given in rights.items()
+        if path.startswith("/storage/")
+    }

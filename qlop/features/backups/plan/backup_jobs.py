@@ -16,11 +16,13 @@ from qlop.guests.builder.plan_facts import PlanFacts, once_per_plan
 from qlop.guests.data.backup_jobs import jobs_by_guest, known_jobs, own_jobs
 from qlop.guests.data.disk_data import DiskData
 from qlop.model import backup_job
+from qlop.model.action.action_id import action_name
 from qlop.model.archives import Archives, PruneRequest, is_made_by_qlop, is_prune_refusal
 from qlop.model.cluster_object import DesiredObject, ObservedObject, ObservedObjects, is_ours
 from qlop.model.desired.state import DesiredService, declared_job
 from qlop.model.features.backups import BackupPolicy
 from qlop.model.ids import ObjectId, ServiceName, StorageId, VmId
+from qlop.model.plan.plan import Plan
 from qlop.model.plan.questions import Questions
 from qlop.model.reading import Known, Reading, Unknown
 from qlop.model.retention import Kept, Retention, RetentionApproved, RetentionPolicy
@@ -58,7 +60,7 @@ def wanted_jobs(builder: PlanBuilder) -> dict[ObjectId, DesiredObject]:
     for service in sorted(services, key=lambda service: service.name):
         job = backup_job.job_of(service.name)
         have = _job(listing, job.object_id)
-        if have is None and is_without_jobs(listing):
+        if have is None and lacking(builder, service.backup):
             continue  # Then qlop makes each backup itself.
         vmids = job_guests.in_use(builder, service, have)
         declared = declared_job(service, builder.source.desired.cluster.name, vmids)
@@ -67,18 +69,52 @@ def wanted_jobs(builder: PlanBuilder) -> dict[ObjectId, DesiredObject]:
     return found
 
 
-def is_without_jobs(listing: ObservedObjects | None) -> bool:
-    """Return whether the token may not change backup jobs."""
-    return listing is not None and bool(listing.lacking)
-
-
-def is_made_by_qlop_itself(builder: PlanBuilder, service: DesiredService, vmid: VmId) -> bool:
-    """Return whether qlop makes the backups of a guest, because no job does and it can't add one."""
+def lacking(builder: PlanBuilder, policy: BackupPolicy | None) -> str:
+    """Return the privilege that the token lacks for the job of these backups, or empty text."""
     listing = builder.source.observed.objects.get(SubjectKind.BACKUP_JOB)
-    if service.backup is None or listing is None or not isinstance(listing.found, Known):
+    return listing.lacking_for(policy.storage) if listing and policy else ""
+
+
+def is_made_by_qlop_itself(
+    builder: PlanBuilder, service: DesiredService, vmid: VmId, plan: Plan | None = None
+) -> bool:
+    """Return whether qlop makes the backups of a guest, because the job of its service does not.
+
+    qlop waits only for the first attempt to write the job. A ``plan`` replaces the verdicts of ``builder``.
+    """
+    listing = builder.source.observed.objects.get(SubjectKind.BACKUP_JOB)
+    name, policy = backup_job.job_of(service.name).object_id, service.backup
+    if policy is None or listing is None or _saves(builder, _job(listing, name), policy, vmid):
         return False
-    job = listing.found.value.get(backup_job.job_of(service.name).object_id)
-    return is_without_jobs(listing) and not backup_job.backs_up(job, vmid)
+    if lacking(builder, policy):
+        return True
+    if not isinstance(listing.found, Known) or why_not_as_declared(builder, service):
+        return False  # The job may exist, or nobody can make these backups. Its hold says so.
+    found = (plan or builder).object_verdicts.get(name)
+    held = found.verdict if found is not None else None
+    is_held = isinstance(held, Held) and held.reason is not Hold.IN_FLIGHT
+    return is_held or name in tried_in_vain(builder)
+
+
+def _saves(
+    builder: PlanBuilder, job: ObservedObject | None, policy: BackupPolicy, vmid: VmId
+) -> bool:
+    """Return whether a job has a guest, runs on its node, and has a storage there."""
+    if job is None or not backup_job.backs_up(job, vmid):
+        return False
+    guest, jobs = builder.source.observed.guests.get(vmid), known_jobs(builder)
+    if guest is None or not isinstance(jobs, Known):
+        return True
+    if job.options.get(backup_job.STORAGE) == policy.storage:
+        return job.options.get(backup_job.NODE, guest.node) == guest.node
+    return any(one.job.found == job for one in jobs.value.covering(vmid, guest.node, guest.pool))
+
+
+@once_per_plan
+def tried_in_vain(facts: PlanFacts) -> frozenset[str]:
+    """Return the subjects with an action that has failed, or that could not be sent."""
+    history = facts.source.history
+    return frozenset(action_name(one).subject for one in (*history.failures, *history.unsent))
 
 
 def _job(listing: ObservedObjects | None, name: ObjectId) -> ObservedObject | None:
@@ -162,7 +198,7 @@ def next_step(
         return _folder_hold(service.name, old[backup_job.DUMPDIR], service.backup.storage)
     if not vmids:  # PVE does not accept a job without guests.
         return NextStep(options=_differing({backup_job.ENABLED: "0"}, old))
-    options = _compared(builder, options, old)
+    options = _compared(builder, service, options, old)
     keep_all = replace(wanted, keep=Retention())
     refusal = prune_hold(builder, service.backup)
     if refusal is not None and (
@@ -188,14 +224,16 @@ def next_step(
 
 
 def _compared(
-    builder: PlanBuilder, declared: Mapping[str, str], old: Mapping[str, str]
+    builder: PlanBuilder,
+    service: DesiredService,
+    declared: Mapping[str, str],
+    old: Mapping[str, str],
 ) -> Mapping[str, str]:
     """Return the options that a job must have. An empty one is deleted."""
     options = {**declared, **{key: "" for key in backup_job.UNWANTED if key in old}}
     if old.get(backup_job.REMOVE) == "0":  # PVE refuses a backup above the limit then.
         options[backup_job.REMOVE] = ""
-    listing = builder.source.observed.objects[SubjectKind.BACKUP_JOB]
-    if backup_job.LOCK_WAIT in old or is_without_jobs(listing):
+    if backup_job.LOCK_WAIT in old or lacking(builder, service.backup):
         options.pop(backup_job.LOCK_WAIT, None)
     return options
 

@@ -73,7 +73,9 @@ def request(
         builder.add_object_action(planned)
 
 
-def own_mode(builder: PlanBuilder, service: DesiredService, policy: BackupPolicy) -> BackupMode:
+def own_mode(
+    builder: PlanBuilder, service: DesiredService, policy: BackupPolicy, *, may_ask: bool
+) -> BackupMode:
     """Return the mode of the backups that qlop makes itself, or ask for that of the manifest.
 
     No job stores the mode. So its approval counts until it is revoked.
@@ -85,7 +87,8 @@ def own_mode(builder: PlanBuilder, service: DesiredService, policy: BackupPolicy
     given, now = builder.source.orders.approvals.get(key), builder.source.now
     if given is not None and (given.since or now) <= now:
         return policy.mode
-    request(builder, service, options, None)
+    if may_ask:  # Otherwise the question would replace the next attempt to write the job.
+        request(builder, service, options, None)
     return BackupMode.SNAPSHOT
 
 

@@ -1,4 +1,4 @@
-"""Make the backups of a guest, and delete old ones, where PVE's jobs are not possible.
+"""Make the backups of a guest, and delete old ones, while no job of PVE does.
 
 If a job has missed a guest, only that backup is made.
 
@@ -69,7 +69,9 @@ def plan_backups(
         return Proposal(held=held)  # `qlop backups` shows storages that do not answer.
     now, retentions = builder.source.cluster_now, builder.source.history.retentions
     approved = approved_policy(retentions, Kept.BACKUP.of(guest.vmid), policy.retention)
-    mode = backup_mode.own_mode(builder, service, policy)
+    mode = backup_mode.own_mode(
+        builder, service, policy, may_ask=bool(backup_jobs.lacking(builder, policy))
+    )
     policy = replace(policy, mode=mode, schedule=approved.follow(policy.schedule))
     following = schedule_times.next_due(policy.schedule, now)
     if following is not None:
@@ -171,10 +173,12 @@ def _nodes_backing_up(facts: PlanFacts) -> frozenset[NodeName]:
     return frozenset(one.node for one in tasks if one.verb == "vzdump" and not one.exit_status)
 
 
-def keeping_older(builder: PlanBuilder) -> OlderBackups:
+def keeping_older(builder: PlanBuilder, storage: str = "") -> OlderBackups:
     """Return how a backup outside of the schedule keeps all older backups, with this token."""
     listing = builder.source.observed.objects.get(SubjectKind.BACKUP_JOB)
-    may_keep = listing is not None and not listing.lacking
+    may_keep = listing is not None and not (
+        listing.lacking_for(storage) if storage else listing.lacking
+    )
     return OlderBackups.KEEP if may_keep else OlderBackups.KEEP_OR_FAIL
 
 
@@ -195,13 +199,14 @@ def _backup(  # noqa: PLR0917 - the parameters of every rule, and two more
         reason = f"its backup can't be restored: {archives.no_key_text(lost.storage, lost.key)}"
     elif is_missed:
         reason = f"the backup job of PVE has missed the guest at {at}"
+    older = keeping_older(builder, policy.storage)
     action = BackUpGuest(
         **on_guest(want.name, guest),
         storage=policy.storage,
         mode=policy.mode,
         notes=archives.notes_template(builder.source.desired.cluster.name),
         due=run,
-        older=keeping_older(builder) if is_missed else OlderBackups.BY_STORAGE,
+        older=older if is_missed or older is OlderBackups.KEEP else OlderBackups.BY_STORAGE,
     )
     step = ProposedAction(
         action=action,

@@ -137,7 +137,8 @@ def _retentions(
         is_foreign = is_here and not is_ours(one.job.found, builder.cluster_names)
         if is_foreign and (is_online or not is_unknown):
             yield one.job, one.keep
-    if not is_job and is_online and (policy.storage, guest.node) in observed.storages:
+    is_by_storage = not is_job and backup_jobs.lacking(builder, policy)
+    if is_by_storage and is_online and (policy.storage, guest.node) in observed.storages:
         defaults = observed.job_defaults.get((guest.node, policy.storage), NOT_READ)
         if isinstance(defaults, Unknown):
             yield None, defaults

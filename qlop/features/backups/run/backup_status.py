@@ -37,7 +37,7 @@ from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.reading import Known, Unknown
 from qlop.model.text import after_colon
 from qlop.model.units import rounded_size
-from qlop.model.verdict import STOPS_ROUTINE_CARE, Hold, held_in
+from qlop.model.verdict import STOPS_ROUTINE_CARE, Converged, Hold, held_in
 from qlop.text.duration import age_text
 
 COMPARED_MAX = 7
@@ -116,7 +116,9 @@ def _status(
     vmid = verdict.vmid if verdict is not None and not is_missing else None
     guest = source.observed.guests.get(vmid) if vmid is not None else None
     policy, found = service.backup, _find(builder, want, judged)
-    is_own = guest is not None and backup_jobs.is_made_by_qlop_itself(builder, service, guest.vmid)
+    is_own = guest is not None and backup_jobs.is_made_by_qlop_itself(
+        builder, service, guest.vmid, plan
+    )
     former = next((one.vmid for one in found.usable[-1:] if guest and one.vmid != vmid), None)
     keys = sorted(
         {MissingKey(storage=one.storage, fingerprint=one.key) for one in locked_out(found.backups)}
@@ -132,7 +134,7 @@ def _status(
         state, message = _judge(policy, found, usual, source.cluster_now, cause)
     newest = found.usable[-1] if found.usable else None
     if state is BackupState.GOOD and newest is not None:
-        state, message = _objection(source, plan, want, newest) or (state, message)
+        state, message = _objection(builder, plan, want, newest) or (state, message)
     state, message = _with_keys(state, message, keys)
     if others is not None:
         state, message = _with_other_jobs(state, message, others)
@@ -277,9 +279,10 @@ def _judge(
 
 
 def _objection(
-    source: PlanInput, plan: Plan, want: DesiredGuest, newest: Archive
+    builder: PlanBuilder, plan: Plan, want: DesiredGuest, newest: Archive
 ) -> tuple[BackupState, str] | None:
     """Return why a recent backup is not good: it can't be restored, or its job is held."""
+    source = builder.source
     tests = source.history.restore_tests.get(want.replica, ())
     ended = {one.backup: one for one in tests if one.result is not TestResult.NOT_VERIFIED}
     test = ended.get(newest.volume)
@@ -293,8 +296,10 @@ def _objection(
     ):
         return BackupState.UNKNOWN, f"storage {newest.storage} does not answer"
     job = plan.object_verdicts.get(job_of(want.service).object_id)
-    held = held_in(job.verdict) if job is not None else None
-    if job is None or held is None or held.reason in _PASSING:
+    if job is None or isinstance(job.verdict, Converged):
+        return None
+    held, is_retry = held_in(job.verdict), job.subject in backup_jobs.tried_in_vain(builder)
+    if not is_retry and (held is None or held.reason in _PASSING):
         return None
     return BackupState.HELD, (
         f"its job does not match the manifest yet; see `qlop explain {job.subject}`"

@@ -157,7 +157,7 @@ def _plan_job(
         else:
             builder.set_object_verdict(name, step)
         return
-    if step.options and lacking:
+    if step.options and (lacking := backup_jobs.lacking(builder, service.backup)):
         builder.set_object_verdict(name, _no_rights(want, step.options, lacking))
     elif step.affected and have is not None and service.backup is not None:
         edit = _planned(builder, EditObject(about=want.subject, options=step.options), "", have)

@@ -48,26 +48,33 @@ class ObjectReader:
         due = sorted(wanted.keys() - kept.keys(), key=lambda kind: kind.value)
         if due:
             given = await api_reads.ask(
-                self._api, read_calls.permissions(), parse.parse_permissions, TIMEOUT_S
+                self._api, read_calls.permissions(), parse.parse_propagation, TIMEOUT_S
             )
             for kind in due:
-                kept[kind] = ObservedObjects(
-                    read_at=now,
-                    found=await self._read(kind, given),
-                    lacking=parse_objects.missing_to_change(kind, given.value)
-                    if isinstance(given, Known)
-                    else "",
-                )
+                kept[kind] = await self._read(now, kind, given)
         if kept != self.found:
             self.found = kept
 
     async def _read(
-        self, kind: SubjectKind, given: Known[Mapping[str, frozenset[str]]] | Unknown
-    ) -> Known[Mapping[ObjectId, ObservedObject]] | Unknown:
+        self,
+        now: datetime,
+        kind: SubjectKind,
+        given: Known[Mapping[str, Mapping[str, bool]]] | Unknown,
+    ) -> ObservedObjects:
         if isinstance(given, Unknown):
-            return given
-        lacking = parse_objects.missing_privilege(kind, given.value)
-        if lacking:
+            return ObservedObjects(read_at=now, found=given)
+        rights = {path: frozenset(names) for path, names in given.value.items()}
+        return ObservedObjects(
+            read_at=now,
+            found=await self._list(kind, rights),
+            lacking=parse_objects.missing_to_change(kind, rights),
+            may_allocate=parse_objects.may_allocate(given.value),
+        )
+
+    async def _list(
+        self, kind: SubjectKind, rights: Mapping[str, frozenset[str]]
+    ) -> Known[Mapping[ObjectId, ObservedObject]] | Unknown:
+        if lacking := parse_objects.missing_privilege(kind, rights):
             return Unknown(f"the token lacks {lacking}")
         call, parse_answer = objects.listing(kind), partial(parse_objects.parse_objects, kind)
         return await api_reads.ask(self._api, call, parse_answer, TIMEOUT_S)

@@ -7,7 +7,7 @@ import pytest
 
 from qlop.features.backups.plan import routine_copies
 from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.model.action.action import BackUpGuest, DeleteBackup
+from qlop.model.action.action import AddObject, BackUpGuest, DeleteBackup, OlderBackups
 from qlop.model.action.action_id import action_id
 from qlop.model.archives import Archive
 from qlop.model.features.backups import BackupMode
@@ -159,3 +159,21 @@ def test_due_backup_does_not_wait_for_the_list_of_backups() -> None:
 
     assert planning.verbs(plan_of(plan_input)) == ("back-up",)
     assert planning.verbs(plan_of(replace(plan_input, history=done))) == ()
+
+
+@pytest.mark.parametrize("minutes", [0, 10])
+def test_backups_go_on_while_pve_refuses_the_job(minutes):
+    stopping = source(policy=replace(DAILY, mode=BackupMode.STOP))
+    (job,) = plan_of(stopping).actions
+    message = "Permission check failed (/storage/nas, Datastore.Allocate)"
+    at = b.NOW - timedelta(minutes=minutes)
+    failures = {job.id: Failure(count=1, at=at, error="denied", message=message)}
+
+    plan = plan_of(replace(stopping, history=replace(stopping.history, failures=failures)))
+
+    (backup,) = plan.on_guests
+    assert (backup.action.mode, backup.action.older) == (BackupMode.SNAPSHOT, OlderBackups.KEEP)
+    if minutes:
+        assert [type(one.action) for one in plan.on_objects] == [AddObject]
+    else:
+        assert "modify /storage/nas " in plan.object_verdicts[job.action.subject].verdict.remedy
