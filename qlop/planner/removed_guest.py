@@ -19,8 +19,9 @@ from qlop.guests.ownership.marks import config_of
 from qlop.guests.ownership.ownership import needs_hardware_id
 from qlop.guests.preconditions import availability, in_flight
 from qlop.guests.removal import backup_check, waiting_for_deletion
-from qlop.guests.replacement import predecessor
+from qlop.guests.replacement import handover, predecessor
 from qlop.model.action.action import DestroyGuest, StartGuest
+from qlop.model.action.action_id import action_id
 from qlop.model.desired.site_policy import BackupNeed, Prune
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Power
@@ -146,9 +147,11 @@ def _next_step(builder: PlanBuilder, orphan: _Orphan) -> Proposal | _Deletion:
     """Return the next action for an orphaned guest, why there is none, or its deletion."""
     undelete = builder.orders.undeleted.get(orphan.replica)
     if undelete is not None:
-        return _undeleted(orphan, undelete)
+        return _undeleted(builder, orphan, undelete)
     pruning = builder.source.desired.cluster.policy.prune
     mode, is_stopped = pruning.mode_of(orphan.replica[0]), orphan.guest.power is Power.STOPPED
+    if mode is not Prune.NEVER and is_stopped and (write := _stop_booting(builder, orphan)):
+        return Proposal(steps=(write,))
     if mode is Prune.NEVER or (mode is Prune.STOP and is_stopped):
         return _retired(orphan) if pruning.keeps(orphan.replica[0]) else _undecided(orphan)
     if orphan.is_protected:
@@ -167,6 +170,23 @@ def _next_step(builder: PlanBuilder, orphan: _Orphan) -> Proposal | _Deletion:
         held = removal_delay_hold(builder, orphan.replica)
         return Proposal(held=held) if held else Proposal(steps=(_shutdown(orphan),))
     return _deletion(builder, orphan)
+
+
+def _stop_booting(builder: PlanBuilder, orphan: _Orphan) -> ProposedAction | None:
+    """Return the write that turns ``onboot`` off, if it is due. Another guest may get the address.
+
+    A failed write delays no last backup. A write after the tombstone would restart the grace period.
+    """
+    write = handover.stop_booting(orphan.name, orphan.guest) if orphan.may_start else None
+    if (
+        write is None
+        or builder.ownership.unread
+        or waiting_for_deletion.valid_tombstone(builder, orphan.replica, orphan.guest, orphan.have)
+        or removal_delay_hold(builder, orphan.replica)
+        or builder.backoff_hold(action_id(write.action))
+    ):
+        return None
+    return write
 
 
 def _deletion(builder: PlanBuilder, orphan: _Orphan) -> Proposal | _Deletion:
@@ -224,7 +244,7 @@ def _destroy(builder: PlanBuilder, deletion: _Deletion) -> None:
     builder.add_actions(orphan.name, guest.vmid, orphan.replica, Proposal(steps=(step,)))
 
 
-def _undeleted(orphan: _Orphan, order: Undelete) -> Proposal:
+def _undeleted(builder: PlanBuilder, orphan: _Orphan, order: Undelete) -> Proposal:
     """Return the start of a guest whose deletion a person cancelled, or why it is kept."""
     guest = orphan.guest
     if guest.power is Power.STOPPED and orphan.may_start:
@@ -235,6 +255,8 @@ def _undeleted(orphan: _Orphan, order: Undelete) -> Proposal:
             precondition=precondition_of(orphan.have, guest.power),
         )
         return Proposal(steps=(start,))
+    if orphan.may_start and (write := handover.boot_again(builder, orphan.name, guest)):
+        return Proposal(steps=(write,))
     return Proposal(
         held=Held(
             reason=Hold.ORPHANED,

@@ -6,12 +6,14 @@ from datetime import datetime, timedelta
 
 import pytest
 
+from qlop.guests.ownership.marks import config_of, mark_of
 from qlop.model.action.action import DestroyGuest, ShutdownGuest, StartGuest
 from qlop.model.action.verb import Verb
 from qlop.model.archives import Verification
 from qlop.model.desired.site_policy import BackupNeed, Policy, Prune, Pruning
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.impact import Impact
+from qlop.model.guest.owner_mark import parse_mark
 from qlop.model.history.records import JournalRecord, TombstoneCleared
 from qlop.model.ids import GuestName, NodeName, VmId
 from qlop.model.observed.state import Observed, ObservedBackup, ObservedGuest
@@ -607,3 +609,17 @@ def test_guest_of_a_service_that_is_never_pruned_is_not_destroyed() -> None:
 
     assert plan.on_guests == ()
     assert planning.held(plan, NAME).reason is Hold.ORPHANED
+
+
+@pytest.mark.parametrize("prune", [Prune.STOP, Prune.DESTROY])
+def test_retired_guest_does_not_start_with_its_node_until_it_returns(prune):
+    have = config_of(OFF)
+    booting = replace(OFF, config=Known(replace(have, options={**have.options, "onboot": "1"})))
+    assert not planned(Prune.NEVER, booting).actions
+
+    (off,) = planning.actions(planned(prune, booting))
+    retired = replace(OFF, config=Known(replace(have, mark=parse_mark(off.set["description"]))))
+    (on,) = planning.actions(planning.plan_of(b.desired(b.desired_guest()), b.observed(retired)))
+
+    assert (off.set["onboot"], on.set["onboot"]) == ("0", "1")
+    assert parse_mark(on.set["description"]) == mark_of(OFF)

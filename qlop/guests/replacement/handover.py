@@ -62,6 +62,30 @@ def stay_off(want: DesiredGuest, guest: ObservedGuest) -> tuple[ProposedAction, 
     return (_write(want.name, guest, mark, {"onboot": "0"}, reason),)
 
 
+def stop_booting(name: GuestName, guest: ObservedGuest) -> ProposedAction | None:
+    """Return the write that keeps a removed guest from starting with its node. Its mark notes that."""
+    if not _boots(guest):
+        return None
+    reason = "a removed guest must not start with its node"
+    step = _write(name, guest, replace(mark_of(guest), boots=True), {"onboot": "0"}, reason)
+    return replace(step, changes=(change_of("onboot", "1", "0", Impact.NONE),))
+
+
+def boot_again(
+    builder: PlanBuilder, name: GuestName, guest: ObservedGuest, *, boots: bool = True
+) -> ProposedAction | None:
+    """Return the write that undoes ``stop_booting``. After a failure, other steps come first."""
+    mark = mark_of(guest)
+    if not mark.boots or mark.next_build or needs_hardware_id(config_of(guest)):
+        return None
+    options = _onboot(guest, boots=boots)
+    reason = "the guest is in use again" + (", and starts with its node" if options else "")
+    step = _write(name, guest, replace(mark, boots=False), options, reason)
+    if builder.backoff_hold(action_id(step.action)):
+        return None
+    return replace(step, changes=(change_of(OWNER_MARK, "retired", "in use", Impact.NONE),))
+
+
 def cancellation(
     want: DesiredGuest, guest: ObservedGuest, lineage: Lineage, why: str
 ) -> ProposedAction:
@@ -90,6 +114,7 @@ def update_active(
         _return_write(builder, want)
         or _line_write(builder, want, guest)
         or _source_write(builder, want, guest)
+        or boot_again(builder, want.name, guest, boots=want.options.get("onboot") != "0")
     )
 
 

@@ -51,7 +51,7 @@ class OwnerMark:
 
     During a replacement, the old guest has ``next_build``, the source of the new guest,
     ``moved_disks``, the slots whose disks move, and ``boots``, whether the guest started with
-    its node before.
+    its node before. A guest that was removed from the manifests has ``boots`` too.
     """
 
     cluster: ClusterName

@@ -7,4 +7,4 @@ script:
   - {at: 4000, order: confirm-missing all 1h}
 until: converged
 limit: 9000
-expect: {ready: 2, sent: {"*": 2, "POST */shutdown": 1, "DELETE */10001": 1}}
+expect: {ready: 2, sent: {"*": 3, "POST */shutdown": 1, "DELETE */10001": 1}}

@@ -3,4 +3,4 @@ script:
   - {at: 10, sim: fault half route="DELETE *"}
   - {at: 20, delete: web.yaml}
 until: converged
-expect: {ready: 2, sent: {"*": 2, "DELETE *": 1}}
+expect: {ready: 2, sent: {"*": 3, "DELETE *": 1}}

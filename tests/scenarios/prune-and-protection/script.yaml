@@ -4,4 +4,4 @@ script:
   - {at: 20, delete: web.yaml}
   - {at: 200, hand: "PUT /nodes/pve2/qemu/10001/config protection=0"}
 until: converged
-expect: {ready: 2, sent: {"*": 2, "DELETE */10001": 1}}
+expect: {ready: 2, sent: {"*": 3, "DELETE */10001": 1}}

@@ -2,4 +2,4 @@ base: mixed
 script:
   - {at: 20, delete: web.yaml}
 until: 200
-expect: {held: {web: orphaned}, sent: {"*": 1, "POST */shutdown": 1}}
+expect: {held: {web: orphaned}, sent: {"*": 2, "POST */shutdown": 1}}

@@ -4,4 +4,4 @@ script:
   - {at: 120, qlop: kill}
   - {at: 130, qlop: start}
 until: 400
-expect: {held: {web: orphaned}, sent: {"*": 1, "POST */shutdown": 1}}
+expect: {held: {web: orphaned}, sent: {"*": 2, "POST */shutdown": 1}}

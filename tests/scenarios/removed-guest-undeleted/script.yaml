@@ -5,4 +5,4 @@ script:
   - {at: 5000, note: "the manifest is still missing, and the order ends"}
 until: converged
 limit: 9000
-expect: {ready: 2, sent: {"*": 4, "POST */start": 1, "POST */shutdown": 2, "DELETE */10001": 1}}
+expect: {ready: 2, sent: {"*": 7, "POST */start": 1, "POST */shutdown": 2, "DELETE */10001": 1}}

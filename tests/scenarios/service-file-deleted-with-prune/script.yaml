@@ -2,4 +2,4 @@ base: mixed
 script:
   - {at: 20, delete: web.yaml}
 until: converged
-expect: {ready: 2, sent: {"*": 2, "POST */shutdown": 1, "DELETE */10001": 1}}
+expect: {ready: 2, sent: {"*": 3, "POST */shutdown": 1, "DELETE */10001": 1}}
