@@ -41,5 +41,5 @@ def test_restored_journal_undoes_nothing_until_the_printed_command(tmp_path):
             assert world.guests[10_010].config["onboot"] == "0"
             assert fuse["fingerprint"] in site.qlop("status").stdout
 
-            assert site.qlop("approve", fuse["fingerprint"]).code == 0
+            assert site.qlop("approve", fuse["fingerprint"]).returncode == 0
             wait_until(lambda: world.guests[10_010].config["onboot"] == "1", why=daemon.log)
