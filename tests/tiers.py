@@ -20,11 +20,10 @@ SAMPLED, ONE_IN = ("faults/", "laws/"), 8
 """The gate has a sample of the tests in these places. The seed selects it."""
 COSTLY = (
     "accept/", "contract/", "features/", "guides/", "laws/", "moving_in/", "packaging/",
-    "real_guests/",
+    "real_guests/", "e2e/test_dumps", "e2e/test_frozen_database", "e2e/test_killed", "e2e/test_prepare",
+    "page/test_screenshots", "pvesim/broken_rules/",
 )  # fmt: skip
-"""The real tests in these places run databases, guests or installations. The gate has none."""
-LONG_S = 400
-"""Elsewhere, the gate leaves out the real tests that have such a time limit."""
+"""The gate has no real test of these places. They run databases, guests, installations or many kills."""
 
 _ALL_REAL = re.compile(r"^pytestmark = \[?\s*pytest\.mark\.real\b", re.MULTILINE)
 
@@ -51,10 +50,9 @@ def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]):
     """Keep the tests of the tier, after all other selections."""
     tier = config.getoption("tier", None)
-    # The choice comes first, because the time limits get a factor on a busy machine.
-    chosen = {*filter(_is_unit if tier == UNIT else _is_in_gate, items if tier else ())}
     yield
     if tier is not None:
+        chosen = {*filter(_is_unit if tier == UNIT else _is_in_gate, items)}
         config.hook.pytest_deselected(items=[item for item in items if item not in chosen])
         items[:] = [item for item in items if item in chosen]
 
@@ -64,7 +62,7 @@ def _is_in_gate(item: pytest.Item) -> bool:
     if place.startswith(ALWAYS):
         return True
     if _is_real(item):
-        return not place.startswith(COSTLY) and _limit_s(item) < LONG_S
+        return not place.startswith(COSTLY)
     return not place.startswith(SAMPLED) or (_checksum(item) + seed) % ONE_IN == 0
 
 
@@ -83,8 +81,3 @@ def _place(item: pytest.Item) -> str:
 
 def _checksum(item: pytest.Item) -> int:
     return crc32(item.nodeid.encode())
-
-
-def _limit_s(item: pytest.Item) -> float:
-    marker = item.get_closest_marker("timeout")
-    return marker.args[0] if marker else 0

@@ -26,7 +26,7 @@ from qlop.model.plan.plan import ProposedAction
 _NETWORK = re.compile(r"(?:net|ipconfig)\d+")
 _RETRY_WITHIN = timedelta(seconds=30)
 """How long a start waits for the second attempt of a change. One error is often an accident."""
-_MOVE_WITHIN = timedelta(minutes=2)
+STAYS_OFF_MAX = timedelta(minutes=2)
 """How long a guest that qlop has shut down for a move waits for that move."""
 _FINAL_ERRORS = frozenset({"denied", "invalid"})
 
@@ -93,7 +93,7 @@ def waits_briefly(builder: PlanBuilder, name: GuestName) -> bool:
         if failure is not None and failure.count == 1:
             ends.append(failure.at + _RETRY_WITHIN)
         if isinstance(step.action, MigrateGuest) and builder.was_stopped(name):
-            ends.append(builder.shut_down[name] + _MOVE_WITHIN)
+            ends.append(builder.shut_down[name] + STAYS_OFF_MAX)
     if not ends or max(ends) <= builder.source.now:
         return False
     builder.replan_at(max(ends))

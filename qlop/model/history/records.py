@@ -365,7 +365,7 @@ class History:
     reservations: Mapping[ReplicaId, Reservation] = field(default_factory=dict)
     unsent: Mapping[ActionId, Failure] = field(default_factory=dict)
     """Actions that could not be sent, with the reason and the number of times in a row. Another
-    result on the same guest clears the entry."""
+    kind of result on the same guest clears its entries."""
     repetitions: Mapping[ActionId, Repetition] = field(default_factory=dict)
     """Successful actions that were needed again, because something undoes them."""
     attempts: Mapping[ActionId, int] = field(default_factory=dict)

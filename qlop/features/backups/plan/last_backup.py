@@ -100,7 +100,7 @@ def _last_backup(
         mode=BackupMode.SNAPSHOT,
         notes=NOTE + archives.notes_template(source.desired.cluster.name),
         due=f"{due:%Y-%m-%dT%H:%MZ}",
-        older=backups.keeping_older(builder),
+        older=backups.keeping_older(builder, storage),
     )
     step = ProposedAction(
         action=action,

@@ -5,19 +5,17 @@ hold. It is started where it is if the hold lasts or needs a person, or if the m
 """
 
 from collections.abc import Container, Iterable
-from datetime import datetime, timedelta
+from datetime import datetime
 
 from qlop.features.drain.plan.move import Move
 from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.changes.plain_start import STAYS_OFF_MAX
 from qlop.guests.lost_answers import NOT_ARRIVED
 from qlop.model.action.action import StartGuest
 from qlop.model.action.action_id import action_name, does
 from qlop.model.action.verb import Verb
 from qlop.model.plan.plan import PlannedAction
 from qlop.model.verdict import Hold
-
-STAYS_OFF_MAX = timedelta(minutes=2)
-"""How long after its shutdown a guest may wait for its migration to begin."""
 
 _LASTING = frozenset(
     {Hold.APPROVAL, Hold.DENIED, Hold.DRAIN, Hold.FUSE, Hold.SUSPENDED, Hold.WINDOW}

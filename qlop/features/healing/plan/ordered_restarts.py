@@ -72,7 +72,6 @@ def _steps(
 def _is_failing(builder: PlanBuilder, write: ProposedAction, order: Restart) -> bool:
     """Return whether a write must wait, or has had its attempt for this order."""
     history, name = builder.source.history, action_id(write.action)
-    # The journal has only the last unsent action of a guest, which may be another write.
     subject = write.action.subject
     unsent = (
         one for other, one in history.unsent.items() if action_name(other).subject == subject

@@ -177,7 +177,7 @@ class HistoryFold:
             self._history = History(
                 inflight=dict(self._inflight),
                 failures=dict(self._outcomes.failures),
-                unsent=dict(self._outcomes.unsent.values()),
+                unsent=dict(self._outcomes.unsent),
                 reservations=dict(self._reservations),
                 repetitions=dict(self._outcomes.repetitions),
                 attempts=dict(self._attempts),

@@ -23,7 +23,7 @@ class Outcomes:
 
     def __init__(self) -> None:
         self.failures: dict[ActionId, Failure] = {}
-        self.unsent: dict[ActionId, tuple[ActionId, Failure]] = {}
+        self.unsent: dict[ActionId, Failure] = {}
         self._unsent_of: dict[SubjectId, set[ActionId]] = {}
         self.repetitions: dict[ActionId, Repetition] = {}
         self.tried: dict[ActionId, datetime] = {}
@@ -55,8 +55,7 @@ class Outcomes:
     def _count_unsent(self, subject: SubjectId, record: Finished) -> None:
         """Count each action by itself, so that two of them do not end each other's wait."""
         if record.outcome is Outcome.SUPERSEDED and record.error:
-            _, before = self.unsent.get(record.action, (None, None))
-            self.unsent[record.action] = record.action, _failure(record, before)
+            self.unsent[record.action] = _failure(record, self.unsent.get(record.action))
             self._unsent_of.setdefault(subject, set()).add(record.action)
         else:
             for action in self._unsent_of.pop(subject, ()):
