@@ -119,7 +119,7 @@ class Loss(Oracle):
         truth, guest = self.truth, self.truth.guest(name)
         found = power.installed(truth.world, guest).files.get(_DATA)
         if found != self._written.get(name):
-            if truth.left_traces:
+            if truth.left_traces and name not in truth.may_roll_back:
                 yield f"'{name}' has lost data, and nobody has confirmed qlop's older state"
             elif not truth.declared(name, "rollback.disks"):
                 yield f"'{name}' has lost data, which its manifest does not allow"
@@ -157,14 +157,15 @@ class Restraint(Oracle):
     @override
     def sends(self, name: str, call: str, /) -> Iterator[str]:
         truth, cause = self.truth, self.truth.cause(name)
+        is_outdated = truth.left_traces and name not in truth.approved
         if cause is not None and _START.search(call):
             if truth.must_stay_off(name):
                 yield f"'{name}' is started after a stop by a person, despite byHand: ask"
             elif truth.is_frozen and cause is not Cause.QLOP:
                 yield f"'{name}' is started in a freeze"
-            elif truth.left_traces and cause in {Cause.PERSON, Cause.MANIFEST}:
+            elif is_outdated and cause in {Cause.PERSON, Cause.MANIFEST}:
                 yield f"'{name}' is started from an older state, after {cause.value}"
-        elif truth.left_traces:
+        elif is_outdated:
             may_heal = name in truth.failing and "/status/" in call
             if not may_heal and re.search(r"/status/|/config|/snapshot|/migrate|/pools", call):
                 yield f"'{name}' is changed from an older state"

@@ -134,6 +134,8 @@ class Site:
         self.commit(saved.truth.services)
         truth, world = self.truth, self.world
         truth.is_frozen, truth.went_back = saved.truth.is_frozen, True
+        truth.approved.clear()
+        truth.may_roll_back.clear()
         traces = [(one.user, one.start_at) for one in world.tasks.values()]
         traces += [(one.user, one.at) for one in world.log if "task UPID" not in one.text]
         truth.left_traces = (

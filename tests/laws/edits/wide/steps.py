@@ -44,6 +44,7 @@ async def keep(site: Site, words: str) -> None:
     _commit(site, name, f"set backup.keep.last {number}")
     if int(number) > site.truth.keep[name] or not site.truth.backups(name):
         _accept_retention(site, name)
+    await site.run_for(1)  # A commit that qlop has never read promises nothing.
 
 
 async def trip(site: Site, _: str) -> None:
@@ -66,6 +67,7 @@ async def approve(site: Site, _: str) -> None:
         site.log.append(f"  approved: {name} {kind}: {request.reason}")
         site.reached[f"approved {kind}"] += 1
         site.order(f"approve {name} 1h")
+        truth.approved.add(name)
         if "roll" in kind.lower():
             truth.may_roll_back.add(name)
         if name not in NAMES:

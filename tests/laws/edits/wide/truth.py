@@ -46,6 +46,8 @@ class Truth:
     """The guests whose application fails, or has failed or crashed when they last ran."""
     may_roll_back: set[str] = field(default_factory=set)
     """The guests for which a person has approved a rollback."""
+    approved: set[str] = field(default_factory=set)
+    """The guests for which a person has approved a change since qlop last went back."""
     is_frozen: bool = False
     went_back: bool = False
     """qlop has an older state, and nobody has confirmed it."""
