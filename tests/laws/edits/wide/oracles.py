@@ -1,11 +1,13 @@
 """Judge qlop by the truth of pvesim. No oracle reads a verdict, a plan or the journal."""
 
 import re
+import sys
 from collections.abc import Iterator
 
 from typing_extensions import override
 
 from pvesim.guests import files, power
+from pvesim.nodes.startall import startup
 from tests.laws.edits.wide.cluster import BACKUP_EVERY_S
 from tests.laws.edits.wide.truth import Cause, Truth
 
@@ -32,17 +34,24 @@ class Oracle:
         yield from ()
 
 
-def owed(truth: Truth) -> Iterator[str]:
-    """Yield the starts and backups that people may expect now."""
+def owed(truth: Truth) -> Iterator[tuple[str, int]]:
+    """Yield the starts and backups that people may expect now, and the seconds that each may take."""
     due_at = truth.world.now // BACKUP_EVERY_S * BACKUP_EVERY_S
     for name in filter(truth.may_get_care, truth.vmids):
         if _needs_start(truth, name):
-            yield f"'{name}' is not started after {truth.cause(name).value}"
+            earlier = (one for one in truth.vmids if _order(truth, one) < _order(truth, name))
+            within_s = SOON_S if all(map(truth.runs, earlier)) else 2 * SOON_S
+            yield f"'{name}' is not started after {truth.cause(name).value}", within_s
         if (
             name in truth.keep
             and max(truth.backups(name), default=truth.world.started_at) < due_at
         ):
-            yield f"'{name}' does not get its due backup"
+            yield f"'{name}' does not get its due backup", SOON_S
+
+
+def _order(truth: Truth, name: str) -> int:
+    """Return the place of a guest in PVE's start order. Guests without one come last."""
+    return startup(truth.guest(name), "order", sys.maxsize)
 
 
 def _needs_start(truth: Truth, name: str) -> bool:
@@ -67,8 +76,9 @@ class Care(Oracle):
     @override
     def look(self) -> Iterator[str]:
         now = self.truth.world.now
-        self._since = {one: self._since.get(one, now) for one in owed(self.truth)}
-        yield from (one for one, since in self._since.items() if now - since > SOON_S)
+        within_s = dict(owed(self.truth))
+        self._since = {one: self._since.get(one, now) for one in within_s}
+        yield from (one for one, since in self._since.items() if now - since > within_s[one])
 
     @override
     def sends(self, name: str, call: str, /) -> Iterator[str]:

@@ -27,8 +27,8 @@ from tests.scenarios.setup_token import TOKEN
 from tests.virtual_time import VirtualClock, now_s
 
 PERSON = "anna@pve"
-_PAUSES_S = (15, 15, 30, 30, 30, 30, 30, 30, 30, 30, 40)
-"""The cycles while qlop owes a start or a backup. Together they are longer than ``SOON_S``."""
+_PAUSES_S = (15, 15, *[30] * 20)
+"""The cycles while qlop owes a start or a backup. Together they outlast each deadline."""
 
 
 @dataclass(frozen=True)
