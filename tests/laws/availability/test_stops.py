@@ -28,6 +28,11 @@ PINNED = {
     "slow shutdown": "cluster ask; slow-shutdown db",
     "HA state": "cluster ask ha; ha-state stopped",
     "pause with HA": "cluster ask ha; pause app",
+    "older state, and its traces on a node that is off": "cluster; wait 200; retire db;"
+    " node-off pve1; go-back 2",
+    "power cut right after a shutdown": "cluster ask; shutdown db & node-off pve1",
+    "UPS script in a freeze": "cluster ask; freeze; crash app; ups pve2",
+    "retired in the watch": "cluster; good db; retire db",
 }
 """The shortest sequences of faults that qlop has had."""
 
