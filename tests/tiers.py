@@ -14,7 +14,13 @@ UNIT, QUICK = "unit", "quick"
 
 NOT_UNIT = ("contract", "e2e", "faults", "laws", "scenarios")
 """The folders that the unit tier does not import."""
-ALWAYS = ("architecture/", "upgrades/", "sandbox/", "laws/convergence/test_edits.py")
+ALWAYS = (
+    "architecture/",
+    "upgrades/",
+    "sandbox/",
+    "laws/convergence/test_edits.py",
+    "laws/availability/test_stops.py",
+)
 """The gate has all tests in these places."""
 SAMPLED, ONE_IN = ("faults/", "laws/"), 8
 """The gate has a sample of the tests in these places. The seed selects it."""

@@ -139,6 +139,7 @@ class WholeDaemon:
         """Run until ``loop.stop`` is called."""
         try:
             async with asyncio.TaskGroup() as group:
+                self.cycle_runner.begin()
                 self.executor.resume(group)
                 group.create_task(self._observer.refresh_forever())
                 group.create_task(self._monitor.run())

@@ -237,6 +237,11 @@ class CycleRunner:
             self.trail.note_cycle(last.source, last.status.commit, plan, started)
         return not marks.subjects.isdisjoint(executor.inflight)
 
+    def begin(self) -> None:
+        """Record where the journal ends, before an action of the last run adds its result."""
+        if self.executor is not None and self.history().replicas and self.is_leading():
+            self._uptime.record(self.executor, self.history, self.clock.now())
+
     def end(self) -> None:
         """Record how long qlop has run, when it stops."""
         if self._uptime.has_begun and self.executor is not None and self.is_leading():
@@ -274,7 +279,7 @@ class CycleRunner:
         """Return all data for a plan, also for ``questions``. Settle lost answers with it."""
         self.observer.note_named(self.order_watch.newly_named())
         asked = questions.joined(self.also_read).joined(self.for_previews)
-        if executor is not None and self._is_absence_unchecked():
+        if executor is not None and (absence := self.history().absence) and not absence.signs:
             asked = asked.joined(lost_time.questions(self.history(), self.caller))
         wanted = replace(self._wanted_reads(desired, now), questions=asked)
         observed = await self.observer.observe(self.features.with_reads(wanted, desired, now))
@@ -318,8 +323,9 @@ class CycleRunner:
         return source
 
     def _is_absence_unchecked(self) -> bool:
+        """Return whether the journal was not compared with the lease and the cluster yet."""
         absence = self.history().absence
-        return absence is not None and not absence.signs
+        return absence is not None and not absence.signs and absence.unread is None
 
     def journal_end(self) -> datetime | None:
         """Return the end of the journal for the lease, None until the last end was compared with it."""

@@ -38,7 +38,7 @@ def plan_writes(
 ) -> AllowedWrites:
     """Return the writes to a stopped guest that has run, without those that its users must agree to."""
     writes = _agreed_writes(builder, want, guest, have)
-    if builder.since_last_start(want.name, Verb.RESTORE):
+    if builder.since_last_start(want.name, Verb.RESTORE) or builder.was_stopped(want.name):
         writes.steps = (
             plain_start.needed_writes(builder, want, guest, writes.steps) or writes.steps
         )

@@ -97,6 +97,7 @@ class Components:
         try:
             async with asyncio.TaskGroup() as group:
                 if self.executor is not None:
+                    self.cycle_runner.begin()
                     self.executor.resume(group)
                 for task in (*self.tasks, *self.sources):
                     group.create_task(task.run())

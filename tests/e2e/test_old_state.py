@@ -2,9 +2,13 @@
 
 import json
 import shutil
+from contextlib import closing
+from dataclasses import replace
 
 import pytest
 
+from qlop.journal.sqlite import SqliteJournal
+from qlop.model.history.records import Dispatched, Intended
 from qlop.model.privileges import LEASE_FREE, LEASE_MAP, LEASE_MAPPING
 from tests.e2e.served import managed_vm, run_daemon, serve_site, service, spec, wait, wait_until
 
@@ -15,8 +19,16 @@ def fuses(site):
     return json.loads(site.qlop("status", "--json").stdout)["fuses"]
 
 
+def interrupt_an_action(journal):
+    """Let the copy end with an action, whose result the restored qlop records at its start."""
+    with closing(SqliteJournal(journal)) as opened:
+        started = next(one for one in opened.records() if isinstance(one, Intended))
+        opened.append(replace(started, attempt=2))
+        opened.append(Dispatched(at=started.at, action=started.action, attempt=2))
+
+
 def test_restored_journal_undoes_nothing_until_the_printed_command(tmp_path):
-    with serve_site(tmp_path, spec(managed_vm("db", 10_010, onboot="1"))) as site:
+    with serve_site(tmp_path, spec(managed_vm("db", 10_010, onboot="0"))) as site:
         world, saved = site.cluster.world, tmp_path / "saved"
         world.mappings["dir"] = {LEASE_MAPPING: {"map": LEASE_MAP, "description": LEASE_FREE}}
         site.declare(service("db", onBoot="true"))
@@ -24,6 +36,7 @@ def test_restored_journal_undoes_nothing_until_the_printed_command(tmp_path):
             wait_until(daemon.is_converged, why=daemon.log)
             daemon.terminate()
         shutil.copy(site.journal, saved)
+        interrupt_an_action(saved)
 
         site.do("guest 10010 set onboot=0")
         site.declare(service("db", onBoot="false"))

@@ -93,6 +93,7 @@ class ClusterLease:
         """Called when the lease turns out to belong to another qlop."""
         self._own_end: Callable[[], datetime | None] = lambda: None
         self._journal_end: datetime | None = None
+        self._inherited_end: datetime | None = None
         self.note: Callable[[], Awaitable[str]] | None = None
         """Returns what a successor must know, for the end of each text."""
         self.missing: Callable[[str], str] = lambda _: ""
@@ -106,17 +107,17 @@ class ClusterLease:
             yield
         finally:
             self._note_own_end()
-            self._own_end = lambda: None
+            self._own_end, self._inherited_end = lambda: None, self._journal_end
 
     def _note_own_end(self) -> None:
         if self._other is None:  # Otherwise this VM may just have woken up from a snapshot.
             self._journal_end = self._own_end() or self._journal_end
 
     def last_journal_end(self) -> Reading[datetime]:
-        """Return the end of the journal in the last text. A restored journal ends before it."""
+        """Return the end of the journal in the text of the last run. A restored journal ends before it."""
         if self.state is LeaseState.UNKNOWN:
             return Unknown(self._error)
-        return Known(self._journal_end) if self._journal_end is not None else Absent()
+        return Known(self._inherited_end) if self._inherited_end is not None else Absent()
 
     def is_held_by(self, process: str) -> bool:
         """Return whether this other process wrote the text that was read last."""
@@ -280,6 +281,7 @@ class ClusterLease:
             self._other_texts += 1
         end = _JOURNAL_END.search(text)
         self._journal_end = datetime.fromtimestamp(int(end[1]), UTC) if end else None
+        self._inherited_end = self._journal_end
         self._lacks = self.missing(text)
         return not self._lacks and self.abandoned_text() is not None
 

@@ -14,9 +14,8 @@ from qlop.guests.config import allowed_changes, select_fields
 from qlop.guests.ownership.marks import config_of
 from qlop.guests.ownership.ownership import needs_hardware_id
 from qlop.model.action.action import MigrateGuest, ResumeGuest, StartGuest
-from qlop.model.action.action_id import action_id
+from qlop.model.action.action_id import action_id, action_name
 from qlop.model.action.verb import Verb
-from qlop.model.desired.change_policy import UNUSED_GUEST_POLICY
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.history.trial import TrialRole
 from qlop.model.ids import GuestName
@@ -45,14 +44,20 @@ def is_refused(builder: PlanBuilder, step: ProposedAction) -> bool:
 def needed_writes(
     builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, steps: Sequence[ProposedAction]
 ) -> list[ProposedAction]:
-    """Return the writes to a restored guest. After a refusal, only those that its start needs."""
-    if not any(is_refused(builder, step) for step in steps):
+    """Return the writes to a stopped guest. After a refusal, only those that its start needs.
+
+    If these fail too, they stay the only ones: the failure of one write ends the pause of another.
+    """
+    failures = builder.source.history.failures
+    if not steps or all(action_name(failed).subject != want.name for failed in failures):
         return [*steps]
     have, fields = config_of(guest), {change.field for step in steps for change in step.changes}
     keys = {field for field in fields if is_network(field) or field == "onboot"}
     part = select_fields.only_fields(want, have, lambda name: name.partition(".")[0] in keys)
-    part = replace(part, pool=None, leaves_pool=False, change_policy=UNUSED_GUEST_POLICY)
-    return allowed_changes.plan_writes(builder, part, guest, have).steps
+    part = replace(part, pool=None, leaves_pool=False)
+    needed = allowed_changes.plan_writes(builder, part, guest, have).steps
+    has_failed = any(action_id(step.action) in failures for step in needed)
+    return needed if has_failed or any(is_refused(builder, step) for step in steps) else [*steps]
 
 
 def note(

@@ -3,13 +3,15 @@
 from collections.abc import Iterator
 from dataclasses import replace
 from datetime import datetime, timedelta
+from itertools import chain
 
 from qlop.guests.builder.plan_facts import PlanFacts
 from qlop.model import backup_job
-from qlop.model.action.traits import RESTARTING_TASKS, TRAITS
+from qlop.model.action.traits import TRAITS
 from qlop.model.action.verb import Verb
 from qlop.model.history.absence import EDIT, Absence
 from qlop.model.history.records import History
+from qlop.model.history.uptime import HEARTBEAT_INTERVAL
 from qlop.model.ids import VmId
 from qlop.model.local_time import utc_text
 from qlop.model.observed.task_words import task_text
@@ -20,36 +22,40 @@ from qlop.model.reading import Known, Reading, Unknown
 from qlop.model.retention import Kept
 from qlop.model.subject import SubjectKind
 
-_SKEW = timedelta(minutes=2)
-"""More than two clocks differ while they count as equal."""
-_QUEUED = timedelta(hours=3)
-"""How long a backup waits for others by default (``lockwait``), before it shuts its guest down."""
-_WITH_POWER_TASKS = frozenset(
-    {Verb.BACK_UP, Verb.MIGRATE, Verb.REBOOT, Verb.RESTART, Verb.ROLLBACK}
-)
+_SKEW, _NO_SKEW = timedelta(minutes=2), timedelta(seconds=3)
+"""More than two clocks differ while they count as equal, and while they are known to agree."""
+_MAY_START = frozenset({Verb.MIGRATE, Verb.REBOOT, Verb.RESTART, Verb.ROLLBACK})
+_START_WITHIN = timedelta(hours=1)
+"""How long one of these actions may run without qlop, before it starts its guest."""
 
 
 def before_start(history: History, now: datetime) -> Absence | None:
     """Return the time to check at a start of qlop. An empty journal has ``journal_gap`` instead."""
-    if history.absence is not None or history.written_at is None or not history.replicas:
-        return history.absence
-    return Absence(
-        since=history.written_at,
-        until=now,
-        last_task_at=history.last_task_at,
-        expected=tuple(sorted(_expected(history, history.written_at))),
-    )
+    last, end = history.absence, history.written_at
+    if (last is not None and last.signs) or end is None or not history.replicas:
+        return last
+    if last is None:
+        expected = tuple(sorted(_expected(history, end)))
+        return Absence(since=end, until=now, last_task_at=history.last_task_at, expected=expected)
+    recorded, began = last.recorded, last.until.replace(microsecond=0)
+    if recorded and began <= recorded[-1][1]:
+        recorded, began = recorded[:-1], recorded[-1][0]
+    return replace(last, until=now, recorded=(*recorded, (began, end + _NO_SKEW)), unread=None)
 
 
 def _expected(history: History, end: datetime) -> Iterator[tuple[VmId, str, datetime]]:
+    skew = _NO_SKEW if history.task_lag is not None and abs(history.task_lag) < _NO_SKEW else _SKEW
     for action in (*history.inflight.values(), *history.ended.values()):
-        intended, until = action.intended, (action.ended_at or end) + _SKEW
+        intended, until = (
+            action.intended,
+            action.ended_at + skew if action.ended_at else end + _SKEW,
+        )
         verbs = {EDIT, *(() if action.upid else TRAITS[intended.verb].tasks)}
         for vmid in intended.touches if until > end else ():
             yield from ((vmid, verb, until) for verb in verbs)
-            if intended.verb in _WITH_POWER_TASKS:
-                last = until if action.ended_at else end + _QUEUED
-                yield from ((vmid, verb, last) for verb in RESTARTING_TASKS)
+            if intended.verb in _MAY_START:
+                last = until if action.ended_at else end + _START_WITHIN
+                yield from ((vmid, verb, last) for verb in TRAITS[Verb.START].tasks)
 
 
 def questions(history: History, caller: str) -> Questions:
@@ -59,22 +65,28 @@ def questions(history: History, caller: str) -> Questions:
 
 
 def checked(absence: Absence, source: PlanInput, in_lease: Reading[datetime]) -> Absence | None:
-    """Return an absence with its signs, unchanged while evidence is unread, or None if it has ended.
+    """Return an absence with its signs or its unread nodes, None if the journal is current.
 
-    ``in_lease`` is the end of the journal according to the last holder of the lease.
+    ``in_lease`` is the end of the journal according to the last holder of the lease. If it fits,
+    no other evidence is needed.
     """
-    if absence.signs:
+    if absence.signs or isinstance(in_lease, Unknown):
         return source.absence
     facts, observed = PlanFacts(source), source.observed
     work = dict([*_work(absence, facts)][-1:])
-    if isinstance(in_lease, Known) and in_lease.value > absence.since:
-        work[in_lease.value] = (
-            f"the lease shows that qlop has worked until {utc_text(in_lease.value)}"
-        )
+    if isinstance(in_lease, Known) and absence.lacks(at := in_lease.value):
+        work[at] = f"the lease shows that qlop has worked until {utc_text(at)}"
+    elif isinstance(in_lease, Known) and absence.since - in_lease.value <= 2 * HEARTBEAT_INTERVAL:
+        return None
     if signs := (*work.values(), *[*_jobs(facts)][:1]):
         return replace(absence, signs=signs, worked_until=max(work, default=None))
-    is_unread = isinstance(in_lease, Unknown) or (source.caller and observed.past_tasks is None)
-    return absence if is_unread or not observed.complete else None
+    if not observed.complete:
+        return absence
+    used = {known.node for known in source.history.last_known.values() if known.replica}
+    used |= {observed.guests[vmid].node for vmid in facts.replicas}
+    nodes = observed.nodes.keys() & (absence.unread or used) if source.caller else set()
+    unread = tuple(sorted(nodes - observed.past_by_node.keys()))
+    return replace(absence, unread=unread) if unread else None
 
 
 def _work(absence: Absence, facts: PlanFacts) -> Iterator[tuple[datetime, str]]:
@@ -82,7 +94,7 @@ def _work(absence: Absence, facts: PlanFacts) -> Iterator[tuple[datetime, str]]:
     source, observed = facts.source, facts.source.observed
     managed = {vmid for vmid, known in source.history.last_known.items() if known.replica}
     managed |= facts.replicas.keys()
-    tasks = (*observed.tasks, *(observed.past_tasks or ()))
+    tasks = (*observed.tasks, *chain.from_iterable(observed.past_by_node.values()))
     done = {(task.started_at, task.vmid, task.verb, task.user) for task in tasks if task.vmid}
     done |= {(edit.at, edit.vmid, EDIT, edit.user) for edit in observed.edits}
     expected = {(vmid, verb): until for vmid, verb, until in absence.expected}
@@ -92,6 +104,7 @@ def _work(absence: Absence, facts: PlanFacts) -> Iterator[tuple[datetime, str]]:
             vmid in managed
             and is_qlop(user, source.caller)
             and since < at - source.cluster_ahead < absence.until.replace(microsecond=0)
+            and absence.lacks(at - source.cluster_ahead)
             and (absence.last_task_at is None or at > absence.last_task_at)
         ):
             what = "changed" if verb == EDIT else f"ran {task_text(verb)} of"
@@ -111,4 +124,4 @@ def _jobs(facts: PlanFacts) -> Iterator[str]:
         known = [note.policy.keep for note in notes if note is not None and note.name == name]
         is_written = job.options.get(backup_job.PRUNE) in history.job_retentions.get(name, ())
         if known and not is_written and all(old.at_least(keep) != old for old in known):
-            yield f"backup job {backup_job.pve_id(job.subject)} keeps more backups than the journal says"
+            yield f"backup job {backup_job.pve_id(job.subject)} keeps more backups than the journal says (or somebody has edited the job)"

@@ -2,6 +2,7 @@
 
 Backups, healing and the starts of crashed guests go on. So does what people order or approve now.
 The same holds for the moment after a start, until ``existence.lost_time`` has read its evidence.
+If only the tasks of some nodes are missing, only deletions and the guests of these nodes wait.
 """
 
 from collections import Counter
@@ -11,6 +12,7 @@ from qlop.guests.builder import approvals
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.changes import power
 from qlop.guests.stops import power_tasks
+from qlop.guests.stops.memory import NODE_FOLLOWS_WITHIN
 from qlop.guests.stops.why_off import Cause, why_off
 from qlop.model import backup_job
 from qlop.model.action import action as act
@@ -41,6 +43,8 @@ def hold_changes(builder: PlanBuilder) -> None:
     for name, chain in [*builder.actions.items()]:
         if waiting := _waiting(builder, absence, chain):
             builder.hold_from(name, waiting[0].id, _held(builder, absence, waiting))
+    if _is_partly_checked(absence):
+        return
     for subject, planned in [*builder.object_actions.items()]:
         if not _may_write(builder, absence, planned):
             builder.set_object_verdict(subject, _held(builder, absence, [planned]))
@@ -49,6 +53,10 @@ def hold_changes(builder: PlanBuilder) -> None:
         for note in builder.journal_notes
         if not isinstance(note, Tombstone | RetentionApproved)
     ]
+
+
+def _is_partly_checked(absence: Absence) -> bool:
+    return bool(absence.unread) and not absence.signs
 
 
 def ask(builder: PlanBuilder) -> None:
@@ -72,12 +80,15 @@ def ask(builder: PlanBuilder) -> None:
 def _held(builder: PlanBuilder, absence: Absence, waiting: Sequence[Planned]) -> Held:
     if not absence.signs:
         builder.replan_at(builder.source.now)
-        error = builder.source.observed.past_tasks_error
-        why = f"its tasks could not be read: {error}" if error else "its lease has not been read"
+        error = builder.source.observed.past_tasks_error or "offline"
+        why, remedy = "its lease has not been read", "If this lasts, run `qlop doctor`."
+        if nodes := ", ".join(absence.unread or ()):
+            why = f"its tasks on {nodes} could not be read: {error}"
+            remedy = f"Bring {nodes} back. With a lease, qlop needs no tasks: see `qlop doctor`."
         return Held(
             reason=Hold.OBSERVATION_INCOMPLETE,
             message=sentence(f"qlop must first check that its journal is current, but {why}"),
-            remedy="qlop tries again. If this lasts, run `qlop doctor`.",
+            remedy=f"qlop tries again. {remedy}",
         )
     builder.outdated |= {planned.id: planned for planned in waiting}
     counts = Counter(map(_what, waiting))
@@ -110,7 +121,10 @@ def _waiting(
         deletes = (
             traits_of(planned.action).may_lose_data and verb_of(planned.action) is not Verb.REPLACE
         )
-        if is_ordered and not deletes:
+        is_read = _is_partly_checked(absence) and planned.action.node not in (absence.unread or ())
+        if (is_ordered and not deletes) or (
+            is_read and not traits_of(planned.action).may_lose_data
+        ):
             continue
         if not (_is_approved(builder, absence, step) or _is_care(builder, absence, planned)):
             return chain[position:]
@@ -157,15 +171,23 @@ def _is_care(builder: PlanBuilder, absence: Absence, planned: PlannedAction) -> 
 def _has_crashed(builder: PlanBuilder, absence: Absence, guest: ObservedGuest) -> bool:
     """Return whether it is certain that nobody wanted a guest to be off."""
     off = why_off(builder, guest, must_know=True)
-    if not absence.signs:  # Nearly each start of qlop is an ordinary one.
-        return off.at is None or not absence.since < off.at < absence.until
     if off.cause in {Cause.PERSON, Cause.UNKNOWN} or guest.power is not Power.STOPPED:
         return False
-    if off.at is not None:
-        is_for_node = off.task is not None and power_tasks.bulk_of(builder, off.task) is not None
+    if (
+        off.at is not None
+    ):  # If qlop has worked on after a stop, it has wanted the guest to be off.
+        is_for_node = (
+            off.cause is Cause.NODE and off.at + NODE_FOLLOWS_WITHIN >= absence.orders_since
+        )
         return off.at >= absence.until or off.cause is Cause.BACKUP or is_for_node
-    times = {task.upid: task.started_at for task in power_tasks.known(builder, guest)}.values()
-    return off.task is not None or len(times) < GUEST_TASKS_MAX or min(times) < absence.since
+    if off.task is not None and off.task.node == guest.node:
+        return True
+    own = {
+        task.upid: task.started_at
+        for task in power_tasks.known(builder, guest)
+        if task.node == guest.node
+    }
+    return len(own) < GUEST_TASKS_MAX or min(own.values()) < absence.since
 
 
 def _may_write(builder: PlanBuilder, absence: Absence, planned: PlannedObject) -> bool:

@@ -75,7 +75,9 @@ def _is_next(builder: PlanBuilder, name: GuestName) -> bool:
         return verb_of(chain[0].action) in _QUICK
     held = held_in(builder.verdicts[name].verdict)
     needed = held.waits_for if held is not None and held.reason is Hold.DEPENDENCY else ()
-    booting = filter(None, map(builder.last_starts.get, needed))
+    booting = filter(
+        None, map(builder.last_starts.get, {*needed}.difference(builder.plain_starts))
+    )
     return plain_start.waits_briefly(builder, name) or any(
         _lasts(builder, at + _PATIENCE) for at in booting
     )

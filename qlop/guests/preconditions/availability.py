@@ -81,6 +81,8 @@ def stuck_hold(builder: PlanBuilder, guest: ObservedGuest) -> Held | None:
     """Return the hold of a start, restart, shutdown or move that PVE HA would not carry out."""
     if guest.ha_state not in {"error", "freeze"} or not power.is_in_own_ha(builder, guest):
         return None
+    if not power.obeys_ha(builder, guest):
+        return None
     if guest.ha_state == "freeze":
         return Held(
             reason=Hold.LOCKED,

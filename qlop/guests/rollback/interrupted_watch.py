@@ -13,7 +13,7 @@ from qlop.model.guest.guest import Power
 from qlop.model.observed.state import ObservedGuest
 
 _RESTARTS = power_tasks.REBOOTS | {"qmreset"}
-_INTERRUPTIONS = (power_tasks.SWITCHES - power_tasks.STARTS) | _RESTARTS
+_INTERRUPTIONS = (power_tasks.SWITCHES - power_tasks.STARTS) | _RESTARTS | {"vzdump"}
 
 
 def is_paused(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> bool:
@@ -24,11 +24,15 @@ def is_paused(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) ->
     if guest.power in {Power.RUNNING, Power.UNKNOWN}:
         return False
     off = why_off(builder, guest, must_know=True)
+    if (slow := power_tasks.slow_shutdown(builder, guest)) and power_tasks.is_person(
+        builder, slow.user
+    ):
+        return True  # PVE does not start a guest whose reboot has timed out.
     return off.cause is not Cause.CRASH and not (trial.failed and off.cause is Cause.QLOP)
 
 
 def is_shutting_down(builder: PlanBuilder, guest: ObservedGuest) -> bool:
-    """Return whether the checks only fail since a person's shutdown, which takes long."""
+    """Return whether the checks only fail since a person's slow shutdown or reboot."""
     source, task = builder.source, power_tasks.slow_shutdown(builder, guest)
     health = source.observed.health.get(guest.vmid)
     return (
@@ -51,11 +55,16 @@ def started_after(builder: PlanBuilder, guest: ObservedGuest, at: datetime) -> d
 def resumed_at(
     builder: PlanBuilder, guest: ObservedGuest, applied_at: datetime
 ) -> datetime | None:
-    """Return the start after an interruption of the watch. A start after a crash extends nothing."""
-    since = applied_at + builder.source.cluster_ahead
-    stop = power_tasks.newest(power_tasks.recent(builder, guest), _INTERRUPTIONS)
-    if (stop and stop.started_at > since) or power_tasks.has_booted_since(
-        builder, guest.node, since
-    ):
-        return started_after(builder, guest, applied_at)
-    return None
+    """Return the end of the last interruption of the watch. A start after a crash extends nothing.
+
+    A backup may stop and start its guest without tasks for that.
+    """
+    ahead = builder.source.cluster_ahead
+    ends = [
+        (task.ended_at or task.started_at) - ahead
+        for task in power_tasks.recent(builder, guest)
+        if task.verb in _INTERRUPTIONS and task.started_at - ahead > applied_at
+    ]
+    if ends or power_tasks.has_booted_since(builder, guest.node, applied_at + ahead):
+        ends += filter(None, [started_after(builder, guest, applied_at)])
+    return max(ends, default=None)

@@ -13,8 +13,7 @@ from qlop.guests.builder.proposal import Proposal
 from qlop.guests.changes import power
 from qlop.guests.ownership.marks import config_of
 from qlop.guests.preconditions.readiness import condition_of, has_failed_since
-from qlop.guests.rollback import interrupted_watch, questions, rollback_snapshot
-from qlop.guests.stops.why_off import why_off
+from qlop.guests.rollback import other_causes, questions, rollback_snapshot
 from qlop.model.action.action import ConfigureGuest, ResumeGuest, RollbackSnapshot, StartGuest
 from qlop.model.action.action_id import action_id
 from qlop.model.desired.change_policy import POWER, ChangeMode
@@ -41,8 +40,9 @@ def why_late(
     loses_data = isinstance(undoing.steps[0].action, RollbackSnapshot)
     begun_at = None if loses_data else trial.undone_at
     condition, _ = condition_of(builder, want)
-    is_about_health = trial.run is None and trial.applied_at is not None
-    if condition is Condition.HEALTHY and (loses_data or (begun_at is None and is_about_health)):
+    # A healthy guest may have failed its playbook or its load test.
+    is_repaired = trial.run is None and other_causes.has_recovered(builder, guest, trial.bad.at)
+    if condition is Condition.HEALTHY and (loses_data or (begun_at is None and is_repaired)):
         return "the guest works now"
     if _has_passed(builder, (begun_at or trial.bad.at) + PROMPT):
         if condition is Condition.HEALTHY:
@@ -53,37 +53,7 @@ def why_late(
             return "the guest may have worked since then"
     if begun_at is None and is_watch_long_over(builder, want, guest, trial):
         return "the watch ended long ago"
-    return _doubt(builder, want, guest, trial.bad.at) if loses_data else ""
-
-
-def _doubt(
-    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, bad_at: datetime
-) -> str:
-    """Return why the present failure is too weak for a rollback of the disks, empty if it is not."""
-    source = builder.source
-    health, watched = source.observed.health.get(guest.vmid), builder.watched.get(guest.vmid)
-    has_recovered = health is not None and (health.recovered_at or bad_at) > bad_at
-    if has_recovered or interrupted_watch.started_after(builder, guest, bad_at):
-        return "the guest may have worked since then"
-    if watched is not None and any((one.ended_at or bad_at) > bad_at for one in watched.changes):
-        return "somebody has changed the guest in PVE"
-    if guest.power is not Power.RUNNING:
-        can_start = not why_off(builder, guest).has_failed_to_start
-        return f"the guest is {guest.power.value}, so no check shows a fault" if can_start else ""
-    if _is_only_silent(builder, guest):
-        return "only its agent has fallen silent, so the guest may work"
-    for service in sorted(source.desired.services[want.service].depends_on):
-        for name in source.desired.services[service].guests:
-            if condition_of(builder, source.desired.guests[name])[0] is not Condition.HEALTHY:
-                return f"the guest depends on {name}, which is not healthy either"
-    return ""
-
-
-def _is_only_silent(builder: PlanBuilder, guest: ObservedGuest) -> bool:
-    health = builder.source.observed.health.get(guest.vmid)
-    checks = health.checks if health is not None and guest.power is Power.RUNNING else ()
-    failed = [one for one in checks if one.condition is Condition.UNHEALTHY]
-    return bool(failed) and all(one.is_silent for one in failed)
+    return other_causes.doubt(builder, want, guest, trial) if loses_data else ""
 
 
 def is_watch_long_over(

@@ -111,10 +111,13 @@ def watch(
 ) -> Proposal:
     """Return the hold of a watched guest, and judge the trial when its result is known."""
     assert trial.applied_at is not None
+    if want.power is not Power.RUNNING:  # Such a guest gets no checks.
+        judge(builder, want, trial, TrialResult.GOOD, "the manifest now says power: stopped")
+        return verifying("The guest is no longer watched.", _ENDED)
     guest, now = builder.ownership.owned.get(want.replica), builder.source.now
     resumed_at = guest and interrupted_watch.resumed_at(builder, guest, trial.applied_at)
     began = resumed_at or trial.applied_at
-    until = began + service.rollback.watch
+    until = began + max(service.rollback.watch, _boot_time(service) if resumed_at else timedelta())
     condition, why = condition_of(builder, want)
     is_booting = resumed_at is not None or _has_failed_before(builder, guest, began)
     settled_at = max(

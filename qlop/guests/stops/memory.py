@@ -14,7 +14,7 @@ from qlop.model.guest.health import Condition
 from qlop.model.history.by_hand import HandChange
 from qlop.model.ids import NodeName
 from qlop.model.observed.state import ObservedGuest
-from qlop.model.observed.users import ROOT
+from qlop.model.observed.users import ROOT, may_be_script
 
 OUTLIVED = "power.outlived"
 """The task of ``power_tasks.outlived_stop``."""
@@ -26,7 +26,7 @@ BEFORE_NODE, IN_BULK = "power.before-node", "power.in-bulk"
 """The node whose shutdown may follow that of the guest: soon, or at any time."""
 
 NODE_FOLLOWS_WITHIN = timedelta(minutes=15)
-"""A UPS script shuts the guests down as root, and then their node."""
+"""A UPS script shuts the guests down, and then their node."""
 
 
 def recalled(facts: PlanFacts, guest: ObservedGuest, name: str) -> str:
@@ -90,16 +90,21 @@ def _following_node(
 ) -> dict[str, str]:
     found = {name: recalled(builder, guest, name) for name in (BEFORE_NODE, IN_BULK)}
     if stop_by_hand(builder, guest) is None:  # The stop is new.
-        task = power_tasks.newest(power_tasks.known(builder, guest), power_tasks.SWITCHES)
-        is_in_bulk = task is not None and power_tasks.bulk_of(builder, task)
+        is_in_bulk = any(
+            task.verb in power_tasks.POWER_AFTER
+            and task.started_at - builder.source.cluster_ahead == change.at
+            and power_tasks.bulk_of(builder, task)
+            for task in power_tasks.known(builder, guest)
+        )
         found[IN_BULK] = guest.node if is_in_bulk else ""
-        found[BEFORE_NODE] = guest.node if change.by in {ROOT, ""} else ""
-    if node := NodeName(found[BEFORE_NODE]):
+        found[BEFORE_NODE] = guest.node if may_be_script(change.by or ROOT) else ""
+    if node := NodeName(found[BEFORE_NODE] or found[IN_BULK]):
         source, until = builder.source, change.at + NODE_FOLLOWS_WITHIN
-        if source.now < until:
+        has_booted = power_tasks.has_booted_since(builder, node, change.at + source.cluster_ahead)
+        if has_booted is not False and source.observed.is_online(node):
+            builder.replan_at(source.now)
+        elif source.now < until:
             builder.replan_at(until)
-        elif (
-            power_tasks.has_booted_since(builder, node, change.at + source.cluster_ahead) is False
-        ):
+        elif has_booted is False:
             del found[BEFORE_NODE]
     return found

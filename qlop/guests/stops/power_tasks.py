@@ -7,6 +7,7 @@ from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.plan_facts import PlanFacts, once_per_plan
 from qlop.model.action.traits import kept_running
 from qlop.model.guest.guest import Power
+from qlop.model.guest.health import Condition
 from qlop.model.ids import NodeName, VmId
 from qlop.model.observed.state import ObservedGuest, ObservedTask
 from qlop.model.observed.users import is_qlop
@@ -30,6 +31,8 @@ LAG = timedelta(minutes=1)
 SLOW_SHUTDOWN = timedelta(hours=1)
 """How long a guest may go on shutting down after its task has timed out, as Windows does with
 updates (``_do_vm_stop`` in PVE/QemuServer.pm only stops waiting)."""
+_IGNORED_AFTER = timedelta(minutes=5)
+"""A guest whose checks pass for so long after that timeout is not shutting down."""
 
 
 def is_person(facts: PlanFacts, user: str) -> bool:
@@ -45,7 +48,26 @@ def recent(facts: PlanFacts, guest: ObservedGuest) -> Sequence[ObservedTask]:
 def known(facts: PlanFacts, guest: ObservedGuest) -> Sequence[ObservedTask]:
     """Return the recent tasks of a guest, and the older ones if they were read."""
     older = facts.source.observed.guest_tasks.get(guest.vmid)
-    return (*recent(facts, guest), *(older.value if isinstance(older, Known) else ()))
+    past = facts.source.observed.past_by_node.values() if facts.source.absence else ()
+    own = (task for tasks in past for task in tasks if task.vmid == guest.vmid)
+    return _without_clean_ups(
+        [*recent(facts, guest), *(older.value if isinstance(older, Known) else ()), *own]
+    )
+
+
+def _without_clean_ups(tasks: Sequence[ObservedTask]) -> list[ObservedTask]:
+    """Leave out the stop on the target of a migration that has failed (PVE/QemuMigrate.pm)."""
+    moves = [task for task in tasks if task.verb == "qmigrate"]
+    return [
+        task
+        for task in tasks
+        if task.verb != "qmstop"
+        or not any(
+            move.node != task.node
+            and move.started_at <= task.started_at <= (move.ended_at or task.started_at)
+            for move in moves
+        )
+    ]
 
 
 def has_succeeded(task: ObservedTask) -> bool:
@@ -61,13 +83,14 @@ def newest(tasks: Iterable[ObservedTask], verbs: Collection[str]) -> ObservedTas
 
 
 def slow_shutdown(facts: PlanFacts, guest: ObservedGuest) -> ObservedTask | None:
-    """Return the shutdown that has timed out, if the guest may still follow it."""
+    """Return the shutdown or reboot that has timed out, if the guest may still follow it."""
     tasks = known(facts, guest)
     last = newest(tasks, SWITCHES | REBOOTS | {"qmreset"})
     ignored = (
         task
         for task in tasks
-        if task.verb in SHUTDOWNS
+        if task.verb in SHUTDOWNS | REBOOTS
+        and not has_booted_since(facts, task.node, task.started_at)
         and kept_running(task.exit_status)
         and facts.source.cluster_now < (task.ended_at or task.started_at) + SLOW_SHUTDOWN
         and (last is None or last.started_at <= task.started_at)
@@ -78,12 +101,31 @@ def slow_shutdown(facts: PlanFacts, guest: ObservedGuest) -> ObservedTask | None
 def outlived_stop(builder: PlanBuilder, guest: ObservedGuest) -> ObservedTask | None:
     """Return the last stop of a guest that runs again without a task for its start.
 
-    A backup and the rollback of a snapshot start a VM in that way. The stop explains no later one.
+    A backup and the rollback of a snapshot start a VM in that way. A healthy guest may also have
+    ignored the stop. The stop explains no later one.
     """
-    task = newest(recent(builder, guest), SWITCHES)
-    if task is None or guest.power is not Power.RUNNING or task.verb in STARTS:
+    source, tasks = builder.source, recent(builder, guest)
+    if guest.power is not Power.RUNNING or not tasks:
         return None
-    certain_at = (task.ended_at or task.started_at) + LAG - builder.source.cluster_ahead
+    ignored, health = slow_shutdown(builder, guest), source.observed.health.get(guest.vmid)
+    task, node = ignored or newest(tasks, SWITCHES), source.observed.nodes.get(guest.node)
+    is_healthy = health is not None and health.condition is Condition.HEALTHY
+    if (
+        task is None
+        or task.verb in STARTS
+        or node is None
+        or not node.online
+        or (ignored and not is_healthy)
+    ):
+        return None
+    certain_at = max(
+        (task.ended_at or task.started_at)
+        + (_IGNORED_AFTER if ignored else LAG)
+        - source.cluster_ahead,
+        source.now
+        + LAG
+        - timedelta(seconds=node.uptime_s),  # The list may be from before the boot.
+    )
     if builder.source.now < certain_at:
         builder.replan_at(certain_at)
         return None

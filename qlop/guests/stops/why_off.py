@@ -17,7 +17,7 @@ from qlop.model import backup_job
 from qlop.model.guest.guest import Power
 from qlop.model.ids import NodeName
 from qlop.model.observed.state import ObservedGuest, ObservedTask
-from qlop.model.observed.users import ROOT
+from qlop.model.observed.users import ROOT, may_be_script
 from qlop.model.plan.questions import Questions
 from qlop.model.reading import Known, Unknown
 
@@ -57,10 +57,11 @@ class Off:
     """The cause is unknown, because of this error of the task lists."""
 
     @property
-    def has_failed_to_start(self) -> bool:
-        """Return whether the last start has failed."""
+    def failed_start_at(self) -> datetime | None:
+        """Return when the last start began by the cluster's clock, None unless it has failed."""
         task = self.task if self.cause is Cause.CRASH else None
-        return task is not None and bool(task.exit_status) and not power_tasks.has_succeeded(task)
+        has_failed = task is not None and task.exit_status and not power_tasks.has_succeeded(task)
+        return task.started_at if task is not None and has_failed else None
 
 
 def why_off(builder: PlanBuilder, guest: ObservedGuest, *, must_know: bool = False) -> Off:
@@ -77,7 +78,8 @@ def why_off(builder: PlanBuilder, guest: ObservedGuest, *, must_know: bool = Fal
 
 def read_older(builder: PlanBuilder, guest: ObservedGuest) -> str:
     """Ask for older tasks unless a recent one has switched the guest. Return why they are missing."""
-    if power_tasks.newest(power_tasks.recent(builder, guest), SWITCHES) is not None:
+    last = power_tasks.newest(power_tasks.recent(builder, guest), SWITCHES)
+    if last is not None and last.node == guest.node:  # Another node may keep its tasks for longer.
         return ""
     builder.ask(Questions(deleted=frozenset({guest.vmid})))
     older = builder.source.observed.guest_tasks.get(guest.vmid)
@@ -126,7 +128,8 @@ def _last_switch(builder: PlanBuilder, guest: ObservedGuest) -> ObservedTask | N
     request = power_tasks.newest(tasks, STARTS | power_tasks.HA_REQUESTS)
     if request is not None and request.verb == "hastop":
         return request
-    return power_tasks.slow_shutdown(builder, guest) or power_tasks.newest(tasks, SWITCHES)
+    slow = power_tasks.slow_shutdown(builder, guest)
+    return slow if slow and slow.verb in SHUTDOWNS else power_tasks.newest(tasks, SWITCHES)
 
 
 def _is_rebooting(builder: PlanBuilder, guest: ObservedGuest, last: ObservedTask | None) -> bool:
@@ -146,9 +149,9 @@ def _stopped_by(builder: PlanBuilder, guest: ObservedGuest, task: ObservedTask) 
     off = Off(Cause.PERSON, task.user, task.started_at - source.cluster_ahead, task)
     if not power_tasks.is_person(builder, task.user) or _was_requested(builder, guest, task):
         return replace(off, cause=Cause.QLOP)
-    if (task.user == ROOT or bulk) and power_tasks.has_booted_since(
-        builder, task.node, task.started_at
-    ):
+    if (
+        task.user == ROOT or bulk or _is_before_node(builder, task)
+    ) and power_tasks.has_booted_since(builder, task.node, task.started_at):
         return replace(off, cause=Cause.NODE)
     if task.user != ROOT:
         return off
@@ -162,6 +165,15 @@ def _stopped_by(builder: PlanBuilder, guest: ObservedGuest, task: ObservedTask) 
     return off
 
 
+def _is_before_node(builder: PlanBuilder, task: ObservedTask) -> bool:
+    """Return whether a script has stopped a guest shortly before its node shut down."""
+    return may_be_script(task.user) and any(
+        (end.verb, end.node, end.user) == ("stopall", task.node, ROOT)
+        and timedelta() <= end.started_at - task.started_at <= memory.NODE_FOLLOWS_WITHIN
+        for end in builder.node_tasks
+    )
+
+
 def _was_requested(builder: PlanBuilder, guest: ObservedGuest, stop: ObservedTask) -> bool:
     """Return whether qlop has asked for a stop: its own has failed, or PVE HA has given up."""
     if guest.power is not Power.STOPPED:
@@ -169,6 +181,10 @@ def _was_requested(builder: PlanBuilder, guest: ObservedGuest, stop: ObservedTas
     tasks, since = power_tasks.known(builder, guest), stop.started_at - REQUEST_LASTS
     start = power_tasks.newest(tasks, STARTS | {"qmreset"})
     since = max(since, start.started_at) if start is not None else since
+    if revised_at := builder.source.history.revised_at.get(
+        guest.vmid
+    ):  # A revert ends the request.
+        since = max(since, (revised_at + builder.source.cluster_ahead).replace(microsecond=0))
     return bool(memory.recalled(builder, guest, memory.HA_ERROR)) or any(
         task.verb in SHUTDOWNS | REBOOTS
         and since <= task.started_at <= stop.started_at

@@ -8,7 +8,7 @@ import hashlib
 from dataclasses import dataclass
 from datetime import datetime
 
-from qlop.model.ids import VmId
+from qlop.model.ids import NodeName, VmId
 
 EDIT = "edit"
 """Stands for a line of the cluster log, beside the types of PVE's tasks."""
@@ -24,10 +24,18 @@ class Absence:
     """When the last task in the journal began, by the clock of the cluster."""
     expected: tuple[tuple[VmId, str, datetime], ...] = ()
     """The types of task that the last actions may still have caused on a guest, and until when."""
+    recorded: tuple[tuple[datetime, datetime], ...] = ()
+    """The times in between that the journal does have, because qlop ran before the check ended."""
+    unread: tuple[NodeName, ...] | None = None
+    """The nodes whose tasks are still missing. None until the lease and the cluster were read."""
     signs: tuple[str, ...] = ()
     """What shows that qlop has worked in this time. Empty while the cluster is not read yet."""
     worked_until: datetime | None = None
     """The time of the last sign, if it has one."""
+
+    def lacks(self, at: datetime) -> bool:
+        """Return whether the journal has no records of a time."""
+        return at > self.since and not any(first <= at <= last for first, last in self.recorded)
 
     @property
     def orders_since(self) -> datetime:

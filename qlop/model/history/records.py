@@ -454,6 +454,8 @@ class History:
     """The time of the newest record."""
     last_task_at: datetime | None = field(default=None, compare=False, repr=False)
     """When the last task of an action began, by the clock of the cluster."""
+    task_lag: timedelta | None = field(default=None, compare=False, repr=False)
+    """How much later that task was recorded, which shows whether the clocks agree."""
     job_retentions: Mapping[ObjectId, tuple[str, ...]] = field(
         default_factory=dict, compare=False, repr=False
     )

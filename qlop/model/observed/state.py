@@ -293,6 +293,10 @@ class Observed:
     load_balancers: Mapping[VmId, Reading[ObservedBalancer]] = field(default_factory=dict)
     """HAProxy in the guests that were asked for. ``Absent``: it does not run."""
     node_limits: NodeLimits = field(default_factory=NodeLimits)
+    past_by_node: Mapping[NodeName, tuple[ObservedTask, ...]] = field(
+        default_factory=dict, repr=False
+    )
+    """The old tasks of qlop on each node that has answered, also if ``past_tasks`` is incomplete."""
     node_limits_error: str = field(default="", repr=False)
     """Why the last read of the HA rules has failed. ``node_limits`` may then be outdated."""
     has_balancer: Reading[bool] | None = None

@@ -87,7 +87,7 @@ class PlanInput:
         found = self.history.absence
         if found is None or any(one.fuse == found.fingerprint for one in self.orders.acknowledged):
             return None
-        return found if found.signs or self.checks_journal else None
+        return found if found.signs or found.unread or self.checks_journal else None
 
     @property
     def cluster_now(self) -> datetime:

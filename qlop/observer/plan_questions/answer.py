@@ -229,6 +229,7 @@ class AnswerReader:
             target_volumes=self._target_volumes.found,
             is_sparse=self._sparse.found,
             past_tasks=self._past.tasks,
+            past_by_node=self._past.by_node,
             past_tasks_error=self._past.error,
             migrations=self._migrations.found,
             load_balancers=self.balancers.found,

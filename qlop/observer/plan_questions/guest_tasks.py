@@ -5,6 +5,7 @@ The task list of the cluster has only the last 25 tasks of each node.
 
 import asyncio
 from collections.abc import Iterable, Mapping
+from itertools import chain
 
 from qlop.model.ids import NodeName, VmId
 from qlop.model.observed.state import ObservedTask
@@ -72,6 +73,7 @@ class PastReader:
         self._api = api
         self.tasks: tuple[ObservedTask, ...] | None = None
         """Tasks of qlop's user, None if they were not read."""
+        self.by_node: Mapping[NodeName, tuple[ObservedTask, ...]] = {}
         self.error = ""
         """Why the last read has failed. One list may have the only trace of a deleted guest."""
         self._retry_at = 0.0
@@ -79,9 +81,18 @@ class PastReader:
     async def read_tasks(self, user: str, nodes: Iterable[NodeName]) -> None:
         """Read the tasks of a user from the task lists of all nodes."""
         loop = asyncio.get_running_loop()
-        if self.tasks is not None or loop.time() < self._retry_at:
+        due = [node for node in nodes if node not in self.by_node]
+        if loop.time() < self._retry_at:
             return
-        found = await tasks_in(self._api, [read_calls.user_tasks(node, user) for node in nodes])
-        self.tasks = found.value if isinstance(found, Known) else None
-        self.error = found.reason if isinstance(found, Unknown) else ""
-        self._retry_at = loop.time() + RETRY_S
+        calls = [read_calls.user_tasks(node, user) for node in due]
+        read = await asyncio.gather(*(tasks_in(self._api, [call]) for call in calls))
+        new = {
+            node: one.value for node, one in zip(due, read, strict=True) if isinstance(one, Known)
+        }
+        self.by_node = {**self.by_node, **new}
+        errors = "; ".join(one.reason for one in read if isinstance(one, Unknown))
+        self.error = errors or ("" if self.by_node else "no node is online")
+        if errors:
+            self._retry_at = loop.time() + RETRY_S
+        elif self.tasks is None and self.by_node:
+            self.tasks = parse.newest_first([*chain.from_iterable(self.by_node.values())])

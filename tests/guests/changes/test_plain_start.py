@@ -85,3 +85,20 @@ def test_guests_start_in_their_order_with_its_delay():
 
     (last,), (app,), (db,) = (times(played, name, "start") for name in ("a", "app", "db"))
     assert db + 120 <= app < last < db + 140
+
+
+def test_refused_network_is_not_repeated_without_a_pause():
+    off = [add(10, "web", "power: stopped"), (20, "order", "approve web 1h")]
+    on = [
+        edit(100, "web", "power: stopped", "tags: [new]"),
+        edit(100, "web", "vmbr0,", "vmbr0, vlan: 30,"),
+    ]
+    faults = [
+        (90, "sim", f"fault 5xx route='{method} /nodes/{{node}}/qemu/{{vmid}}/config' times=1000")
+        for method in ("PUT", "POST")
+    ]
+
+    played = play([*off, *faults, *on], until=300, web=[])
+
+    assert runs(played)
+    assert 2 < len(times(played, "web", "configure")) < 12

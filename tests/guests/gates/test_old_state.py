@@ -128,3 +128,15 @@ def test_audit_refuses_the_deletions_of_a_planner_that_trusts_the_old_journal():
     assert {action_name(finding.action).word for finding in audit(source, plan)} == {
         "delete-backup"
     }
+
+
+def test_node_that_does_not_answer_holds_no_change_of_other_guests_after_a_restart():
+    steps = [
+        (5, "hand", "POST /nodes/pve1/qemu/10001/migrate target=pve3 online=1"),
+        (100, "qlop", "stop"),
+        (101, "sim", "node pve3 proxy down"),
+        add(102, "db", "tags: [new]"),
+        (110, "qlop", "start"),
+    ]
+
+    assert times(play(steps, until=200, db=[], lab=[]), "db", "configure")

@@ -66,3 +66,34 @@ def test_failure_of_a_dependency_costs_no_data():
     played = play([*CHANGE, *fail], until=600, db=[CHECKED], web=[*WEB, "dependsOn: [db]"])
 
     assert (times(played, "web", "rollback"), hold(played, "web")) == ([], "approval")
+
+
+@pytest.mark.parametrize("verb", ["shutdown", "reboot"])
+def test_slow_shutdown_is_no_verdict(verb):
+    slow = [
+        (300, "sim", "guest 10000 slow-shutdown 900"),
+        in_gui(320, verb),
+        (325, "sim", "guest 10000 hang-app"),
+    ]
+
+    played = play([*CHANGE, *slow], until=1800, web=WEB)
+
+    assert "TrialJudged bad" not in played.behaviour
+    assert (runs(played), hold(played, "web")) == (True, None)
+
+
+OTHER_CAUSES = {
+    "failed start": [(310, "sim", "fault task-fails task=qmstart times=1"), in_gui(320, "stop")],
+    "edit": [
+        (310, "hand", "PUT /nodes/pve1/qemu/10000/config cpulimit=0.01"),
+        (311, "sim", "guest 10000 app wrong"),
+    ],
+    "neighbour": [(310, "sim", "guest 10001 app wrong"), (312, "sim", "guest 10000 app wrong")],
+}
+
+
+@pytest.mark.parametrize("cause", OTHER_CAUSES)
+def test_failure_with_another_visible_cause_costs_no_data(cause):
+    played = play([*CHANGE, *OTHER_CAUSES[cause]], until=600, web=WEB, wiki=[CHECKED])
+
+    assert (times(played, "web", "rollback"), hold(played, "web")) == ([], "approval")

@@ -41,6 +41,7 @@ def test_guest_that_a_person_has_stopped_stays_off(steps):
     "steps",
     [
         pytest.param([AS_ROOT, *reboot(300)], id="UPS script"),
+        pytest.param([in_gui(100, "shutdown"), *reboot(300)], id="UPS script with a token"),
         pytest.param([BULK, *reboot(1200)], id="planned power outage"),
     ],
 )
@@ -111,3 +112,19 @@ def test_guest_that_is_off_on_purpose_does_not_stop_the_healing_of_others():
 
     assert times(played, "web", "restart-unit")
     assert down(played) == []
+
+
+def test_crash_after_an_ignored_shutdown_is_a_crash():
+    steps = [
+        (5, "sim", "guest 10000 acpi deaf"),
+        in_gui(100, "shutdown"),
+        (1500, "sim", "guest 10000 crash"),
+    ]
+
+    assert runs(play(steps, until=1600, web=[ASK, CHECKED]))
+
+
+def test_guest_in_pve_ha_returns_after_a_planned_power_outage():
+    bulk = (400, "hand", "root@pam POST /nodes/pve1/stopall vms=10000")
+
+    assert runs(play([*PROTECT, bulk, *reboot(1800)], until=2400, grants=["HA"], web=SURVIVE))

@@ -227,6 +227,7 @@ class HistoryFold:
                 drains=self._drains.history(),
                 written_at=self._end.written_at,
                 last_task_at=self._end.last_task_at,
+                task_lag=self._end.task_lag,
                 job_retentions=dict(self._objects.job_retentions),
                 deeds=self._deeds.deeds(),
                 commit=self._commits.last,

@@ -1,7 +1,7 @@
 """Note where the journal ends, so that newer work of qlop can be recognized in the cluster."""
 
 import re
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 
 from qlop.model.history.records import OBSERVATION_TIME_MAX, Dispatched, JournalRecord
 from qlop.model.history.uptime import Heartbeat
@@ -15,6 +15,7 @@ class JournalEnd:
     def __init__(self) -> None:
         self.written_at: datetime | None = None
         self.last_task_at: datetime | None = None
+        self.task_lag: timedelta | None = None
 
     def add(self, record: JournalRecord) -> None:
         """Note a record. It may have the time at which its cycle began, so the newest time stays."""
@@ -24,3 +25,4 @@ class JournalEnd:
         if isinstance(record, Dispatched) and (found := _START_OF_TASK.match(record.upid or "")):
             began = datetime.fromtimestamp(int(found[1], 16), UTC)
             self.last_task_at = max(began, self.last_task_at or began)
+            self.task_lag = record.at - began
