@@ -125,7 +125,7 @@ FILLED_IN_OTHER_TESTS = {
 
 
 async def test_every_field_of_an_observation_is_filled():
-    apis = Api(), Api(broken=("/tasks", "/content"))
+    apis = Api(), Api(broken=("/tasks", "/content", "/rules"))
     seen = [await observe(api, asking(*EXAMPLES)) for api in apis]
     defaults = {
         one.name: one.default if one.default_factory is MISSING else one.default_factory()

@@ -162,7 +162,13 @@ async def test_guest_is_held_if_an_action_ended_during_the_observation(
         Hold.IN_FLIGHT,
         "No action needed.",
     )
-    assert (web.inflight, setup.executor.started, setup.executor.noted) == (None, [], [])
+    assert (web.inflight, setup.executor.started) == (None, [])
+    (noted,) = setup.executor.noted
+    assert ([one.is_template for one in noted.guests], noted.watched, noted.vanished) == (
+        [True],
+        (),
+        (),
+    )
 
 
 @pytest.mark.parametrize("after_s", [1, 2])

@@ -16,7 +16,7 @@ pytestmark = [pytest.mark.real, pytest.mark.slow]  # starts three daemons
 
 
 def fuses(site):
-    return json.loads(site.qlop("status", "--json").stdout)["fuses"]
+    return json.loads(site.qlop("status", "--json").stdout or "{}").get("fuses")
 
 
 def interrupt_an_action(journal):

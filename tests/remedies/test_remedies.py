@@ -293,6 +293,7 @@ CASES = {
         (120, "order", ("restore web 1h", {"dump": "web", "dump_at": BEGIN})),
         (121, "write", {"files.yaml": NEW + "  dependsOn: [web]"}),
     ),
+    "gates/old_state: qlop approve": Case("qlop-goes-back-in-time"),
     "gates/fuse: qlop approve": Case("fuse-acknowledged"),
     "restore_tests/restore_proof: qlop restore-test": Case(
         "test-copy-for-an-hour",

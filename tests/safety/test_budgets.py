@@ -85,6 +85,7 @@ ROLLBACK = Case(
     guests=with_snapshots(before=True, by_hand=False),
     service={"rollback": Rollback(disks=True)},
     history=on_trial(failed=True, snapshot="before"),
+    observed={"health": {A: Health(condition=Condition.UNHEALTHY, since=b.NOW)}},
 )
 UPDATE = ROLLBACK.but(history=after_run(RunKind.UPDATE))
 
@@ -101,13 +102,14 @@ def test_late_rollback_needs_an_approval_from_after_the_verdict():
 
     prompt = ROLLBACK.but(history=trial())
     broken = prompt.but(guests=[replace(prompt.guests[0], power=OFF)], source=after(3))
-    works = prompt.but("consent", source=after(3))
+    works = prompt.but("consent", source=after(3), observed={})
     reboot = works.but("consent", steps=[step(RebootGuest, role=TrialRole.UNDO)])
     old = ObservedSnapshot(
         name="before", taken_at=b.NOW - timedelta(days=3), ours=True, with_memory=False
     )
     assert_refusals(
         prompt=prompt,
+        no_check_fails=prompt.but("consent", observed={}),
         stopped_since=broken.but("consent"),
         works_again=works,
         watch_is_long_over=broken.but("consent", source=after(30)),

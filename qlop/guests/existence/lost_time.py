@@ -76,9 +76,13 @@ def checked(absence: Absence, source: PlanInput, in_lease: Reading[datetime]) ->
     work = dict([*_work(absence, facts)][-1:])
     if isinstance(in_lease, Known) and absence.lacks(at := in_lease.value):
         work[at] = f"the lease shows that qlop has worked until {utc_text(at)}"
-    elif isinstance(in_lease, Known) and absence.since - in_lease.value <= 2 * HEARTBEAT_INTERVAL:
+    elif (
+        isinstance(in_lease, Known)
+        and timedelta() <= absence.since - in_lease.value <= 2 * HEARTBEAT_INTERVAL
+    ):
         return None
-    if signs := (*work.values(), *[*_jobs(facts)][:1]):
+    jobs = [*_jobs(facts)] if absence.unread is None else []
+    if signs := (*work.values(), *jobs[:1]):
         return replace(absence, signs=signs, worked_until=max(work, default=None))
     if not observed.complete:
         return absence

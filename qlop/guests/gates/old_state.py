@@ -64,8 +64,11 @@ def ask(builder: PlanBuilder) -> None:
     absence = builder.source.absence
     if absence is None or not absence.signs:
         return
-    subjects = sorted({planned.action.subject for planned in builder.outdated.values()})
-    would = f"would change {first_names(subjects, 5)}" if subjects else "would change nothing now"
+    subjects: dict[str, set[str]] = {}
+    for action, planned in sorted(builder.outdated.items()):
+        subjects.setdefault(infinitive(action), set()).add(planned.action.subject)
+    steps = [f"{what} ({first_names(sorted(names), 5)})" for what, names in subjects.items()]
+    would = f"would {first_names(steps, 8) if steps else 'change nothing now'}"
     message = (
         f"qlop went back in time, as after a restore of its VM: its journal ends at"
         f" {utc_text(absence.since)}, but {absence.signs[0]}. Later commits, approvals and freezes"
@@ -84,7 +87,7 @@ def _held(builder: PlanBuilder, absence: Absence, waiting: Sequence[Planned]) ->
         why, remedy = "its lease has not been read", "If this lasts, run `qlop doctor`."
         if nodes := ", ".join(absence.unread or ()):
             why = f"its tasks on {nodes} could not be read: {error}"
-            remedy = f"Bring {nodes} back. With a lease, qlop needs no tasks: see `qlop doctor`."
+            remedy = f"Bring {nodes} back, or remove a dead node from the cluster."
         return Held(
             reason=Hold.OBSERVATION_INCOMPLETE,
             message=sentence(f"qlop must first check that its journal is current, but {why}"),
@@ -96,7 +99,7 @@ def _held(builder: PlanBuilder, absence: Absence, waiting: Sequence[Planned]) ->
     return Held(
         reason=Hold.FUSE,
         message=f"qlop went back in time, so its manifests may be old. It would {would}.",
-        remedy="Bring the manifests up to date, and check `qlop plan`. Then run"
+        remedy="Repeat the lost commits, and check `qlop plan`. Then run"
         f" `qlop approve {absence.fingerprint}`.",
     )
 
@@ -121,6 +124,9 @@ def _waiting(
         deletes = (
             traits_of(planned.action).may_lose_data and verb_of(planned.action) is not Verb.REPLACE
         )
+        trial = builder.source.history.trials.get((planned.service, planned.index))
+        if planned.undoes and trial is not None and absence.is_before(trial.applied_at):
+            continue
         is_read = _is_partly_checked(absence) and planned.action.node not in (absence.unread or ())
         if (is_ordered and not deletes) or (
             is_read and not traits_of(planned.action).may_lose_data
@@ -154,15 +160,16 @@ def _is_approved(builder: PlanBuilder, absence: Absence, planned: Planned) -> bo
 def _is_care(builder: PlanBuilder, absence: Absence, planned: PlannedAction) -> bool:
     action, replica = planned.action, (planned.service, planned.index)
     guest = builder.source.observed.guests.get(action.vmid)
-    match action:
-        case act.StartGuest():
-            return guest is not None and _has_crashed(builder, absence, guest)
-        case act.ShutdownGuest():  # The owner marks say that another guest has its addresses.
-            return guest in builder.ownership.predecessors.get(replica, ())
-        case act.ProtectBackup(protected=protected):
-            return protected
-        case act.RestartGuest(order=str()) | act.ResetGuest(order=str()):
-            return builder.orders.restarts[replica].at >= absence.orders_since
+    if isinstance(action, act.StartGuest):
+        return guest is not None and _has_crashed(builder, absence, guest)
+    if isinstance(
+        action, act.ShutdownGuest
+    ):  # By the owner marks, another guest has its addresses.
+        return guest in builder.ownership.predecessors.get(replica, ())
+    if isinstance(action, act.ProtectBackup):
+        return action.protected
+    if isinstance(action, act.RestartGuest | act.ResetGuest) and action.order is not None:
+        return builder.orders.restarts[replica].at >= absence.orders_since
     verb = verb_of(action)
     is_copy = verb in {Verb.BACK_UP, Verb.SNAPSHOT} and planned.role is TrialRole.NONE
     return is_copy or verb is Verb.SET_SERVERS or traits_of(action).aim is Aim.HEALTH
@@ -177,7 +184,12 @@ def _has_crashed(builder: PlanBuilder, absence: Absence, guest: ObservedGuest) -
         off.at is not None
     ):  # If qlop has worked on after a stop, it has wanted the guest to be off.
         is_for_node = (
-            off.cause is Cause.NODE and off.at + NODE_FOLLOWS_WITHIN >= absence.orders_since
+            off.cause is Cause.NODE
+            and off.at + NODE_FOLLOWS_WITHIN >= absence.orders_since
+            and power_tasks.has_booted_since(
+                builder, guest.node, absence.orders_since + builder.source.cluster_ahead
+            )
+            is True
         )
         return off.at >= absence.until or off.cause is Cause.BACKUP or is_for_node
     if off.task is not None and off.task.node == guest.node:

@@ -3,13 +3,18 @@
 This is the last gate, because each other one may hold the rollback while people repair the guest.
 """
 
+from datetime import timedelta
+
 from qlop.guests.builder import approvals
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.model.action.action import RollbackSnapshot
 from qlop.model.guest.guest import Power
-from qlop.model.guest.health import Condition, Health
+from qlop.model.guest.health import Condition, Health, RunningCheck
+from qlop.model.ids import GuestName
 from qlop.model.verdict import Held, Hold
 
+_OTHERS_MAX = timedelta(seconds=90)
+"""Shorter than the time after which each rollback of disks asks."""
 _CHECKING = Held(
     reason=Hold.VERIFYING,
     message="qlop checks the guest once more, before it rolls back the disks.",
@@ -27,9 +32,27 @@ def hold_rollbacks(builder: PlanBuilder) -> None:
             builder.orders, source.history, planned.action, source.now
         ):
             continue
-        builder.recheck.add(vmid)
-        if not _fails_now(source.observed.health.get(vmid)):
+        health = source.observed.health.get(vmid)
+        if health is not None and source.now < (
+            at := health.since + _time_of_others(builder, name)
+        ):
+            builder.replan_at(at)
+        else:
+            builder.recheck.add(vmid)
+        if vmid not in builder.recheck or not _fails_now(health):
             builder.hold_from(name, planned.id, _CHECKING)
+
+
+def _time_of_others(builder: PlanBuilder, name: GuestName) -> timedelta:
+    """Return how long the checks of the other guests need to show a failure that they share."""
+    times = (
+        check.failures * check.interval + check.timeout
+        for service in builder.source.desired.services.values()
+        if any(guest != name for guest in service.guests)
+        for check in service.checks
+        if not isinstance(check, RunningCheck)
+    )
+    return min(max(times, default=timedelta()), _OTHERS_MAX)
 
 
 def _fails_now(health: Health | None) -> bool:

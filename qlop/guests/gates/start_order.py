@@ -47,7 +47,12 @@ def hold_later(builder: PlanBuilder) -> None:
         waits_for=(first,),
     )
     for name, start in starts.items():
-        if name in builder.plain_starts and orders[name] > order:
+        own, other = builder.last_starts.get(name), builder.last_starts.get(first)
+        is_done = (
+            first not in builder.plain_starts and first not in builder.source.history.inflight
+        )
+        has_had_its_turn = is_done and own is not None and other is not None and own >= other
+        if name in builder.plain_starts and orders[name] > order and not has_had_its_turn:
             builder.hold_from(name, start.id, held)
 
 

@@ -13,7 +13,7 @@ from qlop.model.guest.guest import Power
 from qlop.model.observed.state import ObservedGuest
 
 _RESTARTS = power_tasks.REBOOTS | {"qmreset"}
-_INTERRUPTIONS = (power_tasks.SWITCHES - power_tasks.STARTS) | _RESTARTS | {"vzdump"}
+_INTERRUPTIONS = (power_tasks.SWITCHES - power_tasks.STARTS) | _RESTARTS
 
 
 def is_paused(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> bool:
@@ -21,14 +21,18 @@ def is_paused(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) ->
     trial = builder.trial(want, guest)
     if trial is None or trial.bad is not None or trial.applied_at is None:
         return False
+    if want.power is not Power.RUNNING:
+        return True  # Such a guest gets no checks.
     if guest.power in {Power.RUNNING, Power.UNKNOWN}:
         return False
-    off = why_off(builder, guest, must_know=True)
+    off = why_off(builder, guest, must_know=not trial.failed)
     if (slow := power_tasks.slow_shutdown(builder, guest)) and power_tasks.is_person(
         builder, slow.user
     ):
         return True  # PVE does not start a guest whose reboot has timed out.
-    return off.cause is not Cause.CRASH and not (trial.failed and off.cause is Cause.QLOP)
+    return off.cause is not Cause.CRASH and not (
+        trial.failed and off.cause in {Cause.QLOP, Cause.UNKNOWN}
+    )
 
 
 def is_shutting_down(builder: PlanBuilder, guest: ObservedGuest) -> bool:
@@ -55,10 +59,7 @@ def started_after(builder: PlanBuilder, guest: ObservedGuest, at: datetime) -> d
 def resumed_at(
     builder: PlanBuilder, guest: ObservedGuest, applied_at: datetime
 ) -> datetime | None:
-    """Return the end of the last interruption of the watch. A start after a crash extends nothing.
-
-    A backup may stop and start its guest without tasks for that.
-    """
+    """Return the end of the last interruption of the watch. A start after a crash extends nothing."""
     ahead = builder.source.cluster_ahead
     ends = [
         (task.ended_at or task.started_at) - ahead

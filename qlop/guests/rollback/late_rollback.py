@@ -44,16 +44,17 @@ def why_late(
     is_repaired = trial.run is None and other_causes.has_recovered(builder, guest, trial.bad.at)
     if condition is Condition.HEALTHY and (loses_data or (begun_at is None and is_repaired)):
         return "the guest works now"
+    doubt = other_causes.doubt(builder, want, guest, trial) if loses_data else ""
     if _has_passed(builder, (begun_at or trial.bad.at) + PROMPT):
         if condition is Condition.HEALTHY:
             return "the guest works now"
         if condition is Condition.UNKNOWN:
             return "the health of the guest is unknown now"
         if begun_at is None and (loses_data or not has_failed_since(builder, guest, trial.bad.at)):
-            return "the guest may have worked since then"
+            return doubt or "the guest may have worked since then"
     if begun_at is None and is_watch_long_over(builder, want, guest, trial):
         return "the watch ended long ago"
-    return other_causes.doubt(builder, want, guest, trial) if loses_data else ""
+    return doubt
 
 
 def is_watch_long_over(

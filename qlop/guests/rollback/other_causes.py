@@ -40,9 +40,9 @@ def doubt(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, trial:
     if any(
         (task.verb, task.node) == ("vzdump", guest.node)
         and (task.ended_at or source.cluster_now) - source.cluster_ahead > applied_at
-        for task in builder.node_tasks
+        for task in (*builder.node_tasks, *power_tasks.recent(builder, guest))
     ):
-        return "a backup job may have interrupted the guest"
+        return "a backup may have interrupted the guest"
     return _other_failure(builder, want, applied_at)
 
 

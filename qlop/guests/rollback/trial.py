@@ -111,9 +111,6 @@ def watch(
 ) -> Proposal:
     """Return the hold of a watched guest, and judge the trial when its result is known."""
     assert trial.applied_at is not None
-    if want.power is not Power.RUNNING:  # Such a guest gets no checks.
-        judge(builder, want, trial, TrialResult.GOOD, "the manifest now says power: stopped")
-        return verifying("The guest is no longer watched.", _ENDED)
     guest, now = builder.ownership.owned.get(want.replica), builder.source.now
     resumed_at = guest and interrupted_watch.resumed_at(builder, guest, trial.applied_at)
     began = resumed_at or trial.applied_at
@@ -319,7 +316,7 @@ def _unless_watched(
     service = builder.source.desired.services[want.service]
     if watched is None or watched.fingerprint == service.fingerprint:
         return steps, None
-    if any(is_visible(step) for step in steps):
+    if want.power is not Power.RUNNING or any(is_visible(step) for step in steps):
         return steps, None
     return [], watch(builder, want, watched, service).held
 

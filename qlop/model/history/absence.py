@@ -33,6 +33,10 @@ class Absence:
     worked_until: datetime | None = None
     """The time of the last sign, if it has one."""
 
+    def is_before(self, at: datetime | None) -> bool:
+        """Return whether qlop has seen a time itself, since its start."""
+        return at is not None and self.until <= at
+
     def lacks(self, at: datetime) -> bool:
         """Return whether the journal has no records of a time."""
         return at > self.since and not any(first <= at <= last for first, last in self.recorded)

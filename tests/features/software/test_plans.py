@@ -13,6 +13,7 @@ from qlop.guests.gates.dependency import start_hold
 from qlop.journal.compact import forgettable
 from qlop.model.action.action_id import approval_key
 from qlop.model.action.traits import takes_down
+from qlop.model.action.verb import verb_of
 from qlop.model.desired.change_policy import ChangeMode, ChangePolicy
 from qlop.model.features.software import DesiredProvision, DriftMode, OsUpdates
 from qlop.model.guest.guest_run import GuestRun, GuestRuns, RunKind, RunState
@@ -194,7 +195,7 @@ def test_failed_run_is_undone(
 ) -> None:
     plan = plan_after_failure(service, hours, changes=4)
 
-    assert planning.verbs(plan) == expected
+    assert undoing(plan) == expected
     assert [one.result for one in plan.trial_results] == ([] if expected else [TrialResult.LOST])
 
 
@@ -213,7 +214,7 @@ def test_disks_are_rolled_back_only_if_the_update_may_have_installed_something(
 
     plan = plan_after_failure({"os_updates": updates}, 0, **result)
 
-    assert planning.verbs(plan) == expected
+    assert undoing(plan) == expected
 
 
 @pytest.mark.parametrize("hours", [0.1, 72])
@@ -240,6 +241,13 @@ def test_late_rollback_of_a_run_asks_and_takes_both_answers(
     assert planning.verbs(approved, "web-1") == verbs
     assert planning.verbs(refused, "web-1") == ()
     assert [one.result for one in refused.trial_results] == [TrialResult.LOST]
+
+
+def undoing(plan: Plan) -> tuple[str, ...]:
+    """Return the planned and the requested steps. The disks of a healthy guest need an approval."""
+    assert "rollback" not in planning.verbs(plan)
+    asked = [one for one in plan.awaiting_approval if one.undoes]
+    return (*planning.verbs(plan), *(verb_of(one.action).value for one in asked))
 
 
 def plan_after_failure(

@@ -51,10 +51,10 @@ def test_stop_before_the_rollback_of_a_snapshot_does_not_keep_a_crashed_guest_of
 
 
 @pytest.mark.parametrize(
-    ("change", "is_healed"), [({"memory": "2048"}, True), ({"delete": "scsi1"}, False)]
+    ("change", "is_restarted"), [({"memory": "2048"}, True), ({"delete": "scsi1"}, False)]
 )
 def test_hung_guest_is_restarted_with_pending_memory_but_not_without_its_disk(
-    tmp_path, change, is_healed
+    tmp_path, change, is_restarted
 ):
     heal = "agent: {}, health: [{agent: true, heal: {mode: act, restart: true, reset: true}}],"
     site = Clinic(tmp_path, vm(more=ASK + heal) + vm("web", "agent: {}, health: [{agent: true}],"))
@@ -71,7 +71,9 @@ def test_hung_guest_is_restarted_with_pending_memory_but_not_without_its_disk(
 
     site.machine.serve(hang)
 
-    assert ("qmreset" in {task.type for task in site.world.tasks.values()}) == is_healed
+    tasks = [task.type for task in site.world.tasks.values()]
+    assert "qmreset" in tasks  # It applies nothing that is pending.
+    assert (tasks.count("qmreboot") > 1) == is_restarted
     assert "scsi1" in guest(site).config
 
 

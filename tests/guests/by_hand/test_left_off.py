@@ -63,7 +63,7 @@ def test_shutdown_during_a_suspension_is_planned_until_that_ends(tmp_path, more)
     assert cycle.status.guest_named("db").off_until == cycle.status.orders[0].until
     later = watched(site, 400)
     assert guest(site).is_running == (not more)
-    assert ("db was changed in PVE. Keep it, or undo it?" in notified(later)) == bool(more)
+    assert ("db was stopped in PVE. Leave it off, or start it?" in notified(later)) == bool(more)
 
 
 def test_crash_during_a_suspension_is_an_outage_also_after_a_shutdown_and_a_start(tmp_path):

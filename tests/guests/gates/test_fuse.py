@@ -225,10 +225,10 @@ def removed_guest(service: str, vmid: int) -> ObservedGuest:
 
 
 def plan_without_services(count: int, fuse: Fuse, *orders: Order) -> Plan:
-    """Return a plan that starts a guest after ``count`` services were removed from the manifests."""
+    """Return a plan that changes a guest after ``count`` services were removed from the manifests."""
     lost = [removed_guest(f"old{number}", 10100 + number) for number in range(count)]
-    wants = b.desired(b.desired_guest(), policy=Policy(fuse=fuse))
-    return planning.plan_of(wants, b.observed(b.guest(power=Power.STOPPED), *lost), (), orders)
+    wants = b.desired(b.desired_guest(options={"onboot": "1"}), policy=Policy(fuse=fuse))
+    return planning.plan_of(wants, b.observed(b.guest(), *lost), (), orders)
 
 
 @pytest.mark.parametrize(
@@ -250,7 +250,7 @@ def test_plan_is_held_after_too_many_services_were_removed(
 ) -> None:
     plan = plan_without_services(count, fuse)
 
-    assert (planning.verbs(plan) == ("start",)) is passes
+    assert (planning.verbs(plan) == ("configure",)) is passes
     if not passes:
         assert plan.fuses[0].services == {ServiceName(f"old{n}") for n in range(count)}
         assert "were removed from the manifests" in planning.held(plan).message
@@ -260,7 +260,7 @@ def test_acknowledgement_does_not_cover_further_removed_services() -> None:
     order = acknowledged(plan_without_services(4, Fuse()))
     tight = Fuse(lost_services=0, lost_share=0)
 
-    assert planning.verbs(plan_without_services(4, tight, order)) == ("start",)
+    assert planning.verbs(plan_without_services(4, tight, order)) == ("configure",)
     assert plan_without_services(5, tight, order).fuses[0].services == {ServiceName("old4")}
 
 

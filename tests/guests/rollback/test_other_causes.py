@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.guests.stops.ward import ASK, CHECKED, edit, hold, in_gui, play, runs, times
+from tests.guests.stops.ward import ASK, CHECKED, add, edit, hold, in_gui, play, runs, times
 
 pytestmark = pytest.mark.slow  # plays stories
 
@@ -83,7 +83,11 @@ def test_slow_shutdown_is_no_verdict(verb):
 
 
 OTHER_CAUSES = {
-    "failed start": [(310, "sim", "fault task-fails task=qmstart times=1"), in_gui(320, "stop")],
+    "failed start": [
+        (310, "sim", "fault task-fails task=qmstart seconds=0.3 times=1"),
+        in_gui(320, "stop"),
+        in_gui(400, "start"),
+    ],
     "edit": [
         (310, "hand", "PUT /nodes/pve1/qemu/10000/config cpulimit=0.01"),
         (311, "sim", "guest 10000 app wrong"),
@@ -94,6 +98,27 @@ OTHER_CAUSES = {
 
 @pytest.mark.parametrize("cause", OTHER_CAUSES)
 def test_failure_with_another_visible_cause_costs_no_data(cause):
-    played = play([*CHANGE, *OTHER_CAUSES[cause]], until=600, web=WEB, wiki=[CHECKED])
+    played = play(
+        [*CHANGE, *OTHER_CAUSES[cause]],
+        until=700,
+        web=[*WEB, ASK],
+        wiki=[CHECKED.replace("startPeriod", "interval: 30s, startPeriod")],
+    )
 
     assert (times(played, "web", "rollback"), hold(played, "web")) == ([], "approval")
+
+
+def test_backup_does_not_prolong_the_watch():
+    backup = (450, "hand", "POST /nodes/pve1/vzdump vmid=10000 storage=nas")
+
+    assert hold(play([*CHANGE, backup], until=560, web=WEB), "web") is None
+
+
+def test_change_is_not_judged_while_its_guest_should_be_off():
+    off = [add(320, "web", "power: stopped"), (330, "order", "approve web 1h")]
+
+    played = play([*CHANGE, *off], until=900, web=WEB)
+
+    assert not runs(played)
+    assert "TrialJudged" not in played.behaviour
+    assert times(played, "web", "delete-snapshot") == []
