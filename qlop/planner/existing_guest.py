@@ -39,7 +39,13 @@ from qlop.guests.preconditions import availability
 from qlop.guests.replacement import handover, other_changes, predecessor, replace_guest
 from qlop.guests.restore import missing, old_tag, swap, undo
 from qlop.guests.reverts import kept_values, recording, removed_keys
-from qlop.guests.rollback import bad_revision, interrupted_watch, rollback_snapshot, trial
+from qlop.guests.rollback import (
+    bad_revision,
+    interrupted_watch,
+    late_rollback,
+    rollback_snapshot,
+    trial,
+)
 from qlop.model.action import expect
 from qlop.model.action.action import AssignPool, RegenerateCloudInit, ShutdownGuest
 from qlop.model.action.action_id import action_id
@@ -67,7 +73,9 @@ def plan_guest(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -
         config_of(guest)
     )
     if not is_new:
-        plain_start.note(builder, want, guest, proposal.steps)
+        plain_start.note(
+            builder, want, guest, late_rollback.with_start(builder, kept, guest, proposal.steps)
+        )
     proposal = ordered_backups.first(builder, want, guest, proposal)
     builder.add_actions(want.name, guest.vmid, want.replica, proposal)
     missing.offer_earlier(builder, want)

@@ -17,7 +17,6 @@ from qlop.model.action.action import MigrateGuest, ResumeGuest, StartGuest
 from qlop.model.action.action_id import action_id, action_name
 from qlop.model.action.verb import Verb
 from qlop.model.desired.state import DesiredGuest
-from qlop.model.history.trial import TrialRole
 from qlop.model.ids import GuestName
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import ProposedAction
@@ -65,7 +64,7 @@ def note(
 ) -> None:
     """Remember the steps up to the start of a guest in use, if the start needs none of them."""
     for position, step in enumerate(steps):
-        if step.action.vmid != guest.vmid or step.role is TrialRole.UNDO:
+        if step.action.vmid != guest.vmid:
             return
         if isinstance(step.action, StartGuest | ResumeGuest):
             if not _needs(builder, want, guest, steps[:position]):

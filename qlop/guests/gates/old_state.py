@@ -192,13 +192,18 @@ def _has_crashed(builder: PlanBuilder, absence: Absence, guest: ObservedGuest) -
             is True
         )
         return off.at >= absence.until or off.cause is Cause.BACKUP or is_for_node
+    since = max(absence.since, off.task.started_at) if off.task is not None else absence.since
+    tasks = power_tasks.known(builder, guest)
+    if any(
+        task.verb in power_tasks.SHUTDOWNS
+        and task.started_at > since
+        and not power_tasks.has_succeeded(task)
+        for task in tasks
+    ):
+        return False  # The guest may have gone off after the timeout.
     if off.task is not None and off.task.node == guest.node:
         return True
-    own = {
-        task.upid: task.started_at
-        for task in power_tasks.known(builder, guest)
-        if task.node == guest.node
-    }
+    own = {task.upid: task.started_at for task in tasks if task.node == guest.node}
     return len(own) < GUEST_TASKS_MAX or min(own.values()) < absence.since
 
 

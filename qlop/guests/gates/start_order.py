@@ -12,9 +12,12 @@ from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import on_guest
 from qlop.guests.changes import plain_start
 from qlop.guests.ownership.marks import config_of
+from qlop.guests.stops import memory, power_tasks
+from qlop.guests.stops.why_off import Cause, why_off
 from qlop.model.action.action import StartGuest
 from qlop.model.action.action_id import action_id
 from qlop.model.action.verb import Verb, verb_of
+from qlop.model.desired.change_policy import POWER
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Power
 from qlop.model.ids import GuestName
@@ -24,6 +27,12 @@ from qlop.model.verdict import Held, Hold, held_in
 _QUICK = frozenset({Verb.START, Verb.CONFIGURE, Verb.ASSIGN_POOL, Verb.REGENERATE})
 _PATIENCE = timedelta(minutes=5)
 """How long others wait for a start that hangs, or that waits for the boot of a dependency."""
+_LIST_AGE = timedelta(seconds=12)
+_LOOKING = Held(
+    reason=Hold.DEPENDENCY,
+    message="The start waits some seconds, in case an earlier guest of the start order is off too.",
+    remedy="No action needed.",
+)
 
 
 def hold_later(builder: PlanBuilder) -> None:
@@ -34,6 +43,10 @@ def hold_later(builder: PlanBuilder) -> None:
     owned = builder.ownership.owned
     guests = [(want, owned[key]) for key, want in builder.wanted.items() if key in owned]
     orders = {want.name: _startup(guest, "order", math.inf) for want, guest in guests}
+    lowest = min(
+        (orders[want.name] for want, guest in guests if guest.power is not Power.STOPPED),
+        default=math.inf,
+    )
     coming = (
         (orders[want.name], want.name)
         for want, guest in guests
@@ -54,6 +67,23 @@ def hold_later(builder: PlanBuilder) -> None:
         has_had_its_turn = is_done and own is not None and other is not None and own >= other
         if name in builder.plain_starts and orders[name] > order and not has_had_its_turn:
             builder.hold_from(name, start.id, held)
+        elif (
+            name in builder.plain_starts
+            and orders[name] > lowest
+            and _may_be_one_of_many(builder, builder.source.observed.guests[start.action.vmid])
+        ):
+            builder.hold_from(name, start.id, _LOOKING)
+
+
+def _may_be_one_of_many(builder: PlanBuilder, guest: ObservedGuest) -> bool:
+    """Return whether a guest has just gone off, and others with it that PVE still lists as running."""
+    source, node = builder.source, builder.source.observed.nodes.get(guest.node)
+    watched = source.history.watched.get(guest.vmid)
+    has_booted = node is not None and node.uptime_s < power_tasks.LAG.total_seconds()
+    if watched is None or not (has_booted or why_off(builder, guest).cause is Cause.PERSON):
+        return False
+    is_new = memory.recalled(builder, guest, POWER) == Power.RUNNING.value
+    return _lasts(builder, (source.now if is_new else watched.at) + _LIST_AGE)
 
 
 def _startup(guest: ObservedGuest, key: str, default: float) -> float:

@@ -20,7 +20,7 @@ from qlop.model.desired.change_policy import POWER, ChangeMode
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition
-from qlop.model.history.trial import LATE, PROMPT, SNAPSHOT_AGE_MAX, Trial
+from qlop.model.history.trial import LATE, PROMPT, SNAPSHOT_AGE_MAX, Trial, TrialRole
 from qlop.model.local_time import utc_text
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import ProposedAction
@@ -122,12 +122,29 @@ def cost(guest: ObservedGuest, trial: Trial, first: ProposedAction) -> str:
     return f"All data written since {since} would be lost."
 
 
+def with_start(
+    builder: PlanBuilder,
+    want: DesiredGuest,
+    guest: ObservedGuest,
+    steps: tuple[ProposedAction, ...],
+) -> tuple[ProposedAction, ...]:
+    """Return the steps of a guest. A rollback ends with the start that would do without it."""
+    if all(step.role is not TrialRole.UNDO for step in steps):
+        return steps
+    undoing = (step for step in steps if not isinstance(step.action, StartGuest))
+    return (*undoing, *_start(builder, want, guest))
+
+
 def _start(
     builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest
 ) -> tuple[ProposedAction, ...]:
     """Return the start of a stopped guest as it is. The answer may take days."""
     may_start = want.change_policy.of_field(POWER) in {None, ChangeMode.DO}
-    if guest.power is not Power.STOPPED or not may_start:
+    if (
+        guest.power not in {Power.STOPPED, Power.PAUSED}
+        or want.power is not Power.RUNNING
+        or not may_start
+    ):
         return ()
     steps = power.plan_power(builder, want, guest, config_of(guest)).steps
     return tuple(step for step in steps if builder.backoff_hold(action_id(step.action)) is None)

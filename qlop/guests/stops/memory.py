@@ -14,7 +14,7 @@ from qlop.model.guest.health import Condition
 from qlop.model.history.by_hand import HandChange
 from qlop.model.ids import NodeName
 from qlop.model.observed.state import ObservedGuest
-from qlop.model.observed.users import ROOT, may_be_script
+from qlop.model.observed.users import may_be_script
 
 OUTLIVED = "power.outlived"
 """The task of ``power_tasks.outlived_stop``."""
@@ -97,7 +97,7 @@ def _following_node(
             for task in power_tasks.known(builder, guest)
         )
         found[IN_BULK] = guest.node if is_in_bulk else ""
-        found[BEFORE_NODE] = guest.node if may_be_script(change.by or ROOT) else ""
+        found[BEFORE_NODE] = guest.node if may_be_script(change.by) else ""
     if node := NodeName(found[BEFORE_NODE] or found[IN_BULK]):
         source, until = builder.source, change.at + NODE_FOLLOWS_WITHIN
         has_booted = power_tasks.has_booted_since(builder, node, change.at + source.cluster_ahead)

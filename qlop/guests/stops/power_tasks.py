@@ -90,7 +90,6 @@ def slow_shutdown(facts: PlanFacts, guest: ObservedGuest) -> ObservedTask | None
         task
         for task in tasks
         if task.verb in SHUTDOWNS | REBOOTS
-        and not has_booted_since(facts, task.node, task.started_at)
         and kept_running(task.exit_status)
         and facts.source.cluster_now < (task.ended_at or task.started_at) + SLOW_SHUTDOWN
         and (last is None or last.started_at <= task.started_at)

@@ -15,11 +15,13 @@ from qlop.guests.stops import memory, power_tasks
 from qlop.guests.stops.power_tasks import REBOOTS, SHUTDOWNS, STARTS, SWITCHES
 from qlop.model import backup_job
 from qlop.model.guest.guest import Power
+from qlop.model.history.records import OBSERVATION_TIME_MAX
 from qlop.model.ids import NodeName
 from qlop.model.observed.state import ObservedGuest, ObservedTask
 from qlop.model.observed.users import ROOT, may_be_script
 from qlop.model.plan.questions import Questions
 from qlop.model.reading import Known, Unknown
+from qlop.model.subject import Subject, SubjectKind
 
 REQUEST_LASTS = timedelta(hours=4)
 """For so long after a guest has ignored qlop's shutdown, a person's stop completes that step."""
@@ -116,6 +118,9 @@ def _from_tasks(builder: PlanBuilder, guest: ObservedGuest, *, must_know: bool) 
         or task.upid == memory.recalled(builder, guest, memory.OUTLIVED)
     ):
         was_cut = task and power_tasks.has_booted_since(builder, task.node, task.started_at)
+        if task is not None and was_cut is None and task.node == guest.node:
+            builder.replan_at(builder.source.now)  # The node may just have booted.
+            return Off(Cause.UNKNOWN)
         return Off(Cause.NODE if was_cut else Cause.CRASH, task=task)
     return _stopped_by(builder, guest, task)
 
@@ -149,6 +154,14 @@ def _stopped_by(builder: PlanBuilder, guest: ObservedGuest, task: ObservedTask) 
     off = Off(Cause.PERSON, task.user, task.started_at - source.cluster_ahead, task)
     if not power_tasks.is_person(builder, task.user) or _was_requested(builder, guest, task):
         return replace(off, cause=Cause.QLOP)
+    is_by_ha = (
+        task.verb in SWITCHES and guest.power is Power.STOPPED and power.obeys_ha(builder, guest)
+    )
+    if is_by_ha and task.user == ROOT and bulk is None and guest.ha_state in _STOPPED_IN_HA:
+        # A state that was set under Datacenter > HA leaves only this task of PVE HA.
+        return replace(
+            off, cause=Cause.QLOP if _has_set_stopped(builder, guest) else Cause.PERSON, by=""
+        )
     if (
         task.user == ROOT or bulk or _is_before_node(builder, task)
     ) and power_tasks.has_booted_since(builder, task.node, task.started_at):
@@ -159,10 +172,18 @@ def _stopped_by(builder: PlanBuilder, guest: ObservedGuest, task: ObservedTask) 
         return Off(Cause.UNKNOWN, is_settling=True)  # A node stops its guests in the same way.
     if _is_in_backup(builder, guest, task):
         return replace(off, cause=Cause.BACKUP)
-    if task.verb in SWITCHES and guest.power is Power.STOPPED and power.obeys_ha(builder, guest):
-        # A state that was set under Datacenter > HA leaves only this task of PVE HA.
-        return replace(off, by="") if guest.ha_state in _STOPPED_IN_HA else Off(Cause.UNKNOWN)
-    return off
+    return Off(Cause.UNKNOWN) if is_by_ha else off
+
+
+def _has_set_stopped(builder: PlanBuilder, guest: ObservedGuest) -> bool:
+    """Return whether qlop has just given a guest to PVE HA as a stopped one."""
+    resource = Subject(SubjectKind.HA_RESOURCE, power.ha_id(guest)).object_id
+    write = builder.source.history.objects_ended.get(resource)
+    return (
+        write is not None
+        and write.intended.options.get("state") == "stopped"
+        and builder.source.now - write.intended.at < OBSERVATION_TIME_MAX
+    )
 
 
 def _is_before_node(builder: PlanBuilder, task: ObservedTask) -> bool:

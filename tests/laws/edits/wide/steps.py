@@ -13,6 +13,7 @@ from tests.laws.edits import manifests
 from tests.laws.edits.cluster import POOLS
 from tests.laws.edits.oracles import LawError
 from tests.laws.edits.wide.cluster import NAMES, NODES, VMS
+from tests.laws.edits.wide.oracles import owed
 from tests.laws.edits.wide.site import PERSON, Site
 from tests.laws.edits.wide.truth import Cause, Stop
 from tests.virtual_time import now_s
@@ -260,6 +261,8 @@ async def wait(site: Site, seconds: str) -> None:
 
 
 async def backup(site: Site, _: str) -> None:
+    if any(owed(site.truth)):  # This world has no regular cycles that would see an earlier step.
+        await site.settle()
     await site.until_backup()
 
 
