@@ -176,13 +176,15 @@ def _stopped_by(builder: PlanBuilder, guest: ObservedGuest, task: ObservedTask) 
 
 
 def _has_set_stopped(builder: PlanBuilder, guest: ObservedGuest) -> bool:
-    """Return whether qlop has just given a guest to PVE HA as a stopped one."""
+    """Return whether qlop has just given a guest to PVE HA as a stopped one, and nobody has started it."""
     resource = Subject(SubjectKind.HA_RESOURCE, power.ha_id(guest)).object_id
     write = builder.source.history.objects_ended.get(resource)
+    start = power_tasks.newest(power_tasks.recent(builder, guest), {"hastart"})
     return (
         write is not None
         and write.intended.options.get("state") == "stopped"
         and builder.source.now - write.intended.at < OBSERVATION_TIME_MAX
+        and (start is None or start.started_at - builder.source.cluster_ahead < write.intended.at)
     )
 
 

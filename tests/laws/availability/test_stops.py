@@ -32,6 +32,7 @@ PINNED = {
     "rollback under a fuse": "cluster; good db; trip; crash db; approve; ups pve1",
     "state in PVE HA before a power cut": "cluster ask ha; ha-state stopped; ups pve2",
     "stop that the list shows late": "cluster ordered; good app; ups pve2",
+    "state in PVE HA after that of qlop": "cluster ask ha; retire app; revive app; ha-state disabled",
     "slow shutdown": "cluster ask; slow-shutdown db",
     "HA state": "cluster ask ha; ha-state stopped",
     "pause with HA": "cluster ask ha; pause app",
