@@ -49,6 +49,7 @@ class Installation:
         self._options, self._lock = options, lock
         self._daemon: subprocess.Popen[bytes] | None = None
         self._commands: list[subprocess.Popen[bytes]] = []
+        self._was_off = False
         self._environment = {
             **{
                 name: text
@@ -155,6 +156,19 @@ class Installation:
         if self._daemon and "confirm-missing" in self.ask("status", "--json")[1]:
             self.ask("confirm-missing", "--yes", "--ignore-unreadable")
 
+    def confirm_journal(self) -> None:
+        """Confirm that qlop did not go back in time. This script has used its token while it was off."""
+        if not (self._daemon and self._was_off):
+            return
+        try:
+            status = json.loads(self.ask("status", "--json")[1])
+        except ValueError:
+            return  # The first cycle has not ended.
+        self._was_off = not status.get("guests")
+        for fuse in status.get("fuses", ()):
+            if not (fuse["actions"] or fuse["services"]):
+                self.run("approve", fuse["fingerprint"])
+
     def last_error(self) -> str:
         """Return the last error of a change that the daemon repeats. Empty if it has none."""
         status = self.ask("status", "--json")[1] if self._daemon else ""
@@ -174,7 +188,7 @@ class Installation:
             process.wait()
             assert process.stdin
             process.stdin.close()
-        self._daemon, self._commands = None, []
+        self._daemon, self._commands, self._was_off = None, [], True
 
     def stop(self) -> None:
         """End the daemon as systemd does."""

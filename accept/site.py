@@ -101,6 +101,7 @@ class Site:
         def attempt() -> T:
             nonlocal shown, shown_at
             self.qlop.require_alive()
+            self.qlop.confirm_journal()
             if self.services.keys() - self._seen:
                 self.qlop.confirm_new_guests()
             for one in self.questions() - approved if approves else ():
