@@ -18,7 +18,7 @@ from qlop.render import pveum
 from tests.e2e import node_shell
 from tests.e2e.commands import qlop, served_cluster
 from tests.e2e.pseudo_terminal import PseudoTerminal
-from tests.e2e.served import SECRET, clean_environment, wait_until
+from tests.e2e.served import SECRET, clean_environment, wait, wait_until
 
 pytestmark = [
     pytest.mark.real,
@@ -158,6 +158,7 @@ def test_refused_secret_is_asked_again(
         terminal.wait_for("Paste the output here")
         terminal.paste(f"│ value        │ {SECRET} │\n└──────┘\n")
         terminal.wait_for("Write manifests for all guests")
+        wait(1)  # Python misses a signal between the prompt and the read of the answer.
         terminal.process.send_signal(signal.SIGINT)
         assert terminal.exit_code() == 130, terminal.text
     assert SECRET not in terminal.text
