@@ -5,6 +5,7 @@ from random import Random
 import pytest
 
 from tests.laws.edits.wide import sequences
+from tests.sampling import Sample
 
 PINNED = {
     "refused pool": "cluster; pool db",
@@ -57,8 +58,8 @@ def test_known_fault_does_not_return(name: str) -> None:
 
 
 @pytest.mark.parametrize("number", range(10))
-def test_guests_get_care_and_keep_their_data(number: int) -> None:
-    _check(sequences.draw(Random(f"1/{number}")))
+def test_guests_get_care_and_keep_their_data(number: int, sample: Sample) -> None:
+    _check(sequences.draw(Random(f"{sample.seed}/{number}")))
 
 
 def test_bad_change_is_rolled_back_and_old_backups_are_deleted() -> None:
