@@ -58,7 +58,6 @@ from qlop.guests.gates import (
     old_state,
     restore_order,
     rollout,
-    second_look,
     start_order,
 )
 from qlop.guests.new_vmid import announce, left_behind
@@ -73,7 +72,7 @@ from qlop.guests.removal import rename_check
 from qlop.guests.replacement import following, ha_and_replication, predecessor
 from qlop.guests.restore import missing as restore_missing
 from qlop.guests.restore import undo
-from qlop.guests.rollback import bad_revision
+from qlop.guests.rollback import bad_revision, second_look
 from qlop.model.features.drain import NodeDrain
 from qlop.model.features.firewall import AccessStatus
 from qlop.model.features.load_tests import LoadTests

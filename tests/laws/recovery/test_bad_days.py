@@ -114,14 +114,16 @@ def test_silent_agent_alone_rolls_no_disks_back(later):
     assert (played.world.guests[10000].config["memory"], held.reason) == ("3072", Hold.APPROVAL)
 
 
-def test_paused_guest_is_rolled_back():
+def test_guest_that_a_person_has_paused_is_resumed_and_keeps_its_change():
     steps = [MORE_MEMORY, (80, "hand", "POST /nodes/pve1/qemu/10000/status/suspend")]
 
     played, held = play(service(HTTP, UNASKED, "rollback: {mode: auto}"), steps, 400)
 
-    assert (played.world.guests[10000].config["memory"], held.reason) == (
-        "2048",
-        Hold.REVISION_BAD,
+    guest = played.world.guests[10000]
+    assert (guest.config["memory"], bool(guest.run.paused), held.reason) == (
+        "3072",
+        False,
+        Hold.VERIFYING,
     )
 
 

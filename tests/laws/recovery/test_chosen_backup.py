@@ -241,9 +241,12 @@ def test_backup_from_before_the_owner_mark_is_not_taken_for_none(tmp_path):
     assert site.in_use() == ["saved"]
 
 
-def test_restore_beside_a_dead_node_names_the_way_on(tmp_path):
+def test_restore_beside_a_dead_node_with_an_unknown_guest_names_the_way_on(tmp_path):
     site = Clinic(tmp_path)
-    site.days("saved", "new"), site.do("guest 10000 destroy", "node pve3 down")
+    site.days("saved", "new")
+    site.do(
+        "guest 10000 clone 777", "guest 777 move pve3", "guest 10000 destroy", "node pve3 down"
+    )
 
     assert "`qlop restore --node pve3`" in site.qlop(RESTORE, 3)
     assert "pvecm delnode pve3" in site.qlop("restore --node pve3", 1)

@@ -5,8 +5,8 @@ This is the last gate, because each other one may hold the rollback while people
 
 from datetime import timedelta
 
-from qlop.guests.builder import approvals
 from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.rollback import questions
 from qlop.model.action.action import RollbackSnapshot
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition, Health, RunningCheck
@@ -28,9 +28,10 @@ def hold_rollbacks(builder: PlanBuilder) -> None:
     rollbacks = builder.first_actions(lambda planned: isinstance(planned.action, RollbackSnapshot))
     for name, planned in rollbacks.items():
         vmid = planned.action.vmid
-        if source.observed.guests[vmid].power is not Power.RUNNING or approvals.is_approved(
-            builder.orders, source.history, planned.action, source.now
-        ):
+        verdict = source.history.trials[planned.service, planned.index].bad
+        answer = questions.answer_to(builder, planned, verdict.at) if verdict else None
+        is_approved = answer is not None and questions.is_valid_now(builder, answer)
+        if is_approved or source.observed.guests[vmid].power is not Power.RUNNING:
             continue
         health = source.observed.health.get(vmid)
         if health is not None and source.now < (
