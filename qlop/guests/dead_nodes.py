@@ -11,6 +11,7 @@ from qlop.guests.changes import power
 from qlop.guests.lost_answers import Settled, has_taken_effect
 from qlop.model.action.traits import TRAITS
 from qlop.model.action.verb import Verb
+from qlop.model.guest.guest import Power
 from qlop.model.history.action_nodes import silent_node, task_node
 from qlop.model.history.records import AnyIntended, History, Inflight, Intended, Outcome
 from qlop.model.ids import NodeName, Upid
@@ -33,7 +34,7 @@ def settle(action: Inflight[AnyIntended], observed: Observed) -> Settled | StopT
     """Return how an action with a dead node ends. None: it has no such node, or it has to wait."""
     node = silent_node(action, observed)
     if node is None:
-        return None
+        return _dropped_by_ha(action, observed)
     guests = _guests(action.intended, observed)
     if any(observed.is_online(one.node) and not isinstance(one.config, Known) for one in guests):
         return None
@@ -54,6 +55,20 @@ def settle(action: Inflight[AnyIntended], observed: Observed) -> Settled | StopT
     if isinstance(action.intended, Intended) and has_taken_effect(action.intended, observed):
         return Settled(outcome=Outcome.SUCCEEDED, message=f"{event}; the change has taken effect")
     message = f"{event}, so its result is unknown"
+    return Settled(outcome=Outcome.FAILED, message=message, may_have_effect=True)
+
+
+def _dropped_by_ha(action: Inflight[AnyIntended], observed: Observed) -> Settled | None:
+    """Return the end of a start that PVE HA got before somebody disarmed it."""
+    if not observed.ha_ignores_guests or ":hastart:" not in (action.upid or ""):
+        return None
+    busy = {task.vmid for task in observed.tasks if not task.exit_status}
+    if all(
+        guest.power is not Power.STOPPED or guest.vmid in busy
+        for guest in _guests(action.intended, observed)
+    ):
+        return None
+    message = "PVE HA was disarmed before it started the guest"
     return Settled(outcome=Outcome.FAILED, message=message, may_have_effect=True)
 
 

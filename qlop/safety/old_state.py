@@ -20,7 +20,7 @@ def check_old_state(source: PlanInput, plan: Plan) -> Iterator[Finding]:
     new = orders_of(order for order in given if order.at >= absence.orders_since)
     for planned in plan.on_guests:
         trial = source.history.trials.get((planned.service, planned.index))
-        if planned.undoes and trial is not None and absence.is_before(trial.applied_at):
+        if planned.undoes and trial is not None and absence.trusts(trial.applied_at):
             continue
         is_swap = (
             verb_of(planned.action) is Verb.REPLACE

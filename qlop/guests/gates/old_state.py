@@ -125,7 +125,7 @@ def _waiting(
             traits_of(planned.action).may_lose_data and verb_of(planned.action) is not Verb.REPLACE
         )
         trial = builder.source.history.trials.get((planned.service, planned.index))
-        if planned.undoes and trial is not None and absence.is_before(trial.applied_at):
+        if planned.undoes and trial is not None and absence.trusts(trial.applied_at):
             continue
         is_read = _is_partly_checked(absence) and planned.action.node not in (absence.unread or ())
         if (is_ordered and not deletes) or (

@@ -33,9 +33,9 @@ class Absence:
     worked_until: datetime | None = None
     """The time of the last sign, if it has one."""
 
-    def is_before(self, at: datetime | None) -> bool:
-        """Return whether qlop has seen a time itself, since its start."""
-        return at is not None and self.until <= at
+    def trusts(self, at: datetime | None) -> bool:
+        """Return whether qlop has seen a time itself, and nothing shows that its manifests are old."""
+        return not self.signs and at is not None and self.until <= at
 
     def lacks(self, at: datetime) -> bool:
         """Return whether the journal has no records of a time."""

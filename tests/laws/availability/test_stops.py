@@ -34,6 +34,8 @@ PINNED = {
     "state in PVE HA before a power cut": "cluster ask ha; ha-state stopped; ups pve2",
     "stop that the list shows late": "cluster ordered; good app; ups pve2",
     "state in PVE HA after that of qlop": "cluster ask ha; retire app; revive app; ha-state disabled",
+    "rollback by an old manifest": "cluster approvals; crash files; go-back 3; bad app; approve",
+    "HA is disarmed during a start": "cluster ask ha; ups pve2 & node-on & ups pve2; disarm",
     "slow shutdown": "cluster ask; slow-shutdown db",
     "HA state": "cluster ask ha; ha-state stopped",
     "pause with HA": "cluster ask ha; pause app",

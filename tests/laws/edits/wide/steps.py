@@ -222,6 +222,9 @@ async def node_reboot(site: Site, node: str) -> None:
     if _all_are_up(site):
         for name in filter(site.truth.runs, _on(site, node)):
             _announce(site, name, Cause.NODE)
+        for name in _on(site, node):
+            if site.truth.guest(name).is_running and not site.truth.runs(name):
+                site.truth.stops[name].cause = Cause.UNCLEAR  # No pause outlasts its node.
         site.in_gui(f"POST /nodes/{node}/stopall", ROOT)
         await site.run_for(15)
         await node_off(site, node)
