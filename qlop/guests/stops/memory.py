@@ -90,14 +90,15 @@ def _following_node(
 ) -> dict[str, str]:
     found = {name: recalled(builder, guest, name) for name in (BEFORE_NODE, IN_BULK)}
     if stop_by_hand(builder, guest) is None:  # The stop is new.
-        is_in_bulk = any(
-            task.verb in power_tasks.POWER_AFTER
-            and task.started_at - builder.source.cluster_ahead == change.at
-            and power_tasks.bulk_of(builder, task)
+        stops = [
+            task
             for task in power_tasks.known(builder, guest)
-        )
-        found[IN_BULK] = guest.node if is_in_bulk else ""
-        found[BEFORE_NODE] = guest.node if may_be_script(change.by) else ""
+            if task.verb in power_tasks.POWER_AFTER
+            and task.started_at - builder.source.cluster_ahead == change.at
+        ]
+        where = stops[0].node if stops else guest.node  # PVE HA may have moved the guest since.
+        found[IN_BULK] = where if any(power_tasks.bulk_of(builder, task) for task in stops) else ""
+        found[BEFORE_NODE] = where if may_be_script(change.by) else ""
     if node := NodeName(found[BEFORE_NODE] or found[IN_BULK]):
         source, until = builder.source, change.at + NODE_FOLLOWS_WITHIN
         has_booted = power_tasks.has_booted_since(builder, node, change.at + source.cluster_ahead)

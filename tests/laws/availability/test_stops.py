@@ -36,6 +36,7 @@ PINNED = {
     "state in PVE HA after that of qlop": "cluster ask ha; retire app; revive app; ha-state disabled",
     "rollback by an old manifest": "cluster approvals; crash files; go-back 3; bad app; approve",
     "HA is disarmed during a start": "cluster ask ha; ups pve2 & node-on & ups pve2; disarm",
+    "HA moves a guest after the UPS script": "cluster ask ha; ups pve2; crash db; slow-shutdown app; freeze",
     "slow shutdown": "cluster ask; slow-shutdown db",
     "HA state": "cluster ask ha; ha-state stopped",
     "pause with HA": "cluster ask ha; pause app",
