@@ -18,7 +18,7 @@ from qlop.controller import restore_orders
 from qlop.controller.background import Tasks
 from qlop.controller.cycle import CycleResult
 from qlop.controller.git.git_watch import GitWatch
-from qlop.controller.git.pull_requests import PullRequestComments, recent_reports
+from qlop.controller.git.pull_requests import PullRequestComments
 from qlop.controller.keep.live_guest import live_guest
 from qlop.controller.keep.process import patch_of
 from qlop.controller.lease.cluster_lease import ClusterLease
@@ -28,7 +28,6 @@ from qlop.controller.loop import DEFAULT_INTERVAL
 from qlop.controller.manifests.active import KnownManifests
 from qlop.controller.manifests.reader_process import ManifestProcess
 from qlop.controller.prediction import preview
-from qlop.controller.prediction.preview import UnreadError
 from qlop.controller.status.comparison import comparison
 from qlop.controller.uptime_file import UptimeFile
 from qlop.journal import orderbook
@@ -37,7 +36,7 @@ from qlop.model.command_error import CommandError
 from qlop.model.desired.manifest_files import SourceTree
 from qlop.model.desired.patch import Patch, Wishes
 from qlop.model.event import Event, EventKind
-from qlop.model.finding import Finding, Severity
+from qlop.model.finding import Finding
 from qlop.model.green_words import proven
 from qlop.model.history.records import JournalRecord
 from qlop.model.history.renamed_records import renamed_records
@@ -47,19 +46,15 @@ from qlop.model.observed.state import ObservedGuest
 from qlop.model.observed.usage import UsageSeries
 from qlop.model.orders import Head, Order
 from qlop.model.plan.preview import Preview, Review
-from qlop.model.plan.questions import NONE as NO_QUESTIONS
 from qlop.model.reading import Known, Unknown
 from qlop.model.status import BEFORE_FIRST_CYCLE
 from qlop.model.view import OfferedRestore, View
 from qlop.notify.notifier import Notifier
 from qlop.ports import ErrorKind, PortError
-from qlop.render.commit_report import CommitReport
 from qlop.render.event import is_warning
-from qlop.render.preview_markdown import preview_markdown
 from qlop.secrets.rotation import Rotation
 from qlop.settings.settings import Settings
 from qlop.sources import git_tree
-from qlop.sources.forge import Forge, PullRequest
 from qlop.sources.git_mirror import GitMirror
 from qlop.telemetry import log as logs
 from qlop.telemetry import systemd
@@ -70,8 +65,9 @@ from qlop.web import health, secret_requests, server, standby_requests
 from qlop.web.listening import Listener, LocalSocket, Port, listening
 from qlop.web.tokens import Tokens
 from qlop.web.uptime_kuma import UptimeKuma
-from qlop.wiring import assembly, cluster_access, features, manifest_sources, reading
+from qlop.wiring import assembly, cluster_access, features, manifest_sources, reading, watcher
 from qlop.wiring.components import Components
+from qlop.wiring.pull_requests import comments_for
 
 if TYPE_CHECKING:
     from qlop.controller.fleet_member import FleetMember
@@ -94,13 +90,13 @@ log = structlog.get_logger(__name__)
 class Daemon:
     """Runs the components, the web server, and the handlers for signals and systemd."""
 
-    def __init__(self, settings: Settings, *, act: bool) -> None:
-        self._settings = settings
-        self._act = act
+    def __init__(self, settings: Settings, *, act: bool, watch: bool = False) -> None:
+        """Prepare a daemon. Without ``act`` and ``watch``, it plans and tells nobody."""
+        self._settings = settings = watcher.settings_for(settings) if watch else settings
+        self._act, self._watch = act, watch
         self._secrets = Rotation(settings, self._on_new_secret)
-        self._notifier = Notifier(
-            settings.notify, settings.journal.with_name("notifications.json"), features.PROBLEMS
-        )
+        outbox = watcher.state_file(settings, "notifications.json", watches=watch)
+        self._notifier = Notifier(settings.notify, outbox, features.PROBLEMS)
         self._trail = Trail(settings.log.audit_socket)
         self._standby = StandbySetup(settings, self._trail)
         self._metrics = Metrics(
@@ -148,18 +144,28 @@ class Daemon:
                 "daemon-started", {"qlop_version": full_version(), "acting": self._act}
             )
             lease = FileLease(self._settings.lease_file)
-            if self._act and not await self._wait_for(
-                lambda: "" if cluster_access.acquire(lease, self._settings) else LEASE
+            other = watcher.OTHER_WATCHER if self._watch else LEASE
+            if (self._act or self._watch) and not await self._wait_for(
+                lambda: "" if cluster_access.acquire(lease, self._settings) else other
             ):
                 return
             self._is_past_file_lease = True
             try:
                 async with self._tasks.running(self._notifier), self._tasks.running(self._uptime):
-                    await self._run_with_cluster_lease()
+                    await (self._run_watcher() if self._watch else self._run_with_cluster_lease())
             finally:
                 lease.release()
         self._trail.write("daemon-stopped", {})
         log.info("daemon stopped")
+
+    async def _run_watcher(self) -> None:
+        """Run cycles that only read. Begin again if somebody sets the machine's clock."""
+        while not self._stopping.is_set():
+            self._clock.follow()
+            with watcher.components(
+                self._settings, self._metrics, self._on_event, self._clock
+            ) as parts:
+                await self._run_parts(parts)
 
     async def _run_with_cluster_lease(self) -> None:
         """Run cycles, except while a qlop on another machine holds the lease."""
@@ -191,24 +197,29 @@ class Daemon:
             clock=self._clock,
             trail=self._trail,
         ) as parts:
-            self._parts = parts
-            features.add_tasks(parts)
-            parts.cycle_runner.features.lists_backups = True
-            parts.cycle_runner.features.report_risks()
             parts.watch_crashes()
             lease.on_loss = parts.stop
             parts.secrets.local = self._secrets.local
             self._manifests.on_end = parts.triggers.request_read
             self._manifests.on_result = parts.triggers.request_cycle
             if self._git is not None:
-                self._comments = self._comments_on_pull_requests(parts)
+                self._comments = comments_for(
+                    parts, self.manifests_at, self.preview, lambda: self._last
+                )
                 self._fleet = manifest_sources.add_git(parts, self._git, self._comments)
-            try:
-                await parts.run(on_cycle=partial(self._on_cycle, parts), on_error=self._on_error)
-            finally:
-                if self._stopping.is_set():
-                    systemd.notify(systemd.STOPPING)
-                self._manifests.close()
+            await self._run_parts(parts)
+
+    async def _run_parts(self, parts: Components) -> None:
+        self._parts = parts
+        features.add_tasks(parts)
+        parts.cycle_runner.features.lists_backups = True
+        parts.cycle_runner.features.report_risks()
+        try:
+            await parts.run(on_cycle=partial(self._on_cycle, parts), on_error=self._on_error)
+        finally:
+            if self._stopping.is_set():
+                systemd.notify(systemd.STOPPING)
+            self._manifests.close()
 
     @asynccontextmanager
     async def _listening(self) -> AsyncIterator[tuple[Listener, Listener]]:
@@ -324,6 +335,8 @@ class Daemon:
 
     async def give(self, orders: Sequence[Order]) -> None:
         """Store all ``orders`` and request a cycle."""
+        if self._watch:
+            watcher.check_orders(orders, self._book)
         if self._waits_for and self._is_past_file_lease:
             # The active daemon is on another machine, and would not see them.
             message = f"Send orders to the active daemon. This one waits for {self._waits_for}"
@@ -375,42 +388,10 @@ class Daemon:
             return await asyncio.to_thread(git_tree.load, self._git.mirror.source)
         return await manifest_sources.manifests_at(self._asked, revision)
 
-    def _comments_on_pull_requests(self, parts: Components) -> PullRequestComments | None:
-        """Return what comments on pull requests, None if this is not set up."""
-        git = self._settings.git
-        if git is None or git.comments_url is None or git.comments_token is None:
-            return None
-
-        async def predict(pull_request: PullRequest) -> str:
-            tree = await self.manifests_at(f"refs/pull/{pull_request.number}/head")
-            runner = parts.cycle_runner
-            try:
-                found = await self.preview(tree, Review.COMPARE)
-            except UnreadError as error:  # The next cycles read the data for the next attempt.
-                runner.for_previews = runner.for_previews.joined(error.questions)
-                parts.triggers.request_cycle()
-                raise
-            runner.for_previews = NO_QUESTIONS
-            if found.problem and all(one.severity is not Severity.ERROR for one in found.findings):
-                raise PortError(ErrorKind.TRANSIENT, found.problem)
-            return preview_markdown(found)
-
-        async def reports() -> tuple[CommitReport, ...]:
-            if self._last is None:
-                return ()
-            return recent_reports(parts.records(), self._last.status, self._clock.now())
-
-        return PullRequestComments(
-            forge=Forge(git.comments_url, git.comments_token, git.ca_file),
-            branch=git.branch,
-            interval=git.interval,
-            predict=predict,
-            revision=lambda: (self._last and self._last.status.revision) or "",
-            reports=reports,
-        )
-
     async def preview(self, tree: SourceTree, review: Review) -> Preview:
         """Return the plan for other manifests, with the last observation of the cluster."""
+        if self._watch:
+            raise PortError(ErrorKind.NOT_FOUND, "the daemon only watches")
         last = self._parts.cycle_runner.last if self._parts is not None else None
         if self._parts is None or last is None:
             raise PortError(ErrorKind.NOT_FOUND, "the daemon has not read the cluster yet")
@@ -456,8 +437,8 @@ class Daemon:
         result = replace(result, status=status)
         self._last, self._cycle_error = result, ""
         self._uptime.note(result, gap_max=health.stale_after(self.view()))
-        if self._act:
-            name = result.source.desired.cluster.name if result.source is not None else "qlop"
+        if self._act or self._watch:
+            name = (result.source and result.source.desired.cluster.name) or "qlop"
             self._notifier.note(status, name)
             if self._fleet is not None:
                 self._fleet.note(status)
@@ -479,9 +460,9 @@ class Daemon:
             log.warning("clock was set; starting again", by_s=round(jump.total_seconds()))
             parts.stop()
         stalled = f"; stalled: {result.status.stalled}" if result.status.stalled else ""
+        state = "only watching" if self._watch else f"{status.ready}/{status.wanted} guests match"
         self._notify_systemd(
-            f"{result.status.ready}/{result.status.wanted} guests match{stalled}"
-            + "".join(f"; {finding.message}" for finding in not_listening)
+            f"{state}{stalled}" + "".join(f"; {finding.message}" for finding in not_listening)
         )
 
     def _not_listening(self) -> tuple[Finding, ...]:

@@ -14,12 +14,13 @@ from qlop.controller.cycle_records import (
     settle_dead_nodes,
     settle_lost,
 )
-from qlop.controller.features import CycleFeatures
+from qlop.controller.features import CycleFeatures, site_without_manifests
 from qlop.controller.git import commit_progress
 from qlop.controller.manifests.active import ActiveManifests, ManifestSource
 from qlop.controller.order_watch import OrderWatch, with_true_ends
 from qlop.controller.status import cycle_warnings, status, status_events, working
 from qlop.controller.status.cycle_status import StatusBuilder
+from qlop.controller.status.watch_status import WatchStatus
 from qlop.controller.waiting_marks import WaitingMarks
 from qlop.guests import dead_nodes
 from qlop.guests.existence import lost_time
@@ -79,7 +80,8 @@ class ObserverPort(Protocol):
 class CycleResult:
     """The result of a cycle. ``plan`` and ``source`` are None without valid manifests.
 
-    Its ``repr`` is short, because ``asyncio.run`` of Python 3.11 formats its result twice.
+    A watcher has a ``source`` and no ``plan``. The ``repr`` is short, because ``asyncio.run``
+    of Python 3.11 formats its result twice.
     """
 
     status: Status
@@ -142,6 +144,8 @@ class CycleRunner:
     interval: timedelta | None = None
     """The time between cycles, if it is not that of the manifests."""
     features: CycleFeatures = field(default_factory=CycleFeatures)
+    watching: WatchStatus | None = None
+    """With it, a cycle only observes and publishes."""
     last: CycleResult | None = None
     waiting_marks: WaitingMarks | None = None
     """The rest of the last plan, if it only writes owner marks."""
@@ -159,23 +163,11 @@ class CycleRunner:
         """
         now, cycle = self.clock.now(), CycleId(self.ids.cycle_id())
         self.waiting_marks = None
+        if self.watching is not None:
+            return self._publish(await self._watch(self.watching, now, cycle))
         active = await self.manifests.refresh() if read_manifests else self.manifests.in_force()
         if active.desired is None:
-            findings = (*active.findings, *self.source_findings())
-            stalled = "there are no valid manifests"
-            if {NOT_FETCHED, COMMIT_WAITING} <= {one.code for one in findings}:
-                stalled = NO_COMMIT_YET
-                findings = tuple(one for one in findings if one.code != NOT_FETCHED)
-            blind = status.blind(
-                at=now,
-                cycle=cycle,
-                leading=self.is_leading(),
-                stalled=stalled,
-                findings=findings,
-                before=self.last.status if self.last is not None else None,
-            )
-            blind = await self._with_survey(self.features.added_to_blind(blind))
-            return self._publish(CycleResult(status=proven(blind, now), plan=None, source=None))
+            return self._publish(await self._without_manifests(active, now, cycle))
         executor = self.executor if act else None
         if executor is not None and self.is_leading():
             self._uptime.record(executor, self.history, now)
@@ -215,6 +207,46 @@ class CycleRunner:
             if not result.status.stalled and not (is_unread or self._is_absence_unchecked()):
                 self.checks_journal = False
         return self._publish(result)
+
+    async def _watch(self, statuses: WatchStatus, now: datetime, cycle: CycleId) -> CycleResult:
+        """Return the result of a cycle without manifests and without a plan."""
+        observed = await self.observer.observe(self.features.reads_of_watcher())
+        clock = self.cluster_clock
+        source = site_without_manifests(observed, now, clock.ahead if clock else timedelta())
+        source = replace(source, orders=self.order_watch.read(), caller=self.caller)
+        found = statuses.build(source, cycle, self.last.status if self.last is not None else None)
+        found = replace(
+            found,
+            stalled=self._file_error() or found.stalled,
+            findings=(
+                *cycle_warnings.of_pve_and_journal(self.observer.remark, source.history),
+                *(clock.findings() if clock else ()),
+            ),
+            facts=status.facts(source, None, self.interval),
+        )
+        found = self.features.with_risks(proven(found, now), source)
+        found = replace(found, waits=self._waits.waits(found))
+        return CycleResult(status=found, plan=None, source=source)
+
+    async def _without_manifests(
+        self, active: ActiveManifests, now: datetime, cycle: CycleId
+    ) -> CycleResult:
+        """Return the result of a cycle that needs manifests, and has no valid ones."""
+        findings = (*active.findings, *self.source_findings())
+        stalled = "there are no valid manifests"
+        if {NOT_FETCHED, COMMIT_WAITING} <= {one.code for one in findings}:
+            stalled = NO_COMMIT_YET
+            findings = tuple(one for one in findings if one.code != NOT_FETCHED)
+        blind = status.blind(
+            at=now,
+            cycle=cycle,
+            leading=self.is_leading(),
+            stalled=stalled,
+            findings=findings,
+            before=self.last.status if self.last is not None else None,
+        )
+        blind = await self._with_survey(self.features.added_to_blind(blind))
+        return CycleResult(status=proven(blind, now), plan=None, source=None)
 
     async def _with_survey(self, blind: Status) -> Status:
         """Return the status with the risks of all guests, if the site has no manifests at all."""

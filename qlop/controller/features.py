@@ -1,6 +1,6 @@
 """List what the features add to a cycle. The rest of the controller imports none of them."""
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from operator import is_
@@ -38,6 +38,9 @@ BACKUPS_JUDGED_EVERY = timedelta(minutes=1)
 predicted_failures = node_failures
 """Returns the guests that would have no place if a node failed after a plan."""
 
+site_without_manifests = without_manifests
+"""Returns the data of a cycle that only watches."""
+
 with_newer_data = choose.added
 """Adds what the restore of a site loads into a guest after its backup."""
 
@@ -54,6 +57,8 @@ class CycleFeatures:
     """None in commands: only the daemon has this part."""
     risks: RiskCheck | None = None
     """None unless ``report_risks`` was called."""
+    add_watched: Callable[[Status, PlanInput], Status] = lambda status, _: status
+    """Adds the unmanaged guests that are down. Only the daemon follows them."""
     is_preview: bool = False
     """A preview with actions shows ``predicted_failures``, so it does not need the present ones."""
     lists_backups: bool = False
@@ -77,12 +82,18 @@ class CycleFeatures:
             WantedReads(cluster=ClusterName(""), snapshots_of=frozenset())
         )
 
+    def reads_of_watcher(self) -> WantedReads:
+        """Return what the status of a daemon needs that only watches."""
+        wanted = WantedReads(cluster=ClusterName(""), snapshots_of=frozenset(), lists_backups=True)
+        return self.risks.with_reads(wanted) if self.risks else wanted
+
     def with_survey(self, status: Status, observed: Observed, ahead: timedelta) -> Status:
         """Return the status of a cycle without manifests, with the risks of all guests."""
         return self.with_risks(status, without_manifests(observed, status.at, ahead))
 
     def with_risks(self, status: Status, source: PlanInput) -> Status:
         """Return a finished status with the risks of all guests, if they are wanted."""
+        status = self.add_watched(status, source)
         return replace(status, risks=self.risks.current(source, status)) if self.risks else status
 
     def with_reads(self, wanted: WantedReads, desired: Desired, now: datetime) -> WantedReads:

@@ -16,6 +16,7 @@ from qlop.model.features.gateways import GatewayStatus
 from qlop.model.features.restore_tests import RestoreTested
 from qlop.model.features.risks import RiskReport
 from qlop.model.features.survive import SurviveStatus
+from qlop.model.features.watch import WatchReport
 from qlop.model.finding import Finding
 from qlop.model.guest.build_mark import template_in_name
 from qlop.model.guest.guest import GuestKind, Power
@@ -32,6 +33,9 @@ from qlop.model.verdict import Converged, Verdict
 from qlop.model.windows import Opening
 
 STANDBY_NOT_READY = "standby-not-ready"
+ONLY_WATCHES = (
+    "This qlop only watches, and changes nothing. To manage guests, run `qlop setup NODE`"
+)
 NOTIFICATION_FAILED = "notification-failed"
 """The code of the findings about notifications that can't be sent or saved."""
 
@@ -217,7 +221,7 @@ class Status:
     zone: str = "UTC"
     """The time zone of the site."""
     acting: bool = True
-    """False if qlop only observes and plans (``--dry-run``)."""
+    """False if qlop only observes and plans (``--dry-run``), or only watches."""
     fuse_limit: int | None = None
     """The lowest limit of the fuse for the interruptions that wait for an approval."""
     has_lost_quorum: bool = False
@@ -225,6 +229,10 @@ class Status:
     facts: Facts = field(default_factory=Facts, compare=False, repr=False)
     unseen: frozenset[GuestName] = field(default=frozenset(), repr=False)
     """Guests that should work, and were not seen working in time."""
+    watched: WatchReport | None = field(default=None, repr=False)
+    """Unmanaged guests that are down, VMs that hang, and ZFS pools. Only a daemon knows them."""
+    only_watches: bool = field(default=False, repr=False)
+    """The daemon runs with ``--watch``. Its ``revision`` is empty, and all guests are unmanaged."""
 
     @property
     def has_no_manifests(self) -> bool:

@@ -1,6 +1,8 @@
 """Read the MAC addresses and the SMBIOS UUID of this machine."""
 
+import os
 from pathlib import Path
+from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
 from qlop.model.ids import VmId
 from qlop.model.observed.own_machine import OwnMachine
@@ -26,3 +28,12 @@ def _line(path: Path) -> str:
         return path.read_text(encoding="ascii").strip()
     except (OSError, UnicodeDecodeError):
         return ""
+
+
+def own_zone() -> str:
+    """Return the time zone of this machine, UTC if it has no known name."""
+    name = os.environ.get("TZ") or str(Path("/etc/localtime").resolve())
+    try:
+        return ZoneInfo(name.lstrip(":").rpartition("zoneinfo/")[2]).key
+    except (ZoneInfoNotFoundError, ValueError, OSError):
+        return "UTC"

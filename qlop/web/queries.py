@@ -9,6 +9,7 @@ from qlop.model.guest_names import AmbiguousNameError
 from qlop.model.local_time import parse_since
 from qlop.model.orders import Order
 from qlop.model.renames import with_new_names
+from qlop.model.status import ONLY_WATCHES
 from qlop.model.view import View
 from qlop.ports import PortError
 from qlop.render import (
@@ -59,15 +60,21 @@ def _status(view: View, since: str | None = None, *, is_whole: bool = False) -> 
     )
 
 
+def _no_plan(view: View) -> NoAnswerError:
+    if view.status is not None and view.status.only_watches:
+        return NoAnswerError(404, f"There is no plan. {ONLY_WATCHES}.\n")
+    return NoAnswerError(503, "no plan yet")
+
+
 def _plan(view: View) -> Answer:
     if view.plan is None:
-        raise NoAnswerError(503, "no plan yet")
+        raise _no_plan(view)
     return plan.plan_document(view.plan), plan.plan_lines(view.plan)
 
 
 def _explain(view: View, name: str) -> Answer:
     if view.source is None or view.plan is None:
-        raise NoAnswerError(503, "no plan yet")
+        raise _no_plan(view)
     named = view.named(name)
     name = named.name
     found = explanations_of(

@@ -28,6 +28,8 @@ from qlop.features.restore_tests.show import in_daemon as restore_tests
 from qlop.features.software.show import in_daemon as software
 from qlop.features.survive.show import in_daemon as survive
 from qlop.features.templates.show import in_daemon as templates
+from qlop.features.watch.run.memory import MemoryFile
+from qlop.features.watch.run.site_watch import SiteWatch
 from qlop.model.features.firewall import AccessProbed, AccessStatus
 from qlop.model.features.load_tests import LoadTested
 from qlop.model.problem import FindProblems
@@ -35,6 +37,7 @@ from qlop.text.gauge import StatusGauge
 from qlop.text.json_value import json_value
 from qlop.text.route import Routes
 from qlop.wiring.components import Components
+from qlop.wiring.watcher import state_file
 
 
 class Feature(NamedTuple):
@@ -115,6 +118,15 @@ def _firewall(parts: Components) -> Iterator[Task]:
     yield Silent(partial(proof.run_probes, access, cycles.history, prober, parts.clock, note))
 
 
+def _watch(parts: Components) -> Iterator[Task]:
+    watches = parts.cycle_runner.watching is not None
+    path = state_file(parts.settings, "guests.json", watches=watches)
+    file = MemoryFile(path, saves=watches or parts.executor is not None)
+    site = SiteWatch(parts.api, parts.clock, file, parts.settings.api.token_id)
+    parts.cycle_runner.features.add_watched = site.added_to
+    yield site
+
+
 _DUMP_ROUTES = {**dumps.ROUTES, "POST /dumps": requests.start}
 
 FEATURES = (
@@ -136,6 +148,7 @@ FEATURES = (
     Feature("images", (), None, {}, None),
     Feature("objects", (), None, {}, None),
     Feature("risks", (), None, {}, None),
+    Feature("watch", (), None, {}, _watch),
 )
 """Metrics are listed in this order, and problems of one topic in the reverse order."""
 

@@ -31,6 +31,7 @@ from qlop.observer.health.network import NetworkProber
 from qlop.observer.observer import Observer
 from qlop.ports import ErrorKind, GuestLogins, Method, PortError, PveApi
 from qlop.pve.http.client import ProxmoxerApi
+from qlop.pve.http.get_only import GetOnlyApi
 from qlop.pve.reads.booting_agents import BootingAgents
 from qlop.pve.reads.failed_reads import watched
 from qlop.secrets.store import SecretStore
@@ -45,7 +46,9 @@ if TYPE_CHECKING:
 
 
 @contextmanager
-def open_api(settings: Settings, metrics: "Metrics | None") -> Iterator[ProxmoxerApi]:
+def open_api(
+    settings: Settings, metrics: "Metrics | None", *, only_get: bool = False
+) -> Iterator[ProxmoxerApi]:
     """Yield the API of the cluster. Its calls are counted in ``metrics``."""
 
     def on_call(route: str, method: Method, status: int, seconds: float) -> None:
@@ -53,7 +56,7 @@ def open_api(settings: Settings, metrics: "Metrics | None") -> Iterator[Proxmoxe
             metrics.call_finished(method.value, route, status or None, seconds)
 
     try:
-        api = ProxmoxerApi(settings.api, on_call=on_call)
+        api = (GetOnlyApi if only_get else ProxmoxerApi)(settings.api, on_call=on_call)
     except OSError as error:
         raise PortError(
             ErrorKind.INVALID,

@@ -428,7 +428,12 @@ runpy.run_module("qlop", run_name="__main__")
 
 @contextlib.contextmanager
 def run_daemon(
-    site: Site | Mapping[str, str], bug: str = "", *, is_forked: bool = True, **changes: str
+    site: Site | Mapping[str, str],
+    bug: str = "",
+    *,
+    is_forked: bool = True,
+    words: tuple[str, ...] = ("run",),
+    **changes: str,
 ) -> Iterator[Daemon]:
     """Run the daemon while the context lasts. ``site`` may also be its settings.
 
@@ -442,7 +447,9 @@ def run_daemon(
         {**settings, "QLOP_WEB_LISTEN": f"127.0.0.1:{port}", **changes}
     )
     with subprocess.Popen(
-        [programs.python(), "-m", "qlop", "run"] if is_forked and not bug else [*with_bug, "run"],
+        [programs.python(), "-m", "qlop", *words]
+        if is_forked and not bug
+        else [*with_bug, *words],
         env=environment,
         stdout=subprocess.PIPE,
         stderr=subprocess.STDOUT,

@@ -76,6 +76,8 @@ def test_new_user_needs_one_command_and_one_paste(
         terminal.wait_for("The certificate is that of a node of this cluster.")
         terminal.wait_for("Write manifests for all guests")
         terminal.type("y\n")
+        terminal.wait_for("Where should messages go?")
+        terminal.type("\n")
         terminal.wait_for("FAILURES: 0")
         assert terminal.exit_code() == 0, terminal.text
     secret = config.with_name("api-token").read_text().strip()
@@ -167,6 +169,8 @@ def test_refused_secret_is_asked_again(
     with PseudoTerminal(clean_environment({}), *arguments, "--no-import") as terminal:
         terminal.wait_for("Change its connection to the cluster?")
         terminal.type("\n")
+        terminal.wait_for("Where should messages go?")
+        terminal.type("\x04")  # A script has no more answers.
         terminal.wait_for("FAILURES: 0")
         assert "Paste the output here" not in terminal.text
         assert "Does PVE show this fingerprint too" not in terminal.text

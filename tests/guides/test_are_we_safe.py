@@ -54,6 +54,8 @@ def test_first_step_only_reads_and_later_tokens_have_the_rights_asked_for(
             terminal.paste(node_shell.run(site.server, tmp_path / "node", printed))
             terminal.wait_for("Write manifests for all guests")
             terminal.type("n\n")
+            terminal.wait_for("Where should messages go?")
+            terminal.type("\n")
             terminal.wait_for("Next, see whether your guests are safe: qlop status")
         changes = len(site.cluster.changes)
 

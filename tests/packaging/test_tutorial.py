@@ -76,6 +76,8 @@ def set_up(machine: Machine, script: str, node: Callable[[list[str]], str]) -> N
         for question in ("Write manifests for all guests", "Install and start the service"):
             terminal.wait_for(question)
             terminal.type("y\n")
+        terminal.wait_for("Where should messages go?")
+        terminal.type("\n")
         assert terminal.exit_code() == 0, terminal.text + machine.log()
     assert not machine.path("/etc/systemd/system/qlop.service").exists(), "it would hide upgrades"
 

@@ -5,7 +5,7 @@ import shlex
 from pathlib import PurePath
 from urllib.parse import quote, unquote
 
-from pvesim.accidents import colleague, root_commands
+from pvesim.accidents import colleague, commands, root_commands
 from pvesim.accidents.colleague import Step
 from pvesim.cluster import Cluster
 from pvesim.core.state import Kind
@@ -34,12 +34,17 @@ def run(cluster: Cluster, script: str, node: str = "pve1") -> None:
 
 def _guest_command(cluster: Cluster, node: str, words: list[str]) -> None:
     match words:
-        case ["qm" | "pct", "start" | "shutdown" | "destroy" | "migrate" as verb, vmid, *rest]:
+        case [
+            "qm" | "pct",
+            "start" | "shutdown" | "stop" | "reset" | "resume" | "destroy" | "migrate" as verb,
+            vmid,
+            *rest,
+        ]:
             path = colleague.path_of(cluster.world.guests[int(vmid)])
             options = {word[2:]: "1" for word in rest if word.startswith("--")}
             if verb == "migrate":
                 _call(cluster, "POST", f"{path}/migrate", {"target": rest[0], **options})
-            elif verb in {"start", "shutdown"}:
+            elif verb in {"start", "shutdown", "stop", "reset", "resume"}:
                 _call(cluster, "POST", f"{path}/status/{verb}", options)
             else:
                 _call(cluster, "DELETE", path, options)
@@ -49,6 +54,8 @@ def _guest_command(cluster: Cluster, node: str, words: list[str]) -> None:
         case ["qm" | "pct", "snapshot", vmid, name]:
             path = colleague.path_of(cluster.world.guests[int(vmid)])
             _call(cluster, "POST", f"{path}/snapshot", {"snapname": name})
+        case ["qm" | "pct", "unlock", vmid]:
+            commands.do(cluster, f"unlock {vmid}", cluster.now)
         case ["ha-manager", "set", sid, option, value]:
             _call(cluster, "PUT", f"/cluster/ha/resources/{sid}", {option[2:]: value})
         case ["ha-manager", "rules", "set", kind, name, option, value]:

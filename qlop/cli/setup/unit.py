@@ -1,6 +1,7 @@
 """Install and start the systemd service."""
 
 import os
+import shlex
 import shutil
 import subprocess
 import sys
@@ -19,6 +20,7 @@ START_LIMIT_S = 240.0
 """The service is ready after its first cycle. systemd waits three minutes for it."""
 _PROGRAM = "/opt/qlop/bin/qlop"
 _SECRET = "/etc/qlop/api-token"  # noqa: S105 - a path
+_URLS = Path("/etc/qlop/notify-urls")
 HIDDEN = ("/home", "/root", "/run/user", "/tmp", "/var/tmp")  # noqa: S108 - only compared
 """The service can't see these directories (``ProtectHome``, ``PrivateTmp``)."""
 
@@ -35,13 +37,27 @@ class Installation:
     packaged: Path = Path("/usr/lib/systemd/system") / UNIT
     """The unit of the Debian package."""
 
+    @property
+    def watch_file(self) -> Path:
+        """Return the drop-in that makes the service a watcher."""
+        return self.units / f"{UNIT}.d" / "watch.conf"
 
-def obstacle(installation: Installation, booted: Path = Path("/run/systemd/system")) -> str:
+
+def obstacle(
+    installation: Installation,
+    booted: Path = Path("/run/systemd/system"),
+    *,
+    watches: bool = False,
+) -> str:
     """Return why the service can't be installed here, empty if it can."""
+    by_hand = "qlop run --watch" if watches else "qlop run"
+    if watches and installation.config != paths.SETTINGS:
+        by_hand += f" --config {shlex.quote(str(installation.config))}"
     if setting_text.find("simulated_network", installation.config, {}):
-        return "The cluster is simulated. In `qlop sim shell`, run: systemctl start qlop"
+        start = by_hand if watches else "systemctl start qlop"
+        return f"The cluster is simulated. In `qlop sim shell`, run: {start}"
     if not booted.is_dir() or shutil.which("systemctl") is None:
-        return "systemd is not running here. Start the daemon in another way: qlop run"
+        return f"systemd is not running here. Start the daemon in another way: {by_hand}"
     for path in (installation.program, installation.config):
         hidden = [place for place in HIDDEN if path.resolve().is_relative_to(place)]
         if hidden:
@@ -56,12 +72,25 @@ def obstacle(installation: Installation, booted: Path = Path("/run/systemd/syste
     return ""
 
 
-def install(installation: Installation, now: datetime) -> Path | None:
+def manages_guests(installation: Installation) -> bool:
+    """Return whether the service runs or starts at boot, and is no watcher."""
+    if installation.watch_file.exists():
+        return False
+    states = run("systemctl", "show", "--value", "--property=ActiveState,UnitFileState", "qlop")
+    return not {"active", "activating", "enabled"}.isdisjoint(states.split())
+
+
+def install(installation: Installation, now: datetime, *, watches: bool = False) -> Path | None:
     """Install and start the service. Return the copy of a unit that was replaced.
 
     Raises:
         CommandError: if systemd refuses the service, or it does not start.
     """
+    if watches:
+        start = f"[Service]\nExecStart=\nExecStart={installation.program} run --watch\n"
+        files.write(installation.watch_file, start, files.PUBLIC_MODE)
+    else:
+        installation.watch_file.unlink(missing_ok=True)
     target = installation.units / UNIT
     text = unit_text(installation)
     copy = None
@@ -100,6 +129,8 @@ def unit_text(installation: Installation) -> str:
     text = shipped_file(f"systemd/{UNIT}").read_text(encoding="utf-8")
     text = text.replace(_PROGRAM, str(installation.program))
     text = text.replace(_SECRET, str(installation.secret))
+    if os.path.lexists(urls := installation.config.with_name(_URLS.name)):
+        text = text.replace(str(_URLS), str(urls))
     if installation.config != paths.SETTINGS:
         line = f"Environment=QLOP_CONFIG={installation.config}\nStateDirectory="
         text = text.replace("StateDirectory=", line, 1)

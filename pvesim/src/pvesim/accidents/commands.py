@@ -28,6 +28,7 @@ from pvesim.core.faults import Effect, Fault, Match
 from pvesim.guests import drives
 from pvesim.ha import requests
 from pvesim.messages import ScriptError
+from pvesim.nodes import zfs
 from pvesim.storage import volumes
 
 _HELP = (
@@ -50,6 +51,7 @@ node NODE daemon down | up                       stop or start the node's pvedae
 node NODE proxy down | up                        stop or start the node's pveproxy (refused)
 node NODE maintenance on | off                   HA maintenance: its guests migrate, or come back
 node NODE lrm down | up                          stop or start pve-ha-lrm: its guests are frozen
+zpool NODE POOL HEALTH                           set the health of a ZFS pool: DEGRADED, ONLINE, …
 crm down | up                                    stop or start pve-ha-crm on all nodes
 qdevice down | up | remove                       stop, start or remove the QDevice of the cluster
 quorum lose | force | restore                    set the quorum, or count the votes again
@@ -138,6 +140,14 @@ def _node(cluster: Cluster, words: list[str]) -> str:
     else:
         failures.power_off(world, name)
     return f"node {name}: {what} {state}"
+
+
+def _zpool(cluster: Cluster, words: list[str]) -> str:
+    node, pool, health = words
+    if health not in zfs.HEALTHS:
+        raise ScriptError(f"unknown health '{health}'. Valid: {', '.join(zfs.HEALTHS)}")
+    cluster.world.nodes[_node_of(cluster.world, node)].zfs_health[pool] = health
+    return f"pool {pool} on {node} is {health}"
 
 
 def _dead_node(world: World, word: str, what: str) -> str:
@@ -320,6 +330,7 @@ _COMMANDS: Mapping[str, Callable[[Cluster, list[str]], str]] = {
     "node": _node,
     "quorum": _quorum,
     "crm": _crm,
+    "zpool": _zpool,
     "ceph": ceph_commands.command,
     "qdevice": _qdevice,
     "storage": _storage,

@@ -407,6 +407,8 @@ class Node:
     qemu_major: int = 10
     sdn: AppliedSdn = field(default_factory=AppliedSdn)
     """The virtual networks at the last reload of this node."""
+    zfs_health: dict[str, str] = field(default_factory=dict)
+    """The health of ZFS pools, also of those without a storage. The default is ``ONLINE``."""
 
     @property
     def release(self) -> tuple[int, ...]:

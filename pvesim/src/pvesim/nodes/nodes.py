@@ -8,7 +8,7 @@ from pvesim.core.state import Task, Worker
 from pvesim.datacenter import resources
 from pvesim.guests import option_rules, power, processor
 from pvesim.messages import ApiError, Row, bad_parameters
-from pvesim.nodes import guests, startall
+from pvesim.nodes import guests, startall, zfs
 from pvesim.outside import Json
 from pvesim.qemu.config import split_list
 from pvesim.storage import volumes
@@ -311,4 +311,5 @@ HANDLERS: Handlers = {
     "POST /nodes/{node}/stopall": stop_all,
     "GET /nodes/{node}/scan": constant([{"method": name} for name in _SCANS]),
     "GET /nodes/{node}/disks/list": disks,
+    "GET /nodes/{node}/disks/zfs": zfs.pools,
 }

@@ -1,15 +1,13 @@
 """``qlop notify test``: send a test message."""
 
 import asyncio
-import socket
 
 import typer
 
-from qlop.cli import options, terminal
+from qlop.cli import options
+from qlop.cli.notify_check import send_test_message
 from qlop.cli.terminal import CommandError
 from qlop.notify import destination
-from qlop.notify.message import Message
-from qlop.text.line import Span, Tone
 
 
 def application() -> typer.Typer:
@@ -27,12 +25,4 @@ def send_test(*, config: options.Config = None, overrides: options.Overrides = N
             "write one URL on each line of /etc/qlop/notify-urls: docs/monitoring.md#notifications"
         )
         raise CommandError("no destination for notifications is set", remedy)
-    body = f"This is a test of qlop on {socket.gethostname()}. No action needed."
-    message, code = Message(title="[qlop] Test message", body=body, kind="info"), 0
-    for one in found:
-        if failure := asyncio.run(destination.send(one, message)):
-            terminal.say(Span("Not sent", Tone.BAD), f" to {one.name}: {failure}")
-            code = options.ERROR
-        else:
-            terminal.say(Span("Sent", Tone.GOOD), f" to {one.name}")
-    return code
+    return 0 if asyncio.run(send_test_message(found)) else options.ERROR

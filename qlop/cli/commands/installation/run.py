@@ -14,17 +14,28 @@ from qlop.daemon import Daemon
 DryRun = Annotated[
     bool, typer.Option("--dry-run", help="Observe and plan continuously, but change nothing.")
 ]
+Watch = Annotated[
+    bool,
+    typer.Option(
+        "--watch",
+        help="Only watch all guests, and send notifications. This needs no manifests, and changes"
+        " nothing.",
+    ),
+]
 
 
 def run(
     *,
     dry_run: DryRun = False,
+    watch: Watch = False,
     config: options.Config = None,
     overrides: options.Overrides = None,
 ) -> NoReturn:
     """Run the daemon: apply the manifests continuously."""
+    if dry_run and watch:
+        raise typer.BadParameter("--watch can't be used with --dry-run")
     settings = options.settings_of(config, overrides)
-    asyncio.run(run_and_exit(Daemon(settings, act=not dry_run).run()))
+    asyncio.run(run_and_exit(Daemon(settings, act=not (dry_run or watch), watch=watch).run()))
 
 
 async def run_and_exit(program: Awaitable[None]) -> NoReturn:

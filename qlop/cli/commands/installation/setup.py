@@ -16,7 +16,7 @@ from qlop.cli.commands.installation import doctor
 from qlop.cli.commands.ownership import import_
 from qlop.cli.doctor import images
 from qlop.cli.settings import settings_yaml
-from qlop.cli.setup import connect, files, high_availability, unit
+from qlop.cli.setup import connect, files, high_availability, messages, unit
 from qlop.cli.setup.connect import Request
 from qlop.cli.setup.dialog import Dialog
 from qlop.cli.setup.join_cluster import Cluster
@@ -62,7 +62,8 @@ class ConnectionOptions:
         bool,
         typer.Option(
             "--read-only",
-            help="Ask only for privileges to read. They are enough for `qlop status` and `qlop plan`.",
+            help="Ask only for privileges to read. They are enough for `qlop status`,"
+            " `qlop plan` and a service that only watches.",
         ),
     ] = False
     images: Annotated[
@@ -89,7 +90,10 @@ class StepOptions:
         bool, typer.Option("--import/--no-import", help="Offer to write manifests for all guests.")
     ] = True
     starts: Annotated[
-        bool, typer.Option("--start/--no-start", help="Offer to install and start the service.")
+        bool,
+        typer.Option(
+            "--start/--no-start", help="Ask where messages go, and offer to start the service."
+        ),
     ] = True
     ha: Annotated[
         bool, typer.Option("--ha", help="Only print the steps to run qlop under PVE HA.")
@@ -122,8 +126,8 @@ def setup(
     """Connect qlop to a cluster, and check everything.
 
     The command shows the certificate of the node, and the commands that create the API token in
-    PVE. Then it writes the settings, offers to import all guests and to start the service, and
-    runs `qlop doctor`.
+    PVE. Then it writes the settings, offers to import all guests, asks where messages go, offers to
+    start the service, and runs `qlop doctor`.
 
     You can interrupt the command and run it again. It asks before it changes existing settings,
     and keeps a copy of them.
@@ -147,8 +151,7 @@ def setup(
     _write_settings(config, cluster, connection.token_id)
     if steps.imports and not (cluster.is_empty and dialog.can_ask):
         _offer_import(config, cluster, dialog)
-    if steps.starts and not connection.read_only:
-        _offer_service(config, dialog, default=not cluster.is_empty)
+    _set_up_service(config, dialog, cluster, connection, steps)
     areas = doctor.results_of(config, None)
     if connection.images:
         results = asyncio.run(images.problems(options.settings_of(config, None), desired))
@@ -157,6 +160,25 @@ def setup(
     doctor.show(areas)
     _show_next_step(cluster, connection, config)
     return doctor.exit_code(areas)
+
+
+def _set_up_service(
+    config: Path,
+    dialog: Dialog,
+    cluster: Cluster,
+    connection: ConnectionOptions,
+    steps: StepOptions,
+) -> None:
+    installation = Installation(config=config, secret=config.with_name(SECRET_NAME))
+    if steps.starts and connection.read_only:
+        _offer_watcher(installation, dialog)
+    elif steps.starts:
+        _offer_service(installation, dialog, default=not cluster.is_empty)
+    if not connection.read_only and installation.watch_file.exists():
+        terminal.show_note(
+            "The service still only watches. To let it manage guests, run setup again, and let it"
+            " start the service."
+        )
 
 
 def _show_next_step(cluster: Cluster, connection: ConnectionOptions, config: Path) -> None:
@@ -273,10 +295,11 @@ def _offer_import(config: Path, cluster: Cluster, dialog: Dialog) -> None:
         terminal.show_error(str(error), error.remedy)
 
 
-def _offer_service(config: Path, dialog: Dialog, *, default: bool) -> None:
+def _offer_service(installation: Installation, dialog: Dialog, *, default: bool) -> None:
     """Install and start the systemd service, if it is possible and a person wants it."""
-    installation = Installation(config=config, secret=config.with_name(SECRET_NAME))
+    config = installation.config
     if reason := unit.obstacle(installation):
+        messages.offer(config, dialog)
         terminal.show_note(f"The service is not installed. {reason}")
         return
     root = git_url(config) or desired_state(config)
@@ -285,10 +308,31 @@ def _offer_service(config: Path, dialog: Dialog, *, default: bool) -> None:
         "guest before you adopt it (`qlop adopt`). Without the service, run `qlop apply`."
     )
     terminal.say("After a no, only its unit is written, for `systemctl enable --now qlop`.")
-    if not dialog.confirm("Install and start the service?", default=default):
+    starts = dialog.confirm("Install and start the service?", default=default)
+    messages.offer(config, dialog)  # It is the last question, because scripts answer in order.
+    if starts:
+        _install(installation, watches=False)
+    else:
         unit.prepare(installation)
+
+
+def _offer_watcher(installation: Installation, dialog: Dialog) -> None:
+    """Start the service as a watcher, but only if a person answers yes."""
+    if not messages.offer(installation.config, dialog):
         return
-    copy = unit.install(installation, datetime.now().astimezone())
+    if reason := unit.obstacle(installation, watches=True):
+        terminal.show_note(f"The service is not installed. {reason}")
+        return
+    if unit.manages_guests(installation):
+        terminal.show_note("The service manages guests, and also watches. It stays as it is.")
+        return
+    terminal.say("The service can watch all guests, and report problems. It changes nothing.")
+    if dialog.confirm("Start the service as a watcher?"):
+        _install(installation, watches=True)
+
+
+def _install(installation: Installation, *, watches: bool) -> None:
+    copy = unit.install(installation, datetime.now().astimezone(), watches=watches)
     if copy is not None:
         terminal.say(f"The old unit is in {copy}.")
 

@@ -1,0 +1,51 @@
+"""Ask where messages go, and send a test message."""
+
+import asyncio
+from pathlib import Path
+
+import typer
+from pydantic import SecretStr
+
+from qlop.cli import options, terminal
+from qlop.cli.notify_check import send_test_message
+from qlop.cli.setup import files
+from qlop.cli.setup.dialog import Dialog
+from qlop.notify import destination
+from qlop.settings.reporting import NotifySettings
+from qlop.text.line import line
+
+FILE_NAME = "notify-urls"
+_ABOUT = (
+    "",
+    "qlop can send a message when something is down or needs you. Examples of URLs:",
+    "  mailtos://USER:PASSWORD@mail.example.org?from=qlop@example.org&to=it@example.org",
+    "  tgram://BOT_TOKEN/CHAT_ID",
+    "  jsons://hooks.example.org/qlop",
+    "Other services: docs/monitoring.md#notifications",
+)
+_QUESTION = "Where should messages go? Paste a URL (it is not shown), or press Enter to skip: "
+
+
+def offer(config: Path, dialog: Dialog) -> bool:
+    """Ask until a test message is sent, unless there are URLs. Return whether anybody answers.
+
+    A script that does not know this question has no more input. That is no error.
+    """
+    if not dialog.can_ask:
+        return False
+    settings = options.settings_of(config, None).notify
+    if settings.urls is not None:
+        return True
+    terminal.show(map(line, _ABOUT))
+    try:
+        while text := dialog.read_secret(_QUESTION).strip():
+            found = destination.destinations(NotifySettings(urls=SecretStr(text)))
+            if found and asyncio.run(send_test_message(found)):
+                files.write(config.with_name(FILE_NAME), f"{text}\n", files.SECRET_MODE)
+                terminal.say(f"The URL is in {config.with_name(FILE_NAME)}.")
+                break
+            terminal.say("The URL was not saved. Correct it, and paste it again.")
+    except typer.Abort:
+        terminal.say("")
+        return False
+    return True

@@ -1,0 +1,47 @@
+"""Make the status of a daemon that only watches."""
+
+from dataclasses import dataclass, field, replace
+
+from qlop.controller.manifests.active import ActiveManifests
+from qlop.controller.status.cycle_status import StatusBuilder
+from qlop.model.ids import CycleId
+from qlop.model.observed.unmanaged import Unmanaged
+from qlop.model.plan.plan import Plan, PlanInput
+from qlop.model.status import Status
+
+NO_MANIFESTS = ActiveManifests(desired=None, findings=(), is_current=True)
+
+
+@dataclass(slots=True)
+class WatchStatus:
+    """Makes statuses in which all guests are unmanaged. ``zone`` is the time zone for people."""
+
+    zone: str
+    _builder: StatusBuilder = field(default_factory=StatusBuilder)
+    _last: tuple[object, Plan] | None = None
+
+    def build(self, source: PlanInput, cycle: CycleId, last: Status | None) -> Status:
+        """Return the status without the parts of the daemon and of the features."""
+        found = self._builder.build(
+            source,
+            self._empty_plan(source),
+            cycle,
+            NO_MANIFESTS,
+            last=last,
+            is_same_plan=False,
+            leading=True,
+            progress={},
+        )
+        return replace(found, acting=False, only_watches=True, zone=self.zone)
+
+    def _empty_plan(self, source: PlanInput) -> Plan:
+        guests, why = source.observed.guests, "qlop only watches"
+        if self._last is None or self._last[0] is not guests:
+            listed = tuple(
+                Unmanaged(vmid=vmid, name=one.name, kind=one.kind, node=one.node, why=why)
+                for vmid, one in sorted(guests.items())
+                if not one.template
+            )
+            revision = source.desired.revision
+            self._last = guests, Plan(revision=revision, actions=(), verdicts={}, unmanaged=listed)
+        return self._last[1]

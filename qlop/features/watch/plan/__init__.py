@@ -1,0 +1,1 @@
+"""Judge the stop of a guest that qlop does not manage."""

@@ -1,0 +1,1 @@
+"""Follow the guests, their agents and the ZFS pools."""

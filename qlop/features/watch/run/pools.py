@@ -1,0 +1,55 @@
+"""Read the health of the ZFS pools of each node."""
+
+from dataclasses import dataclass, field
+from datetime import datetime, timedelta
+
+from qlop.features.watch.run.memory import Memory
+from qlop.features.watch.run.stops import TIMEOUT_S
+from qlop.model.features.watch import DamagedPool, Unseen
+from qlop.model.ids import NodeName
+from qlop.model.plan.plan import PlanInput
+from qlop.model.reading import Known, Unknown
+from qlop.ports import PveApi
+from qlop.pve.calls import watch
+from qlop.pve.parsers.parse_watch import parse_pools
+from qlop.pve.reads.api_reads import ask
+
+EVERY = timedelta(minutes=5)
+FAILURES_MAX = 3
+"""After so many failed reads in a row, qlop says that it can't see the pools."""
+
+
+@dataclass(slots=True)
+class PoolWatch:
+    """A pool stays damaged until its node says otherwise, or has left the cluster."""
+
+    api: PveApi
+    memory: Memory
+    _due: dict[NodeName, datetime] = field(default_factory=dict)
+    _failures: dict[NodeName, int] = field(default_factory=dict)
+
+    async def read_next(self, source: PlanInput, now: datetime) -> bool:
+        """Read the pools of one node. Return False if none is due."""
+        nodes, memory = source.observed.nodes, self.memory
+        online = [name for name, one in nodes.items() if one.online]
+        node = next((one for one in online if self._due.get(one, now) <= now), None)
+        if node is None:
+            return False
+        self._due[node] = now + EVERY
+        found = await ask(self.api, watch.zfs_pools(node), parse_pools, TIMEOUT_S)
+        if isinstance(found, Unknown) and watch.NO_ZFS not in found.reason:
+            self._failures[node] = self._failures.get(node, 0) + 1
+            if self._failures[node] >= FAILURES_MAX:
+                memory.unseen.add(Unseen.POOLS)
+            return True
+        self._failures[node] = 0
+        if all(self._failures.get(one) == 0 for one in online):
+            memory.unseen.discard(Unseen.POOLS)
+        pools = [one for one in memory.pools if one.node != node and one.node in nodes]
+        pools += (
+            DamagedPool(node=node, name=name, health=health)
+            for name, health in (found.value.items() if isinstance(found, Known) else ())
+            if health != "ONLINE"
+        )
+        memory.pools = tuple(sorted(pools, key=lambda one: (one.node, one.name)))
+        return True

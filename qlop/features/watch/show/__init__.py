@@ -1,0 +1,1 @@
+"""The problems of watched guests and pools."""

@@ -1,0 +1,45 @@
+"""Create the components of a daemon that only watches."""
+
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+from qlop.controller.loop import DEFAULT_INTERVAL
+from qlop.controller.manifests.active import KnownManifests
+from qlop.controller.status.watch_status import NO_MANIFESTS, WatchStatus
+from qlop.journal.ledger import Ledger
+from qlop.journal.memory import MemoryJournal
+from qlop.model.event import Event
+from qlop.settings.settings import Settings
+from qlop.telemetry.clock import SystemClock
+from qlop.telemetry.machine import own_zone
+from qlop.telemetry.metrics import Metrics
+from qlop.wiring.components import Components
+from qlop.wiring.reading import assemble, open_api
+
+OTHER_WATCHER = "the end of another watcher with the same settings"
+_FOR_MANAGING = ("git", "fleet", "standby", "etcd", "node_ssh", "guest_ssh", "probe_ssh", "dumps")
+
+
+def settings_for(settings: Settings) -> Settings:
+    """Return the settings without all that manages guests. The lock is one for watchers only."""
+    lock = state_file(settings, "lock", watches=True)
+    own = {"lease": lock, "interval": settings.interval or DEFAULT_INTERVAL}
+    return settings.model_copy(update={**dict.fromkeys(_FOR_MANAGING), **own})
+
+
+def state_file(settings: Settings, name: str, *, watches: bool) -> Path:
+    """Return a file beside the journal. A managing daemon may run beside a watcher."""
+    return settings.journal.with_name(f"watcher-{name}" if watches else name)
+
+
+@contextmanager
+def components(
+    settings: Settings, metrics: Metrics, on_event: Callable[[Event], None], clock: SystemClock
+) -> Iterator[Components]:
+    """Yield components without manifests, journal and executor. Their client sends only GET."""
+    with open_api(settings, metrics, only_get=True) as api:
+        ledger, manifests = Ledger(MemoryJournal(())), KnownManifests(NO_MANIFESTS)
+        parts = assemble(settings, api, ledger, on_event, manifests=manifests, clock=clock)
+        parts.cycle_runner.watching = WatchStatus(own_zone())
+        yield parts

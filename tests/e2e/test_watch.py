@@ -1,0 +1,98 @@
+"""A real watcher reports to a webhook, and sends only GET requests with any token."""
+
+import asyncio
+import stat
+from pathlib import Path
+
+import pytest
+
+from qlop.cli import options
+from qlop.ports import Method, PortError, PveCall
+from qlop.telemetry.clock import SystemClock
+from qlop.telemetry.metrics import Metrics
+from qlop.wiring import watcher
+from tests.e2e import node_shell, served
+from tests.e2e.pseudo_terminal import PseudoTerminal
+from tests.e2e.test_setup import commands_in
+from tests.features.risks.office import spec_of, vm
+from tests.notify import receivers
+
+pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.timeout(240)]  # starts processes
+
+WATCH = ("run", "--watch")
+QUESTION = "Where should messages go?"
+
+
+def test_two_commands_lead_to_the_message_about_a_crash(tmp_path: Path) -> None:
+    certificate = CERT
+    settings = {"QLOP_CONFIG": f"{tmp_path}/etc/qlop.yaml", "SSL_CERT_FILE": str(certificate.file)}
+    with (
+        served.serve_site(tmp_path, spec_of([vm(100, "erp", onboot="0")]), speed=30) as site,
+        receivers.webhook(certificate) as (port, bodies),
+    ):
+        environment = served.clean_environment({**settings, "COLUMNS": "400"})
+        with PseudoTerminal(environment, "setup", "--read-only", site.server.url) as terminal:
+            printed = commands_in(terminal.wait_for("Paste the output here"))
+            terminal.paste(node_shell.run(site.server, tmp_path / "node", printed))
+            terminal.wait_for("Write manifests for all guests")
+            terminal.type("n\n")
+            for path in ("mistyped", receivers.TOKEN):
+                terminal.wait_for(QUESTION)
+                terminal.paste(f"jsons://127.0.0.1:{port}/{path}\n")
+            assert terminal.exit_code() == 0, terminal.text
+        print(terminal.text)
+        assert "qlop run --watch" in terminal.text
+        assert receivers.TOKEN not in terminal.text
+        assert [one["title"] for one in bodies] == ["[qlop] Test message"]
+        assert stat.S_IMODE((tmp_path / "etc" / "notify-urls").stat().st_mode) == 0o600
+
+        fast = {"QLOP_INTERVAL": "1s", "QLOP_NOTIFY_DELAY": "1s"}
+        with served.run_daemon(settings | fast, words=WATCH) as daemon:
+            served.wait_until(lambda: daemon.get("/cluster-ok")[0] == 200, why=daemon.log)
+            assert daemon.get("/readyz")[0] == 200
+            site.do("guest 100 crash")
+
+            served.wait_until(lambda: "erp (100) is not running" in str(bodies), why=daemon.log)
+
+            assert daemon.get("/cluster-ok")[0] == 503
+            assert "erp (100) is not running" in served.run(settings, "status").stdout
+            assert receivers.TOKEN not in daemon.log() + daemon.get("/metrics")[1]
+
+
+def test_watcher_with_a_full_token_and_manifests_only_reads(tmp_path: Path) -> None:
+    methods: set[str] = set()
+    with served.serve_site(tmp_path, served.spec(served.managed_vm("web", 10000))) as site:
+        site.declare(served.service("web", power="running"))
+        site.cluster.answer = lambda request, answer: methods.add(request.method) or answer
+        with served.run_daemon(site, words=WATCH, QLOP_INTERVAL="1s") as daemon:
+            served.wait_until(lambda: daemon.get("/readyz")[0] == 200, why=daemon.log)
+            refused = site.qlop("suspend", "--all", "--for", "1h", "--reason", "test")
+
+            assert (refused.returncode, "only watches" in refused.stderr) == (1, True), refused
+            assert "start web" in site.qlop("plan").stdout
+            assert methods == {"GET"}
+            assert not site.journal.exists()
+
+            with served.run_daemon(site, words=WATCH) as second:
+                served.wait_until(lambda: "another watcher" in second.get("/readyz")[1])
+            with served.run_daemon(site) as managing:
+                served.wait_until(managing.is_converged, why=managing.log)
+
+
+@pytest.mark.parametrize("method", [one for one in Method if one is not Method.GET])
+def test_client_of_a_watcher_refuses_other_methods(
+    method: Method, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    config = tmp_path / "qlop.yaml"
+    api = "{endpoints: ['https://127.0.0.1:1'], token_id: 'root@pam!all'}"
+    config.write_text(f"api: {api}\njournal: {tmp_path}/journal\n")
+    monkeypatch.setenv("QLOP_API_TOKEN_SECRET", served.SECRET)
+    settings, metrics = (
+        options.settings_of(config, None),
+        Metrics(version="1", endpoints=[], gauges=()),
+    )
+    with (
+        watcher.components(settings, metrics, print, SystemClock()) as parts,
+        pytest.raises(PortError, match="only watches"),
+    ):
+        asyncio.run(parts.api.call(PveCall(method=method, route="/pools", only_reads=True)))
