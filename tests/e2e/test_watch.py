@@ -16,6 +16,7 @@ from tests.e2e.pseudo_terminal import PseudoTerminal
 from tests.e2e.test_setup import commands_in
 from tests.features.risks.office import spec_of, vm
 from tests.notify import receivers
+from tests.pve.http.https_server import make_certificate
 
 pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.timeout(240)]  # starts processes
 
@@ -24,8 +25,8 @@ QUESTION = "Where should messages go?"
 
 
 def test_two_commands_lead_to_the_message_about_a_crash(tmp_path: Path) -> None:
-    certificate = CERT
-    settings = {"QLOP_CONFIG": f"{tmp_path}/etc/qlop.yaml", "SSL_CERT_FILE": str(certificate.file)}
+    certificate = make_certificate(tmp_path, complete=True)
+    settings = {"QLOP_CONFIG": f"{tmp_path}/etc/qlop.yaml", "REQUESTS_CA_BUNDLE": str(certificate.file)}
     with (
         served.serve_site(tmp_path, spec_of([vm(100, "erp", onboot="0")]), speed=30) as site,
         receivers.webhook(certificate) as (port, bodies),
@@ -46,7 +47,7 @@ def test_two_commands_lead_to_the_message_about_a_crash(tmp_path: Path) -> None:
         assert [one["title"] for one in bodies] == ["[qlop] Test message"]
         assert stat.S_IMODE((tmp_path / "etc" / "notify-urls").stat().st_mode) == 0o600
 
-        fast = {"QLOP_INTERVAL": "1s", "QLOP_NOTIFY_DELAY": "1s"}
+        fast = {"QLOP_INTERVAL": "1s", "QLOP_NOTIFY_DELAY": "1s", "QLOP_NOTIFY_GROUP_WAIT": "1s"}
         with served.run_daemon(settings | fast, words=WATCH) as daemon:
             served.wait_until(lambda: daemon.get("/cluster-ok")[0] == 200, why=daemon.log)
             assert daemon.get("/readyz")[0] == 200
