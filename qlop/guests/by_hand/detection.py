@@ -16,7 +16,7 @@ from qlop.guests.existence.interrupted_creation import never_started
 from qlop.guests.ownership.marks import config_of
 from qlop.guests.ownership.ownership import needs_hardware_id
 from qlop.guests.reverts.fields import key_of
-from qlop.guests.stops import memory
+from qlop.guests.stops import during_trial, memory
 from qlop.guests.stops.why_off import Cause, read_older, why_off
 from qlop.model.action import action as act
 from qlop.model.desired.change_policy import POOL, POWER, ChangeMode
@@ -66,6 +66,7 @@ def watch(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> Wat
     changes |= {POWER: change} if change else {}
     found = live.snapshot() | ({POWER: power} if power else {})
     found |= memory.to_remember(builder, guest, changes.get(POWER))
+    found |= during_trial.to_remember(builder, want, guest)
     return replace(now, values=found, changes=tuple(one for _, one in sorted(changes.items())))
 
 

@@ -5,7 +5,7 @@ from datetime import datetime, timedelta
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.preconditions.readiness import condition_of
 from qlop.guests.rollback import interrupted_watch
-from qlop.guests.stops import power_tasks
+from qlop.guests.stops import during_trial, power_tasks
 from qlop.guests.stops.why_off import why_off
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Power
@@ -26,8 +26,12 @@ def doubt(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, trial:
         builder, guest, bad_at
     ):
         return "the guest may have worked since then"
-    if _was_edited(builder, guest, applied_at, bad_at):
+    if _was_edited(builder, guest, applied_at, bad_at) or during_trial.has_other_settings(
+        builder, guest, trial
+    ):
         return "somebody has changed the guest in PVE"
+    if during_trial.was_suspended(builder, guest, trial):
+        return "the guest was suspended, so somebody may have worked on it"
     if guest.power is not Power.RUNNING:
         failed_at = why_off(builder, guest).failed_start_at
         has_run = (

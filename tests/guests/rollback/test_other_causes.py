@@ -122,3 +122,41 @@ def test_change_is_not_judged_while_its_guest_should_be_off():
     assert not runs(played)
     assert "TrialJudged" not in played.behaviour
     assert times(played, "web", "delete-snapshot") == []
+
+
+@pytest.mark.parametrize("order", ["suspend web 1m", "freeze all 1m"])
+def test_failure_that_began_while_people_worked_on_the_guest_costs_no_data(order):
+    steps = [(300, "order", order), (350, "sim", "guest 10000 app wrong")]
+
+    played = play([*CHANGE, *steps], until=700, web=WEB)
+
+    assert (times(played, "web", "rollback"), hold(played, "web")) == ([], "approval")
+
+
+CONTAINER = """apiVersion: qlop/v1
+kind: Service
+metadata: {name: files}
+spec:
+  type: container
+  source: {archive: "local:vztmpl/debian-12-standard_12.7-1_amd64.tar.zst"}
+  rootfs: {storage: local-lvm, size: 1GiB}
+  memory: 512MiB
+  dns: {servers: [10.0.20.2]}
+  networks: [{bridge: vmbr0, address: 10.0.20.30/24}]
+  placement: {preferred: [pve1]}
+""" + "".join(f"  {line}\n" for line in WEB)
+
+
+@pytest.mark.parametrize(("edits", "rollbacks"), [([], 1), (["swap=0"], 0)])
+def test_container_keeps_its_data_after_an_edit_that_no_log_shows(edits, rollbacks):
+    steps = [
+        (20, "write", {"files.yaml": CONTAINER}),
+        edit(150, "files", "20.2]", "20.3]"),
+        (200, "order", "approve files 1h"),
+        *((310, "hand", f"PUT /nodes/pve1/lxc/10001/config {one}") for one in edits),
+        (311, "sim", "guest 10001 app wrong"),
+    ]
+
+    played = play(steps, until=600, db=[])
+
+    assert len(times(played, "files", "rollback")) == rollbacks

@@ -1,0 +1,60 @@
+"""Remember that people may have worked on a guest while its last change was watched.
+
+A suspension leaves no trace after its end, and PVE logs no edit of a container. The facts are
+stored with the values of the guest. Each begins with the time of the change to which it belongs.
+"""
+
+from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.ownership.marks import config_of
+from qlop.guests.preconditions import suspend
+from qlop.guests.stops.memory import recalled
+from qlop.model.desired.state import DesiredGuest
+from qlop.model.guest.guest import GuestKind, Power
+from qlop.model.guest.value_record import checksum
+from qlop.model.history.trial import Trial
+from qlop.model.observed.state import ObservedGuest
+from qlop.model.plan.questions import Questions
+
+_SUSPENDED = "trial.suspended"
+_SETTINGS = "trial.settings"
+"""The checksum of a container's settings right after its change."""
+_WITHOUT_EFFECT = frozenset({"description", "tags", "lock", "parent"})
+
+
+def to_remember(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> dict[str, str]:
+    """Return the facts to store. A guest without a trial has none."""
+    trial = builder.trial(want, guest)
+    if trial is None or trial.applied_at is None:
+        return {}
+    found = {name: _recalled(builder, guest, trial, name) for name in (_SUSPENDED, _SETTINGS)}
+    if trial.bad is None:
+        if suspend.hold_of_guest(builder.orders, want, (guest.node,)) is not None:
+            found[_SUSPENDED] = "1"
+        if guest.kind is GuestKind.CONTAINER and guest.power is Power.RUNNING:
+            found[_SETTINGS] = found[_SETTINGS] or _settings(guest)
+    at = trial.applied_at.isoformat()
+    return {name: f"{at} {value}" for name, value in found.items() if value}
+
+
+def was_suspended(builder: PlanBuilder, guest: ObservedGuest, trial: Trial) -> bool:
+    """Return whether a guest was suspended or frozen between its change and the verdict."""
+    return bool(_recalled(builder, guest, trial, _SUSPENDED))
+
+
+def has_other_settings(builder: PlanBuilder, guest: ObservedGuest, trial: Trial) -> bool:
+    """Return whether a container was edited after its change. Its settings are read again."""
+    before = _recalled(builder, guest, trial, _SETTINGS)
+    if before:
+        builder.ask(Questions(configurations=frozenset({guest.vmid})))
+    return before not in {"", _settings(guest)}
+
+
+def _recalled(builder: PlanBuilder, guest: ObservedGuest, trial: Trial, name: str) -> str:
+    at, _, value = recalled(builder, guest, name).partition(" ")
+    return value if trial.applied_at is not None and at == trial.applied_at.isoformat() else ""
+
+
+def _settings(guest: ObservedGuest) -> str:
+    have = config_of(guest)
+    options = [(key, have.options[key]) for key in sorted(have.options.keys() - _WITHOUT_EFFECT)]
+    return checksum(str((options, sorted(have.nics.items()), sorted(have.disks.items()))))
