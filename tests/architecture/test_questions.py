@@ -33,6 +33,7 @@ RUN = RunPlace(name="web", kind=VM, **PLACE)
 MEMBERS = {
     "missing": VMID,
     "deleted": VMID,
+    "last_runs": (VMID, VM, "pve1"),
     "vmids": 20000,
     "volumes_of": VMID,
     "target_volumes": VolumePlace(storage="local-lvm", **PLACE),
@@ -142,7 +143,7 @@ async def test_every_field_of_an_observation_is_filled():
 NOT_AWAITED_BY_PREVIEWS = """
     missing deleted vmid_uses vmids past_of archived site files backup_contents configurations
     migrations node_limits ha_rules balancer replication token_rights mappings awaits_images
-    fresh_offers cpus volumes_of target_volumes reused_vmids votes
+    fresh_offers cpus volumes_of target_volumes reused_vmids votes last_runs
 """
 
 

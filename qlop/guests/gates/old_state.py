@@ -7,6 +7,7 @@ If only the tasks of some nodes are missing, only deletions and the guests of th
 
 from collections import Counter
 from collections.abc import Sequence
+from datetime import datetime, timedelta
 
 from qlop.guests.builder import approvals
 from qlop.guests.builder.plan_builder import PlanBuilder
@@ -29,10 +30,14 @@ from qlop.model.local_time import utc_text
 from qlop.model.observed.state import GUEST_TASKS_MAX, ObservedGuest
 from qlop.model.plan import change_text
 from qlop.model.plan.plan import Planned, PlannedAction, PlannedObject, TrippedFuse
+from qlop.model.plan.questions import Questions
 from qlop.model.retention import RetentionApproved
 from qlop.model.subject import SubjectKind
 from qlop.model.text import first_names, sentence
 from qlop.model.verdict import Held, Hold
+
+_STARTED_WITHIN = timedelta(minutes=5)
+"""How long a working qlop may need to start a crashed guest."""
 
 
 def hold_changes(builder: PlanBuilder) -> None:
@@ -201,10 +206,32 @@ def _has_crashed(builder: PlanBuilder, absence: Absence, guest: ObservedGuest) -
         for task in tasks
     ):
         return False  # The guest may have gone off after the timeout.
+    if _was_left_off(builder, absence, guest, since):
+        return False
     if off.task is not None and off.task.node == guest.node:
         return True
     own = {task.upid: task.started_at for task in tasks if task.node == guest.node}
     return len(own) < GUEST_TASKS_MAX or min(own.values()) < absence.since
+
+
+def _was_left_off(
+    builder: PlanBuilder, absence: Absence, guest: ObservedGuest, started_at: datetime
+) -> bool:
+    """Return whether qlop has worked on in the lost time without starting a guest that was off.
+
+    Then a lost commit or order has kept it off. A shutdown from inside looks like a crash.
+    """
+    source = builder.source
+    if absence.worked_until is None or absence.worked_until <= started_at + _STARTED_WITHIN:
+        return False
+    builder.ask(Questions(last_runs=frozenset({(guest.vmid, guest.kind, guest.node)})))
+    if guest.vmid not in source.observed.off_since:
+        return True
+    off_since = source.observed.off_since[guest.vmid]
+    return (
+        off_since is not None
+        and off_since - source.cluster_ahead + _STARTED_WITHIN < absence.worked_until
+    )
 
 
 def _may_write(builder: PlanBuilder, absence: Absence, planned: PlannedObject) -> bool:

@@ -259,6 +259,8 @@ class Observed:
     guest_tasks: Mapping[VmId, Reading[tuple[ObservedTask, ...]]] = field(default_factory=dict)
     """Tasks of vanished guests, if they were read. They are from the task lists of the nodes,
     which go back further than ``tasks``."""
+    off_since: Mapping[VmId, datetime | None] = field(default_factory=dict, repr=False)
+    """Since when stopped guests are off by PVE's statistics, None if these do not show it."""
     vmid_uses: VmidUses | None = None
     """None if not read. Then no VMID is known to be free."""
     past_tasks: tuple[ObservedTask, ...] | None = None

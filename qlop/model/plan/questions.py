@@ -6,9 +6,9 @@ from operator import attrgetter
 from qlop.model.archives import PruneRequest
 from qlop.model.features.balancer import BalancerQuestion
 from qlop.model.features.firewall import FirewallQuestion
-from qlop.model.guest.guest import FileLocation
+from qlop.model.guest.guest import FileLocation, GuestKind
 from qlop.model.guest.guest_run import RunPlace
-from qlop.model.ids import VmId
+from qlop.model.ids import NodeName, VmId
 from qlop.model.observed.migration import MigrationQuestion
 from qlop.model.observed.vmid_uses import VolumePlace
 from qlop.model.subject import OBJECT_KINDS, SubjectKind
@@ -25,6 +25,8 @@ class Questions:
     """Vanished guests: read the list of their backups."""
     deleted: frozenset[VmId] = frozenset()
     """Vanished guests, and VMs in their first boot: read their tasks from the lists of the nodes."""
+    last_runs: frozenset[tuple[VmId, GuestKind, NodeName]] = frozenset()
+    """Read until when these stopped guests have run, because qlop went back in time."""
     reused_vmids: bool = False
     """Which guests have the VMID of a deleted one. Only the status of backups needs it."""
     vmid_uses: bool = False

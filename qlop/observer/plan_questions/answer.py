@@ -29,6 +29,7 @@ from qlop.observer.plan_questions.guest_tasks import GuestTaskReader, PastReader
 from qlop.observer.plan_questions.guest_volumes import GuestVolumeReader, TargetVolumeReader
 from qlop.observer.plan_questions.in_guests import InGuestReader
 from qlop.observer.plan_questions.job_defaults import JobDefaultsReader
+from qlop.observer.plan_questions.last_runs import LastRunReader
 from qlop.observer.plan_questions.mappings import MappingReader
 from qlop.observer.plan_questions.migrations import MigrationReader
 from qlop.observer.plan_questions.node_offers import OfferReader
@@ -55,6 +56,7 @@ class AnswerReader:
         self._boots = InGuestReader(partial(read_boot, api, clock), is_busy=lambda _: True)
         self._images = ImageReader(api)
         self._guest_tasks = GuestTaskReader(api)
+        self._last_runs = LastRunReader(api)
         self._vmid_uses = VmidUseReader(api)
         self._guest_volumes = GuestVolumeReader(api)
         self._target_volumes = TargetVolumeReader(api)
@@ -123,6 +125,7 @@ class AnswerReader:
         asked = wanted_reads.questions
         online = sorted(overview.online)
         await self._guest_tasks.read_due(asked.deleted, online)
+        await self._last_runs.read_due(asked.last_runs)
         await self._vmid_uses.read_due(
             now,
             wanted=asked.vmid_uses,
@@ -224,6 +227,7 @@ class AnswerReader:
         return replace(
             observed,
             guest_tasks=self._guest_tasks.readings,
+            off_since=self._last_runs.found,
             vmid_uses=self._vmid_uses.found,
             guest_volumes=self._guest_volumes.found,
             target_volumes=self._target_volumes.found,

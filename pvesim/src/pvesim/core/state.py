@@ -242,6 +242,8 @@ class Guest:
     address: str = ""
     """A real address on the loopback network at which the guest answers on ``ports``."""
     ports: tuple[int, ...] = ()
+    last_run: tuple[float, float] | None = None
+    """When its last process began and ended."""
 
     @property
     def lock(self) -> str | None:

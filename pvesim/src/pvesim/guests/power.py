@@ -194,6 +194,7 @@ def kill(world: World, guest: Guest) -> None:
     """End the process at once. No pending changes are applied and nothing is logged."""
     if guest.run is None:
         return
+    guest.last_run = guest.run.started_at, world.now
     guest.run = None
     for volume in volumes.of_guest(world, guest.vmid):
         if volume.node in {"", guest.node}:

@@ -53,6 +53,11 @@ def guest(call: Call) -> Json:
             "RRD error: rrdcached@unix:/var/run/rrdcached.sock: rrd_fetch_r failed: opening "
             f"'/var/lib/rrdcached/db/pve-vm-9.0/{vmid}': No such file or directory"
         )
+    if found is not None and found.run is None and found.last_run is not None:
+        began, ended = found.last_run
+        size: Row = {"maxmem": status.maxmem(found)}
+        used: Row = {**size, "cpu": 0.01, "mem": status.maxmem(found) // 2}
+        return _series(call, began, lambda time: used if time <= ended else size)
     if found is None or found.run is None:
         return _series(call, float("inf"), lambda _: {})
     return _series(call, found.run.started_at, lambda time: _guest_point(world, found, time))
