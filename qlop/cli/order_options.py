@@ -18,8 +18,9 @@ from qlop.cli.daemon_client import DaemonReply, Refusal
 from qlop.journal import order_json
 from qlop.journal.orderbook import SqliteOrderBook
 from qlop.model import units
+from qlop.model.action.action_id import action_name
 from qlop.model.active_orders import Orders, in_force, orders_of
-from qlop.model.ids import OrderId
+from qlop.model.ids import ActionId, OrderId
 from qlop.model.orders import (
     BreakGlass,
     Drain,
@@ -247,6 +248,8 @@ class State:
     with_restart: Mapping[str, str] = field(default_factory=dict)
     """The waiting changes that a restart would apply, by guest."""
     fuse_limit: int | None = None
+    approved_for_later: frozenset[str] = frozenset()
+    """The subjects of the approvals that have a beginning."""
 
     def guests_of(self, service: str) -> list[str]:
         """Return the guests that the manifests have for a service."""
@@ -303,6 +306,11 @@ def parse_state(document: Plain) -> State:
     guests = documents_in(status.get("guests"))
     return State(
         known=bool(guests),
+        approved_for_later=frozenset(
+            action_name(ActionId(str(order["action"]))).subject
+            for order in documents_in(status.get("orders"))
+            if order.get("kind") == "approve" and order.get("since")
+        ),
         fuse_limit=limit if isinstance(limit := status.get("fuse_limit"), int) else None,
         guests={str(guest.get("name")): str(guest.get("service")) for guest in guests},
         running={

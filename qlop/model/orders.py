@@ -125,6 +125,8 @@ class Approve(_Order):
 
     action: ActionId
     since: datetime | None = None
+    passes_fuse: bool | None = field(default=None, repr=False)
+    """The person has confirmed that more guests are affected at ``since`` than the fuse allows."""
 
     @property
     def is_refusal(self) -> bool:

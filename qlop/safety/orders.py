@@ -94,6 +94,8 @@ def check_fuse(source: PlanInput, plan: Plan) -> Iterator[Finding]:
     orders = in_force(source.orders, source.now)
     fuse, total = source.desired.cluster.policy.fuse, len(managed_guests(source))
     acknowledged = {action for order in orders.acknowledged for action in order.actions}
+    confirmed = {key: one for key, one in orders.approvals.items() if one.passes_fuse}
+    acknowledged |= confirmed.keys()
     disrupted: dict[Disruption, set[VmId]] = {}
     later = replace(
         orders, approvals={key: one for key, one in orders.approvals.items() if one.since}
@@ -101,9 +103,11 @@ def check_fuse(source: PlanInput, plan: Plan) -> Iterator[Finding]:
     timed = [one for one in plan.on_guests if later.approvals and is_approved(source, later, one)]
     for planned in plan.on_guests:
         disruption = planned.disruption
-        if planned.impact is not Impact.DATA_LOSS and any(
+        if any(
             one is planned or (planned.prepares and one.action.vmid == planned.action.vmid)
             for one in timed
+            if planned.impact is not Impact.DATA_LOSS
+            or is_approved(source, replace(orders, approvals=confirmed), one)
         ):
             continue  # `qlop approve` has asked about the number.
         if disruption is None or planned.id in acknowledged or _is_emergency(orders, planned):

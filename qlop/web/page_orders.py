@@ -116,6 +116,13 @@ def _decision(form: Form, status: Status, head: Head) -> Approve:
     since, until = tonight(approval.at, status.zone)
     if form.get("since") != iso_text(since):
         raise ValueError("This time has passed. Close this dialog, and choose again.")
+    others = sum(isinstance(one, Approve) and one.since == since for one in status.orders)
+    limit = status.fuse_limit
+    if found.impact is Impact.DATA_LOSS and limit is not None and others >= limit:
+        raise ValueError(
+            f"The safety limit (policy.fuse) allows {limit} such changes at once, so this one would"
+            " wait for you tonight. Approve it now, or for another night."
+        )
     return replace(approval, since=since, until=until)
 
 

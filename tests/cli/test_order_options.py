@@ -175,6 +175,7 @@ def test_fuse_asks_at_once_about_approvals_for_later(
     )
 
     assert (code == 0, len(recorded(tmp_path))) == (bool(approvals), approvals)
+    assert all(bool(one.passes_fuse) == (answer == "y") for one in recorded(tmp_path))
 
 
 def test_approval_for_a_window_lasts_while_it_is_open(tmp_path: Path) -> None:

@@ -209,7 +209,11 @@ def _confirm_missing(sign: Sign, _what: str, seen: CycleResult) -> list[Order]:
 
 def _approve(sign: Sign, what: str, seen: CycleResult) -> list[Order]:
     assert seen.plan is not None
-    asks = [ask for ask in seen.plan.awaiting_approval if ask.action.subject in what.split(",")]
+    asks = [
+        ask
+        for ask in seen.plan.awaiting_approval
+        if {ask.action.subject, "all"} & {*what.split(",")}
+    ]
     return [Approve(**sign(), action=approval_key(ask.action)) for ask in asks]
 
 
@@ -217,6 +221,10 @@ def _approve_later(sign: Sign, what: str, seen: CycleResult) -> list[Order]:
     return [
         replace(one, since=one.at + timedelta(minutes=10)) for one in _approve(sign, what, seen)
     ]
+
+
+def _approve_all_later(sign: Sign, what: str, seen: CycleResult) -> list[Order]:
+    return [replace(one, passes_fuse=True) for one in _approve_later(sign, what, seen)]
 
 
 def _refuse(sign: Sign, what: str, seen: CycleResult) -> list[Order]:
@@ -286,6 +294,7 @@ _KINDS: Mapping[str, Callable[[Sign, str, CycleResult], list[Order]]] = {
     "confirm-missing": _confirm_missing,
     "approve": _approve,
     "approve-later": _approve_later,
+    "approve-all-later": _approve_all_later,
     "refuse": _refuse,
     "acknowledge": _acknowledge,
     "suspend": lambda sign, what, seen: [Suspend(**sign(), scope=_scope(what, seen))],

@@ -13,6 +13,7 @@ from qlop.model import orders as kind
 from qlop.model.action.verb import Verb
 from qlop.model.active_orders import in_force
 from qlop.model.desired.contact_address import static_address
+from qlop.model.desired.site_policy import Disruption
 from qlop.model.desired.state import Desired, DesiredGuest, Exporter
 from qlop.model.evidence import Fact, Facts, patience
 from qlop.model.finding import Finding
@@ -27,7 +28,7 @@ from qlop.model.ids import CycleId, GuestName, NodeName, ReplicaId, ServiceName,
 from qlop.model.observed.node import ObservedNode
 from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.orders import Order, Restore, UndoRestore
-from qlop.model.plan.plan import Plan, PlanInput, PlannedAction
+from qlop.model.plan.plan import Plan, PlanInput, PlannedAction, PlannedObject
 from qlop.model.reading import Known
 from qlop.model.renames import former_names
 from qlop.model.status import BEFORE_FIRST_CYCLE, NodeStatus, ObjectStatus, Status, SubjectStatus
@@ -165,6 +166,8 @@ def _marks(service: ServiceName, index: int, observed: Observed) -> list[OwnerMa
 def fuse_limit(desired: Desired, plan: Plan) -> int | None:
     """Return the lowest limit of the fuse for the waiting interruptions, None without one."""
     kinds = {one.disruption for one in plan.awaiting_approval if isinstance(one, PlannedAction)}
+    if any(isinstance(one, PlannedObject) and one.shortens for one in plan.awaiting_approval):
+        kinds.add(Disruption.SHORTEN)
     fuse = desired.cluster.policy.fuse
     return min((fuse.limit(kind, len(desired.guests)) for kind in kinds - {None}), default=None)
 

@@ -116,7 +116,8 @@ def trip(builder: PlanBuilder, losses: Losses) -> None:
 def _is_for_later(builder: PlanBuilder, chain: Sequence[PlannedAction]) -> bool:
     """Return whether a person has approved the interruptions of a guest for this time.
 
-    Nobody is there now, so ``qlop approve`` has asked about their number. A loss of data always counts.
+    Nobody is there now, so ``qlop approve`` has asked about their number. A loss of data
+    passes only if a person has answered that question.
     """
     source = builder.source
     answers = [
@@ -130,7 +131,10 @@ def _is_for_later(builder: PlanBuilder, chain: Sequence[PlannedAction]) -> bool:
             one is not None and one.since is not None and one.since <= source.now
             for one in answers
         )
-        and all(planned.impact is not Impact.DATA_LOSS for planned in chain)
+        and (
+            all(planned.impact is not Impact.DATA_LOSS for planned in chain)
+            or all(one is not None and one.passes_fuse for one in answers)
+        )
     )
 
 
@@ -197,6 +201,7 @@ def _disrupted_guests(
     """
     orders = builder.orders
     acknowledged = {action for order in orders.acknowledged for action in order.actions}
+    acknowledged |= {key for key, one in orders.approvals.items() if one.passes_fuse}
     disrupted: dict[Disruption, set[VmId]] = {}
     for planned in actions:
         if planned.disruption is None or planned.id in acknowledged:

@@ -1,7 +1,7 @@
 """``qlop approve``: allow held actions."""
 
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
 from typing import Annotated
 
@@ -148,12 +148,15 @@ def approve(
             head = order_options.head(given, default=APPROVED_FOR)
             head["at"], head["until"] = now, until
             orders.append(Approve(**head, action=action, since=begin))
-    _ask_for_fuse(state, orders, Dialog(says_yes=yes or as_json))
+    orders = _ask_for_fuse(state, orders, yes=yes, as_json=as_json)
     return order_options.give(orders, given, as_json=as_json)
 
 
-def _ask_for_fuse(state: State, orders: list[Order], dialog: Dialog) -> None:
-    """Ask now if the fuse would object to approvals for later. Then nobody is there to answer."""
+def _ask_for_fuse(state: State, orders: list[Order], *, yes: bool, as_json: bool) -> list[Order]:
+    """Ask now if the fuse would object to approvals for later, and return them with the answer.
+
+    Nobody is there to answer when they begin. Earlier approvals for later count too.
+    """
     approved = {order.action for order in orders if isinstance(order, Approve) and order.since}
     harmless = (json_value(Impact.NONE), json_value(Impact.HOT))
     found = [
@@ -161,20 +164,24 @@ def _ask_for_fuse(state: State, orders: list[Order], dialog: Dialog) -> None:
         for one in state.awaiting_approval
         if one["action"] in approved and one["impact"] not in harmless
     ]
-    count = len({str(one["subject"]) for one in found})
-    if state.fuse_limit is None or count <= state.fuse_limit:
-        return
+    new = {str(one["subject"]) for one in found}
+    count = len(new | state.approved_for_later)
+    if not found or state.fuse_limit is None or count <= state.fuse_limit:
+        return orders
+    dialog = Dialog(says_yes=yes or as_json)
     loses_data = any(one["impact"] == json_value(Impact.DATA_LOSS) for one in found)
-    later = (
-        "Changes that lose data then wait for the fuse: approve fewer of them for one time."
-        if loses_data
-        else "qlop will not ask again."
-    )
+    later = "qlop will not ask again."
+    if loses_data and not (yes or dialog.can_ask):
+        later = "Changes that lose data will wait for the fuse. To confirm them now, add --yes."
+    what = "With the earlier approvals, this" if count > len(new) else "This"
     terminal.show_note(
-        f"This interrupts {counted(count, 'guest')}, and the safety limit (policy.fuse) allows {state.fuse_limit}. {later}"
+        f"{what} {'loses data of' if loses_data else 'interrupts'} up to {counted(count, 'guest')},"
+        f" and the safety limit (policy.fuse) allows {state.fuse_limit}. {later}"
     )
     if dialog.can_ask and not dialog.confirm("Approve them all?", default=False):
         raise CommandError("nothing was approved", "Name fewer guests, or answer with yes.")
+    answer = yes or dialog.can_ask or None
+    return [replace(one, passes_fuse=answer) for one in orders if isinstance(one, Approve)]
 
 
 def _refusals(
