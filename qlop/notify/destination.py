@@ -12,6 +12,7 @@ from hashlib import sha256
 from typing import Final
 
 from qlop.notify.message import Message
+from qlop.notify.parts import Refused
 from qlop.settings.reporting import NotifySettings
 from qlop.system import workers
 
@@ -77,5 +78,9 @@ async def _run_worker(request: dict[str, object]) -> str:
             process.kill()
         await process.wait()
     if process.returncode:
-        return f"the sending process ended with status {process.returncode}"
-    return output.decode(errors="replace")
+        return Refused(f"the sending process ended with status {process.returncode}")
+    try:
+        failure, is_refused = json.loads(output)
+    except ValueError:
+        return "the answer of the sending process is invalid"
+    return Refused(failure) if is_refused else str(failure)

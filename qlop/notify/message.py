@@ -1,18 +1,25 @@
 """Write one message for several notices."""
 
+import textwrap
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Final, Literal
 
 from qlop.model.local_time import local_text, with_local_times
 from qlop.model.problem import DOWN, Topic
 from qlop.model.units import counted
 from qlop.notify.outbox import Notice
+from qlop.notify.parts import Parts
 from qlop.text.duration import age_text
 
 DETAILED_MAX: Final = 5
 LISTED_MAX: Final = 200
 """So many notices have their details, and so many have a line. The others are only counted."""
+SHORT_BYTES: Final = (3000, 700)
+SHORT_TITLE: Final = 200
+"""With its title, a short form fits the usual limits of 4 KiB and 1 KiB."""
+
+Kind = Literal["failure", "warning", "success", "info"]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -21,7 +28,9 @@ class Message:
 
     title: str
     body: str
-    kind: Literal["failure", "warning", "success", "info"]
+    kind: Kind
+    parts: Parts | None = None
+    """The same body in a form that can be shortened."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -35,30 +44,62 @@ class Sender:
 
 def compose(notices: Sequence[Notice], sender: Sender, forgotten: int = 0) -> Message:
     """Return the message, with the worst first. A problem that has already ended is listed once."""
+    ordered = _ordered(notices)
+    parts = _parts(ordered, sender, forgotten)
+    others = f" (and {_counts(ordered[1:], 'more problem')})" if ordered[1:] else ""
+    title = f"[{sender.name}] {_headline(ordered[0], sender)}{others}"
+    return Message(title=title, body=parts.body(), kind=_kind(ordered[0]), parts=parts)
+
+
+def short_forms(notices: Sequence[Notice], sender: Sender, forgotten: int = 0) -> list[Message]:
+    """Return what to try after a refusal, in this order: fewer lines, headlines, and numbers.
+
+    The last form has no text from the cluster and no link, so a filter finds nothing to refuse.
+    """
+    whole, ordered = compose(notices, sender, forgotten), _ordered(notices)
+    parts = _parts(ordered, sender, forgotten)
+    title = textwrap.shorten(whole.title, SHORT_TITLE, placeholder=" ...")
+
+    def within(size: int, given: Parts) -> Message:
+        body = given.body(lambda text: len(text.encode(errors="replace")) <= size)
+        return replace(whole, title=title, body=body, parts=given)
+
+    headlines = replace(parts, entries=tuple(one[:1] for one in parts.entries), link=None)
+    numbers = Message(
+        title=f"[qlop] {_counts(ordered, 'problem')}",
+        body="The server has refused the text of this message. For the details, run qlop status.",
+        kind=whole.kind,
+    )
+    forms = (*(within(size, parts) for size in SHORT_BYTES), within(SHORT_BYTES[-1], headlines))
+    return [one for one in dict.fromkeys((*forms, numbers)) if one != whole]
+
+
+def _ordered(notices: Sequence[Notice]) -> list[Notice]:
     latest = {(one.problem.key, one.since): one for one in notices}.values()
     topics = [*Topic]
-    ordered = sorted(
+    return sorted(
         latest,
         key=lambda one: (bool(one.ended_at), one.problem.is_news, topics.index(one.problem.topic)),
     )
-    lines = []
+
+
+def _parts(ordered: Sequence[Notice], sender: Sender, forgotten: int) -> Parts:
+    entries = []
     for number, notice in enumerate(ordered[:LISTED_MAX]):
-        lines.append(f"{_headline(notice, sender)} ({_times(notice, sender.zone)})")
-        if number < DETAILED_MAX and notice.ended_at is None:
-            lines += [
-                *(f"  {_local(text, notice, sender)}" for text in notice.problem.details),
-                "",
-            ]
-    if left_out := len(ordered[LISTED_MAX:]) + forgotten:
-        lines.append(f"Not listed: {left_out} more. See `qlop status --all`.")
-    body = "\n\n".join(filter(None, ("\n".join(lines).strip(), sender.page_url)))
-    title = f"[{sender.name}] {_headline(ordered[0], sender)}{_others(ordered[1:])}"
-    if ordered[0].ended_at is not None:
-        return Message(title=title, body=body, kind="success")
-    if ordered[0].problem.is_news:
-        return Message(title=title, body=body, kind="info")
-    is_outage = ordered[0].problem.topic is Topic.OUTAGES
-    return Message(title=title, body=body, kind="failure" if is_outage else "warning")
+        headline = f"{_headline(notice, sender)} ({_times(notice, sender.zone)})"
+        is_detailed = number < DETAILED_MAX and notice.ended_at is None
+        details = notice.problem.details if is_detailed else ()
+        entries.append((headline, *(_local(text, notice, sender) for text in details)))
+    unlisted = len(ordered[LISTED_MAX:]) + forgotten
+    return Parts(entries=tuple(entries), unlisted=unlisted, link=sender.page_url)
+
+
+def _kind(worst: Notice) -> Kind:
+    if worst.ended_at is not None:
+        return "success"
+    if worst.problem.is_news:
+        return "info"
+    return "failure" if worst.problem.topic is Topic.OUTAGES else "warning"
 
 
 def _headline(notice: Notice, sender: Sender) -> str:
@@ -81,11 +122,11 @@ def _times(notice: Notice, zone: str) -> str:
     return f"ended {local_text(notice.ended_at, zone)}, after {duration}"
 
 
-def _others(notices: Sequence[Notice]) -> str:
+def _counts(notices: Sequence[Notice], noun: str) -> str:
     ended = sum(one.ended_at is not None for one in notices)
     done = sum(one.problem.is_news and one.ended_at is None for one in notices)
     rest = len(notices) - ended - done
-    parts = [counted(rest, "more problem")] if rest else []
+    parts = [counted(rest, noun)] if rest else []
     parts += [f"{done} done"] if done else []
     parts += [f"{ended} resolved"] if ended else []
-    return f" (and {', '.join(parts)})" if parts else ""
+    return ", ".join(parts)

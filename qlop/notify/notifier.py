@@ -15,6 +15,7 @@ from qlop.model.status import NOTIFICATION_FAILED, Status
 from qlop.notify import destination, message, outbox
 from qlop.notify.destination import Destination
 from qlop.notify.message import Message, Sender
+from qlop.notify.parts import Refused
 from qlop.notify.tracker import Tracker
 from qlop.settings.reporting import NotifySettings
 from qlop.system import atomic_file
@@ -121,7 +122,11 @@ class Notifier:
                 self._save()
                 return True
             composed = message.compose(notices, self._sender, forgotten)
-            delivery.failure = await self._send(to, composed)
+            failure = await self._send(to, composed)
+            if isinstance(failure, Refused):
+                forms = message.short_forms(notices, self._sender, forgotten)
+                failure = await self._send_short(to, composed, forms, failure)
+            delivery.failure = failure
         if delivery.failure:
             log.warning("notification not sent", to=to.name, error=delivery.failure)
             return False
@@ -129,6 +134,22 @@ class Notifier:
         self._save()
         log.info("notification sent", to=to.name, title=composed.title)
         return True
+
+    async def _send_short(
+        self, to: Destination, whole: Message, forms: Sequence[Message], refusal: Refused
+    ) -> str:
+        """Send the first short form that the server accepts. Return why that failed.
+
+        A server that refuses all forms is down. Such an outage may end between two forms, so the
+        whole message gets one more attempt.
+        """
+        for form in forms:
+            failure = await self._send(to, form)
+            if not failure and await self._send(to, whole):
+                log.warning("notification shortened", to=to.name, error=refusal)
+            if not isinstance(failure, Refused):
+                return failure
+        return refusal
 
     def _save(self) -> None:
         """Save the outbox. If the disk is full, messages are still sent."""

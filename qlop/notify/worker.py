@@ -1,10 +1,11 @@
 """Send one message with apprise: ``python -m`` this module. No other file imports apprise.
 
-The request is JSON on the standard input. The output is the reason for a failure. It never quotes
-apprise or the server, because their texts may contain parts of the URL.
+The request is JSON on the standard input. The output has the reason for a failure, and whether it
+is a refusal. It never quotes apprise or the server, because their texts may contain parts of the URL.
 """
 
 import contextlib
+import functools
 import json
 import logging
 import os
@@ -13,11 +14,22 @@ import smtplib
 import ssl
 import sys
 from collections.abc import Mapping
+from typing import Any, Final
 
 import apprise
+from apprise.conversion import convert_between
 from typing_extensions import override
 
-_HTTP_STATUS = re.compile(r"error=([1-5]\d\d)\b")
+from qlop.notify.parts import Parts, Refused
+
+ANSWER_S: Final = 30.0
+"""apprise waits only 4 s. A slower server would get the message again at each attempt."""
+
+_HTTP_STATUS = re.compile(r"error=([1-5]\d\d)(?:\d\d)?\b")  # ntfy adds two digits.
+_OUTAGES: Final = frozenset({"401", "404", "408", "429", "502", "503", "504"})
+"""Another text would get the same answer."""
+_TITLE_MARKUP: Final = 20
+"""The room for what apprise puts around a title."""
 
 
 def main() -> None:
@@ -28,10 +40,10 @@ def main() -> None:
         os.environ.setdefault("REQUESTS_CA_BUNDLE", authorities)
     with contextlib.redirect_stdout(sys.stderr):
         failure = send(request["url"], request["message"])
-    sys.stdout.write(failure)
+    json.dump([failure, isinstance(failure, Refused)], sys.stdout)
 
 
-def send(url: str, message: Mapping[str, str] | None) -> str:
+def send(url: str, message: Mapping[str, Any] | None) -> str:
     """Return why the message was not sent, empty if it was. Without one, only check the URL."""
     asset = apprise.AppriseAsset(
         app_id="qlop", app_desc="qlop", image_url_mask="", async_mode=False, http_redirects=False
@@ -47,15 +59,30 @@ def send(url: str, message: Mapping[str, str] | None) -> str:
         return ""
     if service.overflow_mode == apprise.OverflowMode.UPSTREAM:
         service.overflow_mode = apprise.OverflowMode.TRUNCATE
+    if not re.search(r"[?&]rto=", url):
+        service.socket_read_timeout = max(service.socket_read_timeout, ANSWER_S)
+    body, fits = message["body"], functools.partial(_fits, service, message["title"])
+    if message.get("parts") and not fits(body):
+        body = Parts(**message["parts"]).body(fits)
     failure = _Failure()
     apprise.logger.addHandler(failure)
     is_sent = apprise.Apprise(service, asset=asset).notify(
         title=message["title"],
-        body=message["body"],
+        body=body,
         notify_type=message["kind"],
         body_format="text",
     )
-    return "" if is_sent else failure.reason or "the server did not accept the message"
+    return "" if is_sent else failure.reason or Refused("the server did not accept the message")
+
+
+def _fits(service: apprise.NotifyBase, title: str, body: str) -> bool:
+    """Return whether apprise sends all of a body. It measures the text with its markup."""
+    if service.overflow_mode == apprise.OverflowMode.SPLIT:
+        return True
+    has_title = service.title_maxlen <= 0 or service.overflow_amalgamate_title
+    text = f"{title}\n{body}" if has_title else body
+    marked = convert_between(apprise.NotifyFormat.TEXT, service.resolve_format("text"), text)
+    return bool(len(marked) + _TITLE_MARKUP * has_title <= service.body_maxlen)
 
 
 class _Failure(logging.Handler):
@@ -67,9 +94,12 @@ class _Failure(logging.Handler):
     def emit(self, record: logging.LogRecord) -> None:
         if record.levelno >= logging.WARNING and not self.reason:
             status = _HTTP_STATUS.search(record.getMessage())
-            self.reason = (
-                f"the server answers HTTP {status[1]}" if status else _reason(sys.exception())
-            )
+            self.reason = _http_reason(status[1]) if status else _reason(sys.exception())
+
+
+def _http_reason(status: str) -> str:
+    reason = f"the server answers HTTP {status}"
+    return reason if status in _OUTAGES else Refused(reason)
 
 
 def _reason(error: BaseException | None) -> str:
@@ -85,7 +115,8 @@ def _reason(error: BaseException | None) -> str:
         case smtplib.SMTPNotSupportedError():
             return "the mail server does not offer STARTTLS or a login"
         case smtplib.SMTPResponseException():
-            return f"the mail server answers {error.smtp_code}"
+            reason = f"the mail server answers {error.smtp_code}"
+            return Refused(reason) if error.smtp_code >= 500 else reason
         case TimeoutError():
             return "the server does not answer"
         case OSError(errno=int(), strerror=str() as text):
