@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from datetime import date, datetime, time, timedelta
 from itertools import pairwise
 
+from qlop.model.calendar_event import DAYS, HOURS, MONTHS, YEARS, parse_event
 from qlop.model.windows import WEEKDAYS, Cron, parse_cron, parse_time, parse_weekdays
 
 PAUSE_START = date(2026, 1, 1)
@@ -15,11 +16,6 @@ PAUSE_DAYS = 800
 
 _TIME_ON_DAYS = re.compile(r"(?:(?P<days>\S+)\s+)?(?P<time>\d{1,2}:\d{2})")
 _NAMED = {"hourly": "0 * * * *", "daily": "0 0 * * *"}
-_NAMED_EVENTS = {"hourly": "*:00", "daily": "0:00"}
-_EVENT = re.compile(
-    r"(?:(?P<weekday>[a-z][a-z,-]*) )?(?:(?P<month>[\d,*]+)-(?P<day>[\d,*]+) )?"
-    r"(?P<hour>[\d,*/-]+):(?P<minute>[\d,*/-]+)"
-)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -90,11 +86,14 @@ def pve_calendar_event(cron: Cron) -> str:
 
 
 def cron_line(event: str) -> str | None:
-    """Return the cron line for the schedule of a job in PVE, None if it has an unusual form."""
-    found = _EVENT.fullmatch(_NAMED_EVENTS.get(event, event).replace("..", "-"))
-    if found is None:
+    """Return the cron line for the schedule of a job in PVE, None if a manifest could not have it."""
+    found = parse_event(event)
+    if found is None or found.is_utc or len(found.years) < len(YEARS):
         return None
-    line = " ".join(found[part] or "*" for part in ("minute", "hour", "day", "month", "weekday"))
+    minutes = ",".join(f"{minute:02}" for minute in found.minutes)
+    dates = f"{_listed(found.days, DAYS)} {_listed(found.months, MONTHS)}"
+    names = "*" if len(found.weekdays) == 7 else ",".join(WEEKDAYS[day] for day in found.weekdays)
+    line = f"{minutes} {_listed(found.hours, HOURS)} {dates} {names}"
     try:
         return None if parse_cron(line).either_day else line
     except ValueError:

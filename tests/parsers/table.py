@@ -19,7 +19,7 @@ from qlop.guests.builder import missing_privilege
 from qlop.journal import order_json, record_json
 from qlop.journal.json_values import RecordError
 from qlop.manifest.load import load
-from qlop.model import local_time, masking, retention, schedule, units, windows
+from qlop.model import calendar_event, local_time, masking, retention, schedule, units, windows
 from qlop.model.cluster_object import ObservedObject
 from qlop.model.desired.manifest_files import MAX_FILE_BYTES, SourceFile, SourceTree
 from qlop.model.features import balancer, files
@@ -311,6 +311,7 @@ CLUSTER: Mapping[str, Parser] = {
     ),
     "Date": Parser(answer.date_of, "Tue, 24 Nov 2026 00:00:00 GMT", limit=64 * 1024),
     "size in PVE": Parser(units.parse_pve_size, "1.5G", (ValueError,)),
+    "calendar event": Parser(calendar_event.parse_event, "sat *-1..7 7..18:00/15 UTC"),
     "schedule in PVE": Parser(schedule.cron_line, "mon..fri 2,3:00"),
     "retention": Parser(retention.parse_retention, "keep-last=1,keep-daily=2"),
     "UPID": Parser(upid.find_upid, f"a {test_invalid_answers.UPID}"),

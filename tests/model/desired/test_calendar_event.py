@@ -2,6 +2,8 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
+from pvesim.core import calendar_event as simulated
+from pvesim.messages import ApiError
 from qlop.model.calendar_event import parse_event
 
 WEDNESDAY = datetime(2026, 5, 13, 10, 20, 30, tzinfo=UTC)
@@ -55,6 +57,17 @@ def test_last_run_is_found_for_each_form(text: str, expected: str) -> None:
 @pytest.mark.parametrize("text", INVALID)
 def test_schedule_that_pve_refuses_is_not_read(text: str) -> None:
     assert parse_event(text) is None
+    with pytest.raises(ApiError):
+        simulated.check(text)
+
+
+@pytest.mark.parametrize(("text", "last"), LAST_RUNS.items())
+def test_simulator_runs_at_the_same_times(text: str, last: str) -> None:
+    event, at = simulated.parse(text), utc(last).timestamp()
+    following = event.after(at)
+
+    assert event.after(at - 1) == at
+    assert following is None or following > WEDNESDAY.timestamp()
 
 
 @pytest.mark.parametrize("text", ["2-30", "2030-1-1", "0-0"])

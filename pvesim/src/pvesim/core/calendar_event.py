@@ -30,8 +30,8 @@ _STEPS_MAX = 1000
 """The search for the next time ends after this many steps (``compute_next_event``)."""
 _YEARS, _MONTHS, _DAYS, _HOURS, _SIXTY = 2200, 13, 32, 24, 60
 _COMPONENT = r"(?:\d+(?:\.\.\d+)?(?:/\d+)?)"
-_LIST = rf"(?:\*(?:/\d+)?|{_COMPONENT}(?:,{_COMPONENT})*)"
-_DATE = re.compile(rf"(?:({_LIST})-)?({_LIST})-({_LIST})(?:\s+|$)")
+_LIST = rf"(?:\*(?:/0*[1-9]\d*)?|{_COMPONENT}(?:,{_COMPONENT})*)"
+_DATE = re.compile(rf"(?:({_LIST})-)?({_LIST})-({_LIST})[ \t]*")
 _TIME = re.compile(rf"(?:({_LIST}):)?({_LIST})(?::({_LIST}))?$")
 
 Allowed = frozenset[int] | None
@@ -107,11 +107,11 @@ def parse(text: str) -> CalendarEvent:
     Raises:
         ValueError: the text is not a valid schedule.
     """
-    rest = text.removesuffix("UTC").rstrip(" ") if text.endswith("UTC") else text
+    rest = text.strip().removesuffix("UTC").rstrip(" ")
     rest = _NAMED.get(rest, rest)
     weekdays: Allowed = None
     if re.match(r"[A-Za-z]", rest):
-        words, rest = re.match(r"([^\s]*)\s*(.*)", rest, re.DOTALL).groups()  # type: ignore[union-attr]
+        words, rest = re.match(r"([A-Za-z,.]*)[ \t]*(.*)", rest, re.DOTALL).groups()  # type: ignore[union-attr]
         weekdays = frozenset(day for item in words.split(",") for day in _weekdays(item))
     elif not rest:
         raise ValueError("date or time specification")

@@ -15,6 +15,7 @@ from qlop.guests.builder.capacity import storage_on
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.changes import replication_targets
 from qlop.model.action.action import EditObject
+from qlop.model.calendar_event import parse_event
 from qlop.model.cluster_object import COMMENT, ObservedObject, without_mark
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.features.survive import DEFAULT_INTERVAL, MINUTE, Replication
@@ -209,10 +210,10 @@ def correction(
 
 
 def is_enough(job: Job, wanted: Replication) -> bool:
-    """Return whether a foreign job runs often enough. qlop only compares schedules like ``*/5``."""
-    minutes = re.fullmatch(r"\*/([0-9]{1,2})", job.state.schedule)
-    is_often = minutes is not None and int(minutes[1]) * MINUTE <= wanted.every
-    return job.state.is_enabled and (is_often or job.state.schedule == wanted.schedule)
+    """Return whether a foreign job runs often enough."""
+    event = parse_event(job.state.schedule)
+    pause = event.longest_pause() if event is not None else None
+    return job.state.is_enabled and pause is not None and pause <= wanted.every
 
 
 def retries(

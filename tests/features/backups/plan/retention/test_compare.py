@@ -93,7 +93,19 @@ def test_schedule_of_a_job_is_read_back(text: str) -> None:
     assert pve_calendar_event(parse_schedule(cron_line(event) or "").cron) == event
 
 
-@pytest.mark.parametrize("event", ["", "monthly", "25:00", "sat *-1 3:00"])
+@pytest.mark.parametrize(
+    ("event", "line"),
+    [
+        ("monthly", "00 0 1 * *"),
+        ("7..9:00/30", "00,30 7,8,9 * * *"),
+        ("*-*-* 02:00:00", "00 2 * * *"),
+    ],
+)
+def test_schedule_from_the_gui_is_read(event: str, line: str) -> None:
+    assert cron_line(event) == line
+
+
+@pytest.mark.parametrize("event", ["", "2027-1-1", "0-0", "2:00 UTC", "sat *-1 3:00"])
 def test_unusual_schedule_of_a_job_is_unknown(event: str) -> None:
     assert cron_line(event) is None
 
