@@ -20,7 +20,7 @@ from qlop.model.history.records import AnyIntended, Intended, ObjectIntended
 from qlop.model.ids import CycleId
 from qlop.model.plan import write_group
 from qlop.model.plan.plan import Planned, PlannedObject
-from qlop.render.action import summary_and_reason
+from qlop.render.action import summary_and_reason, written_text
 
 
 def intended_for(planned: Planned, *, cycle: CycleId, attempt: int, at: datetime) -> AnyIntended:
@@ -39,6 +39,8 @@ def intended_for(planned: Planned, *, cycle: CycleId, attempt: int, at: datetime
             options=dict(planned.action.options),
         )
     action = planned.action
+    is_write = isinstance(action, act.ConfigureGuest)
+    written = expect.WRITTEN.of(written_text(planned)) if is_write else {}
     return Intended(
         at=at,
         cycle=cycle,
@@ -56,7 +58,7 @@ def intended_for(planned: Planned, *, cycle: CycleId, attempt: int, at: datetime
         summary=summary,
         hardware_id=planned.hardware_id,
         source=action.source if isinstance(action, CloneGuest) else None,
-        expects={**_expected_effect(action), **planned.expects},
+        expects={**_expected_effect(action), **written, **planned.expects},
         queues=planned.queues,
         impact=planned.impact,
         fingerprint=planned.fingerprint,

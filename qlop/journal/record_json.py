@@ -5,6 +5,7 @@ are ignored, so a new field does not need a new format. Each record has the olde
 supports it.
 """
 
+import re
 from collections.abc import Mapping
 from datetime import timedelta
 
@@ -16,6 +17,7 @@ from qlop.journal.json_values import (
     to_fields,
     to_line,
 )
+from qlop.model.action import expect
 from qlop.model.action.traits import TRAITS
 from qlop.model.features.drain import Home
 from qlop.model.features.firewall import AccessProbed
@@ -80,6 +82,9 @@ _FIELD_NAMES = {stored: name for name, stored in _STORED_NAMES.items()}
 _NO_EFFECT_0_1 = "the task ended well, but"
 """The start of the message of a task without effect in journals of qlop 0.1."""
 
+_OLD_WRITE = re.compile(r"configure [^:]*: (.*)", re.DOTALL)
+_OLD_EDIT = "the guest differs from its manifest"
+
 _OLD_SHUT_PATH = "the change was undone, because it shut a declared path"
 """Older versions marked a failed trial of firewall rules only by this start of its message."""
 
@@ -113,7 +118,19 @@ def decode(text: str) -> JournalRecord:
     if kind is None:
         raise RecordError(f"unknown kind of record: {found.get('record')!r}")
     fields = {_FIELD_NAMES.get(name, name): value for name, value in found.items()}
-    return from_fields(kind, fields | _converted(fields))
+    return from_fields(kind, fields | _converted(fields) | _of_old_write(fields))
+
+
+def _of_old_write(fields: Mapping[str, object]) -> dict[str, object]:
+    """Return the fields of a write of options that older versions had only in its sentences."""
+    expects = fields.get("expects", {})
+    if fields.get("verb") != "configure" or not isinstance(expects, dict):
+        return {}
+    found = _OLD_WRITE.fullmatch(str(fields.get("summary")))
+    if found is None or expect.WRITTEN.name in expects:
+        return {}
+    edit = expect.EDIT.of("1") if str(fields.get("reason")).startswith(_OLD_EDIT) else {}
+    return {"expects": expects | expect.WRITTEN.of(found[1]) | edit}
 
 
 def _converted(fields: Mapping[str, object]) -> dict[str, object]:

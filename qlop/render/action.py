@@ -32,8 +32,9 @@ _MODES = {
 }
 
 
-def action_text(action: Action) -> str:  # noqa: C901, PLR0912 - one case for each action
+def action_text(action: Action, *, with_keys: bool = True) -> str:  # noqa: C901, PLR0912 - one case for each action
     """Return the effect of an action: ``start simrs-1 (10001) on pve1``."""
+    keys = f": {names}" if with_keys and (names := _keys_text(action)) else ""
     if isinstance(action, act.EditObject) and HA_MODE in action.options:
         return f"{action.options[HA_MODE]} the maintenance mode of PVE HA on {action.about.name}"
     if isinstance(action, act.EditObject) and (service := service_of_access(action.subject)):
@@ -51,7 +52,7 @@ def action_text(action: Action) -> str:  # noqa: C901, PLR0912 - one case for ea
     if isinstance(action, act.EditObject) and RUN_ON in action.options:
         return f"run {action.subject} again"
     if isinstance(action, act.AddObject | act.EditObject | act.RemoveObject):
-        return f"{verb_of(action).value} {action.subject}{_keys_text(action)}"
+        return f"{verb_of(action).value} {action.subject}{keys}"
     guest = f"{action.subject} ({action.vmid})"
     match action:
         case act.CreateGuest():
@@ -62,7 +63,7 @@ def action_text(action: Action) -> str:  # noqa: C901, PLR0912 - one case for ea
         case act.RestoreGuest():
             return f"restore {guest} on {action.node} from {action.volume}"
         case act.ConfigureGuest():
-            return f"configure {guest}{_keys_text(action)}"
+            return f"configure {guest}{keys}"
         case act.ResizeDisk():
             return f"grow {action.slot} of {guest} to {format_size(action.size_bytes)}"
         case act.RegenerateCloudInit():
@@ -125,7 +126,7 @@ def action_text(action: Action) -> str:  # noqa: C901, PLR0912 - one case for ea
 
 
 def _keys_text(action: Action) -> str:
-    """Return the keys that an action writes, after a colon. Empty if it is no such write."""
+    """Return the keys that an action writes. Empty if it is no such write."""
     if isinstance(action, act.ConfigureGuest):
         keys = sorted(wording.option_names(action.kind, action.set))
         keys += (f"without {one}" for one in wording.option_names(action.kind, action.delete))
@@ -133,7 +134,7 @@ def _keys_text(action: Action) -> str:
         keys = sorted(change_text.object_key(action.about.kind, one) for one in action.options)
     else:
         return ""
-    return f": {', '.join(keys)}"
+    return ", ".join(keys)
 
 
 def _run_text(action: act.RunAction, guest: str) -> str:
@@ -148,10 +149,15 @@ def _run_text(action: act.RunAction, guest: str) -> str:
 
 def planned_text(planned: Planned) -> str:
     """Return an action with its values: ``configure web (10000): memory 2GiB -> 4GiB``."""
-    text, values = action_text(planned.action), change_text.values_text(planned)
-    if not values:
-        return text
-    return f"{text.removesuffix(_keys_text(planned.action))}: {values}"
+    values = change_text.values_text(planned)
+    text = action_text(planned.action, with_keys=not values)
+    return f"{text}: {values}" if values else text
+
+
+def written_text(planned: Planned) -> str:
+    """Return the values of a write, or only its keys if the values are too long for a summary."""
+    values = change_text.values_text(planned)
+    return values if 0 < len(values) <= SUMMARY_VALUES_MAX else _keys_text(planned.action)
 
 
 def short_text(planned: Planned) -> str:

@@ -50,6 +50,9 @@ def steps_for(
     if want.kind is GuestKind.VM and any(map(is_cloud_init, (*diff.set, *diff.delete))):
         expects |= expect.CLOUD_INIT.of("changed")
     discards = discarded(want.kind, {**diff.set, **dict.fromkeys(diff.delete, "")}, have)
+    bookkeeping = _bookkeeping(want, diff, discards)
+    if not bookkeeping:
+        expects |= expect.EDIT.of("1")
     write = ProposedAction(
         action=ConfigureGuest(
             **on_guest(want.name, guest),
@@ -58,7 +61,7 @@ def steps_for(
             delete=tuple(diff.delete),
             discards=discards,
         ),
-        reason=_reason(want, diff, discards),
+        reason=bookkeeping or DIFFERS,
         impact=diff.impact,
         precondition=precondition_of(have),
         expects=expects,
@@ -67,7 +70,10 @@ def steps_for(
     return (write, *growth) if diff.sets_hardware_id else (*growth, write)
 
 
-def _reason(want: DesiredGuest, diff: config_diff.ConfigDiff, discards: Collection[str]) -> str:
+def _bookkeeping(
+    want: DesiredGuest, diff: config_diff.ConfigDiff, discards: Collection[str]
+) -> str:
+    """Return the reason of a write that sets no value of the manifest, else empty text."""
     fields = [change.field for change in diff.changes]
     if fields == [config_diff.OWNER_MARK]:
         return "the owner mark is missing or outdated"
@@ -76,7 +82,7 @@ def _reason(want: DesiredGuest, diff: config_diff.ConfigDiff, discards: Collecti
     if len(discards) == len(fields):
         keys = ", ".join(wording.option_names(want.kind, fields))
         return f"no manifest wants the pending value of {keys}"
-    return DIFFERS
+    return ""
 
 
 def pool_step(

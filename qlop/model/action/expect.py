@@ -53,6 +53,10 @@ HARDWARE_ID = Key("seal", str)
 CLOUD_INIT = Key("cloud-init", str)
 UNBOOTED = Key[Sequence[str]]("unbooted", str.split, " ".join)
 """The written options that need a reboot, although PVE will not list them as pending."""
+WRITTEN = Key("written", str)
+"""The keys of a write as people read them, with their values if these are short."""
+EDIT = Key("edit", str)
+"""The write removes a difference from the manifest. It is no bookkeeping of qlop."""
 SNAPSHOT = Key("snapshot", str)
 SLOT = Key("slot", str)
 SUCCESSOR = Key("heir", lambda text: VmId(int(text)))

@@ -1,6 +1,6 @@
 """Describe what qlop has done, for people who were away."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import datetime
 
 
@@ -20,3 +20,5 @@ class Deed:
     needs_reboot: bool = False
     """Values were written that PVE keeps pending until the next boot."""
     is_boot: bool = False
+    awaits_start: bool = field(default=False, repr=False)
+    """The guest is new, and qlop has not started it."""

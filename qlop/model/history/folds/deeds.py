@@ -1,5 +1,11 @@
-"""Remember what qlop has done, so that a status does not have to read the journal again."""
+"""Remember what qlop has done, so that a status does not have to read the journal again.
 
+The executor ends an action only when its effect is visible. A replacement and a rollback have
+several actions, so they become deeds only when the journal has their result.
+"""
+
+from collections.abc import Mapping
+from dataclasses import replace
 from datetime import datetime, timedelta
 
 from qlop.model.action import expect
@@ -8,22 +14,32 @@ from qlop.model.action.verb import Verb
 from qlop.model.desired.change_policy import POWER
 from qlop.model.features.drain import NO_SERVICE
 from qlop.model.guest.impact import Impact
-from qlop.model.guest.wording import DIFFERS
 from qlop.model.history import by_hand_text
 from qlop.model.history.by_hand import HandState, Watched
 from qlop.model.history.deed import Deed
-from qlop.model.history.records import OURS, Finished, Intended, ObjectIntended, Outcome
-from qlop.model.history.trial import TrialRole
+from qlop.model.history.folds.turns import Turns
+from qlop.model.history.records import (
+    OURS,
+    Finished,
+    GuestsSeen,
+    Intended,
+    ObjectIntended,
+    Outcome,
+)
+from qlop.model.history.trial import TrialJudged, TrialResult, TrialRole
+from qlop.model.ids import ReplicaId, VmId
+from qlop.model.observed.last_known import KnownGuest
+from qlop.model.subject import SubjectKind, parse_subject
 
 SETUP_TIME = timedelta(hours=1)
 """For so long, the first settings of a new guest are part of its creation."""
 
 _CHANGED, _STARTED, _STOPPED = "changed", "started", "shut down"
+_REPLACED = "replaced by a new guest"
 _WORDS = {
     Verb.CREATE: "created",
     Verb.CLONE: "created",
     Verb.RESTORE: "restored from a backup",
-    Verb.REPLACE: "replaced by a new guest",
     Verb.CONFIGURE: _CHANGED,
     Verb.RESIZE: _CHANGED,
     Verb.ASSIGN_POOL: _CHANGED,
@@ -54,14 +70,41 @@ _SETTINGS = frozenset(
 )
 
 
+def _deed(intended: Intended, at: datetime) -> Deed:
+    what = _WORDS[intended.verb]
+    detail = (
+        intended.reason if intended.verb in _WITH_REASON else expect.WRITTEN.get(intended) or ""
+    )
+    if owner := expect.OWNER.get(intended):
+        what, detail = "adopted" if owner == OURS else "released", ""
+    elif intended.verb is Verb.MIGRATE:
+        what = f"{what} to {intended.target}"
+    is_write = intended.verb is Verb.CONFIGURE and not owner
+    return Deed(
+        at=at,
+        subject=intended.subject,
+        service="" if intended.service == NO_SERVICE else intended.service,
+        what=what,
+        detail=detail,
+        needs_reboot=is_write and intended.impact in {Impact.REBOOT, Impact.DISCONNECT},
+        is_boot=intended.verb in _BOOTS,
+    )
+
+
 class DeedFold:
     """The deeds in the journal, oldest first."""
 
-    def __init__(self) -> None:
+    def __init__(self, known: Mapping[VmId, KnownGuest]) -> None:
+        self._turns = Turns(known)
         self._deeds: list[Deed] = []
         self._new: dict[str, Intended] = {}
         """The action with which the creation or the replacement of each guest began."""
         self._unstarted: set[str] = set()
+        self._successors: dict[VmId, Intended] = {}
+        """The creation of each guest that has not been in use yet."""
+        self._awaiting_start: dict[VmId, Deed] = {}
+        self._undoing: dict[ReplicaId, Deed] = {}
+        """The rollbacks that have begun, and have no result yet."""
         self._published: tuple[Deed, ...] | None = ()
 
     def deeds(self) -> tuple[Deed, ...]:
@@ -77,37 +120,88 @@ class DeedFold:
     def end_on_object(self, intended: ObjectIntended, finished: Finished) -> None:
         """Note the end of an action on an object of the cluster."""
         if finished.outcome is Outcome.SUCCEEDED and (what := _WORDS.get(intended.verb)):
+            subject = parse_subject(intended.subject)
+            if (
+                intended.verb is Verb.REMOVE
+                and subject
+                and subject.kind is SubjectKind.REPLICATION
+            ):
+                what = "marked for removal"  # PVE removes the job at its next run.
             self._add(Deed(at=finished.at, subject=intended.subject, service="", what=what))
 
-    def end(self, intended: Intended, finished: Finished, *, is_on_predecessor: bool) -> None:
+    def end(self, intended: Intended, finished: Finished) -> None:
         """Note the end of an action on a guest."""
-        what, at = _WORDS.get(intended.verb), finished.at
-        if what is None or finished.outcome is not Outcome.SUCCEEDED or self._is_setup(intended):
+        verb, at = intended.verb, finished.at
+        if finished.outcome is not Outcome.SUCCEEDED or (
+            verb not in _WORDS and verb is not Verb.REPLACE
+        ):
             return
-        detail = intended.reason if intended.verb in _WITH_REASON else ""
-        if intended.verb is Verb.CONFIGURE:  # Its summary ends with the keys and their values.
-            detail = intended.summary.partition(": ")[2]
-        if owner := expect.OWNER.get(intended):
-            what, detail = "adopted" if owner == OURS else "released", ""
+        is_setup = self._is_setup(intended)
+        is_new = intended.vmid in self._successors or intended.vmid in self._awaiting_start
+        if verb in {Verb.REPLACE, Verb.START} or expect.OWNER.get(intended) == OURS:
+            self._turns.begin(intended)
+        if verb is Verb.START:
+            self._take_over(intended.vmid, at)
+            self._note_start(intended.vmid)
+        if TRAITS[verb].is_creation:
+            self._create(intended, at)
         elif intended.role is TrialRole.UNDO:
-            what, detail = _WORDS[Verb.ROLLBACK], ""
-        elif intended.verb is Verb.MIGRATE:
-            what = f"{what} to {intended.target}"
-        elif is_on_predecessor:
-            what = f"old guest {intended.vmid} {what}"
-        service = "" if intended.service == NO_SERVICE else intended.service
-        needs_reboot = intended.verb is Verb.CONFIGURE and intended.impact is Impact.REBOOT
-        self._add(
-            Deed(
-                at=at,
-                subject=intended.subject,
-                service=service,
-                what=what,
-                detail=detail,
-                needs_reboot=needs_reboot and what == _CHANGED,
-                is_boot=intended.verb in _BOOTS,
+            self._undoing[intended.replica] = _deed(intended, at)
+        elif is_setup and verb is Verb.START and not is_new and self._is_return(intended):
+            self._add(replace(_deed(intended, at), what="returned to its previous guest"))
+        elif is_setup:
+            return
+        elif not self._turns.is_beside(intended):
+            self._add(_deed(intended, at))
+        elif verb not in _SETTINGS or expect.OWNER.is_in(intended):
+            deed, age = (
+                _deed(intended, at),
+                "unused" if intended.vmid in self._successors else "old",
             )
-        )
+            self._add(replace(deed, what=f"{age} guest {intended.vmid} {deed.what}"))
+
+    def see(self, seen: GuestsSeen) -> None:
+        """Note the replacements whose new guest is in use now, according to the owner marks."""
+        for guest in seen.guests:
+            if (vmid := self._turns.see(guest)) is not None:
+                self._take_over(vmid, seen.at)
+
+    def judge(self, judged: TrialJudged) -> None:
+        """Note the result of a rollback."""
+        if judged.result is not TrialResult.BAD and (
+            last := self._undoing.pop(judged.replica, None)
+        ):
+            is_back = judged.result is TrialResult.RESTORED
+            what = _WORDS[Verb.ROLLBACK] if is_back else "rollback ended without success"
+            self._add(replace(last, at=judged.at, what=what, detail="", needs_reboot=False))
+
+    def _is_return(self, start: Intended) -> bool:
+        """Return whether a start ends a replacement for which no guest was created."""
+        begun = self._new[start.subject]
+        return begun.verb is Verb.REPLACE and begun.vmid != start.vmid
+
+    def _create(self, creation: Intended, at: datetime) -> None:
+        self._successors.pop(creation.vmid, None)
+        if self._turns.is_beside(creation):
+            self._successors[creation.vmid] = creation
+        else:
+            self._turns.begin(creation)
+            self._add_new(creation, at, _WORDS[creation.verb])
+
+    def _take_over(self, vmid: VmId, at: datetime) -> None:
+        if creation := self._successors.pop(vmid, None):
+            is_restored = creation.verb is Verb.RESTORE
+            self._add_new(creation, at, _WORDS[Verb.RESTORE] if is_restored else _REPLACED)
+
+    def _add_new(self, creation: Intended, at: datetime, what: str) -> None:
+        deed = replace(_deed(creation, at), what=what, awaits_start=True)
+        self._awaiting_start[creation.vmid] = deed
+        self._add(deed)
+
+    def _note_start(self, vmid: VmId) -> None:
+        if deed := self._awaiting_start.pop(vmid, None):
+            index = next(i for i in reversed(range(len(self._deeds))) if self._deeds[i] is deed)
+            self._deeds[index], self._published = replace(deed, awaits_start=False), None
 
     def _is_setup(self, intended: Intended) -> bool:
         """Return whether an action is only a step of a creation or of a replacement."""
@@ -117,10 +211,9 @@ class DeedFold:
             begun = None
             self._unstarted.discard(name)
         if TRAITS[verb].is_creation or verb is Verb.REPLACE:
-            is_successor = name in self._unstarted and verb in {Verb.CREATE, Verb.CLONE}
             self._new[name] = intended
             self._unstarted.add(name)
-            return is_successor and begun is not None and begun.verb is Verb.REPLACE
+            return True
         if begun is None or expect.OWNER.is_in(intended):
             return False
         if verb is Verb.START and name in self._unstarted:
@@ -130,7 +223,7 @@ class DeedFold:
         if name in self._unstarted:
             return is_same and verb in _SETTINGS | {Verb.SHUTDOWN}
         # A guest matches its manifest at its first start, so a later difference is an edit.
-        if not is_same or intended.reason.startswith(DIFFERS):
+        if not is_same or expect.EDIT.is_in(intended):
             del self._new[name]  # After a revert, actions have the first fingerprint again.
             return False
         return verb in _SETTINGS

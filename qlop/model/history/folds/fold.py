@@ -96,7 +96,6 @@ class HistoryFold:
         self._healing = HealingFold()
         self._drains = DrainFold()
         self._commits = CommitFold()
-        self._deeds = DeedFold()
         self._end = JournalEnd()
         self._stale_cloud_init: set[GuestName] = set()
         self._trials = Trials()
@@ -104,6 +103,7 @@ class HistoryFold:
         self._tombstones: dict[VmId, Tombstone] = {}
         self._interrupted: dict[VmId, InterruptedCreation] = {}
         self._last_known: dict[VmId, KnownGuest] = {}
+        self._deeds = DeedFold(self._last_known)
         self._revised_at: dict[VmId, datetime] = {}
         self._replacements: dict[ReplicaId, str] = {}
         self._sources: dict[VmId, KnownSource] = {}
@@ -150,6 +150,7 @@ class HistoryFold:
                     self._outcomes.tried[record.approval] = self._written_at
             case TrialJudged():
                 self._trials.judge(record)
+                self._deeds.judge(record)
             case StepDue() | Recovered():
                 self._healing.note(record)
             case Home():
@@ -254,6 +255,7 @@ class HistoryFold:
             if self._last_known.get(guest.vmid, guest).fingerprint != guest.fingerprint:
                 self._revised_at[guest.vmid] = record.at
         self._last_known |= {guest.vmid: guest for guest in record.guests}
+        self._deeds.see(record)
         self._sources.update(record.sources)
         for one in record.watched:
             self._deeds.watch(self._watched.get(one.vmid), one)
@@ -334,9 +336,8 @@ class HistoryFold:
             return
         self._healing.end(intended, record)
         self._drains.end(intended, record)
-        is_on_predecessor = self._destroys_predecessor(intended)
-        self._deeds.end(intended, record, is_on_predecessor=is_on_predecessor)
-        if not is_on_predecessor:
+        self._deeds.end(intended, record)
+        if not self._destroys_predecessor(intended):
             self._trials.end(in_flight, record)
         if is_creation:
             self._end_creation(in_flight, record)

@@ -4,6 +4,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from datetime import datetime
 
+from qlop.model.guest.guest import Power
 from qlop.model.history.deed import Deed
 from qlop.model.status import Status
 from qlop.model.subject import SubjectKind, parse_subject
@@ -55,7 +56,11 @@ def done_rows(status: Status, since: datetime) -> tuple[Row, ...]:
 def _newest_first(status: Status) -> Iterator[Deed]:
     """Yield the deeds. A write whose values are still pending has not changed its guest yet."""
     pending: set[str] = {one.name for one in status.subjects if one.has_pending}
+    off = {one.name for one in status.subjects if one.power is not Power.RUNNING}
     for deed in reversed(status.deeds or ()):
+        if deed.awaits_start and deed.subject in off:
+            yield replace(deed, what=f"{deed.what}, but not started")
+            continue
         if deed.is_boot:
             pending.discard(deed.subject)
         is_pending = deed.needs_reboot and deed.subject in pending
