@@ -143,6 +143,15 @@ groups:
           summary: The hot standby of qlop can't take over.
           description: The active daemon works. Run `qlop status` on its machine for the reason.
 
+      - alert: QlopNeedsYou
+        # Whatever `qlop status` shows as down or under NEEDS YOU. Many guests share one alert.
+        expr: sum without (subject) (qlop_problem) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "qlop needs you: {{ $labels.code }} ({{ $value }})."
+          description: Run `qlop status` for the subjects, the reason and the remedy.
+
       - alert: QlopNotificationsFailing
         expr: qlop_notifications_failing > 0
         for: 30m

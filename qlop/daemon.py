@@ -99,7 +99,7 @@ class Daemon:
         self._act = act
         self._secrets = Rotation(settings, self._on_new_secret)
         self._notifier = Notifier(
-            settings.notify, settings.journal.with_name("notifications.json"), features.PROBLEMS
+            settings.notify, settings.journal.with_name("notifications.json")
         )
         self._trail = Trail(settings.log.audit_socket)
         self._standby = StandbySetup(settings, self._trail)

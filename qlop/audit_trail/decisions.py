@@ -130,7 +130,7 @@ def applies(order: orders.Order, planned: Planned) -> bool:  # noqa: C901 - a ca
             return order.replica == (planned.service, planned.index)
         case (
             orders.Suspend() | orders.Freeze() | orders.RunLoadTest() | orders.NotOurs()
-            | orders.CancelReturn() | orders.Rebalance() | orders.Revoke()
+            | orders.CancelReturn() | orders.Rebalance() | orders.Revoke() | orders.Accept()
         ):  # fmt: skip
             return False
         case _ as never:

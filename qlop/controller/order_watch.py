@@ -92,7 +92,7 @@ def _corrected(order: Order, runs: Sequence[Run], ahead: timedelta) -> Order:
             until = protection_end(runs, order.at, order.until)
         case (
             kind.Approve() | kind.Acknowledge() | kind.BreakGlass() | kind.Restart()
-            | kind.Rebalance() | kind.RunLoadTest()
+            | kind.Rebalance() | kind.RunLoadTest() | kind.Accept()
         ):  # fmt: skip
             until = min(permission_end(runs, order.at, order.until), order.until - ahead)
         case (

@@ -52,6 +52,7 @@ class Orders:
     rebalances: tuple[kind.Rebalance, ...] = ()
     drains: tuple[kind.Drain, ...] = ()
     cancelled_returns: tuple[kind.CancelReturn, ...] = ()
+    accepted: tuple[kind.Accept, ...] = ()
 
     def ignore_unreadable(self, replica: tuple[ServiceName, int]) -> bool:
         """Return whether a person lets a missing guest be created while a storage is silent."""
@@ -102,6 +103,7 @@ class Orders:
             self.drains,
             self.rebalances,
             self.cancelled_returns,
+            self.accepted,
         )
         yield from chain.from_iterable(kinds)
         if self.confirmed is not None:
@@ -190,6 +192,7 @@ def orders_of(orders: Iterable[Order]) -> Orders:
         },
         claims={vmid: order for vmid, order in owners.items() if isinstance(order, kind.Claim)},
         not_ours=not_ours,
+        accepted=tuple(order for order in given if isinstance(order, kind.Accept)),
         rebalances=tuple(order for order in given if isinstance(order, kind.Rebalance)),
         drains=tuple(order for order in given if isinstance(order, kind.Drain)),
         cancelled_returns=tuple(order for order in given if isinstance(order, kind.CancelReturn)),

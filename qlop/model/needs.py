@@ -13,6 +13,7 @@ from typing import Final
 from qlop.model.features.backups import BackupState
 from qlop.model.features.drain import DrainState
 from qlop.model.features.dumps import DumpStatus
+from qlop.model.features.risks import RiskKind
 from qlop.model.features.survive import SurviveState
 from qlop.model.finding import Severity
 from qlop.model.guest.health import Condition
@@ -71,7 +72,7 @@ _NEEDING_A_PERSON: Final = (
     Hold.RUN_FAILED, Hold.SOFTWARE_DRIFT, Hold.UNHEALTHY, Hold.ACCESS_WRONG,
 )  # fmt: skip
 
-State = Hold | BackupState | SurviveState | DrainState | Condition | Severity
+State = Hold | BackupState | SurviveState | DrainState | Condition | Severity | RiskKind
 
 TABLE: Final[Mapping[State, Rule]] = {
     **dict.fromkeys(_NEEDING_A_PERSON, _PERSON),
@@ -122,6 +123,19 @@ TABLE: Final[Mapping[State, Rule]] = {
     Severity.ERROR: _PERSON,
     Severity.WARNING: _PERSON,
     Severity.INFO: _INFO,
+    RiskKind.NO_RECENT_BACKUP: _PERSON,
+    RiskKind.KEY_MISSING: _PERSON,
+    RiskKind.NO_JOB: _PERSON,
+    RiskKind.BESIDE_BACKUP: _PERSON,
+    RiskKind.BACKUP_UNKNOWN: Rule(Need.WAITS, timedelta(days=1)),  # Some servers are off by day.
+    # People choose these on purpose, or another problem names the cause.
+    RiskKind.JOB_UNKNOWN: _INFO,
+    RiskKind.DISK_LEFT_OUT: _INFO,
+    RiskKind.NO_START: _INFO,
+    RiskKind.STAYS_DOWN: _INFO,
+    RiskKind.FAILOVER_UNKNOWN: _INFO,
+    RiskKind.UNREAD: _INFO,
+    RiskKind.STOPPED_WITHOUT_BACKUP: _INFO,
 }
 
 

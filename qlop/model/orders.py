@@ -60,6 +60,7 @@ class OrderKind(Enum):
     DRAIN = "drain"
     CANCEL_RETURN = "cancel-return"
     REBALANCE = "rebalance"
+    ACCEPT = "accept"
     REVOKE = "revoke"
 
 
@@ -403,6 +404,16 @@ class Rebalance(_Order):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class Accept(_Order):
+    """Accept a risk of a guest, a storage or the cluster. It stays visible, and is silent."""
+
+    subject: str
+    risk: str
+    other_names: tuple[str, ...] = field(default=(), repr=False)
+    """What a person may type for the subject, to end the order."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Revoke(_Order):
     """End another order early. This is permanent, whatever ``until`` says."""
 
@@ -434,6 +445,7 @@ Order = (
     | Drain
     | CancelReturn
     | Rebalance
+    | Accept
     | Revoke
 )
 
@@ -462,6 +474,7 @@ KINDS: Mapping[type[Order], OrderKind] = {
     Drain: OrderKind.DRAIN,
     CancelReturn: OrderKind.CANCEL_RETURN,
     Rebalance: OrderKind.REBALANCE,
+    Accept: OrderKind.ACCEPT,
     Revoke: OrderKind.REVOKE,
 }
 

@@ -1,4 +1,4 @@
-"""Decide what is down, and why. The page, the terminal, probes and notifications all ask here."""
+"""Decide what is down, and why. Each outage is an entry in the list of problems."""
 
 from collections.abc import Collection
 from dataclasses import dataclass
@@ -88,7 +88,7 @@ def with_guests(found: Collection[Outage]) -> list[tuple[Outage, list[str]]]:
 
 def _of_cluster(status: Status) -> Outage | None:
     """Return why the state of the guests is unknown, None if it is known."""
-    if status.quorate and status.reconciled_at == status.at:
+    if status.is_read:
         return None
     if status.has_lost_quorum:
         offline = ", ".join(node.name for node in status.nodes if not node.online)
@@ -224,8 +224,3 @@ def unseen_guests(status: Status) -> dict[str, str]:
         if guest.name in status.unseen and not is_reported:
             found[guest.name] = health.message if health else held.message if held else ""
     return found
-
-
-def unseen_text(guest: str) -> str:
-    """Return the sentence about a guest of ``unseen_guests``."""
-    return f"qlop can't see whether guest {guest} works."

@@ -1,29 +1,38 @@
-"""Describe the problems that people are notified of."""
+"""Describe a problem: something that is down, needs a person, or waits.
 
-from collections.abc import Callable, Iterator
+``render/problems`` makes the list of them. Each channel only filters that list.
+"""
+
+from collections.abc import Iterator
 from dataclasses import dataclass
-from datetime import timedelta
-from enum import Enum
-from typing import TYPE_CHECKING, Final
+from datetime import datetime
+from enum import Enum, IntEnum
+from typing import Final
 
-if TYPE_CHECKING:  # The settings need only the topics.
-    from qlop.model.status import Status
-
-SLOW: Final = 10
-"""Problems that users don't notice yet are reported after this many times the delay."""
+from qlop.model.finding import Finding
+from qlop.model.ids import OrderId
+from qlop.model.needs import Need
+from qlop.model.orders import Accept
+from qlop.model.outage import Outage
+from qlop.model.plan.plan import Planned
+from qlop.model.topic import Topic
+from qlop.model.verdict import Hold
 
 DOWN: Final = "down/"
 """The beginning of the key of an outage. All other problems are under "needs you" in the status."""
 
 
-class Topic(Enum):
-    """What a notification is about, the most urgent first."""
+class Delay(IntEnum):
+    """How long a problem must last before it is sent, as a multiple of ``notify.delay``."""
 
-    OUTAGES = "outages"
-    APPROVALS = "approvals"
-    BACKUPS = "backups"
-    HOLDS = "holds"
-    DAEMON = "daemon"
+    NONE = 0
+    SHORT = 1
+    CHANGE = 3
+    """During a move or a swap, the rules of PVE HA follow the guest."""
+    SLOW = 10
+    """Users don't notice the problem yet."""
+    SETUP = 60
+    """Somebody may still be setting the guest up."""
 
 
 class Proof(Enum):
@@ -44,33 +53,99 @@ class Proof(Enum):
     """The VPN or WAF has reported that it works."""
     SURVIVE = "survive"
     """The guest is ready for the death of its node."""
+    RISK = "risk"
+    """The guest runs, and its backups and jobs were read."""
+    SPACE = "space"
+    """The storage or the file systems were read, and are clearly below the limit."""
+    STORAGE = "storage"
+    """All nodes are online, and the storage is active."""
+    NODES = "nodes"
+    """All nodes are online."""
+
+
+class Doubt(Enum):
+    """Why a guest that is not down may still not work. The values are words of the headline."""
+
+    LEFT_OFF = "Stopped in PVE"
+    STATE = "State unknown"
+    HEALTH = "Health unknown"
+    NOT_HEALTHY = "Not healthy"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Problem:
-    """A problem. Its ``key`` stays the same while its texts may change."""
+    """A problem of ``subjects``, which are guests, services, nodes, storages or objects."""
 
     key: str
-    topic: Topic
-    title: str
+    """It stays the same while the texts change. Notifications store it, so it must never be
+    renamed. Of several problems with one key, only the first is sent."""
+    code: str
+    """The kind of problem, in the metrics and in JSON."""
+    subjects: tuple[str, ...] = ()
+    need: Need = Need.PERSON
+    title: str = ""
+    """A sentence that names the subject. Each problem that needs a person has one."""
+    message: str = ""
+    """The text beside the subjects in the status, and below the title in a notification."""
+    remedy: str = ""
+    lasting_remedy: str = ""
+    """The remedy for a notification, if ``remedy`` could mean another change when that is read."""
     details: tuple[str, ...] = ()
-    subject: str = ""
+    """Lines that only the whole status shows."""
+    since: datetime | None = None
+
+    topic: Topic = Topic.HOLDS
+    delay: Delay = Delay.SLOW
     proof: Proof = Proof.CLUSTER
     is_request: bool = False
-    """It asks for an approval, so it is useless after the decision."""
+    """It asks for an approval, so its notification is useless after the decision."""
     is_news: bool = False
-    """It tells of something that has happened, so its end is not reported."""
+    """It tells of something that has happened, so it is sent although nobody is needed."""
+
+    part_of: tuple[str, ...] = ()
+    """The keys, codes or holds of problems that are sent instead. The list keeps only those that
+    it has, so nothing stays unsent for the sake of a problem that does not exist."""
+    has_own_row: bool = True
+    """If False, the status leaves it out as long as it is part of another problem."""
+
+    outage: Outage | None = None
+    doubt: Doubt | None = None
+    fails_probe: bool = False
+    """``/cluster-ok`` fails. The problem then has an ``outage`` or a ``doubt``."""
+
+    risk: str = ""
+    """The name under which a person can accept it, empty if nobody can."""
+    accepted_as: str = ""
+    """The subject of a managed guest before its adoption. Its accepted risks stay accepted."""
+    other_names: tuple[str, ...] = ()
+    """What a person may type for the subject."""
+    accepted: Accept | None = None
+
+    hold: Hold | None = None
+    finding: Finding | None = None
+    request: Planned | None = None
+    order: OrderId | None = None
+    """The order that the remedy ends."""
+
+    @property
+    def subject(self) -> str:
+        """Return the first subject, empty if the problem is about the cluster or qlop."""
+        return self.subjects[0] if self.subjects else ""
+
+    @property
+    def needs_person(self) -> bool:
+        """Return whether the status has it as down, or under "needs you"."""
+        return self.need is Need.PERSON
+
+    @property
+    def is_alarm(self) -> bool:
+        """Return whether notifications and the general alert tell of it."""
+        return self.need is Need.PERSON and not self.part_of
+
+    @property
+    def is_shown(self) -> bool:
+        """Return whether the status has a note for it."""
+        return self.need is not Need.INFO and (self.has_own_row or not self.part_of)
 
 
-Problems = Iterator[tuple[Problem, timedelta]]
-"""Problems, each with the time that it must last before it is reported."""
-FindProblems = Callable[["Status", timedelta], Problems]
-"""Receives the status, and the delay of the settings."""
-
-
-def of_findings(code: str, topic: Topic, status: "Status", delay: timedelta) -> Problems:
-    """Yield a problem for each finding with ``code``."""
-    for one in status.findings:
-        if one.code == code:
-            title, details = f"{one.title}.", (one.detail, one.hint)
-            yield Problem(key=one.title, topic=topic, title=title, details=details), SLOW * delay
+Problems = Iterator[Problem]

@@ -56,6 +56,7 @@ class SubjectStatus:
     inflight: Inflight | None = None
     health: Health | None = None
     """None if the guest has no health checks, or was not checked yet."""
+    has_checks: bool = field(default=False, repr=False)
     index: int | None = None
     """The number of the guest in its service. None if unknown."""
     kind: GuestKind | None = None
@@ -95,7 +96,8 @@ class SubjectStatus:
     @property
     def is_working(self) -> bool:
         """Return whether the guest runs, and is healthy if it is checked."""
-        is_healthy = self.health is None or self.health.condition is Condition.HEALTHY
+        health = self.health
+        is_healthy = health.condition is Condition.HEALTHY if health else not self.has_checks
         return self.power is Power.RUNNING and is_healthy
 
     @property
@@ -225,6 +227,11 @@ class Status:
     facts: Facts = field(default_factory=Facts, compare=False, repr=False)
     unseen: frozenset[GuestName] = field(default=frozenset(), repr=False)
     """Guests that should work, and were not seen working in time."""
+
+    @property
+    def is_read(self) -> bool:
+        """Return whether this cycle has read the whole cluster, and the cluster has a quorum."""
+        return self.quorate and self.reconciled_at == self.at
 
     @property
     def has_no_manifests(self) -> bool:

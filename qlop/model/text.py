@@ -41,6 +41,11 @@ def short_pair(old: str, new: str) -> tuple[str, str]:
     return short(f"…{old[start:]}"), short(f"…{new[start:]}")
 
 
+def first_sentence(text: str) -> str:
+    """Return the beginning of any text, for a title."""
+    return text.partition(". ")[0]
+
+
 def sentence(text: str) -> str:
     """Return ``text`` with a full stop at its end, unless it has a punctuation mark there."""
     return text if text.endswith((".", "!", "?")) else f"{text}."

@@ -5,6 +5,7 @@ from dataclasses import dataclass, field
 from datetime import datetime
 
 from qlop.model.features.backups import BackupStatus
+from qlop.model.features.risks import RiskKind
 from qlop.model.features.survive import SurviveStatus
 from qlop.model.guest.health import Condition
 from qlop.model.needs import Need, Rule, State, need_of, rule_of
@@ -20,8 +21,15 @@ class Unseen:
     state: Condition = Condition.UNKNOWN
 
 
+@dataclass(frozen=True, slots=True)
+class UnreadBackups:
+    """qlop can't tell whether some guests have a recent backup."""
+
+    state: RiskKind = RiskKind.BACKUP_UNKNOWN
+
+
 Subject = SubjectStatus | ObjectStatus
-Watched = Subject | BackupStatus | SurviveStatus | Unseen
+Watched = Subject | BackupStatus | SurviveStatus | Unseen | UnreadBackups
 
 
 def key_of(one: Watched) -> str:
@@ -30,6 +38,8 @@ def key_of(one: Watched) -> str:
         return f"held/{one.name}"
     if isinstance(one, Unseen):
         return f"unseen/{one.guest}"
+    if isinstance(one, UnreadBackups):
+        return one.state.value
     kind = "backup" if isinstance(one, BackupStatus) else "survive"
     return f"{kind}/{one.guest}/{one.state.value}"
 
@@ -72,7 +82,7 @@ class WaitClock:
     def waits(self, status: Status) -> Mapping[str, Wait]:
         """Return ``Status.waits`` for the status of a new cycle."""
         self._first = self._first or status.at
-        is_read = status.quorate and status.reconciled_at == status.at
+        is_read = status.is_read
         before, self._begun = self._begun, {} if is_read else self._begun
         unsettled: dict[str, Subject] = {
             one.name: one for one in status.everything if not isinstance(one.verdict, Converged)
@@ -105,9 +115,11 @@ class WaitClock:
         return found
 
 
-def _problems(status: Status) -> Iterator[BackupStatus | SurviveStatus]:
+def _problems(status: Status) -> Iterator[Watched]:
     found: tuple[BackupStatus | SurviveStatus, ...] = (*status.backups, *status.survive)
-    return (one for one in found if rule_of(one.state).need is not Need.INFO)
+    yield from (one for one in found if rule_of(one.state).need is not Need.INFO)
+    if status.risks and any(one.kind is RiskKind.BACKUP_UNKNOWN for one in status.risks.risks):
+        yield UnreadBackups()
 
 
 def _identity(one: Watched, state: Held | State) -> object:

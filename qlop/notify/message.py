@@ -6,7 +6,8 @@ from dataclasses import dataclass, replace
 from typing import Final, Literal
 
 from qlop.model.local_time import local_text, with_local_times
-from qlop.model.problem import DOWN, Topic
+from qlop.model.problem import DOWN
+from qlop.model.topic import Topic
 from qlop.model.units import counted
 from qlop.notify.outbox import Notice
 from qlop.notify.parts import Parts

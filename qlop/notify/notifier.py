@@ -10,7 +10,6 @@ import structlog
 
 from qlop.model.finding import Finding
 from qlop.model.pauses import grown
-from qlop.model.problem import FindProblems
 from qlop.model.status import NOTIFICATION_FAILED, Status
 from qlop.notify import destination, message, outbox
 from qlop.notify.destination import Destination
@@ -43,11 +42,10 @@ class Notifier:
         self,
         settings: NotifySettings,
         file: Path,
-        of_features: Sequence[FindProblems],
         send: Callable[[Destination, Message], Awaitable[str]] = destination.send,
     ) -> None:
         self._settings, self._file, self._send = settings, file, send
-        self._tracker = Tracker(settings, of_features)
+        self._tracker = Tracker(settings)
         self._outbox = outbox.Outbox()
         self._sender = Sender()
         self._group: asyncio.TaskGroup | None = None
@@ -74,10 +72,10 @@ class Notifier:
         current = {one.id: one for one in destination.destinations(self._settings)}
         self._outbox.use_destinations(current)
         now_s = asyncio.get_running_loop().time()
-        notices = self._tracker.notices(status, self._outbox.reported, now_s)
-        for notice in notices:
-            self._outbox.add(notice)
-        if notices or self._save_error:
+        before = len(self._outbox.reported), self._outbox.has_first_risks
+        notices = self._tracker.note(status, self._outbox, now_s)
+        after = len(self._outbox.reported), self._outbox.has_first_risks
+        if notices or before != after or self._save_error:
             self._save()
         for removed in self._deliveries.keys() - current.keys():
             if task := self._deliveries.pop(removed).task:

@@ -9,7 +9,8 @@ from typing import Final
 import structlog
 from pydantic import BaseModel, Field
 
-from qlop.model.problem import Problem
+from qlop.model.problem import Proof
+from qlop.model.topic import Topic
 
 NOTICES_MAX: Final = 10_000
 """More notices are not kept for a destination that is down. Its next message has their number."""
@@ -18,10 +19,24 @@ log = structlog.get_logger(__name__)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class Told:
+    """What was sent of a problem. The fields are stored, and mean the same as in ``Problem``."""
+
+    key: str
+    topic: Topic
+    title: str
+    details: tuple[str, ...] = ()
+    subject: str = ""
+    proof: Proof = Proof.CLUSTER
+    is_request: bool = False
+    is_news: bool = False
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Notice:
     """A problem has begun or, with ``ended_at``, ended."""
 
-    problem: Problem
+    problem: Told
     since: datetime
     ended_at: datetime | None = None
 
@@ -36,6 +51,8 @@ class Outbox(BaseModel):
     """The number of the first of ``notices``."""
     positions: dict[str, int] = Field(default_factory=dict)
     """The number of the next notice for each destination."""
+    has_first_risks: bool = False
+    """The risks that existed at the first start, or at the upgrade, were reported."""
 
     @property
     def end(self) -> int:
@@ -50,6 +67,12 @@ class Outbox(BaseModel):
             del self.reported[notice.problem.key]
         self.notices.append(notice)
         self._forget_before(self.end - NOTICES_MAX)
+
+    def add_first_risks(self, summary: Collection[Notice], risks: Collection[Notice]) -> None:
+        """Add the summary for all destinations. Only the end of each risk is sent by itself."""
+        self.reported |= {one.problem.key: one for one in risks}
+        self.notices += summary
+        self.has_first_risks = True
 
     def use_destinations(self, ids: Collection[str]) -> None:
         """Keep notices for these destinations.

@@ -4,15 +4,15 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from datetime import datetime
 
-from qlop.model.problem import FindProblems, Problem, Topic
+from qlop.features.risks.show.in_daemon import is_complete
+from qlop.model.problem import Delay, Problem
 from qlop.model.status import Status
-from qlop.notify import problems
-from qlop.notify.outbox import Notice
-from qlop.notify.problems import Evidence
+from qlop.model.topic import Topic
+from qlop.notify import texts
+from qlop.notify.outbox import Notice, Outbox
+from qlop.render.problems.ends import Evidence
+from qlop.render.problems.find import problems_of
 from qlop.settings.reporting import NotifySettings
-
-TEXT_MAX = 500
-"""Texts may come from guests and from PVE. Longer ones are cut."""
 
 
 class Tracker:
@@ -21,11 +21,13 @@ class Tracker:
     Durations are measured in seconds of a clock that nobody can set.
     """
 
-    def __init__(self, settings: NotifySettings, of_features: Sequence[FindProblems]) -> None:
-        self._settings, self._of_features = settings, of_features
+    def __init__(self, settings: NotifySettings) -> None:
+        self._delay_s = settings.delay.total_seconds()
+        self._topics = settings.topics or tuple(Topic)
         self._begun: dict[str, tuple[Notice, float]] = {}
         self._ended: dict[str, tuple[datetime, float]] = {}
         self._present: set[str] = set()
+        self._read_since_s: float | None = None
 
     def is_obsolete(self, notice: Notice) -> bool:
         """Return whether a notice is useless: the end of news, or a request that was decided."""
@@ -34,54 +36,81 @@ class Tracker:
         is_request = notice.problem.is_request and notice.ended_at is None
         return is_request and notice.problem.key not in self._present
 
-    def notices(
-        self, status: Status, reported: Mapping[str, Notice], now_s: float
+    def note(self, status: Status, outbox: Outbox, now_s: float) -> list[Notice]:
+        """Add the new notices after a cycle to the outbox, and return them."""
+        found = problems_of(status)
+        self._present = {one.key for one in found if one.needs_person or one.is_news}
+        new: dict[str, Problem] = {}
+        for one in found:
+            if one.accepted is not None and one.key not in self._present:
+                self._forget(one.key, outbox)
+            elif one.key not in outbox.reported and (one.is_alarm or one.is_news):
+                new.setdefault(one.key, one)
+        wanted = [one for one in new.values() if one.topic in self._topics]
+        notices: list[Notice] = []
+        if not outbox.has_first_risks:
+            risks = [one for one in wanted if one.risk]
+            wanted = [one for one in wanted if not one.risk]
+            notices += self._first_risks(status, risks, outbox, now_s)
+        due = [notice for one in wanted if (notice := self._if_due(one, status, now_s))]
+        due += self._recoveries(status, outbox, now_s)
+        for notice in due:
+            outbox.add(notice)
+        return notices + due
+
+    def _forget(self, key: str, outbox: Outbox) -> None:
+        """End a problem without a message. If it returns, it is new."""
+        self._begun.pop(key, None)
+        outbox.reported.pop(key, None)
+
+    def _first_risks(
+        self, status: Status, risks: Sequence[Problem], outbox: Outbox, now_s: float
     ) -> list[Notice]:
-        """Return the new notices after a cycle."""
-        due, present = [], set()
-        topics = self._settings.topics or tuple(Topic)
-        for problem, delay in problems.find(status, self._settings.delay, self._of_features):
-            key = problem.key
-            if key not in present and key not in reported and problem.topic in topics:
-                new = Notice(problem=problem, since=status.at)
-                first, seen_s = self._begun.setdefault(key, (new, now_s))
-                wait = status.waits.get(key)
-                if (
-                    wait is not None and wait.is_late
-                ):  # The time of its waiting is part of the delay.
-                    first = replace(first, since=wait.since)
-                    seen_s = min(seen_s, now_s - (status.at - wait.since).total_seconds())
-                if now_s - seen_s >= delay.total_seconds():
-                    due.append(replace(first, problem=_printable(problem)))
-                    del self._begun[key]
-            present.add(key)
-        self._present = present
-        known = {key: notice for key, (notice, _) in self._begun.items()} | dict(reported)
-        ended = _ended(status, [notice for key, notice in known.items() if key not in present])
-        for key in ended:
-            self._begun.pop(key, None)
+        """Report all risks in one notice, as soon as the slow reads have answered."""
+        if not status.is_read:
+            return []
+        if self._read_since_s is None:
+            self._read_since_s = now_s
+        delay = Delay.SHORT if is_complete(status) else Delay.SLOW
+        if now_s - self._read_since_s < delay * self._delay_s:
+            return []
+        summary = [Notice(problem=texts.summary(risks), since=status.at)] if risks else []
+        each = [Notice(problem=texts.told(one), since=status.at) for one in risks]
+        outbox.add_first_risks(summary, each)
+        return summary
+
+    def _if_due(self, problem: Problem, status: Status, now_s: float) -> Notice | None:
+        if problem.key not in self._begun:
+            self._begun[problem.key] = Notice(problem=texts.told(problem), since=status.at), now_s
+        first, seen_s = self._begun[problem.key]
+        since, wait = first.since, status.waits.get(problem.key)
+        if wait is not None and wait.is_late:  # The time of its waiting is part of the delay.
+            since = wait.since
+            seen_s = min(seen_s, now_s - (status.at - wait.since).total_seconds())
+        if now_s - seen_s < problem.delay * self._delay_s:
+            return None
+        del self._begun[problem.key]
+        return Notice(problem=texts.told(problem), since=since)
+
+    def _recoveries(self, status: Status, outbox: Outbox, now_s: float) -> list[Notice]:
+        """Return the reported problems whose end has been proven for long enough."""
+        begun = {key: notice for key, (notice, _) in self._begun.items()}
+        known: Mapping[str, Notice] = begun | outbox.reported
+        evidence, ended = Evidence(status), []
+        for key in [key for key in known if key not in self._present]:
+            told = known[key].problem
+            if evidence.is_void(key, told.subject, told.proof):
+                self._forget(key, outbox)
+            elif evidence.has_ended(key, told.subject, told.proof, known[key].since):
+                self._begun.pop(key, None)
+                ended.append(key)
         self._ended = {
-            key: self._ended.get(key, (status.at, now_s)) for key in ended if key in reported
+            key: self._ended.get(key, (status.at, now_s))
+            for key in ended
+            if key in outbox.reported
         }
-        return due + [
-            replace(reported[key], ended_at=at)
+        return [
+            replace(outbox.reported[key], ended_at=at)
             for key, (at, seen_s) in self._ended.items()
-            if now_s - seen_s >= self._settings.delay.total_seconds()
+            if now_s - seen_s >= self._delay_s
         ]
-
-
-def _ended(status: Status, absent: list[Notice]) -> list[str]:
-    if not absent:
-        return []
-    evidence = Evidence(status)
-    return [one.problem.key for one in absent if evidence.has_ended(one.problem, one.since)]
-
-
-def _printable(problem: Problem) -> Problem:
-    """Return a problem whose texts can't add lines or headers to a message."""
-
-    def one_line(text: str) -> str:
-        return "".join(letter if letter.isprintable() else " " for letter in text[:TEXT_MAX])
-
-    details = tuple(one_line(text) for text in problem.details if text)
-    return replace(problem, title=one_line(problem.title), details=details)

@@ -74,6 +74,8 @@ def subject_of(order: Order) -> str:
             return order.service
         case kind.Rename():
             return order.new
+        case kind.Accept():
+            return order.subject
         case (
             kind.NotOurs()
             | kind.RenameCluster()
@@ -159,6 +161,8 @@ def what_text(order: Order) -> str:  # noqa: C901, PLR0912 - one case for each o
             more = f", with {counted(len(unmanaged), 'unmanaged guest')}" if unmanaged else ""
             more += ", with approved moves" if order.confirmed else ""
             return f"drain node {node}{more}"
+        case kind.Accept():
+            return f"accept the risk {order.risk} of {order.subject}"
         case kind.Rebalance():
             return "rebalance the nodes"
         case kind.CancelReturn(node=node):

@@ -13,6 +13,7 @@ from qlop.model.ids import NodeName, VmId
 from qlop.model.local_time import local_text
 from qlop.model.needs import Need
 from qlop.model.observed.unmanaged import Unmanaged
+from qlop.model.orders import Accept
 from qlop.model.outage import outages
 from qlop.model.status import ObjectStatus, Status, SubjectStatus
 from qlop.model.text import sentence
@@ -20,12 +21,12 @@ from qlop.model.verdict import SubjectVerdict
 from qlop.render import status_tables as tables
 from qlop.render.commit import commit_text, short_revision
 from qlop.render.finding import finding_document, finding_lines
-from qlop.render.order import order_document, order_lines, with_end
-from qlop.render.page.attention import matters
+from qlop.render.order import order_document, order_lines, order_text, with_end
 from qlop.render.page.briefing.briefing import briefing_of
 from qlop.render.page.briefing.lines import SHOW_ALL, briefing_lines
 from qlop.render.page.situation import Situation, situation_of
 from qlop.render.plan import approval_document, matching_text, verdict_document
+from qlop.render.problems.accepted import problem_document
 from qlop.render.status_tables import unmanaged_lines as unmanaged_lines  # noqa: PLC0414 - for `--unmanaged`
 from qlop.text.duration import age_text
 from qlop.text.json_value import Document, Plain, json_value
@@ -81,9 +82,14 @@ def _without_manifests(status: Status, safe: list[Line]) -> list[Line]:
 def _tables(situation: Situation) -> dict[str, list[Line]]:
     """Return the sections that describe the cluster, by title."""
     status, now = situation.status, situation.now
-    kept = [one for one in matters(situation) if one.hold and one.need is Need.INFO]
+    kept = [one for one in situation.problems if one.hold and one.need is Need.INFO]
     return {
         risks.TITLE: risks.report_lines(status.risks, is_whole=True) if status.risks else [],
+        "Accepted risks (to end one: `qlop revoke ID`)": [
+            line("  ", Span(one.id, Tone.DIM), f"  {order_text(one)}")
+            for one in status.orders
+            if isinstance(one, Accept)
+        ],
         "Kept": [line(f"  {', '.join(one.subjects)}: {one.message} {one.remedy}") for one in kept],
         "Maintenance": drain_lines(status.drains),
         "Orders (to end one: `qlop revoke ID`)": order_lines(with_end(status.orders), now=now),
@@ -123,7 +129,8 @@ def briefing_document(
     """Return ``status_document`` with the four parts, as ``qlop status --json`` prints it."""
     situation = situation_of(status, now=now, is_old=False)
     briefing = briefing_of(situation, since=since, stale_after=stale_after)
-    return {**status_document(status), "briefing": json_value(briefing)}
+    problems: list[Plain] = [*map(problem_document, situation.problems)]
+    return {**status_document(status), "problems": problems, "briefing": json_value(briefing)}
 
 
 def parse_unmanaged(document: Plain) -> tuple[Unmanaged, ...]:

@@ -3,10 +3,10 @@
 from datetime import datetime, timedelta
 
 from qlop.model.evidence import patience
-from qlop.model.outage import outages, unseen_guests, unseen_text
 from qlop.model.units import format_span
 from qlop.model.view import View
 from qlop.ports import PortError
+from qlop.render.problems.find import problems_of
 from qlop.text.line import printable
 
 
@@ -59,8 +59,7 @@ def cluster_problems(view: View, *, at_most: int) -> list[str]:
     """Return one sentence for each outage, or why this daemon can't know the outages."""
     if view.status is None or view.cycle_error or why_not_alive(view):
         return [f"The state of the cluster is unknown ({why_not_ready(view)})."]
-    found = [outage.message for outage in outages(view.status)]
-    found += map(unseen_text, unseen_guests(view.status))
+    found = [one.title for one in problems_of(view.status) if one.fails_probe]
     more = [f"And {len(found) - at_most} more."] if len(found) > at_most else []
     return [*map(printable, found[:at_most]), *more]
 

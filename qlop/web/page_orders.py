@@ -16,6 +16,7 @@ from qlop.model.orders import (
     RESTART_WITHIN,
     RESTORE_WITHIN,
     REVOKED_FOR,
+    Accept,
     Approve,
     Drain,
     Head,
@@ -27,10 +28,12 @@ from qlop.model.orders import (
     ScopeKind,
     Suspend,
 )
+from qlop.model.outage import CLUSTER
 from qlop.model.status import Status
 from qlop.model.units import parse_span
 from qlop.model.view import Control, OfferedRestore
 from qlop.render.page.approvals import tonight
+from qlop.render.problems.find import problems_of
 from qlop.telemetry.clock import SystemIds
 from qlop.text.json_value import iso_text
 
@@ -40,7 +43,7 @@ SUSPENDED_FOR_MAX = timedelta(days=3)
 Form = Mapping[str, str]
 
 
-def orders_of(
+def orders_of(  # noqa: C901 - a case for each kind
     form: Form, control: Control, status: Status, *, by: str, now: datetime
 ) -> Sequence[Order]:
     """Return the orders that the person ``by`` has asked for.
@@ -72,6 +75,8 @@ def orders_of(
             return [
                 Revoke(**head(now + REVOKED_FOR), order=one) for one in _drains(target, status)
             ]
+        case "accept":
+            return [_acceptance(target, form.get("risk", ""), status, head(NO_END))]
         case "revoke":
             return [_revocation(target, status, head(now + REVOKED_FOR))]
         case _:
@@ -154,6 +159,13 @@ def _drain(name: str, status: Status, head: Head) -> Drain:
     if not any(node.name == name and node.online for node in status.nodes):
         raise ValueError("This node is not online, so its guests can't move.")
     return Drain(**head, node=NodeName(name))
+
+
+def _acceptance(subject: str, risk: str, status: Status, head: Head) -> Accept:
+    for one in problems_of(status):
+        if risk and (one.subject or CLUSTER, one.risk) == (subject, risk):
+            return Accept(**head, subject=subject, risk=risk, other_names=one.other_names)
+    raise ValueError("This risk no longer exists, or it is different now.")
 
 
 def _revocation(order: str, status: Status, head: Head) -> Revoke:

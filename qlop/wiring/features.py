@@ -1,6 +1,7 @@
 """List all features, with what each adds to the daemon.
 
-Their rules have an order that matters, so they are in ``planner/planner.py``.
+Their rules have an order that matters, so they are in ``planner/planner.py``. For the same reason,
+their problems are in ``render/problems/find.py``.
 """
 
 from collections.abc import Callable, Iterator
@@ -30,7 +31,6 @@ from qlop.features.survive.show import in_daemon as survive
 from qlop.features.templates.show import in_daemon as templates
 from qlop.model.features.firewall import AccessProbed, AccessStatus
 from qlop.model.features.load_tests import LoadTested
-from qlop.model.problem import FindProblems
 from qlop.text.gauge import StatusGauge
 from qlop.text.json_value import json_value
 from qlop.text.route import Routes
@@ -42,7 +42,6 @@ class Feature(NamedTuple):
 
     name: str
     gauges: tuple[StatusGauge, ...]
-    problems: FindProblems | None
     routes: Routes
     tasks: Callable[[Components], Iterator[Task]] | None
     """Creates the tasks, and connects them to the cycles."""
@@ -118,29 +117,26 @@ def _firewall(parts: Components) -> Iterator[Task]:
 _DUMP_ROUTES = {**dumps.ROUTES, "POST /dumps": requests.start}
 
 FEATURES = (
-    Feature("gateways", gateways.GAUGES, gateways.problems, gateways.ROUTES, _gateways),
-    Feature("backups", backups.GAUGES, backups.problems, backups.ROUTES, None),
-    Feature("load_tests", load_tests.GAUGES, load_tests.problems, load_tests.ROUTES, _load_tests),
-    Feature(
-        "restore_tests", restore_tests.GAUGES, restore_tests.problems, restore_tests.ROUTES, None
-    ),
-    Feature("dumps", dumps.GAUGES, dumps.problems, _DUMP_ROUTES, _dumps),
-    Feature("firewall", firewall.GAUGES, None, {}, _firewall),
-    Feature("drain", drain.GAUGES, drain.problems, {}, None),
-    Feature("balancer", balancer.GAUGES, None, {}, None),
-    Feature("software", software.GAUGES, None, {}, None),
-    Feature("templates", templates.GAUGES, None, {}, None),
-    Feature("survive", survive.GAUGES, survive.problems, {}, None),
-    Feature("healing", (), None, healing.ROUTES, None),
-    Feature("files", (), None, {}, None),
-    Feature("images", (), None, {}, None),
-    Feature("objects", (), None, {}, None),
-    Feature("risks", (), None, {}, None),
+    Feature("gateways", gateways.GAUGES, gateways.ROUTES, _gateways),
+    Feature("backups", backups.GAUGES, backups.ROUTES, None),
+    Feature("load_tests", load_tests.GAUGES, load_tests.ROUTES, _load_tests),
+    Feature("restore_tests", restore_tests.GAUGES, restore_tests.ROUTES, None),
+    Feature("dumps", dumps.GAUGES, _DUMP_ROUTES, _dumps),
+    Feature("firewall", firewall.GAUGES, {}, _firewall),
+    Feature("drain", drain.GAUGES, {}, None),
+    Feature("balancer", balancer.GAUGES, {}, None),
+    Feature("software", software.GAUGES, {}, None),
+    Feature("templates", templates.GAUGES, {}, None),
+    Feature("survive", survive.GAUGES, {}, None),
+    Feature("healing", (), healing.ROUTES, None),
+    Feature("files", (), {}, None),
+    Feature("images", (), {}, None),
+    Feature("objects", (), {}, None),
+    Feature("risks", (), {}, None),
 )
-"""Metrics are listed in this order, and problems of one topic in the reverse order."""
+"""Metrics are listed in this order."""
 
 GAUGES = tuple(gauge for one in FEATURES for gauge in one.gauges)
-PROBLEMS = tuple(one.problems for one in reversed(FEATURES) if one.problems)
 ROUTES = {key: handler for one in FEATURES for key, handler in one.routes.items()}
 
 

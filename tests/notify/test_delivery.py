@@ -14,11 +14,11 @@ import pytest
 from typing_extensions import override
 
 from qlop.model.ids import GuestName
-from qlop.model.problem import Problem, Topic
+from qlop.model.topic import Topic
 from qlop.notify import destination, worker
 from qlop.notify.destination import Destination
 from qlop.notify.message import Message, Sender, compose
-from qlop.notify.outbox import Notice
+from qlop.notify.outbox import Notice, Told
 from qlop.notify.parts import Refused
 from tests.model.test_outage import STOPPED
 from tests.notify.test_notifier import BACK, BAD, DOWN, GOOD, MAIL, People, having
@@ -80,7 +80,7 @@ async def test_server_that_refuses_all_for_a_while_gets_all(tmp_path: Path, refu
 
 def long_message(detail: str = "Why it <fails>.") -> Message:
     problems = (
-        Problem(key=str(n), topic=Topic.HOLDS, title=f"Guest app-{n} is held.", details=(detail,))
+        Told(key=str(n), topic=Topic.HOLDS, title=f"Guest app-{n} is held.", details=(detail,))
         for n in range(100)
     )
     return compose([Notice(problem=one, since=NOW) for one in problems], Sender(page_url=LINK))

@@ -18,16 +18,16 @@ from qlop.model.history.by_hand import HandChange, HandState, Watched
 from qlop.model.ids import GuestName, OrderId
 from qlop.model.orders import EVERYTHING, BreakGlass
 from qlop.model.plan.plan import TrippedFuse
-from qlop.model.problem import Problem, Topic
 from qlop.model.status import BEFORE_FIRST_CYCLE, Status, SubjectStatus
+from qlop.model.topic import Topic
 from qlop.model.verdict import Held, Hold
 from qlop.model.waits import WaitClock
 from qlop.notify import outbox
 from qlop.notify.destination import Destination
 from qlop.notify.message import Message, Sender, compose
 from qlop.notify.notifier import Notifier
+from qlop.notify.outbox import Told
 from qlop.settings.reporting import NotifySettings
-from qlop.wiring import features
 from tests.model.test_needs import timed
 from tests.model.test_outage import RUNNING, STOPPED
 from tests.render.worlds import DB, NOW, REBOOT
@@ -37,7 +37,9 @@ DOWN, BACK = f"[rs] Guest {DB} is not running.", f"[rs] Resolved: Guest {DB} is 
 
 
 def having(*guests: SubjectStatus) -> Status:
-    return replace(BEFORE_FIRST_CYCLE, at=NOW, reconciled_at=NOW, quorate=True, subjects=guests)
+    return replace(
+        BEFORE_FIRST_CYCLE, at=NOW, reconciled_at=NOW, quorate=True, leading=True, subjects=guests
+    )
 
 
 def held(reason: Hold, message: str = "why") -> Status:
@@ -73,7 +75,7 @@ class People:
     async def run(self, *phases: tuple[Status, float], **settings: str) -> Notifier:
         """Run a new daemon that sees each status for some minutes."""
         chosen = NotifySettings.model_validate({"urls": MAIL, **settings})
-        notifier = Notifier(chosen, self.file, features.PROBLEMS, self._receive)
+        notifier = Notifier(chosen, self.file, self._receive)
         clock, now = WaitClock(), NOW
         async with in_background(notifier.run()):
             for status, minutes in phases:
@@ -98,7 +100,7 @@ def people(tmp_path: Path) -> People:
 
 def test_all_times_of_a_message_are_in_the_zone_of_the_site() -> None:
     text = "ani deleted it at 2026-11-23 21:31 UTC"
-    problem = Problem(key="a", topic=Topic.HOLDS, title=text, details=(text,))
+    problem = Told(key="a", topic=Topic.HOLDS, title=text, details=(text,))
 
     sent = compose([outbox.Notice(problem=problem, since=NOW)], Sender(zone="Asia/Jakarta"))
 
@@ -251,7 +253,7 @@ async def test_text_of_a_guest_cannot_add_lines(people: People) -> None:
 
 def test_oldest_notices_are_only_counted() -> None:
     box = outbox.Outbox(positions={"dead": 0})
-    notice = outbox.Notice(problem=Problem(key="a", topic=Topic.HOLDS, title="A"), since=NOW)
+    notice = outbox.Notice(problem=Told(key="a", topic=Topic.HOLDS, title="A"), since=NOW)
 
     for _ in range(outbox.NOTICES_MAX + 3):
         box.add(notice)

@@ -18,6 +18,7 @@ from qlop.model.features.drain import DrainState
 from qlop.model.history.records import Intended, JournalRecord, ObjectIntended
 from qlop.model.ids import ServiceName
 from qlop.ports import Method, PveCall
+from tests.scenarios.channels import Channels
 
 _GUEST = re.compile(r"/nodes/[^/]+/(?:qemu|lxc)/(\d+)(/.*)?$")
 _MARK = re.compile(
@@ -51,6 +52,7 @@ class Invariants:
         self._records = records
         self._sent: Counter[str] = Counter()
         self._made: set[int] = set()
+        self._channels = Channels(world)
 
     def check(self, call: PveCall, desired: Desired | None) -> None:
         """Report the rules that ``call`` would violate now. ``desired`` is the active revision."""
@@ -72,6 +74,8 @@ class Invariants:
 
     def record_cycle(self, result: CycleResult) -> None:
         """Look at the cluster and at qlop's status after a cycle."""
+        for fault in self._channels.faults(result):
+            self._report(fault)
         for drain in result.status.drains:
             left = [
                 one.vmid

@@ -19,9 +19,9 @@ import pytest
 
 from qlop.cli import read_cluster
 from qlop.cli.settings import settings_file
-from qlop.notify import problems
 from tests.e2e.served import Site
 from tests.sandbox.startup.sandbox_patches import OFFSET
+from tests.scenarios.channels import sent
 from tests.upgrades import WRITTEN_BY
 from tests.upgrades.test_guests import left_by
 
@@ -101,5 +101,5 @@ def test_reverted_pending_value_is_a_problem_with_its_command(unapproved: Site) 
 
     seen, _ = read_cluster.read(loaded.settings)
 
-    found = [one for one, _ in problems.find(seen.status, timedelta(), ())]
+    found = sent(seen.status)
     assert any(command in " ".join(one.details) for one in found), [one.title for one in found]

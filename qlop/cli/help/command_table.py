@@ -45,6 +45,7 @@ GROUPS = {
     },
     "inspect": {
         "report": ("manifests.report.report", "Show what a commit has changed"),
+        "accept": ("orders.accept.accept", "Accept a risk, so that it is silent"),
         "output": ("features.software.output", "Show the output of a playbook or update"),
         "backups": ("features.backups.backups.backups", "List the backups of guests"),
         "dumps": ("features.dumps.dumps.dumps", "List the dumps of databases"),

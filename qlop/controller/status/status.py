@@ -42,8 +42,7 @@ def subjects(
 ) -> tuple[SubjectStatus, ...]:
     """Return the status of every guest in the plan, sorted by name."""
     found = tuple(
-        _subject(name, plan, desired.guests.get(name), observed, history)
-        for name in sorted(plan.verdicts)
+        _subject(name, plan, desired, observed, history) for name in sorted(plan.verdicts)
     )
     if not any(one.orphan for one in found):
         return found
@@ -118,6 +117,7 @@ def _is_used(order: Order, source: PlanInput) -> bool:  # noqa: C901, PLR0912 - 
             kind.Suspend() | kind.Freeze() | kind.BreakGlass() | kind.Acknowledge() | kind.Drain()
             | kind.Undelete() | kind.UndoRestore() | kind.MakeCopy() | kind.NotOurs()
             | kind.Rename() | kind.RenameCluster() | kind.Rebalance() | kind.Revoke()
+            | kind.Accept()
         ):  # fmt: skip
             return False
         case _ as never:
@@ -254,11 +254,11 @@ def _exporters(want: DesiredGuest, guest: ObservedGuest | None) -> tuple[Exporte
 def _subject(
     name: GuestName,
     plan: Plan,
-    want: DesiredGuest | None,
+    desired: Desired,
     observed: Observed,
     history: History,
 ) -> SubjectStatus:
-    verdict = plan.verdicts[name]
+    want, verdict = desired.guests.get(name), plan.verdicts[name]
     guest = observed.guests.get(verdict.vmid) if verdict.vmid is not None else None
     in_flight = history.inflight.get(name)
     service, index = want.replica if want is not None else _replica_of(name, guest)
@@ -286,6 +286,7 @@ def _subject(
         inflight=in_flight if in_flight is not None and in_flight.ended_at is None else None,
         health=_health(want, guest, observed) if guest is not None and not is_off else None,
         is_in_service=want is not None and _is_in_service(want, guest, history) and not is_off,
+        has_checks=want is not None and bool(desired.services[service].checks),
         is_left_off=is_off,
         off_until=plan.left_off.get(name),
         was_deleted=want is not None and guest is None and _was_deleted(want, observed, history),

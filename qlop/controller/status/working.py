@@ -43,9 +43,7 @@ def _is_seen(source: PlanInput, guest: SubjectStatus) -> bool:
     """Return whether a guest works, is stopped as planned, or was not created or adopted yet."""
     if guest.health is None and (guest.service, guest.index) not in source.history.replicas:
         return True
-    if not guest.is_working:
-        return guest.is_interrupted
-    return guest.health is not None or not _checks(source, guest)
+    return guest.is_working or guest.is_interrupted
 
 
 def with_earlier_outages(found: Guests, before: Guests) -> Guests:

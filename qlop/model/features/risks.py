@@ -38,6 +38,11 @@ class GuestAtRisk:
     is_managed: bool
     detail: str = ""
 
+    @property
+    def name_and_vmid(self) -> str:
+        """Return the subject of an unmanaged guest. Its name alone may not be unique."""
+        return f"{self.name} ({self.vmid})"
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Risk:

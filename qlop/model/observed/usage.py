@@ -10,6 +10,8 @@ from statistics import median
 from qlop.model.ids import NodeName, StorageId, VmId
 
 DAY_S = 86_400
+FULL_SHARE = 0.9
+"""Fuller storages and file systems need a person."""
 
 PERIODS = ("hour", "day", "week", "month", "year")
 """The periods for which PVE keeps statistics."""

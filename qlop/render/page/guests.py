@@ -235,7 +235,7 @@ def _reason(situation: Situation, guest: SubjectStatus) -> str:
     texts = (
         *_messages(guest),
         guest.health.message if guest.health is not None else "",
-        situation.full_disk_of(guest),
+        problem.message if (problem := situation.needing_person.get(guest.name)) else "",
         backup.message if backup is not None and backup.state not in HARMLESS else "",
     )
     return next(filter(None, texts), "")

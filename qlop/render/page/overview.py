@@ -10,13 +10,14 @@ from qlop.model.features.drain import DrainState, NodeDrain
 from qlop.model.guest.guest import Power
 from qlop.model.observed.usage import StorageUsage
 from qlop.model.outage import CLUSTER, Cause, Outage, with_guests
+from qlop.model.problem import Doubt
 from qlop.model.status import NodeStatus
 from qlop.render.commit import commit_text, short_revision
 from qlop.render.page.approvals import order_rows, tonight
 from qlop.render.page.briefing.briefing import Briefing, briefing_of
 from qlop.render.page.guests import Filter, RatedGuest, by_urgency, guest_list
 from qlop.render.page.parts import DONE_PERIODS, four_parts, notes_beside_outage
-from qlop.render.page.situation import PROBLEMS, Fields, GuestState, Situation, first_rows
+from qlop.render.page.situation import PROBLEMS, Fields, Situation, first_rows
 from qlop.text import line
 
 NAMES_ON_NODE_MAX = 24
@@ -38,8 +39,11 @@ def headline(situation: Situation) -> Fields:
         "commit": commit_text(status.commit) if status.commit is not None else "",
         "cluster_cause": outages[CLUSTER].cause if CLUSTER in outages else None,
         "guests_unknown": first_rows(
-            [one.name for one in status.subjects if situation.state_of(one) is GuestState.UNKNOWN]
+            situation.in_doubt(Doubt.STATE, Doubt.HEALTH, Doubt.NOT_HEALTHY)
+            if situation.is_current
+            else [one.name for one in status.subjects]
         ),
+        "guests_left_off": first_rows(situation.in_doubt(Doubt.LEFT_OFF)),
         "nodes_down": nodes_down,
         "guests_down": len(outages) - nodes_down - (CLUSTER in outages),
     }

@@ -8,7 +8,9 @@ from typing import Final
 
 from qlop.features.risks.show.report import COMMAND_LENGTH_MAX
 from qlop.model.features.risks import Risk
-from qlop.model.outage import Cause
+from qlop.model.orders import Accept
+from qlop.model.outage import CLUSTER, Cause
+from qlop.model.problem import Problem
 from qlop.model.text import short
 from qlop.render.page.approvals import approval_rows
 from qlop.render.page.briefing.briefing import DONE_FOR, Briefing
@@ -20,6 +22,8 @@ DONE_PERIODS: Final = {"": DONE_FOR, "3d": timedelta(days=3), "7d": timedelta(da
 """The choices of the part "Done". Each key is also a value of ``qlop status --since``."""
 NAMES_SHOWN = 3
 COMMANDS_SHOWN = 3
+CHOICES_MAX = 50
+"""So many subjects of a risk can be chosen in the dialog that accepts it."""
 
 _CAUSES = frozenset(cause.value for cause in Cause)
 
@@ -43,13 +47,16 @@ def four_parts(situation: Situation, briefing: Briefing) -> Fields:
         "done": None if briefing.done is None else listed(briefing.done),
         "safe": briefing.safe,
         "risks": listed([*map(_of_risk, risks)]),
+        "accepted": listed(
+            [_accepted(one, one.accepted) for one in situation.problems if one.accepted]
+        ),
     }
 
 
 def notes_beside_outage(briefing: Briefing, subject: str) -> list[Fields]:
     """Return what else is the matter with a subject that is down. No other part names it."""
     rows = _with_notes(row for row in briefing.down if subject in row.names)
-    return [_note(note) for row in rows for note in row.notes]
+    return [_note(note, row) for row in rows for note in row.notes]
 
 
 def _with_notes(rows: Iterable[Row]) -> list[Row]:
@@ -62,7 +69,7 @@ def _with_notes(rows: Iterable[Row]) -> list[Row]:
 
 
 def _count(rows: Sequence[Row]) -> int:
-    return sum(len(row.names) or 1 for row in rows)
+    return len({name for row in rows for name in row.names or (row,)})
 
 
 def _each_kind_first(rows: Sequence[Row]) -> list[Row]:
@@ -78,11 +85,11 @@ def _each_kind_first(rows: Sequence[Row]) -> list[Row]:
 def _row(row: Row, guests: Collection[str]) -> Fields:
     return {
         "names": first_rows(row.names, lambda name: (name, name in guests), NAMES_SHOWN),
-        "notes": [*map(_note, row.notes[:ROWS_MAX])],
+        "notes": [_note(note, row) for note in row.notes[:ROWS_MAX]],
     }
 
 
-def _note(note: Note) -> Fields:
+def _note(note: Note, row: Row) -> Fields:
     """Return a note. A message with a command stays whole, so that the command works."""
     message = note.message if "`" in note.message else short(note.message, MESSAGE_LENGTH_MAX)
     return {
@@ -91,7 +98,16 @@ def _note(note: Note) -> Fields:
         "message": message,
         "remedy": note.remedy.splitlines(),
         "order": note.order,
+        "risk": note.risk,
+        "subjects": (row.names[:CHOICES_MAX] or (CLUSTER,)) if note.risk else (),
     }
+
+
+def _accepted(problem: Problem, order: Accept) -> Row:
+    message = f"{problem.message} Accepted by {order.by}: {order.reason}"
+    return Row(
+        names=problem.subjects, notes=(Note(topic="accepted", message=message, order=order.id),)
+    )
 
 
 def _of_risk(risk: Risk) -> Row:

@@ -13,17 +13,16 @@ from qlop.model.ids import GuestName
 from qlop.model.needs import Need
 from qlop.model.observed.usage import Load
 from qlop.model.orders import Restore
-from qlop.model.outage import CLUSTER, Cause, Outage, outages
+from qlop.model.outage import CLUSTER, Cause, Outage
 from qlop.model.plan.plan import PlanInput
+from qlop.model.problem import Doubt, Problem, Proof
 from qlop.model.status import BEFORE_FIRST_CYCLE, Status, SubjectStatus
 from qlop.model.verdict import Act, Hold, held_in
 from qlop.model.waits import need_in
+from qlop.render.problems.find import problems_of
 
 ROWS_MAX = 10
 """Lists have only their first rows, so that an update is small in a cluster of any size."""
-
-FULL_SHARE = 0.9
-"""Fuller storages and file systems need attention."""
 
 Fields = dict[str, object]
 T = TypeVar("T")
@@ -52,7 +51,10 @@ class Situation:
     now: datetime
     is_current: bool
     """The status shows the cluster as it is now."""
+    problems: tuple[Problem, ...]
     outages: Mapping[str, Outage]
+    needing_person: Mapping[str, Problem]
+    """The first problem of each subject that needs a person, apart from risks of its backups."""
     backups: Mapping[GuestName, BackupStatus]
     source: PlanInput | None
 
@@ -65,7 +67,6 @@ class Situation:
 
     def state_of(self, guest: SubjectStatus) -> GuestState:
         """Return the state of a guest."""
-        backup = self.backups.get(guest.name)
         if not self.is_current:
             return GuestState.UNKNOWN
         if guest.name in self.outages:
@@ -75,9 +76,7 @@ class Situation:
             return GuestState.CHANGING
         if guest.power is Power.UNKNOWN:
             return GuestState.UNKNOWN
-        if need is Need.PERSON or self.full_disk_of(guest):
-            return GuestState.ATTENTION
-        if guest.warnings or (backup is not None and need_in(self.status, backup) is Need.PERSON):
+        if guest.name in self.needing_person:
             return GuestState.ATTENTION
         if isinstance(guest.verdict, Act):
             return GuestState.CHANGING
@@ -109,27 +108,27 @@ class Situation:
         """Return the usage of a guest, None if it is unknown."""
         return self.status.usage.guests.get(guest.vmid) if guest.vmid is not None else None
 
-    def full_disk_of(self, guest: SubjectStatus) -> str:
-        """Return which file system of a guest is almost full, empty if none is."""
-        load = self.load_of(guest)
-        disk = load.fullest if load is not None and load.file_systems else None
-        if disk is None or disk.used_share <= FULL_SHARE:
-            return ""
-        return f"File system {disk.mountpoint} is {disk.used_share:.0%} full."
+    def in_doubt(self, *kinds: Doubt) -> list[str]:
+        """Return the guests that are not down, and may still not work."""
+        return [one.subject for one in self.problems if one.doubt in kinds]
 
 
 def situation_of(
     status: Status | None, source: PlanInput | None = None, *, now: datetime, is_old: bool
 ) -> Situation:
     """Return the situation. ``status`` is None before the first cycle."""
-    found = {outage.subject: outage for outage in outages(status)} if status is not None else {}
+    problems = problems_of(status, now) if status is not None else ()
+    found = {one.subject: one.outage for one in problems if one.outage is not None}
+    urgent = [one for one in problems if one.needs_person and one.proof is not Proof.RISK]
     is_read = CLUSTER not in found or found[CLUSTER].cause is Cause.NO_GUEST_ANSWERS
     known = status or BEFORE_FIRST_CYCLE
     return Situation(
         status=known,
         now=now,
         is_current=status is not None and is_read and not is_old,
+        problems=problems,
         outages=found,
+        needing_person={name: one for one in reversed(urgent) for name in one.subjects},
         source=source,
         backups={backup.guest: backup for backup in known.backups},
     )

@@ -4,6 +4,7 @@ from qlop.model.finding import Severity
 from qlop.model.fleet_report import COMMIT_WAITING, REPORTS_FAILED
 from qlop.model.orders import OrderKind, kind_of
 from qlop.model.status import NOTIFICATION_FAILED, STANDBY_NOT_READY, Status
+from qlop.render.problems.find import problems_of
 from qlop.text.gauge import Series, StatusGauge, counting, single, timestamp
 
 
@@ -13,7 +14,19 @@ def _seconds_left(status: Status) -> Series:
         yield (kind.value,), (max(ends, default=status.at) - status.at).total_seconds()
 
 
+def _problems(status: Status) -> Series:
+    found = (one for one in problems_of(status) if one.is_alarm)
+    return {(one.code, one.subject, one.topic.value): 1 for one in found}.items()
+
+
 GAUGES = (
+    StatusGauge(
+        "problem",
+        "1 for each problem that needs a person, also for an outage. Notifications tell of the"
+        " same problems. An accepted risk has no series.",
+        ("code", "subject", "topic"),
+        _problems,
+    ),
     single(
         "last_observation_timestamp_seconds",
         "When qlop last read the whole cluster; 0 if it never did.",

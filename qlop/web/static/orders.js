@@ -24,6 +24,7 @@ function wordsFor({ kind, night = state.site.tonight }) {
     suspend: [t("Suspend changes"), t("qlop does not change, start or heal this guest for the chosen time. The guest itself is not paused.")],
     drain: [t("Drain"), t("qlop moves the guests of this node to other nodes, and places no new guests on it.")],
     undrain: [t("End drain"), t("The guests return to this node.")],
+    accept: [t("Accept risk"), t("The risk stays visible, with your reason. It no longer needs you, and qlop sends no message about it.")],
     revoke: [t("End order"), t("The order ends now. An action that has started continues.")],
   }[kind];
 }
@@ -98,8 +99,8 @@ export class OrderDialog extends Component {
 
   submit = async (event) => {
     event.preventDefault();
-    const { kind, target, vmid = "", night } = this.props.order;
-    const seen = { vmid: String(vmid), since: night?.[0], volume: this.state.offer?.volume };
+    const { kind, target, vmid = "", night, risk } = this.props.order;
+    const seen = { risk, vmid: String(vmid), since: night?.[0], volume: this.state.offer?.volume };
     const body = { kind, target, ...seen, ...Object.fromEntries(new FormData(event.target)) };
     this.setState({ isSent: true, error: "" });
     try {
@@ -128,6 +129,7 @@ export class OrderDialog extends Component {
         ${kind === "restore" && offeredBackup(offer)}
         <p>${effect}</p>
         ${kind === "refuse" && approval.is_pending && html`<p class="text warn">${t("PVE has the new values already. Any restart applies them. So qlop alerts you instead of healing this guest by a restart.")}</p>`}
+        ${kind === "accept" && html`<label>${t("For")}<select name="target">${order.subjects.map((one) => html`<option>${one}</option>`)}</select></label>`}
         <label>${t("Reason")}<input name="reason" maxlength="200" autocomplete="off" required /></label>
         ${kind === "suspend" && html`<label>${t("Duration")}<select name="duration">${[1, 4, 8, 24, 72].map(hours)}</select></label>`}
         ${approval?.loses_data && kind !== "refuse" && html`<label>${t("Data may be lost. To confirm, type {name}", { name })}<input name="confirmation" autocomplete="off" required /></label>`}

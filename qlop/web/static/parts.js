@@ -7,7 +7,7 @@ import { filter, isCurrent, state } from "./state.js";
 
 const SHOW_ALL = "qlop status --all";
 
-export function Parts({ approvals, needs_you: needsYou, waits, done, safe, risks, isCalm }) {
+export function Parts({ approvals, needs_you: needsYou, waits, done, safe, risks, accepted, isCalm }) {
   const since = state.route.query.get("since") ?? "";
   return html`<div class="card parts">
     <${Part} title=${t("Needs you")} count=${needsYou.count} tone="warn" none=${isCalm ? t("Nothing needs you.") : t("Nothing else needs you.")}>
@@ -24,6 +24,7 @@ export function Parts({ approvals, needs_you: needsYou, waits, done, safe, risks
       <li><div>
         ${safe.map(safety)}
         ${risks.total > 0 && html`<details><summary>${t("Reasons, and what to do")}</summary><ul class="rows">${rows(risks, { isUrgent: true })}</ul></details>`}
+        ${accepted.total > 0 && html`<details><summary>${t("Accepted risks")}</summary><ul class="rows">${rows(accepted)}</ul></details>`}
       </div></li>
     <//>
   </div>`;
@@ -88,7 +89,7 @@ function topicOf(topic) {
   return word && state.language !== "en" && html`<span class="minor">${word}: </span>`;
 }
 
-export function note({ topic, hold, message, remedy, order }, name = "", isUrgent = true) {
+export function note({ topic, hold, message, remedy, order, risk, subjects }, name = "", isUrgent = true) {
   const hasButton = order && state.caller.may_order;
   const advice = (text, index) => (isUrgent && !index ? html`<${Remedy} text=${text} />` : html`<p class="remedy"><${Message} text=${text} /></p>`);
   return html`<div class="note ${topic === "done" ? "brief" : ""}">
@@ -97,6 +98,7 @@ export function note({ topic, hold, message, remedy, order }, name = "", isUrgen
       ${!hasButton && remedy.map(advice)}
     </div>
     ${order && html`<${OrderButton} kind="revoke" target=${order} name=${`${name} ${message}`.trim()} />`}
+    ${risk && html`<${OrderButton} kind="accept" target=${subjects[0]} risk=${risk} subjects=${subjects} name=${message} />`}
   </div>`;
 }
 

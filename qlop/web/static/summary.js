@@ -23,6 +23,8 @@ export function headline() {
   if (down.length) return bad(down.join(", "));
   const { total: count, rows: [name] } = site.guests_unknown;
   if (count) return { tone: "warn", title: t("The state of {name} is unknown|The state of {count} guests is unknown", { count, name }) };
+  const { total: off, rows: [first] } = site.guests_left_off;
+  if (off) return { tone: "warn", title: t("{name} was stopped in PVE|{count} guests were stopped in PVE", { count: off, name: first }) };
   if (site.problem) return { tone: "warn", title: t("Nothing is down, but qlop has a problem") };
   return { tone: "good", title: t("Nothing is down") };
 }

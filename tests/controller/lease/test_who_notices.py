@@ -7,7 +7,6 @@ import pytest
 from qlop.notify.outbox import Outbox
 from qlop.notify.tracker import Tracker
 from qlop.settings.reporting import NotifySettings
-from qlop.wiring import features
 from tests.monitoring.promtool import EVER, case, check, expect
 from tests.monitoring.small_site import SmallSite, small_site
 
@@ -19,10 +18,9 @@ ALERTS = ["NodeDown node=pve2", "GuestDown guest=web"]
 
 def notified(site: SmallSite) -> tuple[list[str], int]:
     """Return the problems that people were notified of, and how many of them have not ended."""
-    tracker, outbox, titles = Tracker(NotifySettings(), features.PROBLEMS), Outbox(), []
+    tracker, outbox, titles = Tracker(NotifySettings()), Outbox(), []
     for status in (result.status for result in site.results):
-        for notice in tracker.notices(status, outbox.reported, status.at.timestamp()):
-            outbox.add(notice)
+        for notice in tracker.note(status, outbox, status.at.timestamp()):
             titles += [] if notice.ended_at else [notice.problem.title]
     return titles, len(outbox.reported)
 

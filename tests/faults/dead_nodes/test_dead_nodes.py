@@ -13,8 +13,9 @@ import pytest
 from qlop.model.action.traits import TRAITS
 from qlop.model.action.verb import Verb
 from qlop.model.outage import outages
+from qlop.model.problem import Delay
 from qlop.model.verdict import held_in
-from qlop.notify import problems
+from qlop.render.problems.find import problems_of
 from tests.faults.dead_nodes.cases import CASES, Case
 from tests.faults.dead_nodes.site import Site
 from tests.laws.recovery.clinic import vm
@@ -143,8 +144,8 @@ def _check_reported(status, *, by_ha: bool):
     (down,) = [one for one in outages(status) if one.subject == "web"] or [None]
     assert down is not None, _text(status)
     assert "`" in down.remedy or (by_ha and "PVE HA" in down.remedy), down
-    told = {problem.key: delay for problem, delay in problems.find(status, DELAY, ())}
-    assert told["down/web"] == DELAY
+    told = {one.key: one.delay for one in problems_of(status) if one.is_alarm}
+    assert told["down/web"] is Delay.SHORT
 
 
 def _is_back(site: Site, case: Case, status) -> bool:

@@ -15,7 +15,6 @@ from qlop.model.verdict import Hold, held_in
 from qlop.notify.outbox import Outbox
 from qlop.notify.tracker import Tracker
 from qlop.settings.reporting import NotifySettings
-from qlop.wiring import features
 from tests.faults.power_cuts import oracles, site
 from tests.faults.power_cuts.cuts import Cut
 from tests.scenarios import stage
@@ -63,7 +62,7 @@ class PowerCuts(stage.StoryRun):
 
     @override
     async def _qlop(self, what: str) -> None:
-        self._tracker, self._started_at = Tracker(NotifySettings(), features.PROBLEMS), now_s()
+        self._tracker, self._started_at = Tracker(NotifySettings()), now_s()
         await super()._qlop(what)
 
     @override
@@ -84,8 +83,7 @@ class PowerCuts(stage.StoryRun):
     @override
     def _note_cycle(self, result: CycleResult) -> None:
         super()._note_cycle(result)
-        for notice in self._tracker.notices(result.status, self.outbox.reported, now_s()):
-            self.outbox.add(notice)
+        for notice in self._tracker.note(result.status, self.outbox, now_s()):
             problem = notice.problem
             text = f"ended: {problem.title}" if notice.ended_at else problem.title
             self._script.line("  notifies", " ".join((text, *problem.details)))

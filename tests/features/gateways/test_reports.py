@@ -3,7 +3,6 @@
 import asyncio
 import json
 from dataclasses import replace
-from datetime import timedelta
 from pathlib import Path
 
 import pytest
@@ -20,12 +19,12 @@ from qlop.model.guest.guest import Power
 from qlop.model.ids import NodeName, ServiceName, VmId
 from qlop.model.status import BEFORE_FIRST_CYCLE, SubjectStatus
 from qlop.model.verdict import Converged
-from qlop.notify import problems
+from qlop.render.problems.ends import Evidence
 from qlop.text.line import plain
-from qlop.wiring import features
 from tests.e2e import served
 from tests.features.gateways.examples import UNREAD, WITH_REMOVED_PEER, audit_trail, vpn_with
 from tests.manifest import trees
+from tests.scenarios.channels import sent
 from tests.simulated.api import InProcessApi
 from tests.virtual_time import BEGAN, VirtualClock
 
@@ -81,12 +80,12 @@ async def test_state_follows_the_report(
 
 
 def test_removed_peer_is_a_problem_until_a_report_proves_its_end() -> None:
-    ((problem, _),) = problems.find(
-        replace(STATUS, gateways=(WITH_REMOVED_PEER,)), timedelta(), features.PROBLEMS
-    )
+    (problem,) = sent(replace(STATUS, gateways=(WITH_REMOVED_PEER,)))
 
     assert problem.details[0] == "ani"
-    assert not problems.Evidence(replace(STATUS, gateways=(UNREAD,))).has_ended(problem, BEGAN)
+    assert not Evidence(replace(STATUS, gateways=(UNREAD,))).has_ended(
+        problem.key, problem.subject, problem.proof, BEGAN
+    )
 
 
 def test_events_are_copied_once_and_gaps_are_recorded(tmp_path: Path) -> None:

@@ -9,8 +9,9 @@ from qlop.features.survive.show import in_daemon, outlook
 from qlop.journal import record_json
 from qlop.model.features.survive import Failover, SurviveState, SurviveStatus
 from qlop.model.history.records import GuestsSeen
+from qlop.model.problem import Delay
 from qlop.model.status import BEFORE_FIRST_CYCLE
-from qlop.notify.problems import Evidence
+from qlop.render.problems.ends import Evidence
 from qlop.text import gauge
 from tests.builders import NOW
 
@@ -84,12 +85,13 @@ def test_failover_has_upper_bounds_and_needs_no_new_journal_format(lost_s, text)
 def test_late_copy_is_reported_at_once_and_ends_only_when_the_guest_is_ready():
     late = status(replace(DB, state=SurviveState.LATE))
 
-    ((problem, delay),) = in_daemon.problems(late, MINUTE)
+    (problem,) = in_daemon.problems(late, NOW)
+    told = problem.key, problem.subject, problem.proof, NOW
 
-    assert delay == timedelta()
-    assert not Evidence(status(replace(DB, state=SurviveState.UNKNOWN))).has_ended(problem, NOW)
-    assert Evidence(status(DB)).has_ended(problem, NOW)
-    assert list(in_daemon.problems(status(DB), MINUTE)) == []
+    assert problem.delay is Delay.NONE
+    assert not Evidence(status(replace(DB, state=SurviveState.UNKNOWN))).has_ended(*told)
+    assert Evidence(status(DB)).has_ended(*told)
+    assert list(in_daemon.problems(status(DB), NOW)) == []
 
 
 def test_gauges_have_the_state_the_copy_and_the_limit():

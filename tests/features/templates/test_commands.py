@@ -12,7 +12,7 @@ from qlop.controller.prediction.lookahead import look_ahead
 from qlop.model.action.verb import verb_of
 from qlop.render import status
 from qlop.render.explanation import explanations_of
-from qlop.render.page import attention, guests, overview
+from qlop.render.page import guests, overview
 from qlop.render.page.situation import situation_of
 from qlop.text.json_value import json_value
 from tests.features.templates.site import BASE, CHANGED, WEB, play
@@ -80,9 +80,9 @@ def test_status_and_page_show_each_moment_of_a_build():
 
         assert "template/base" in str(lines)
         assert not situation.outages
-        assert {item.hold.value for item in attention.items(situation) if item.hold} <= {
-            "dependency"
-        }
+        assert {
+            item.hold.value for item in situation.problems if item.hold and item.needs_person
+        } <= {"dependency"}
 
 
 def test_explain_has_the_verdict_on_a_template():

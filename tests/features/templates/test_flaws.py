@@ -1,16 +1,15 @@
 """A flawed version reaches no service, people hear of it, and they can try again."""
 
 import asyncio
-from datetime import timedelta
 
 import pytest
 
 from qlop.model.action.action_id import approval_key
 from qlop.model.orders import approval_id
-from qlop.notify import problems
 from qlop.text import gauge
 from qlop.wiring import features
 from tests.features.templates.site import BASE, CHANGED, HOUR, OTHER, SINGLE, on_site
+from tests.scenarios.channels import sent
 
 pytestmark = pytest.mark.slow  # runs the daemon
 
@@ -48,8 +47,8 @@ FLAWS = {
 
 
 def reported(result):
-    found = problems.find(result.status, timedelta(), features.PROBLEMS)
-    return {problem.key.partition("/")[0] + " " + problem.subject for problem, _ in found}
+    found = sent(result.status)
+    return {problem.key.partition("/")[0] + " " + problem.subject for problem in found}
 
 
 def metrics(site):

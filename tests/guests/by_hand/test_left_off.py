@@ -2,7 +2,6 @@
 
 import asyncio
 import re
-from datetime import timedelta
 
 import pytest
 
@@ -10,10 +9,10 @@ from qlop.model.needs import Need
 from qlop.model.outage import outages
 from qlop.model.service_uptime import ServiceState, service_states
 from qlop.model.waits import need_in
-from qlop.notify import problems
 from qlop.telemetry.gauges.guests import GAUGES
 from tests.guests.by_hand.test_by_hand import ASK, guest, press
 from tests.laws.recovery.clinic import BACKUP, Clinic, vm
+from tests.scenarios.channels import sent
 
 pytestmark = pytest.mark.slow  # runs commands on a simulated cluster
 
@@ -34,7 +33,7 @@ def watched(site: Clinic, seconds: float = 5):
 
 
 def notified(cycle) -> list[str]:
-    return [one.title for one, _ in problems.find(cycle.status, timedelta(), ())]
+    return [one.title for one in sent(cycle.status)]
 
 
 def gauge(cycle, name: str):

@@ -15,7 +15,6 @@ from qlop.model.features.dumps import DumpStatus
 from qlop.model.features.restore_tests import RestoreTested, TestResult
 from qlop.model.features.survive import SurviveState, SurviveStatus
 from qlop.model.green_words import proven
-from qlop.notify import problems
 from qlop.ports import port_error
 from qlop.render.explain import explanation_document, explanation_lines
 from qlop.render.explanation import explanations_of
@@ -24,6 +23,7 @@ from qlop.text.line import Tone, plain
 from qlop.web.health import cluster_problems
 from tests import virtual_time
 from tests.monitoring.small_site import DB, scrape, small_site
+from tests.scenarios.channels import sent
 from tests.web.views import VIEW
 
 HOUR = timedelta(hours=1)
@@ -254,7 +254,7 @@ async def test_cluster_is_not_ok_while_a_check_cannot_be_sent(hangs):
         assert f"qlop_guest_down{OF_DB}" not in scrape(site.metrics)
         assert scrape(site.metrics)[f"qlop_guest_unseen{OF_DB}"] == 1
         await site.after(10)
-        assert [one.key for one, _ in problems.find(site.status, HOUR, ())] == ["unseen/db"]
+        assert [one.key for one in sent(site.status)] == ["unseen/db"]
 
         del site.api.call
         await site.after(1)

@@ -14,39 +14,21 @@ from qlop.model.needs import TABLE, Need, State
 from qlop.model.status import Status
 from qlop.model.verdict import Hold
 from qlop.model.waits import WaitClock
-from qlop.notify import problems
 from qlop.render.event import is_warning
 from qlop.render.page.briefing.briefing import briefing_of
 from qlop.render.page.situation import situation_of
-from qlop.wiring import features
 from tests.model.test_needs import timed
 from tests.notify.test_notifier import GOOD, held
 from tests.render.worlds import DB, NOW
 from tests.scenarios import stage, story
+from tests.scenarios.channels import disagreements, sent
 from tests.scenarios.invariants import Invariants
-
-WITH_OWN_PROBLEM = {
-    Hold.NO_QUORUM, Hold.NODE_OFFLINE, Hold.UNHEALTHY, Hold.APPROVAL, Hold.FUSE, Hold.DRAIN,
-    Hold.CLOCK_DIFFERS, Hold.SECRET_UNUSABLE, Hold.JOURNAL_INCOMPLETE, Hold.LOAD_TEST_FAILED,
-    BackupState.AT_RISK,
-}  # fmt: skip
-"""These come with an outage, a request, a finding or a hold of a job, which is notified instead."""
 
 
 def notified(status: Status) -> set[str]:
     """Check the law for one status, and return the keys of its problems."""
-    briefing = briefing_of(situation_of(status, now=status.at, is_old=False))
-    urgent = (*briefing.down, *briefing.needs_you)
-    names = {name for row in urgent for name in row.names}
-    texts = " ".join(f"{one.message} {one.remedy}" for row in urgent for one in row.notes)
-    found = [one for one, _ in problems.find(status, timedelta(), features.PROBLEMS)]
-    for problem in found if briefing.is_current and status.leading else ():
-        is_quoted = any(text and text in texts for text in problem.details)
-        is_named = {problem.subject, problem.key.partition("/")[2]} & names
-        assert problem.is_news or is_named or is_quoted or problem.subject in texts.split(), (
-            problem
-        )
-    return {one.key for one in found if not one.is_news}
+    assert [*disagreements(status)] == []
+    return {one.key for one in sent(status) if not one.is_news}
 
 
 def having(state: State) -> Status:
@@ -71,7 +53,7 @@ def test_only_what_needs_a_person_notifies_and_warns(state: State) -> None:
         warnings = [*filter(is_warning, events_between(before, status))]
         if rule.need is not Need.PERSON and not is_late:
             assert (notified(status), warnings, briefing.needs_you) == (set(), [], ())
-        elif state not in WITH_OWN_PROBLEM:
+        else:
             assert len(notified(status)) == 1
             assert len(warnings) == 1 or not is_late or isinstance(state, SurviveState)
         before = status

@@ -82,7 +82,9 @@ def _only_freezes(active: Sequence[Order], given: OrderOptions) -> Sequence[Orde
         raise CommandError("`qlop suspend --all` is not in force", _in_force(active))
     state = order_options.state_if_possible(given)
     found = [
-        one for one in active if not (isinstance(one, _ONLY_BY_ID) or state.has_finished(one))
+        one
+        for one in active
+        if not (isinstance(one, _ONLY_BY_ID | kind.Accept) or state.has_finished(one))
     ]
     if others := [one for one in found if not isinstance(one, kind.Freeze)]:
         raise CommandError(
@@ -122,6 +124,7 @@ class _Wanted:
             and not (isinstance(order, _ONLY_BY_ID) or state.has_finished(order))
             and (not self.prefix or _is_for_node(order) == (self.prefix == "node"))
         ]
+        found = [one for one in found if not isinstance(one, kind.Accept)] or found
         if len({(kind_of(order), _is_for_node(order)) for order in found}) > 1:
             remedy = [f"qlop revoke {order.id}  # {what_text(order)}" for order in found]
             raise CommandError(
@@ -137,6 +140,8 @@ def _names(order: Order) -> set[str]:
         return {OrderKind.FREEZE.value}
     if isinstance(order, kind.Suspend | kind.BreakGlass):
         return {order.scope.name} - {""}
+    if isinstance(order, kind.Accept):
+        return {order.subject, *order.other_names}
     return (
         names_of(order) if isinstance(order, kind.ReplicaOrder) else names_of(order) - {"cluster"}
     )

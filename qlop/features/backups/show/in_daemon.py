@@ -1,17 +1,16 @@
 """What the daemon shows of backups."""
 
 from collections.abc import Iterator
-from datetime import timedelta
 from typing import Final
 
 from qlop.features.backups.show import backups
-from qlop.model.features.backups import BackupState, BackupStatus
-from qlop.model.finding import BACKUPS_LEFT_BEHIND
-from qlop.model.needs import Need
-from qlop.model.problem import SLOW, Problem, Problems, Proof, Topic, of_findings
+from qlop.model.features.backups import BackupState, BackupStatus, MissingKey
+from qlop.model.problem import Delay, Problem, Problems, Proof
 from qlop.model.status import Status
+from qlop.model.topic import Topic
+from qlop.model.verdict import Hold
 from qlop.model.view import View
-from qlop.model.waits import key_of, need_in
+from qlop.model.waits import key_of, need_in, since_in
 from qlop.text.gauge import GUEST, StatusGauge, counting, single, timestamp
 from qlop.text.route import Answer, NoAnswerError, Routes
 
@@ -20,39 +19,50 @@ _TITLES: Final = {
     BackupState.MISSING: "{} has no backup.",
     BackupState.DAMAGED: "The newest backup of {} is damaged.",
     BackupState.SMALL: "The newest backup of {} is much smaller than usual.",
+    BackupState.AT_RISK: "Backups of {} are at risk.",
     BackupState.UNKNOWN: "qlop can't check the backups of {}.",
     BackupState.HELD: "The backup job of {} is not as its manifest says.",
 }
 
 
-def problems(status: Status, delay: timedelta) -> Problems:
-    """Yield the backups that are missing, late or damaged.
+def problems(status: Status) -> Problems:
+    """Yield the declared backups that are missing, late or damaged.
 
     A missing key is reported at once, while somebody may still have it.
     """
     for key, guests in backups.missing_keys(status).items():
-        problem = Problem(
-            key=f"backup-key/{key.storage}/{key.fingerprint}",
-            topic=Topic.BACKUPS,
+        yield Problem(
+            key=_key_of(key),
+            code="backup",
+            subjects=tuple(guests),
             title=f"Backups on storage {key.storage} can't be decrypted.",
-            details=(backups.key_problem(key, guests), key.remedy),
-            subject=guests[0],
+            message=backups.key_problem(key, guests),
+            remedy=key.remedy,
+            topic=Topic.BACKUPS,
+            delay=Delay.NONE,
             proof=Proof.BACKUP,
         )
-        yield problem, timedelta()
-    yield from of_findings(BACKUPS_LEFT_BEHIND, Topic.BACKUPS, status, delay)
     for found in status.backups:
+        if found.state in backups.HARMLESS:
+            continue
         # A missing key, or the hold of a job that deletes backups, is one problem for all its guests.
-        if need_in(status, found) is Need.PERSON and found.state is not BackupState.AT_RISK:
-            problem = Problem(
-                key=key_of(found),
-                topic=Topic.BACKUPS,
-                title=_TITLES[found.state].format(found.guest),
-                details=(found.message,),
-                subject=found.guest,
-                proof=Proof.BACKUP,
-            )
-            yield problem, SLOW * delay
+        causes = (*map(_key_of, found.missing_keys), f"hold {Hold.BACKUPS_AT_RISK.value}")
+        yield Problem(
+            key=key_of(found),
+            code="backup",
+            subjects=(found.guest,),
+            need=need_in(status, found),
+            title=_TITLES[found.state].format(found.guest),
+            message=found.message,
+            since=since_in(status, found),
+            topic=Topic.BACKUPS,
+            proof=Proof.BACKUP,
+            part_of=causes if found.state is BackupState.AT_RISK else (),
+        )
+
+
+def _key_of(key: MissingKey) -> str:
+    return f"backup-key/{key.storage}/{key.fingerprint}"
 
 
 def _list(view: View) -> Answer:

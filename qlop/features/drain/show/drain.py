@@ -21,9 +21,9 @@ from qlop.text.duration import age_text
 from qlop.text.line import Line, Span, Tone, line
 
 _SUMMARIES = {
-    DrainState.DRAINED: "Node {node} is drained: it has no guests.",
-    DrainState.DRAINING: "Node {node} is being drained: {progress}.",
-    DrainState.BLOCKED: "Node {node} is NOT drained: {progress}. Do not reboot it.",
+    DrainState.DRAINED: "{subject}is drained: it has no guests.",
+    DrainState.DRAINING: "{subject}is being drained: {progress}.",
+    DrainState.BLOCKED: "{subject}is NOT drained: {progress}. Do not reboot it.",
     DrainState.RETURNING: "Guests return to node {node}: {progress}.",
     DrainState.UNKNOWN: "The state of node {node} is unknown. Do not reboot it.",
 }
@@ -92,13 +92,14 @@ def guest_text(guest: GuestMove) -> str:
     return f"to {guest.target}, {_MODES[guest.mode]}{size}. {text}".strip()
 
 
-def summary_text(drain: NodeDrain) -> str:
+def summary_text(drain: NodeDrain, *, is_beside_name: bool = False) -> str:
     """Return the state of a node, with the progress, the data to copy and the expected time."""
     progress = f"{drain.moved} of {counted(drain.moved + len(drain.guests), 'guest')} moved"
     if drain.expected_s:
         expected = age_text(timedelta(seconds=drain.expected_s))
         progress += f", {rounded_size(drain.copy_bytes)} to copy, about {expected} left"
-    text = _SUMMARIES[drain.state].format(node=drain.node, progress=progress)
+    subject = "" if is_beside_name else f"Node {drain.node} "
+    text = _SUMMARIES[drain.state].format(subject=subject, node=drain.node, progress=progress)
     return f"{text} {drain.warning}".strip()
 
 

@@ -1,11 +1,70 @@
 """What the daemon shows of nodes in maintenance, and of the room for a failure."""
 
-from functools import partial
+from collections.abc import Iterable
+from dataclasses import replace
 
-from qlop.model.features.drain import MAINTENANCE_INTERRUPTED, DrainState, MoveState
-from qlop.model.problem import Topic, of_findings
+from qlop.features.drain.show.drain import guest_text, summary_text
+from qlop.model.features.drain import DrainState, MoveState, NodeDrain
+from qlop.model.needs import Need, need_of
+from qlop.model.problem import Problem, Problems, Proof
+from qlop.model.remedy import Remedy, command
 from qlop.model.status import Status
+from qlop.model.topic import Topic
+from qlop.model.verdict import Hold
 from qlop.text.gauge import Series, StatusGauge, of_each
+
+
+def problems(status: Status, others: Iterable[Problem]) -> list[Problem]:
+    """Return the nodes in maintenance, and their blocked guests unless a request names them."""
+    if not status.drains:
+        return []
+    told = {one.subject for one in others if one.request or one.hold is Hold.DRAIN}
+    return [found for drain in status.drains for found in _of_drain(drain, told)]
+
+
+def _of_drain(drain: NodeDrain, told: set[str]) -> Problems:
+    cause = f" ({drain.cause})" if drain.cause else ""
+    remedy: str = Remedy("To end it: ", command("qlop", "revoke", drain.node), ".")
+    if drain.is_declared or drain.state is DrainState.RETURNING:
+        remedy = "To end it, change the Cluster document." if drain.is_declared else ""
+    need = need_of(drain.state)
+    node = Problem(
+        key=f"drain/{drain.node}",
+        code="drain",
+        subjects=(drain.node,),
+        need=need,
+        title=f"The drain of node {drain.node} is blocked." if need is Need.PERSON else "",
+        message=summary_text(drain, is_beside_name=True) + cause,
+        remedy=remedy,
+        details=tuple(f"{one.name}: {one.message}" for one in drain.guests[:3]),
+    )
+    yield node
+    for guest in drain.guests:
+        if guest.state is MoveState.BLOCKED and guest.name not in told:
+            yield replace(
+                node,
+                subjects=(guest.name,),
+                message=guest_text(guest),
+                remedy=guest.remedy,
+                part_of=(node.key,),
+            )
+
+
+def node_failures(status: Status) -> Problems:
+    """Yield the guests that PVE HA could start on a node without their disks."""
+    for failure in status.node_failures:
+        for guest in failure.without_ha_rule:
+            yield Problem(
+                key=f"ha-rule/{guest.vmid}",
+                code="spare",
+                subjects=(failure.node,),
+                title=f"{guest.name} needs a rule of PVE HA.",
+                message=guest.message,
+                remedy=guest.remedy,
+                topic=Topic.BACKUPS,
+                proof=Proof.NODES,
+                risk="no-ha-rule",
+            )
 
 
 def _states(status: Status) -> Series:
@@ -19,8 +78,6 @@ def _guests(status: Status) -> Series:
         for state in MoveState:
             yield (drain.node, state.value), sum(guest.state is state for guest in drain.guests)
 
-
-problems = partial(of_findings, MAINTENANCE_INTERRUPTED, Topic.HOLDS)
 
 _of_drains = of_each("drain", ("node",), lambda now: (((one.node,), one) for one in now.drains))
 

@@ -1,34 +1,45 @@
 """What the daemon shows of database dumps."""
 
-from datetime import timedelta
+from datetime import datetime
 
 from qlop.features.dumps.show import dumps
 from qlop.model.needs import Need, need_of_dump
-from qlop.model.problem import SLOW, Problem, Problems, Proof, Topic
+from qlop.model.problem import Problem, Problems, Proof
+from qlop.model.remedy import Remedy, command
 from qlop.model.status import Status
+from qlop.model.topic import Topic
 from qlop.model.view import View
 from qlop.text import subject_names
 from qlop.text.gauge import of_each, timestamp
-from qlop.text.line import line, printable
+from qlop.text.line import Tone, line, printable
 from qlop.text.route import Answer, NoAnswerError, Routes
 
 
-def problems(status: Status, delay: timedelta) -> Problems:
-    """Yield the dumps that have failed, are too old or are unusually small."""
-    for dump in status.dumps:
-        is_late = status.at - (dump.verified_at or status.at) > dump.max_data_loss
-        is_bad = dump.problem or is_late or dump.small
-        if is_bad and need_of_dump(dump, status.at) is Need.PERSON:
-            what = "has failed" if dump.problem else "is too old" if is_late else "is small"
-            problem = Problem(
-                key=f"dump/{dump.name}",
-                topic=Topic.BACKUPS,
-                title=f"The dump {dump.name} {what}.",
-                details=(dump.problem or dump.small, f"See `qlop dumps {dump.name}`."),
-                subject=dump.name,
-                proof=Proof.DUMP,
-            )
-            yield problem, SLOW * delay
+def problems(status: Status, now: datetime) -> Problems:
+    """Yield the dumps that have failed, are missing or too old, or are unusually small."""
+    for dump, (_, *facts) in zip(status.dumps, dumps.summary_rows(status.dumps, now), strict=True):
+        if (need := need_of_dump(dump, now)) is Need.INFO:
+            continue
+        texts = [fact.text for fact in facts if fact.text and fact.tone is not Tone.GOOD]
+        texts += [dump.problem or dump.small] if dump.doing else []
+        words = {
+            "has failed": dump.problem,
+            "is too old": now - (dump.verified_at or now) > dump.max_data_loss,
+            "is small": dump.small,
+            "lacks space": dump.missing_bytes,
+        }
+        what = next((word for word, applies in words.items() if applies), "is missing")
+        yield Problem(
+            key=f"dump/{dump.name}",
+            code="dump",
+            subjects=(dump.name,),
+            need=need,
+            title=f"The dump {dump.name} {what}.",
+            message="; ".join(filter(None, texts)),
+            remedy=Remedy("See ", command("qlop", "dumps", dump.name), "."),
+            topic=Topic.BACKUPS,
+            proof=Proof.DUMP,
+        )
 
 
 def _list(view: View, name: str | None = None) -> Answer:

@@ -1,30 +1,32 @@
 """What the daemon shows of VPNs and web application firewalls. No gauge has a peer's name."""
 
-from datetime import timedelta
-
 from qlop.features.gateways.show import gateways, vpn
 from qlop.features.gateways.show.gateways import findings_of
 from qlop.model.features.gateways import GatewayKind, GatewayStatus
-from qlop.model.problem import Problem, Problems, Proof, Topic
+from qlop.model.problem import Delay, Problem, Problems, Proof
 from qlop.model.status import Status
+from qlop.model.topic import Topic
 from qlop.model.view import View
 from qlop.text.gauge import Series, StatusGauge, timestamp
 from qlop.text.route import Answer, NoAnswerError, Routes
 
 
-def problems(status: Status, delay: timedelta) -> Problems:
+def problems(status: Status) -> Problems:
     """Yield the warnings of each gateway."""
     for gateway in status.gateways:
         for found in findings_of(gateway, status.at):
-            problem = Problem(
+            yield Problem(
                 key=f"{found.code}/{gateway.guest}",
-                topic=Topic.OUTAGES,
+                code=found.code,
+                subjects=(gateway.guest,),
                 title=f"{found.title}.",
-                details=(found.detail, found.hint),
-                subject=gateway.guest,
+                message=found.message,
+                remedy=found.hint,
+                topic=Topic.OUTAGES,
+                delay=Delay.SHORT,
                 proof=Proof.GATEWAY,
+                finding=found,
             )
-            yield problem, delay
 
 
 def _report(view: View, kind: str) -> Answer:

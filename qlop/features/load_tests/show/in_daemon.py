@@ -1,11 +1,8 @@
 """What the daemon shows of load tests."""
 
-from functools import partial
-
 from qlop.features.load_tests.show import report
 from qlop.model.features.load_tests import LOAD_TEST_FAILED
 from qlop.model.ids import ServiceName
-from qlop.model.problem import Topic, of_findings
 from qlop.model.view import View
 from qlop.text.gauge import single
 from qlop.text.route import Answer, NoAnswerError, Routes
@@ -24,7 +21,6 @@ def _report(view: View, typed: str) -> Answer:
     return document, report.report_lines(name, *found)
 
 
-problems = partial(of_findings, LOAD_TEST_FAILED, Topic.HOLDS)
 ROUTES: Routes = {"GET /load-tests/{typed}": _report}
 
 GAUGES = (

@@ -1,10 +1,7 @@
 """What the daemon shows of restore tests."""
 
-from functools import partial
-
 from qlop.features.restore_tests.show import restore_report
 from qlop.model.features.restore_tests import RESTORE_TEST_FAILED
-from qlop.model.problem import Topic, of_findings
 from qlop.model.view import View
 from qlop.text.gauge import of_guests, single
 from qlop.text.route import Answer, Routes
@@ -15,7 +12,6 @@ def _report(view: View) -> Answer:
     return restore_report.report_document(found), restore_report.report_lines(found)
 
 
-problems = partial(of_findings, RESTORE_TEST_FAILED, Topic.BACKUPS)
 ROUTES: Routes = {"GET /restore-tests": _report}
 
 GAUGES = (

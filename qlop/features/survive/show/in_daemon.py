@@ -1,18 +1,14 @@
 """What the daemon shows of guests that should survive the death of their node."""
 
-from datetime import timedelta
-from typing import Final
+from datetime import datetime
 
-from qlop.features.survive.show.outlook import outlook_text
+from qlop.features.survive.show.outlook import outlook_text, worst_first
 from qlop.model.features.survive import SurviveState
-from qlop.model.needs import Need
-from qlop.model.problem import SLOW, Problem, Problems, Proof, Topic
+from qlop.model.problem import DOWN, Delay, Problem, Problems, Proof
 from qlop.model.status import Status
-from qlop.model.waits import key_of, need_in
+from qlop.model.topic import Topic
+from qlop.model.waits import key_of, need_in, since_in
 from qlop.text.gauge import GUEST, StatusGauge, of_each
-
-CHANGE: Final = 3
-"""So many times the delay: during a move or a swap, the rules of PVE HA follow the guest."""
 
 _TITLES = {
     SurviveState.BROKEN: "Guest {} would not survive the death of its node.",
@@ -22,25 +18,30 @@ _TITLES = {
 }
 
 
-def problems(status: Status, delay: timedelta) -> Problems:
+def problems(status: Status, now: datetime) -> Problems:
     """Yield the guests that are not ready. A late copy is reported at once."""
     is_expected = bool(status.drains) or not all(node.online for node in status.nodes)
     delays = {
-        SurviveState.BROKEN: (SLOW if is_expected else CHANGE) * delay,
-        SurviveState.LATE: timedelta(),
+        SurviveState.BROKEN: Delay.SLOW if is_expected else Delay.CHANGE,
+        SurviveState.LATE: Delay.NONE,
     }
-    is_read = status.quorate and status.reconciled_at == status.at
-    for one in status.survive if is_read else ():
-        if need_in(status, one) is Need.PERSON:
-            problem = Problem(
+    for one in worst_first(status.survive):
+        if not one.is_ready:
+            yield Problem(
                 key=key_of(one),
-                topic=Topic.BACKUPS,
+                code="survive",
+                subjects=(one.guest,),
+                need=need_in(status, one),
                 title=_TITLES[one.state].format(one.guest),
-                details=(outlook_text(one, status.at), one.remedy),
-                subject=one.guest,
+                message=outlook_text(one, now),
+                remedy=one.remedy,
+                since=since_in(status, one),
+                topic=Topic.BACKUPS,
+                delay=delays.get(one.state, Delay.SLOW),
                 proof=Proof.SURVIVE,
+                part_of=(f"{DOWN}{one.guest}",),
+                has_own_row=False,
             )
-            yield problem, delays.get(one.state, SLOW * delay)
 
 
 _of_guests = of_each(

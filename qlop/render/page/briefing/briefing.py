@@ -4,18 +4,15 @@ from collections import Counter
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 
-from qlop.model.guest.guest import Power
-from qlop.model.guest.health import Condition
 from qlop.model.outage import CLUSTER, Cause
-from qlop.model.status import SubjectStatus
-from qlop.model.text import first_names
+from qlop.model.problem import Doubt
+from qlop.model.text import first_names, short
 from qlop.model.units import counted
 from qlop.render.page.briefing.done import done_rows
 from qlop.render.page.briefing.present import present_rows
 from qlop.render.page.briefing.rows import Row
 from qlop.render.page.briefing.safe import Safety, safety_of
 from qlop.render.page.situation import Situation
-from qlop.render.status_tables import is_unseen
 from qlop.text.duration import age_text
 from qlop.text.line import Tone
 
@@ -28,8 +25,8 @@ NOTHING_DOWN = "Nothing is down."
 class Briefing:
     """What is down, and the four parts. The fields are keys of the JSON output.
 
-    A name has at most one row in ``down``, ``needs_you`` and ``waits`` together. ``done`` is about
-    the past, and may name it again.
+    A name has at most one row in ``down``, ``needs_you`` and ``waits`` together, and one more for
+    the risks of its backups. ``done`` is about the past, and may name it again.
     """
 
     headline: str
@@ -68,9 +65,16 @@ def briefing_of(
         waits=waits,
         done=None if status.deeds is None else done_rows(status, since),
         done_since=since,
-        safe=safety_of(status, now),
+        safe=(*safety_of(status, now), *_accepted(situation)),
         has_manifests=status.revision is not None,
     )
+
+
+def _accepted(situation: Situation) -> tuple[Safety, ...]:
+    orders = {one.accepted: one.subject for one in situation.problems if one.accepted}
+    named = [f'{name or CLUSTER} "{short(order.reason)}"' for order, name in orders.items()]
+    text = f"Accepted risks: {first_names(named, 1 if len(named) > 2 else 2)}."
+    return (Safety(topic="accepted", text=text, tone=Tone.PLAIN),) if named else ()
 
 
 def _doubt(situation: Situation, stale_after: timedelta) -> str:
@@ -94,20 +98,11 @@ def _headline(situation: Situation, doubt: str) -> tuple[str, Tone]:
         return f"{doubt}\nDOWN: {parts}.".strip(), Tone.BAD
     if doubt:
         return doubt, Tone.BAD
-    unsure = Counter(filter(None, map(_uncertainty, situation.status.subjects)))
-    found = [f"{word}: {counted(count, 'guest')}." for word, count in unsure.items()]
-    guests = situation.status.subjects
-    if off := [guest.name for guest in guests if guest.is_left_off and guest.off_until is None]:
-        found.insert(0, f"Stopped in PVE: {first_names(off, 5)}.")
+    found = [
+        f"{kind.value}: {first_names(names, 5) if kind is Doubt.LEFT_OFF else counted(len(names), 'guest')}."
+        for kind in Doubt
+        if (names := situation.in_doubt(kind))
+    ]
     if found:
         return f"{' '.join(found)} Nothing else is down.", Tone.WARN
     return NOTHING_DOWN, Tone.GOOD
-
-
-def _uncertainty(guest: SubjectStatus) -> str:
-    """Return why a guest that is not down may still not work, empty if there is no such reason."""
-    if guest.power is Power.UNKNOWN or is_unseen(guest):
-        return "State unknown"
-    if guest.health is None or guest.health.condition is Condition.HEALTHY:
-        return ""
-    return "Health unknown" if guest.health.condition is Condition.UNKNOWN else "Not healthy"

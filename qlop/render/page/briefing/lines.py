@@ -9,6 +9,7 @@ from qlop.model.text import names_text, short
 from qlop.render.page.briefing.briefing import DONE_FOR, Briefing
 from qlop.render.page.briefing.rows import Note, Row
 from qlop.render.plan import MESSAGE_LENGTH_MAX
+from qlop.render.problems import accepted
 from qlop.text.line import Line, Span, Tone, in_zone, line
 from qlop.text.wrap import WIDTH, wrapped
 
@@ -72,7 +73,7 @@ def more_lines(count: int, what: str = "more") -> list[Line]:
 
 
 def _count(rows: Sequence[Row]) -> int:
-    return sum(len(row.names) or 1 for row in rows)
+    return len({name for row in rows for name in row.names or (row,)})
 
 
 def _title(title: str, rows: Sequence[Row], *, is_read: bool) -> Line:
@@ -119,6 +120,8 @@ class _Layout:
         lines: list[Line] = []
         for note in row.notes:
             lines += self._note(head, note, Tone.BAD if is_down else Tone.PLAIN)
+            if note.risk:
+                lines.append(line(Span(f"    {accepted.advice(note.risk, row.names)}", Tone.DIM)))
             head = (Span("    Also: "),)
         return wrapped(lines)
 

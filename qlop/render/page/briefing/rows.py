@@ -10,7 +10,7 @@ from qlop.model.verdict import Hold
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Note:
-    """What is the matter, and what to do. The remedy may be empty, or have several lines."""
+    """A problem or a deed as JSON and a row have it. The remedy may be empty, or have several lines."""
 
     topic: str
     message: str
@@ -22,6 +22,8 @@ class Note:
     """The action that waits for approval. In a shared row, it is that of the first guest."""
     order: OrderId | None = field(default=None, compare=False, repr=False)
     """The order that the remedy ends."""
+    risk: str = field(default="", repr=False)
+    """The name under which a person can accept it."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

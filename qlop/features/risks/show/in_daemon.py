@@ -1,0 +1,134 @@
+"""Make a problem of each risk that could lose the data of a guest."""
+
+from collections.abc import Set as AbstractSet
+from functools import lru_cache
+from typing import Final
+
+from typing_extensions import override
+
+from qlop.model.features.backups import BackupState
+from qlop.model.features.risks import GuestAtRisk, Risk, RiskKind, RiskReport
+from qlop.model.ids import VmId
+from qlop.model.needs import Need, need_of
+from qlop.model.problem import Delay, Problem, Proof
+from qlop.model.remedy import Remedy, command
+from qlop.model.status import Status
+from qlop.model.text import after_colon
+from qlop.model.topic import Topic
+from qlop.model.waits import UnreadBackups, need_in
+
+_UNREAD: Final = frozenset({RiskKind.BACKUP_UNKNOWN, RiskKind.JOB_UNKNOWN, RiskKind.UNREAD})
+_IN_BACKUP_STATE: Final = frozenset(
+    {RiskKind.NO_RECENT_BACKUP, RiskKind.KEY_MISSING, RiskKind.BACKUP_UNKNOWN}
+)
+"""If a manifest declares the backups, their state is the problem."""
+_SEE_COMMANDS: Final = Remedy("For the commands: ", command("qlop", "status", "--all"))
+
+
+class _Same:
+    """A report that is equal only to itself, so that a cache does not compare its guests."""
+
+    def __init__(self, report: RiskReport) -> None:
+        self.report = report
+
+    @override
+    def __hash__(self) -> int:
+        return id(self.report)
+
+    @override
+    def __eq__(self, other: object) -> bool:
+        return isinstance(other, _Same) and other.report is self.report
+
+
+def problems(status: Status) -> tuple[Problem, ...]:
+    """Return the risks that need a person, or may soon. "Are we safe?" has the other ones too."""
+    if status.risks is None:
+        return ()
+    declared = frozenset(
+        one.guest for one in status.backups if one.state is not BackupState.UNDECLARED
+    )
+    is_blind = need_in(status, UnreadBackups()) is Need.PERSON
+    return _problems(_Same(status.risks), declared, is_blind=is_blind)
+
+
+@lru_cache(maxsize=1)
+def _problems(same: _Same, declared: AbstractSet[str], *, is_blind: bool) -> tuple[Problem, ...]:
+    report = same.report
+    unsaved = {one.vmid for one in report.guests_with(RiskKind.NO_RECENT_BACKUP)}
+    jobless = {one.vmid for one in report.guests_with(RiskKind.NO_JOB)}
+    return tuple(
+        _problem(
+            risk,
+            guest,
+            need=need if need is Need.PERSON else Need.INFO,
+            is_unsaved=guest.vmid in unsaved,
+            has_job=guest.vmid not in jobless,
+        )
+        for risk in report.risks
+        if (need := need_of(risk.kind, is_late=is_blind)) is not Need.INFO
+        for guest in risk.guests
+        if not (guest.is_managed and guest.name in declared and risk.kind in _IN_BACKUP_STATE)
+        if not (risk.kind is RiskKind.NO_JOB and guest.vmid in unsaved)
+    )
+
+
+def _problem(
+    risk: Risk, guest: GuestAtRisk, *, need: Need, is_unsaved: bool, has_job: bool
+) -> Problem:
+    """Return a risk of one guest. The end of its job and the end of its backups are one problem."""
+    kind, name = risk.kind, guest.name if guest.is_managed else guest.name_and_vmid
+    is_about_job = kind in {RiskKind.NO_RECENT_BACKUP, RiskKind.NO_JOB}
+    message = risk.message
+    if kind is RiskKind.NO_RECENT_BACKUP and not has_job:
+        message += ", and in no backup job"
+    return Problem(
+        key=f"risk/{guest.vmid}/{'backup' if is_about_job else kind.value}",
+        code=kind.value,
+        subjects=(name,),
+        need=need,
+        title=f"{name}: {after_colon(message)}.",
+        message=f"{message}.",
+        remedy=_SEE_COMMANDS if risk.commands else risk.remedy,
+        details=(guest.detail,) if guest.detail else (),
+        topic=Topic.BACKUPS,
+        delay=Delay.SETUP if is_unsaved and not has_job else Delay.SLOW,
+        proof=Proof.RISK,
+        part_of=(f"risk/{guest.vmid}/backup",) if is_unsaved and not is_about_job else (),
+        risk=kind.value,
+        accepted_as=guest.name_and_vmid,
+        other_names=(guest.name, str(guest.vmid)),
+    )
+
+
+def is_complete(status: Status) -> bool:
+    """Return whether the backups of all guests were read."""
+    report = status.risks
+    return report is not None and not (
+        report.unread or any(risk.kind in _UNREAD for risk in report.risks)
+    )
+
+
+class Checked:
+    """The guests whose risks a status has checked."""
+
+    def __init__(self, status: Status) -> None:
+        report = status.risks or RiskReport(unread="not asked")
+        self._status, self._is_read = status, not report.unread
+        doubts = _UNREAD | {RiskKind.NO_RECENT_BACKUP}
+        self._in_doubt = {one.vmid for kind in doubts for one in report.guests_with(kind)}
+        self._existing = {one.vmid for one in status.subjects if not one.is_kept} | {
+            one.vmid for one in (*status.unmanaged, *status.unknown)
+        }
+
+    def is_gone(self, key: str) -> bool:
+        """Return whether the guest of a problem was deleted, retired or replaced."""
+        return self._is_read and _vmid_in(key) not in self._existing
+
+    def is_checked(self, key: str) -> bool:
+        """Return whether the guest of a problem runs, and was seen with a recent backup."""
+        vmid = _vmid_in(key)
+        return self._is_read and vmid not in self._in_doubt and vmid in self._status.usage.guests
+
+
+def _vmid_in(key: str) -> VmId:
+    return VmId(int(key.split("/")[1]))

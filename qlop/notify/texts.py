@@ -1,0 +1,71 @@
+"""Choose the lines of a problem for its notification."""
+
+from collections.abc import Iterable, Sequence
+from typing import Final
+
+from qlop.model.problem import Problem
+from qlop.model.text import first_names, sentence
+from qlop.model.topic import Topic
+from qlop.model.units import counted
+from qlop.notify.outbox import Told
+from qlop.render.problems import accepted
+
+TEXT_MAX: Final = 500
+"""Texts may come from guests and from PVE. Longer ones are cut."""
+KINDS_MAX: Final = 20
+NAMES_MAX: Final = 12
+"""So many kinds of risk have a line in the first message, each with so many names."""
+
+
+def told(problem: Problem) -> Told:
+    """Return a problem as it is sent. A message that only repeats the title is left out."""
+    message = (problem.finding and problem.finding.detail) or problem.message
+    whole = sentence(message).lower()
+    is_repeated = problem.title.lower() in {whole, f"{problem.subject.lower()}: {whole}"}
+    lines = (
+        "" if is_repeated else message,
+        *(() if problem.request else problem.details),
+        *(problem.lasting_remedy or problem.remedy).splitlines(),
+        accepted.advice(problem.risk, problem.subjects) if problem.risk else "",
+    )
+    return Told(
+        key=problem.key,
+        topic=problem.topic,
+        title=_one_line(problem.title),
+        details=_printable(lines),
+        subject=problem.subject,
+        proof=problem.proof,
+        is_request=problem.is_request,
+        is_news=problem.is_news,
+    )
+
+
+def summary(risks: Sequence[Problem]) -> Told:
+    """Return the risks that qlop has found at its first start, with a line for each kind."""
+    kinds: dict[str, list[str]] = {}
+    for one in risks:
+        kinds.setdefault(one.message, []).extend(one.subjects)
+    lines = [
+        f"{first_names(names, NAMES_MAX)}: {message}" if names else message
+        for message, names in kinds.items()
+    ]
+    more = f"Not listed: {len(lines) - KINDS_MAX} more." if len(lines) > KINDS_MAX else ""
+    advice = (
+        "qlop sends these only once. `qlop status --all` says what to do, and how to accept a"
+        " risk that is intended."
+    )
+    return Told(
+        key="first-risks",
+        topic=min((one.topic for one in risks), key=[*Topic].index),
+        title=f"qlop has found {counted(len(risks), 'risk')}.",
+        details=_printable((*lines[:KINDS_MAX], more, advice)),
+    )
+
+
+def _printable(lines: Iterable[str]) -> tuple[str, ...]:
+    return tuple(_one_line(text) for text in lines if text)
+
+
+def _one_line(text: str) -> str:
+    """Return a text that can't add lines or headers to a message."""
+    return "".join(letter if letter.isprintable() else " " for letter in text[:TEXT_MAX])

@@ -1,0 +1,97 @@
+"""Decide whether a problem that a status no longer has is over.
+
+It is not always: its guest or its storage may only be out of sight.
+"""
+
+from datetime import datetime
+from functools import cached_property
+from typing import Final, assert_never
+
+from qlop.features.backups.show.backups import HARMLESS
+from qlop.features.risks.show import in_daemon as risks
+from qlop.model.features.survive import SurviveState
+from qlop.model.needs import rule_of
+from qlop.model.problem import Proof
+from qlop.model.status import ObjectStatus, Status, SubjectStatus
+from qlop.model.verdict import Act, Hold, held_in
+from qlop.model.waits import key_of
+from qlop.render.problems import space
+
+_HIDING: Final = frozenset({
+    Hold.OBSERVATION_INCOMPLETE, Hold.NO_QUORUM, Hold.NODE_OFFLINE, Hold.CONFIG_UNREAD,
+    Hold.POWER_UNKNOWN, Hold.LOCKED, Hold.TASK_RUNNING, Hold.IN_FLIGHT, Hold.AMBIGUOUS,
+    Hold.CLOCK_DIFFERS, Hold.SUSPENDED, Hold.FROZEN, Hold.HEALING,
+})  # fmt: skip
+"""With these holds the planner does not look for other problems of a guest."""
+
+
+class Evidence:
+    """What one status proves about problems that it does not contain."""
+
+    def __init__(self, status: Status) -> None:
+        self._status = status
+
+    @cached_property
+    def _subjects(self) -> dict[str, SubjectStatus | ObjectStatus]:
+        return {one.name: one for one in self._status.everything}
+
+    @cached_property
+    def _freed(self) -> set[str]:
+        return space.freed(self._status)
+
+    @cached_property
+    def _risks(self) -> risks.Checked:
+        return risks.Checked(self._status)
+
+    def is_void(self, key: str, name: str, proof: Proof) -> bool:
+        """Return whether the subject of a risk is gone. That has resolved nothing."""
+        status = self._status
+        if not (status.is_read and all(node.online for node in status.nodes)):
+            return False
+        if proof is Proof.STORAGE:
+            return all(one.storage != name for one in status.usage.storages)
+        return proof is Proof.RISK and self._risks.is_gone(key)
+
+    def has_ended(self, key: str, name: str, proof: Proof, since: datetime) -> bool:  # noqa: C901, PLR0912 - a case for each proof
+        """Return whether the problem of a subject has certainly ended. It began at ``since``."""
+        status = self._status
+        if not status.is_read:
+            return proof is Proof.NONE
+        match proof:
+            case Proof.NONE | Proof.CLUSTER:
+                return True
+            case Proof.WORKING:
+                guest = self._subjects.get(name)
+                is_needed = isinstance(guest, SubjectStatus) and guest.is_in_service
+                return not is_needed or (isinstance(guest, SubjectStatus) and guest.is_working)
+            case Proof.ROUTE:
+                return name not in self._subjects or self._subjects[name].is_ready
+            case Proof.VERDICT:
+                return name not in self._subjects or _is_settled(self._subjects[name], key)
+            case Proof.BACKUP:
+                return all(one.state in HARMLESS for one in status.backups if one.guest == name)
+            case Proof.GATEWAY:
+                return all(one.is_working for one in status.gateways if one.guest == name)
+            case Proof.SURVIVE:
+                states = {one.state for one in status.survive if one.guest == name}
+                return states <= {SurviveState.READY}
+            case Proof.DUMP:
+                times = (one.verified_at for one in status.dumps if one.name == name)
+                return all(at is not None and at >= since for at in times)
+            case Proof.RISK:
+                return self._risks.is_checked(key)
+            case Proof.SPACE:
+                return key in self._freed
+            case Proof.STORAGE | Proof.NODES:
+                return all(node.online for node in status.nodes)
+            case _ as never:
+                assert_never(never)
+
+
+def _is_settled(subject: SubjectStatus | ObjectStatus, key: str) -> bool:
+    held = held_in(subject.verdict)
+    if held is None or isinstance(subject.verdict, Act):
+        return not isinstance(subject.verdict, Act)
+    # After a restart of qlop, a wait that was late looks new.
+    may_be_same = key == key_of(subject) and rule_of(held).patience is not None
+    return held.reason not in _HIDING and not may_be_same

@@ -1,0 +1,77 @@
+"""List all problems of a status, the most important first."""
+
+from collections.abc import Sequence
+from dataclasses import replace
+from datetime import datetime
+
+from qlop.features.backups.show import in_daemon as backups
+from qlop.features.drain.show import in_daemon as drain
+from qlop.features.dumps.show import in_daemon as dumps
+from qlop.features.gateways.show import in_daemon as gateways
+from qlop.features.risks.show import in_daemon as risks
+from qlop.features.survive.show import in_daemon as survive
+from qlop.model.finding import Severity
+from qlop.model.needs import Need
+from qlop.model.problem import Problem, Problems
+from qlop.model.status import BEFORE_FIRST_CYCLE, Status
+from qlop.render.problems import accepted, guests, holds, orders, own_work, requests, space
+
+
+def problems_of(status: Status, now: datetime | None = None) -> tuple[Problem, ...]:
+    """Return all problems. Ages are counted until ``now``, by default the time of the status."""
+    if status.at == BEFORE_FIRST_CYCLE.at:
+        return ()
+    found = [*_of_facts(status, now or status.at)]
+    found += orders.problems(status, found)
+    found += drain.problems(status, found)
+    if status.is_read:
+        found += holds.planned_changes(status, found)
+    return _with_parts(accepted.marked(found, status.orders))
+
+
+def _of_facts(status: Status, now: datetime) -> Problems:
+    """Yield the problems. If the cluster was not read, its last known ones are left out."""
+    outages = [*guests.down(status)]
+    down = {one.subject for one in outages}
+    yield from outages
+    if status.is_read:
+        yield from requests.fuses(status)
+    yield from own_work.findings(status, Severity.ERROR)
+    if status.is_read:
+        yield from own_work.stall(status)
+        yield from space.full(status)
+    yield from dumps.problems(status, now)
+    if status.is_read:
+        yield from backups.problems(status)
+        yield from survive.problems(status, now)
+        yield from holds.problems(status, now, down)
+        yield from guests.differences(status)
+        yield from guests.doubts(status, down, now)
+    yield from own_work.findings(status, Severity.WARNING)
+    yield from gateways.problems(status)
+    if status.is_read:
+        yield from drain.node_failures(status)
+        yield from space.inactive_storages(status)
+    yield from own_work.gaps(status)
+    yield from requests.approvals(status)
+    yield from requests.changes_by_hand(status)
+    yield from risks.problems(status)
+
+
+def _with_parts(found: Sequence[Problem]) -> tuple[Problem, ...]:
+    """Return the problems. Each is part only of problems that exist, and that are no parts."""
+    if not any(one.part_of for one in found):
+        return tuple(found)
+    whole = {one.key for one in found if one.outage} | {
+        name
+        for one in found
+        if one.need is not Need.INFO and not one.part_of
+        for name in (one.key, one.code)
+    }
+    whole |= {f"hold {one.hold.value}" for one in found if one.hold and one.needs_person}
+    return tuple(
+        replace(one, part_of=tuple(filter(whole.__contains__, one.part_of)))
+        if one.part_of
+        else one
+        for one in found
+    )

@@ -1,0 +1,104 @@
+"""Find the guests and objects that are held, or are about to be changed."""
+
+from collections.abc import Collection, Iterable, Mapping
+from datetime import datetime
+from typing import Final
+
+from qlop.model.local_time import utc_text
+from qlop.model.needs import Need, need_of
+from qlop.model.outage import Cause
+from qlop.model.problem import DOWN, Problem, Problems, Proof
+from qlop.model.remedy import Remedy, command
+from qlop.model.status import ObjectStatus, Status, SubjectStatus
+from qlop.model.text import first_sentence, sentence, short
+from qlop.model.verdict import Act, Held, Hold, held_in
+from qlop.model.waits import key_of, need_in, since_in
+from qlop.text.duration import age_text
+
+_TITLE_MAX: Final = 120
+
+_ONE_ROW: Final[Mapping[Hold, tuple[str, ...]]] = {
+    Hold.FUSE: ("fuse",),
+    Hold.SUSPENDED: ("order",),
+    Hold.FROZEN: ("order",),
+    Hold.NODE_OFFLINE: (Cause.NODE_OFFLINE.value, "drain"),
+}
+"""The fuse, the order or the node has one row for all subjects with these holds."""
+_ONE_MESSAGE: Final[Mapping[Hold, tuple[str, ...]]] = {
+    **_ONE_ROW,
+    Hold.APPROVAL: ("approval", "by-hand"),
+    Hold.DRAIN: ("drain",),
+    Hold.CLOCK_DIFFERS: ("clock-differs",),
+    Hold.SECRET_UNUSABLE: ("secret-unusable", "secret-file-unusable"),
+    Hold.JOURNAL_INCOMPLETE: ("journal-incomplete",),
+    Hold.LOAD_TEST_FAILED: ("load-test-failed",),
+    Hold.UNHEALTHY: (Cause.NO_GUEST_ANSWERS.value,),
+}
+"""The problems that are sent instead of each hold that they cause."""
+
+
+def problems(status: Status, now: datetime, are_down: Collection[str]) -> Problems:
+    """Yield the guests that will be destroyed, the next one first, and then all other holds."""
+    holds = [(one, held) for one in status.everything if (held := held_in(one.verdict))]
+    kept = [row for row in holds if row[1].reason is Hold.TOMBSTONED]
+    for subject, held in sorted(kept, key=lambda row: row[1].until or now):
+        yield _deletion(subject, held, now)
+    for subject, held in holds:
+        if held.reason is not Hold.TOMBSTONED:
+            yield _hold(status, subject, held, is_down=subject.name in are_down)
+
+
+def _hold(
+    status: Status, subject: SubjectStatus | ObjectStatus, held: Held, *, is_down: bool
+) -> Problem:
+    need, since, message = need_in(status, subject), since_in(status, subject), held.message
+    if since and need is Need.PERSON and need_of(held.reason) is Need.WAITS:
+        message = f"{message} (since {utc_text(since)})"
+    part_of = _ONE_MESSAGE.get(Hold.APPROVAL if held.repeats_request else held.reason, ())
+    return Problem(
+        key=key_of(subject),
+        code="held",
+        subjects=(subject.name,),
+        need=need,
+        title=sentence(f"{subject.name}: {short(first_sentence(held.message), _TITLE_MAX)}"),
+        message=message,
+        remedy=held.remedy,
+        since=since,
+        proof=Proof.VERDICT,
+        part_of=(f"{DOWN}{subject.name}",) if is_down else part_of,
+        has_own_row=not (is_down or held.repeats_request or held.reason in _ONE_ROW),
+        hold=held.reason,
+    )
+
+
+def _deletion(subject: SubjectStatus | ObjectStatus, held: Held, now: datetime) -> Problem:
+    message = held.message
+    if held.until is not None and isinstance(subject, SubjectStatus):
+        when = f"in {age_text(held.until - now)}, at {utc_text(held.until)}"
+        message = f"guest {subject.vmid} is deleted {when}"
+    return Problem(
+        key=key_of(subject),
+        code="deletion",
+        subjects=(subject.name,),
+        need=Need.INTENDED,
+        message=message,
+        remedy=held.remedy,
+    )
+
+
+def planned_changes(status: Status, others: Iterable[Problem]) -> list[Problem]:
+    """Return the subjects with a planned action that no other row names."""
+    planned = [one.name for one in status.everything if isinstance(one.verdict, Act)]
+    told = {one.subject for one in others if one.is_shown and not one.risk} if planned else ()
+    return [
+        Problem(
+            key=f"changing/{name}",
+            code="changing",
+            subjects=(name,),
+            need=Need.WAITS,
+            message="a change is planned",
+            remedy=Remedy(command("qlop", "plan")),
+        )
+        for name in planned
+        if name not in told
+    ]

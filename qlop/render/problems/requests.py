@@ -1,0 +1,149 @@
+"""Find what waits for a decision, each with the shortest command that allows it."""
+
+from collections import Counter
+from dataclasses import replace
+
+from qlop.model.action.action import RebootGuest, ResumeGuest, StartGuest
+from qlop.model.action.action_id import approval_key
+from qlop.model.guest.impact import Impact
+from qlop.model.guest.value_record import checksum
+from qlop.model.guest.wording import DIFFERS
+from qlop.model.needs import Need
+from qlop.model.orders import approval_id
+from qlop.model.plan.change_text import WITH_REBOOT, values_text
+from qlop.model.plan.plan import Planned, PlannedAction
+from qlop.model.problem import Delay, Problem, Problems, Proof
+from qlop.model.remedy import Remedy, command
+from qlop.model.status import Status
+from qlop.model.text import sentence, short
+from qlop.model.topic import Topic
+from qlop.render import by_hand
+from qlop.render.action import action_text, summary_and_reason
+from qlop.render.plan import approval_details, held_by, impact_span, other_applied
+from qlop.text.line import plain
+
+FUSE_LENGTH_MAX = 600
+"""A fuse may hold thousands of guests. The plan lists all of them."""
+
+
+def fuses(status: Status) -> Problems:
+    """Yield the fuses that hold the plan."""
+    for fuse in status.fuses:
+        approve = command("qlop", "approve", fuse.fingerprint)
+        yield Problem(
+            key=f"fuse/{fuse.fingerprint}",
+            code="fuse",
+            title="qlop went back in time, and waits for your confirmation."
+            if fuse.is_old_state
+            else "Changes to many guests wait for an approval.",
+            message=f"{fuse.message} {short('; '.join(held_by(fuse)), FUSE_LENGTH_MAX)}".strip(),
+            remedy=Remedy("Read the plan. If it is right, run ", approve, "."),
+            topic=Topic.APPROVALS,
+            delay=Delay.SHORT,
+            is_request=True,
+        )
+
+
+def changes_by_hand(status: Status) -> Problems:
+    """Yield the changes in PVE that no request shows, and the news of those that qlop undid."""
+    for guest, text in by_hand.unasked(status):
+        yield Problem(
+            key=f"by-hand/{guest.name}",
+            code="by-hand",
+            subjects=(guest.name,),
+            title=f"{guest.name} was changed in PVE.",
+            message=text,
+            delay=Delay.SHORT,
+            proof=Proof.VERDICT,
+        )
+    for event in by_hand.undone(status, status.at):
+        yield Problem(
+            key=f"undone/{event.guest.name}/{event.at.isoformat()}",
+            code="undone",
+            subjects=(event.guest.name,),
+            need=Need.INFO,
+            title=f"qlop undid a change of {event.guest.name} that was made in PVE.",
+            message=sentence(event.summary),
+            remedy=event.remedy,
+            delay=Delay.SHORT,
+            is_news=True,
+        )
+
+
+def approvals(status: Status) -> Problems:
+    """Yield each request.
+
+    A loss of data is approved by its id, because a name could mean another change by then.
+    """
+    waiting = status.awaiting_approval
+    counts = Counter[str](one.action.subject for one in waiting)
+    messages: dict[str, list[str]] = {}
+    services = {str(one.name): one.service for one in status.subjects} if waiting else {}
+    for planned in waiting:
+        service = services.get(planned.action.subject, "")
+        messages.setdefault(service, []).append(_message(planned))
+    for planned in waiting:
+        name, message = str(planned.action.subject), _message(planned)
+        service, typed = services.get(name, ""), name
+        if counts[name] > 1 or planned.impact is Impact.DATA_LOSS:
+            typed = approval_id(approval_key(planned.action))
+        elif service and service not in services and len(messages[service]) > 1:
+            typed = service if {*messages[service]} == {message} else name
+        yield _request(planned, message, typed)
+
+
+def _request(planned: Planned, message: str, typed: str) -> Problem:
+    name, key = planned.action.subject, approval_key(planned.action)
+    hints = planned.hints if isinstance(planned, PlannedAction) else ()
+    found = Problem(
+        key=f"approval/{key}",
+        code="approval",
+        subjects=(name,),
+        message=message,
+        topic=Topic.APPROVALS,
+        delay=Delay.SHORT,
+        proof=Proof.VERDICT,
+        is_request=True,
+        request=planned,
+    )
+    if _is_by_hand(planned):
+        return replace(
+            found,
+            key=f"{found.key}/{checksum(planned.reason)}",
+            title=f"{name} was stopped in PVE. Leave it off, or start it?"
+            if isinstance(planned.action, StartGuest | ResumeGuest)
+            else f"{name} was changed in PVE. Keep it, or undo it?",
+            remedy="\n".join(hints),
+        )
+    values = approval_details(
+        replace(planned, hints=()) if hints and isinstance(planned, PlannedAction) else planned,
+        indent="",
+    )
+    by_id = command("qlop", "approve", approval_id(key))
+    return replace(
+        found,
+        title=f"Approval needed: {summary_and_reason(planned)[0]}.",
+        remedy=Remedy(command("qlop", "approve", typed), *(f"\n{hint}" for hint in hints)),
+        lasting_remedy=Remedy("See ", command("qlop", "plan"), ", then run ", by_id, "."),
+        details=tuple(plain(values).splitlines()),
+    )
+
+
+def _is_by_hand(planned: Planned) -> bool:
+    """Return whether a request undoes a change in PVE. Its hints have the commands."""
+    return isinstance(planned, PlannedAction) and planned.is_by_hand
+
+
+def _message(planned: Planned) -> str:
+    """Return the values that change, or else the action. A reason that adds nothing is left out."""
+    values, reason = values_text(planned), planned.reason
+    if _is_by_hand(planned):
+        text = reason
+    elif not values:
+        text = f"{action_text(planned.action)}: {reason}"
+    elif isinstance(planned.action, RebootGuest):
+        is_plain = reason.endswith(WITH_REBOOT) and not other_applied(planned)
+        text = f"reboot for {values}" if is_plain else f"reboot for {values}: {reason}"
+    else:
+        text = values if reason == DIFFERS else f"{values}: {reason}"
+    return f"{text} {impact_span(planned).text.strip()}"

@@ -1,0 +1,94 @@
+"""Find the storages and file systems that are nearly full, and the storages that do not work."""
+
+from collections.abc import Iterator
+from typing import Final
+
+from qlop.model.guest.guest import GuestKind
+from qlop.model.observed.usage import FULL_SHARE, FileSystem, StorageUsage
+from qlop.model.problem import Problem, Problems, Proof
+from qlop.model.remedy import Remedy, command
+from qlop.model.status import Status, SubjectStatus
+from qlop.model.text import names_text
+
+FREED_SHARE: Final = 0.88
+"""The problem ends only below this, so that a level near the limit sends no flood."""
+LAST_SHARE: Final = 0.975
+"""From here on it is a new risk, also if a person has accepted little space."""
+
+
+def full(status: Status) -> Problems:
+    """Yield the storages, and the guests with a full file system."""
+    for one in status.usage.storages:
+        if (share := one.used_bytes / (one.total_bytes or 1)) > FULL_SHARE:
+            where = f" on {one.node}" if one.node else ""
+            yield Problem(
+                key=_storage_key(one),
+                code="space",
+                subjects=(f"{one.node}/{one.storage}" if one.node else one.storage,),
+                title=f"Storage {one.storage}{where} is nearly full.",
+                message=f"Storage {one.storage} is {share:.0%} full.",
+                remedy="Free some space, or enlarge it. When it is full, guests and backups fail.",
+                proof=Proof.SPACE,
+                risk=_risk(share),
+                other_names=(one.storage,),
+            )
+    for guest, disk in _fullest_disks(status):
+        if disk.used_share > FULL_SHARE:
+            yield Problem(
+                key=_guest_key(guest),
+                code="space",
+                subjects=(guest.name,),
+                title=f"A file system of {guest.name} is nearly full.",
+                message=f"File system {disk.mountpoint} is {disk.used_share:.0%} full.",
+                remedy="Free some space in the guest, or enlarge its disk.",
+                proof=Proof.SPACE,
+                risk=_risk(disk.used_share),
+            )
+
+
+def freed(status: Status) -> set[str]:
+    """Return the keys of all storages and guests that were seen with enough space."""
+    stores = status.usage.storages
+    keys = {_storage_key(one) for one in stores if one.used_bytes < FREED_SHARE * one.total_bytes}
+    disks = _fullest_disks(status)
+    return keys | {_guest_key(guest) for guest, disk in disks if disk.used_share < FREED_SHARE}
+
+
+def _risk(share: float) -> str:
+    return "no-space" if share >= LAST_SHARE else "little-space"
+
+
+def _storage_key(storage: StorageUsage) -> str:
+    return f"space/{storage.node or ''}/{storage.storage}"
+
+
+def _guest_key(guest: SubjectStatus) -> str:
+    return f"file-system/{guest.name}"
+
+
+def _fullest_disks(status: Status) -> Iterator[tuple[SubjectStatus, FileSystem]]:
+    """Yield the guests with known file systems. The loads are parsed only for containers."""
+    usage = status.usage
+    for guest in status.subjects:
+        known = usage.guests if guest.kind is GuestKind.CONTAINER else usage.details
+        found = known.get(guest.vmid) if guest.vmid is not None else None
+        if found is not None and found.file_systems:
+            yield guest, max(found.file_systems, key=lambda one: one.used_share)
+
+
+def inactive_storages(status: Status) -> Problems:
+    """Yield each storage that an online node can't use."""
+    nodes: dict[str, list[str]] = {}
+    for storage, node in status.usage.inactive_storages:
+        nodes.setdefault(storage, []).append(node)
+    for name, found in nodes.items():
+        yield Problem(
+            key=f"storage/{name}",
+            code="unreadable",
+            subjects=(name,),
+            title=f"Storage {name} does not answer.",
+            message=f"Node{'s' * (len(found) > 1)} {names_text(found)} can't use this storage.",
+            remedy=Remedy("For the reason, run ", command("pvesm", "status"), f" on {found[0]}."),
+            proof=Proof.STORAGE,
+            risk="storage-off",
+        )

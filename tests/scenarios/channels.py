@@ -1,0 +1,128 @@
+"""Check after each cycle that all channels tell the same, and that "Resolved" is true.
+
+The law reads what the channels show: rows, the headline, the answer of the probe, metric series
+and notices.
+"""
+
+from datetime import timedelta
+from types import SimpleNamespace
+
+from qlop.model.guest.health import Condition
+from qlop.model.problem import DOWN
+from qlop.notify.outbox import Outbox
+from qlop.notify.tracker import Tracker
+from qlop.render.page import overview, parts
+from qlop.render.page.briefing.briefing import briefing_of
+from qlop.render.page.situation import situation_of
+from qlop.render.problems.find import problems_of
+from qlop.settings.reporting import NotifySettings
+from qlop.telemetry.gauges.operation import GAUGES
+from qlop.text.line import Tone
+from qlop.web.health import cluster_problems
+
+(GAUGE,) = (one for one in GAUGES if one.name == "problem")
+AT_ONCE = NotifySettings.model_construct(delay=timedelta())
+
+
+def sent(status):
+    """Return the problems that a new daemon would send, if it had no delay."""
+    notices = Tracker(AT_ONCE).note(status, Outbox(has_first_risks=True), 0)
+    return [one.problem for one in notices]
+
+
+def disagreements(status):
+    """Yield what one channel says about a status, and another one does not."""
+    situation = situation_of(status, now=status.at, is_old=False)
+    briefing, page = briefing_of(situation), overview.headline(situation)
+    view = SimpleNamespace(status=status, cycle_error="", now=status.at, interval=timedelta(1))
+    told = [one for one in sent(status) if not one.is_news]
+    measured = {subject for (_, subject, _), _ in GAUGE.series(status)}
+    rows = (*briefing.down, *briefing.needs_you)
+    is_page_green = not any(
+        (page["cluster_cause"], page["nodes_down"], page["guests_down"])
+    ) and not (page["guests_unknown"]["total"] or page["guests_left_off"]["total"])
+    if briefing.is_current and is_page_green != (briefing.tone is Tone.GOOD):
+        yield f"the page disagrees with the headline: {briefing.headline}"
+    if briefing.tone is Tone.GOOD and (failed := cluster_problems(view, at_most=1)):
+        yield f"the headline is green, and /cluster-ok fails: {failed}"
+    if briefing.needs_you and not parts.four_parts(situation, briefing)["needs_you"]["count"]:
+        yield "nothing needs a person on the page"
+    if len({bool(rows), bool(told), bool(measured)}) > 1:
+        yield f"status, notifications and metric disagree: {rows}, {told}, {measured}"
+    named = {"", *situation.outages, *(name for row in rows for name in row.names)}
+    if extra := {one.subject for one in told} - (named & measured):
+        yield f"{extra} are sent, but are not in the status or in the metric"
+    if not all(one.title for one in told):
+        yield f"a notification has no title: {told}"
+    yield from _unsent(situation.problems, {one.key for one in told})
+
+
+def _unsent(problems, keys):
+    """Yield the rows that need a person, and that no notification covers."""
+    names = {
+        name
+        for one in problems
+        if one.key in keys
+        for name in (one.key, one.code, one.hold and f"hold {one.hold.value}")
+    }
+    for one in problems:
+        if one.needs_person and one.is_shown and not names & {one.key, *one.part_of}:
+            yield f"{one.key} needs a person, and nobody is told: {one.message}"
+
+
+def is_calm(status):
+    """Return whether all is as the manifests say, and works."""
+    return (
+        status.is_read
+        and all(node.online for node in status.nodes)
+        and all(one.is_ready for one in status.everything)
+        and all(
+            one.is_working and not (one.warnings or one.stray_changes) for one in status.subjects
+        )
+        and all(one.state.value in {"good", "undeclared"} for one in status.backups)
+        and all(one.is_ready for one in status.survive)
+        and all(one.used_bytes < 0.9 * one.total_bytes for one in status.usage.storages)
+        and not any(one.without_ha_rule for one in status.node_failures)
+        and not (status.findings or status.orders or status.drains or status.by_hand)
+        and not (status.gaps or status.stalled or status.fuses or status.usage.inactive_storages)
+        and not (status.risks or status.usage.details)
+    )
+
+
+class Channels:
+    """The law for the cycles of one story."""
+
+    def __init__(self, world):
+        self._world, self._tracker, self._outbox = world, Tracker(AT_ONCE), Outbox()
+        self._checked = set()
+        self._ran_at = {}
+
+    def faults(self, result):
+        status = result.status
+        shape = tuple(
+            (one.key, one.code, one.need, one.hold, one.doubt) for one in problems_of(status)
+        )
+        if shape not in self._checked:
+            self._checked.add(shape)
+            yield from disagreements(status)
+            if is_calm(status) and (noise := sent(status)):
+                yield f"a calm site sends {noise}"
+        if not (shape or self._outbox.reported):
+            return
+        self._ran_at |= {
+            vmid: status.at for vmid, one in self._world.guests.items() if one.is_running
+        }
+        for notice in self._tracker.note(status, self._outbox, 0):
+            if notice.ended_at and not self._is_resolved(notice, result):
+                yield f"false Resolved: {notice.problem.title}"
+
+    def _is_resolved(self, notice, result):
+        guest = result.status.guest_named(notice.problem.subject)
+        if not (
+            notice.problem.key.startswith((DOWN, "unseen/")) and guest and guest.is_in_service
+        ):
+            return True
+        has_checks = result.source.desired.services[guest.service].checks
+        has_passed = guest.health is not None and guest.health.condition is Condition.HEALTHY
+        has_run = guest.vmid in self._ran_at and self._ran_at[guest.vmid] >= notice.since
+        return has_run and (has_passed or not has_checks)
