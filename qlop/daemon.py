@@ -96,7 +96,7 @@ class Daemon:
         self._act, self._watch = act, watch
         self._secrets = Rotation(settings, self._on_new_secret)
         outbox = watcher.state_file(settings, "notifications.json", watches=watch)
-        self._notifier = Notifier(settings.notify, outbox, features.PROBLEMS)
+        self._notifier = Notifier(settings.notify, outbox)
         self._trail = Trail(settings.log.audit_socket)
         self._standby = StandbySetup(settings, self._trail)
         self._metrics = Metrics(
