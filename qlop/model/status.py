@@ -13,10 +13,10 @@ from qlop.model.features.drain import NodeDrain, NodeFailure
 from qlop.model.features.dumps import DumpStatus
 from qlop.model.features.firewall import AccessStatus
 from qlop.model.features.gateways import GatewayStatus
+from qlop.model.features.oversight import WatchReport
 from qlop.model.features.restore_tests import RestoreTested
 from qlop.model.features.risks import RiskReport
 from qlop.model.features.survive import SurviveStatus
-from qlop.model.features.watch import WatchReport
 from qlop.model.finding import Finding
 from qlop.model.guest.build_mark import template_in_name
 from qlop.model.guest.guest import GuestKind, Power

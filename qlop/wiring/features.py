@@ -25,12 +25,12 @@ from qlop.features.healing.show import in_daemon as healing
 from qlop.features.load_tests.run.k6 import K6
 from qlop.features.load_tests.run.runner import LoadTestRunner
 from qlop.features.load_tests.show import in_daemon as load_tests
+from qlop.features.oversight.run.memory import MemoryFile
+from qlop.features.oversight.run.site_watch import SiteWatch
 from qlop.features.restore_tests.show import in_daemon as restore_tests
 from qlop.features.software.show import in_daemon as software
 from qlop.features.survive.show import in_daemon as survive
 from qlop.features.templates.show import in_daemon as templates
-from qlop.features.watch.run.memory import MemoryFile
-from qlop.features.watch.run.site_watch import SiteWatch
 from qlop.model.features.firewall import AccessProbed, AccessStatus
 from qlop.model.features.load_tests import LoadTested
 from qlop.text.gauge import StatusGauge

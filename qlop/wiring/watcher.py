@@ -1,6 +1,6 @@
 """Create the components of a daemon that only watches."""
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
@@ -9,7 +9,11 @@ from qlop.controller.manifests.active import KnownManifests
 from qlop.controller.status.watch_status import NO_MANIFESTS, WatchStatus
 from qlop.journal.ledger import Ledger
 from qlop.journal.memory import MemoryJournal
+from qlop.journal.orderbook import SqliteOrderBook
 from qlop.model.event import Event
+from qlop.model.orders import Accept, Order, Revoke
+from qlop.model.status import ONLY_WATCHES
+from qlop.ports import ErrorKind, PortError
 from qlop.settings.settings import Settings
 from qlop.telemetry.clock import SystemClock
 from qlop.telemetry.machine import own_zone
@@ -31,6 +35,18 @@ def settings_for(settings: Settings) -> Settings:
 def state_file(settings: Settings, name: str, *, watches: bool) -> Path:
     """Return a file beside the journal. A managing daemon may run beside a watcher."""
     return settings.journal.with_name(f"watcher-{name}" if watches else name)
+
+
+def check_orders(orders: Iterable[Order], book: SqliteOrderBook) -> None:
+    """Allow only that a risk is accepted, or no longer. A later daemon would carry out the rest.
+
+    Raises:
+        PortError: for any other order.
+    """
+    accepted = {one.id for one in book.records() if isinstance(one, Accept)}
+    for one in orders:
+        if not (isinstance(one, Accept) or (isinstance(one, Revoke) and one.order in accepted)):
+            raise PortError(ErrorKind.DENIED, ONLY_WATCHES)
 
 
 @contextmanager

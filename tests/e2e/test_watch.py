@@ -26,7 +26,10 @@ QUESTION = "Where should messages go?"
 
 def test_two_commands_lead_to_the_message_about_a_crash(tmp_path: Path) -> None:
     certificate = make_certificate(tmp_path, complete=True)
-    settings = {"QLOP_CONFIG": f"{tmp_path}/etc/qlop.yaml", "REQUESTS_CA_BUNDLE": str(certificate.file)}
+    settings = {
+        "QLOP_CONFIG": f"{tmp_path}/etc/qlop.yaml",
+        "REQUESTS_CA_BUNDLE": str(certificate.file),
+    }
     with (
         served.serve_site(tmp_path, spec_of([vm(100, "erp", onboot="0")]), speed=30) as site,
         receivers.webhook(certificate) as (port, bodies),

@@ -40,7 +40,8 @@ def offer(config: Path, dialog: Dialog) -> bool:
     try:
         while text := dialog.read_secret(_QUESTION).strip():
             found = destination.destinations(NotifySettings(urls=SecretStr(text)))
-            if found and asyncio.run(send_test_message(found)):
+            is_sent = asyncio.run(send_test_message(found))
+            if found and is_sent:
                 files.write(config.with_name(FILE_NAME), f"{text}\n", files.SECRET_MODE)
                 terminal.say(f"The URL is in {config.with_name(FILE_NAME)}.")
                 break

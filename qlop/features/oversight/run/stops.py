@@ -5,11 +5,11 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 
+from qlop.features.oversight.plan import stops
+from qlop.features.oversight.run.memory import Memory
 from qlop.features.risks.run.check import without_manifests
-from qlop.features.watch.plan import stops
-from qlop.features.watch.run.memory import Memory
 from qlop.guests.stops import power_tasks
-from qlop.model.features.watch import RunState, Trouble
+from qlop.model.features.oversight import RunState, Trouble
 from qlop.model.guest.guest import Power
 from qlop.model.ids import Upid, VmId
 from qlop.model.observed.state import Observed, ObservedGuest, ObservedTask
@@ -17,7 +17,7 @@ from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Known, Unknown
 from qlop.ports import PveApi
 from qlop.pve.calls import read_calls
-from qlop.pve.parsers import parse, parse_watch
+from qlop.pve.parsers import parse, parse_oversight
 from qlop.pve.reads.api_reads import ask
 
 SETTLES = timedelta(seconds=5)
@@ -162,7 +162,7 @@ class StopWatch:
 async def run_state(api: PveApi, guest: ObservedGuest) -> Known[RunState] | Unknown:
     """Ask the node of a guest, because the list of the cluster is some seconds old."""
     call = read_calls.guest_status(guest.kind, guest.node, guest.vmid)
-    return await ask(api, call, parse_watch.parse_run_state, TIMEOUT_S)
+    return await ask(api, call, parse_oversight.parse_run_state, TIMEOUT_S)
 
 
 def _may_start_soon(guest: ObservedGuest, observed: Observed) -> bool:

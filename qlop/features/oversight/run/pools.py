@@ -3,15 +3,15 @@
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 
-from qlop.features.watch.run.memory import Memory
-from qlop.features.watch.run.stops import TIMEOUT_S
-from qlop.model.features.watch import DamagedPool, Unseen
+from qlop.features.oversight.run.memory import Memory
+from qlop.features.oversight.run.stops import TIMEOUT_S
+from qlop.model.features.oversight import DamagedPool, Unseen
 from qlop.model.ids import NodeName
 from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Known, Unknown
 from qlop.ports import PveApi
-from qlop.pve.calls import watch
-from qlop.pve.parsers.parse_watch import parse_pools
+from qlop.pve.calls.oversight import NO_ZFS, zfs_pools
+from qlop.pve.parsers.parse_oversight import parse_pools
 from qlop.pve.reads.api_reads import ask
 
 EVERY = timedelta(minutes=5)
@@ -36,8 +36,8 @@ class PoolWatch:
         if node is None:
             return False
         self._due[node] = now + EVERY
-        found = await ask(self.api, watch.zfs_pools(node), parse_pools, TIMEOUT_S)
-        if isinstance(found, Unknown) and watch.NO_ZFS not in found.reason:
+        found = await ask(self.api, zfs_pools(node), parse_pools, TIMEOUT_S)
+        if isinstance(found, Unknown) and NO_ZFS not in found.reason:
             self._failures[node] = self._failures.get(node, 0) + 1
             if self._failures[node] >= FAILURES_MAX:
                 memory.unseen.add(Unseen.POOLS)

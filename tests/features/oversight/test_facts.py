@@ -7,8 +7,8 @@ import pytest
 
 from pvesim.cluster_spec import GuestSpec
 from qlop.web import health
+from tests.features.oversight.watch_desk import WatchDesk, watch_desk
 from tests.features.risks.office import ZFS, spec_of, vm
-from tests.features.watch.watch_desk import WatchDesk, watch_desk
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]  # The daemon has a socket and a port.
 

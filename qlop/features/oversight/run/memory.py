@@ -7,7 +7,7 @@ from pathlib import Path
 import structlog
 from pydantic import TypeAdapter, ValidationError
 
-from qlop.model.features.watch import DamagedPool, Trouble, TroubledGuest, Unseen
+from qlop.model.features.oversight import DamagedPool, Trouble, TroubledGuest, Unseen
 from qlop.model.ids import VmId
 from qlop.model.observed.state import ObservedGuest
 from qlop.system import atomic_file

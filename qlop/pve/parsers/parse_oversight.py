@@ -1,6 +1,6 @@
 """Read the health of ZFS pools, and the exact state of a guest."""
 
-from qlop.model.features.watch import RunState
+from qlop.model.features.oversight import RunState
 from qlop.ports import Json
 from qlop.pve.parsers.payload import integer, name_in, reading_of, row_of, rows_of, text
 

@@ -5,10 +5,10 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 
-from qlop.features.watch.plan.stops import is_busy
-from qlop.features.watch.run.memory import Memory
-from qlop.features.watch.run.stops import TIMEOUT_S, run_state
-from qlop.model.features.watch import Trouble
+from qlop.features.oversight.plan.stops import is_busy
+from qlop.features.oversight.run.memory import Memory
+from qlop.features.oversight.run.stops import TIMEOUT_S, run_state
+from qlop.model.features.oversight import Trouble
 from qlop.model.guest import agent_limits
 from qlop.model.guest.guest import Power
 from qlop.model.ids import VmId

@@ -7,7 +7,7 @@ from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.plan_facts import CONSOLES
 from qlop.guests.stops import power_tasks
 from qlop.guests.stops.why_off import Cause, Off, why_off
-from qlop.model.features.watch import Trouble
+from qlop.model.features.oversight import Trouble
 from qlop.model.guest.guest import Power
 from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.plan.plan import PlanInput

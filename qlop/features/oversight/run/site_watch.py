@@ -6,12 +6,12 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 from typing import NoReturn
 
-from qlop.features.watch.run.agents import AgentWatch, may_ask_agent
-from qlop.features.watch.run.memory import MemoryFile, Remembered
-from qlop.features.watch.run.pools import PoolWatch
-from qlop.features.watch.run.stops import StopWatch
+from qlop.features.oversight.run.agents import AgentWatch, may_ask_agent
+from qlop.features.oversight.run.memory import MemoryFile, Remembered
+from qlop.features.oversight.run.pools import PoolWatch
+from qlop.features.oversight.run.stops import StopWatch
 from qlop.guests.lasting import is_lasting
-from qlop.model.features.watch import Trouble, Unseen, WatchReport
+from qlop.model.features.oversight import Trouble, Unseen, WatchReport
 from qlop.model.finding import Finding, titled_warning
 from qlop.model.guest.guest import Power
 from qlop.model.observed.state import Observed, ObservedGuest

@@ -1,0 +1,126 @@
+"""Each problem of an unmanaged guest is sent once, and its remedy ends it."""
+
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from qlop.model.remedy import commands_in
+from qlop.render.problems.find import problems_of
+from qlop.web import health
+from tests.e2e.served import PREAMBLE, managed_vm, service
+from tests.features.oversight.test_facts import GUESTS
+from tests.features.oversight.watch_desk import WatchDesk, watch_desk
+from tests.features.risks.office import PBS, spec_of
+
+pytestmark = [pytest.mark.real, pytest.mark.slow]  # The daemon has a socket and a port.
+
+FULL = ["storage san fill 100%", "volume san:100/vm-100-disk-0.raw write 500M"]
+NO_START = "fault task-fails task=qmstart times=all"
+IN_HA = "pvesh create /cluster/ha/resources --sid vm:100 --max_relocate 0"
+
+
+@pytest.fixture
+def desk(tmp_path: Path) -> Iterator[WatchDesk]:
+    with watch_desk(tmp_path, spec_of(GUESTS)) as desk:
+        desk.wait(300)
+        yield desk
+
+
+@pytest.mark.parametrize(
+    ("accidents", "title"),
+    [
+        (["guest 103 crash"], "Guest files (103) is not running."),
+        (["lock 100 backup", "guest 100 crash"], "Guest erp (100) is not running."),
+        (["guest 100 halt internal-error"], "Guest erp (100) is not running."),
+        (FULL, "Guest erp (100) is not running."),
+        ([IN_HA, NO_START, "guest 100 crash"], "Guest erp (100) is not running."),
+        (["guest 100 hang"], "Guest erp (100) does not answer."),
+    ],
+)
+def test_outage_is_sent_once_and_its_remedy_ends_it(
+    desk: WatchDesk, accidents: list[str], title: str
+) -> None:
+    with desk.daemon():
+        for one in accidents:
+            (desk.root_runs if one == IN_HA else desk.do)(one, 30)
+        desk.wait(600)
+    with desk.daemon():
+        desk.wait(200)
+        assert len(desk.told(title)) == 1
+        assert health.cluster_problems(desk.view(), at_most=5) == [title]
+        assert desk.type("qlop status").startswith("DOWN: 1 guest.")
+        (problem,) = [one for one in problems_of(desk.view().status) if one.outage]
+        desk.do("faults clear", 0)
+        desk.do("storage san fill 0%", 0)
+
+        for step in commands_in(problem.remedy):
+            desk.root_runs(step.text, 60)
+        desk.wait(240)
+
+        assert len(desk.told(f"Resolved: {title}")) == 1
+        assert desk.cluster.world.guests[int(problem.key[-3:])].is_running
+
+
+@pytest.mark.parametrize(
+    ("accident", "repair", "text"),
+    [
+        ("zpool pve2 rpool DEGRADED", "zpool pve2 rpool ONLINE", "rpool on pve2 is DEGRADED"),
+        ("node pve3 down", "node pve3 up", "Node pve3 is offline"),
+        ("storage nas fill 98%", "storage nas fill 10%", "nas"),
+    ],
+)
+def test_problem_of_a_node_or_storage_is_sent_with_its_end(
+    desk: WatchDesk, accident: str, repair: str, text: str
+) -> None:
+    with desk.daemon():
+        desk.wait(200)
+        desk.sent.clear()
+        desk.do(accident, 800)
+        desk.do(repair, 500)
+
+        assert ["Resolved" in one for one in desk.told(text)] == [False, True]
+        assert len(desk.sent) == 2
+
+
+def test_risks_and_limits_come_in_one_message_and_never_again(tmp_path: Path) -> None:
+    with watch_desk(tmp_path, spec_of(GUESTS, PBS), without="VM.GuestAgent.Audit") as desk:
+        for _ in range(2):
+            with desk.daemon():
+                desk.wait(900)
+                shown = desk.type("qlop status")
+        print(shown, desk.sent)
+
+    (message,) = desk.sent
+    assert "erp (100)" in message.body
+    assert "NOTE: qlop can't see failed verifications" in message.body
+    assert "NOTE: qlop can't see whether VMs hang" in message.body
+    assert "qlop can't see: failed verifications" in shown
+    assert not any("/agent/" in one for one in desk.reads)
+
+
+def test_watcher_lets_a_person_accept_a_risk_and_end_that(desk: WatchDesk) -> None:
+    with desk.daemon():
+        desk.type("qlop accept erp -r Veeam")
+        assert 'Accepted risks: erp (100) "Veeam"' in desk.type("qlop status")
+        print(desk.type("qlop status --all"))
+        desk.type("qlop revoke erp")
+        assert "Veeam" not in desk.type("qlop status")
+
+
+@pytest.mark.parametrize("acts", [True, False], ids=["managing", "dry-run"])
+def test_unmanaged_guest_does_not_fail_the_probe_of_a_daemon_with_manifests(
+    tmp_path: Path, acts: bool
+) -> None:
+    spec = spec_of([*GUESTS, managed_vm("web", 10000)])
+    with watch_desk(tmp_path, spec, reads_only=False) as desk:
+        (desk.clone / "all.yaml").write_text(
+            PREAMBLE.replace(": 1s\n", ": 15s\n") + service("web")
+        )
+        with desk.daemon(act=acts, watch=False):
+            desk.do("guest 101 crash", 300)
+
+            assert desk.type("qlop status").startswith("DOWN: 1 guest.")
+            assert health.cluster_problems(desk.view(), at_most=5) == []
+            assert len(desk.told("crm (101) is not running")) == acts
+            assert bool(desk.sent) == acts
