@@ -35,10 +35,16 @@ class WatchStatus:
         return replace(found, acting=False, only_watches=True, zone=self.zone)
 
     def _empty_plan(self, source: PlanInput) -> Plan:
-        guests, why = source.observed.guests, "qlop only watches"
+        guests = source.observed.guests
         if self._last is None or self._last[0] is not guests:
             listed = tuple(
-                Unmanaged(vmid=vmid, name=one.name, kind=one.kind, node=one.node, why=why)
+                Unmanaged(
+                    vmid=vmid,
+                    name=one.name,
+                    kind=one.kind,
+                    node=one.node,
+                    why=f"{one.power.value}; qlop only watches",
+                )
                 for vmid, one in sorted(guests.items())
                 if not one.template
             )

@@ -16,7 +16,6 @@ from tests.features.risks.office import PBS, spec_of
 pytestmark = [pytest.mark.real, pytest.mark.slow]  # The daemon has a socket and a port.
 
 FULL = ["storage san fill 100%", "volume san:100/vm-100-disk-0.raw write 500M"]
-NO_START = "fault task-fails task=qmstart times=all"
 IN_HA = "pvesh create /cluster/ha/resources --sid vm:100 --max_relocate 0"
 
 
@@ -34,7 +33,7 @@ def desk(tmp_path: Path) -> Iterator[WatchDesk]:
         (["lock 100 backup", "guest 100 crash"], "Guest erp (100) is not running."),
         (["guest 100 halt internal-error"], "Guest erp (100) is not running."),
         (FULL, "Guest erp (100) is not running."),
-        ([IN_HA, NO_START, "guest 100 crash"], "Guest erp (100) is not running."),
+        ([IN_HA, "lock 100 backup", "guest 100 crash"], "Guest erp (100) is not running."),
         (["guest 100 hang"], "Guest erp (100) does not answer."),
     ],
 )
@@ -51,7 +50,6 @@ def test_outage_is_sent_once_and_its_remedy_ends_it(
         assert health.cluster_problems(desk.view(), at_most=5) == [title]
         assert desk.type("qlop status").startswith("DOWN: 1 guest.")
         (problem,) = [one for one in problems_of(desk.view().status) if one.outage]
-        desk.do("faults clear", 0)
         desk.do("storage san fill 0%", 0)
 
         for step in commands_in(problem.remedy):
@@ -89,7 +87,6 @@ def test_risks_and_limits_come_in_one_message_and_never_again(tmp_path: Path) ->
             with desk.daemon():
                 desk.wait(900)
                 shown = desk.type("qlop status")
-        print(shown, desk.sent)
 
     (message,) = desk.sent
     assert "erp (100)" in message.body
@@ -103,14 +100,13 @@ def test_watcher_lets_a_person_accept_a_risk_and_end_that(desk: WatchDesk) -> No
     with desk.daemon():
         desk.type("qlop accept erp -r Veeam")
         assert 'Accepted risks: erp (100) "Veeam"' in desk.type("qlop status")
-        print(desk.type("qlop status --all"))
         desk.type("qlop revoke erp")
         assert "Veeam" not in desk.type("qlop status")
 
 
 @pytest.mark.parametrize("acts", [True, False], ids=["managing", "dry-run"])
 def test_unmanaged_guest_does_not_fail_the_probe_of_a_daemon_with_manifests(
-    tmp_path: Path, acts: bool
+    tmp_path: Path, *, acts: bool
 ) -> None:
     spec = spec_of([*GUESTS, managed_vm("web", 10000)])
     with watch_desk(tmp_path, spec, reads_only=False) as desk:

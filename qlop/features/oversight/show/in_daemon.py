@@ -138,8 +138,9 @@ def _remedy(guest: TroubledGuest) -> Remedy:
             command("ha-manager", "set", f"{kind}:{guest.vmid}", "--state", state)
             for state in ("disabled", "started")
         )
-        return Remedy("Correct the cause. On a node, run ", off, ", and a minute later ", on, ".")
-    return Remedy("Run ", run("start"), " If it should stay off, then shut it down in PVE.")
+        cause = Remedy("Run ", run("unlock")) if guest.lock == "backup" else "Correct the cause."
+        return Remedy(cause, " Then run ", off, ", and a minute later ", on, ".")
+    return Remedy("Run ", run("start"), " If it should stay off, shut it down in PVE afterwards.")
 
 
 def _damaged(pool: DamagedPool) -> Problem:
