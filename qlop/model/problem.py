@@ -103,7 +103,7 @@ class Problem:
     """It tells of something that has happened, so it is sent although nobody is needed."""
 
     part_of: tuple[str, ...] = ()
-    """The keys, codes or holds of problems that are sent instead. The list keeps only those that
+    """The ``names`` of problems that are sent instead. The list keeps only those that
     it has, so nothing stays unsent for the sake of a problem that does not exist."""
     has_own_row: bool = True
     """If False, the status leaves it out as long as it is part of another problem."""
@@ -133,6 +133,11 @@ class Problem:
         return self.subjects[0] if self.subjects else ""
 
     @property
+    def names(self) -> tuple[str, ...]:
+        """Return the names by which another problem can be a part of this one."""
+        return self.key, self.code, *([hold_name(self.hold)] if self.hold else [])
+
+    @property
     def needs_person(self) -> bool:
         """Return whether the status has it as down, or under "needs you"."""
         return self.need is Need.PERSON
@@ -146,6 +151,11 @@ class Problem:
     def is_shown(self) -> bool:
         """Return whether the status has a note for it."""
         return self.need is not Need.INFO and (self.has_own_row or not self.part_of)
+
+
+def hold_name(reason: Hold) -> str:
+    """Return the name that all holds with a reason share."""
+    return f"hold {reason.value}"
 
 
 Problems = Iterator[Problem]

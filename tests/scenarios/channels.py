@@ -22,6 +22,8 @@ from qlop.web.health import cluster_problems
 
 (GAUGE,) = (one for one in GAUGES if one.name == "problem")
 AT_ONCE = NotifySettings.model_construct(delay=timedelta())
+AFTER_LAG = NotifySettings.model_construct(delay=timedelta(seconds=15))
+"""PVE's list of guests is up to ten seconds old."""
 
 
 def sent(status):
@@ -59,12 +61,7 @@ def disagreements(status):
 
 def _unsent(problems, keys):
     """Yield the rows that need a person, and that no notification covers."""
-    names = {
-        name
-        for one in problems
-        if one.key in keys
-        for name in (one.key, one.code, one.hold and f"hold {one.hold.value}")
-    }
+    names = {name for one in problems if one.key in keys for name in one.names}
     for one in problems:
         if one.needs_person and one.is_shown and not names & {one.key, *one.part_of}:
             yield f"{one.key} needs a person, and nobody is told: {one.message}"
@@ -85,7 +82,11 @@ def is_calm(status):
         and not any(one.without_ha_rule for one in status.node_failures)
         and not (status.findings or status.orders or status.drains or status.by_hand)
         and not (status.gaps or status.stalled or status.fuses or status.usage.inactive_storages)
-        and not (status.risks or status.usage.details)
+        and all(
+            one.fullest is None or one.fullest.used_share < 0.9
+            for one in status.usage.guests.values()
+        )
+        and not (status.risks and status.risks.risks)
     )
 
 
@@ -93,7 +94,7 @@ class Channels:
     """The law for the cycles of one story."""
 
     def __init__(self, world):
-        self._world, self._tracker, self._outbox = world, Tracker(AT_ONCE), Outbox()
+        self._world, self._tracker, self._outbox = world, Tracker(AFTER_LAG), Outbox()
         self._checked = set()
         self._ran_at = {}
 
@@ -107,12 +108,10 @@ class Channels:
             yield from disagreements(status)
             if is_calm(status) and (noise := sent(status)):
                 yield f"a calm site sends {noise}"
-        if not (shape or self._outbox.reported):
-            return
         self._ran_at |= {
             vmid: status.at for vmid, one in self._world.guests.items() if one.is_running
         }
-        for notice in self._tracker.note(status, self._outbox, 0):
+        for notice in self._tracker.note(status, self._outbox, status.at.timestamp()):
             if notice.ended_at and not self._is_resolved(notice, result):
                 yield f"false Resolved: {notice.problem.title}"
 

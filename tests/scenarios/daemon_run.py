@@ -84,6 +84,7 @@ class Environment:
     machine: OwnMachine = field(default_factory=OwnMachine)
     """The machine that qlop runs on."""
     node_shell: RemoteShell | None = None
+    reports_risks: bool = False
     book: MemoryOrderBook = field(default_factory=MemoryOrderBook)
     """The orders of people."""
     kill_points: list[tuple[str, str]] = field(default_factory=list)
@@ -216,6 +217,9 @@ class DaemonRun:
             machine=environment.machine,
             triggers=self.triggers,
         )
+        if environment.reports_risks:
+            self._daemon.cycle_runner.features.lists_backups = True
+            self._daemon.cycle_runner.features.report_risks()
         await self._daemon.run()
         self._alive = False
         if self._leads():

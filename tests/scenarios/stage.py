@@ -164,6 +164,7 @@ class StoryRun:
             transcript=self._script,
             check=self._invariants.check,
             on_cycle=self._note_cycle,
+            reports_risks=self._story.reports_risks,
         )
         await self._qlop("start")
         for step in self._story.script:

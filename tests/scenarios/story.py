@@ -110,6 +110,8 @@ class Story:
     """The guest in which qlop runs."""
     transcript: str = "whole"
     """Which lines the transcript has: a key of ``transcript.LEFT_OUT``."""
+    reports_risks: bool = False
+    """Whether qlop also makes the reads that only the status needs, as the daemon does."""
 
 
 def names() -> list[str]:

@@ -59,19 +59,15 @@ def _of_facts(status: Status, now: datetime) -> Problems:
 
 
 def _with_parts(found: Sequence[Problem]) -> tuple[Problem, ...]:
-    """Return the problems. Each is part only of problems that exist, and that are no parts."""
+    """Return the problems. One with a row of its own is part only of a problem that is sent."""
     if not any(one.part_of for one in found):
         return tuple(found)
-    whole = {one.key for one in found if one.outage} | {
-        name
-        for one in found
-        if one.need is not Need.INFO and not one.part_of
-        for name in (one.key, one.code)
-    }
-    whole |= {f"hold {one.hold.value}" for one in found if one.hold and one.needs_person}
-    return tuple(
-        replace(one, part_of=tuple(filter(whole.__contains__, one.part_of)))
-        if one.part_of
-        else one
-        for one in found
-    )
+    whole = [one for one in found if one.need is not Need.INFO and not one.part_of]
+    shown = {name for one in whole for name in one.names}
+    sent = {name for one in whole if one.needs_person for name in one.names}
+
+    def judged(part: Problem) -> Problem:
+        existing = sent if part.has_own_row else shown
+        return replace(part, part_of=tuple(name for name in part.part_of if name in existing))
+
+    return tuple(judged(one) if one.part_of else one for one in found)

@@ -5,7 +5,7 @@ from typing import Final
 
 from qlop.features.backups.show import backups
 from qlop.model.features.backups import BackupState, BackupStatus, MissingKey
-from qlop.model.problem import Delay, Problem, Problems, Proof
+from qlop.model.problem import Delay, Problem, Problems, Proof, hold_name
 from qlop.model.status import Status
 from qlop.model.topic import Topic
 from qlop.model.verdict import Hold
@@ -46,7 +46,7 @@ def problems(status: Status) -> Problems:
         if found.state in backups.HARMLESS:
             continue
         # A missing key, or the hold of a job that deletes backups, is one problem for all its guests.
-        causes = (*map(_key_of, found.missing_keys), f"hold {Hold.BACKUPS_AT_RISK.value}")
+        causes = (*map(_key_of, found.missing_keys), hold_name(Hold.BACKUPS_AT_RISK))
         yield Problem(
             key=key_of(found),
             code="backup",
