@@ -13,7 +13,7 @@ from qlop.model.features.risks import GuestAtRisk, Risk, RiskKind, RiskReport
 from qlop.model.guest.guest import Power
 from qlop.model.history.deed import Deed
 from qlop.model.local_time import parse_since
-from qlop.model.orders import Freeze, Scope, ScopeKind, Suspend
+from qlop.model.orders import NO_END, Accept, Freeze, Scope, ScopeKind, Suspend
 from qlop.model.verdict import Held, Hold
 from qlop.render.page.briefing.safe import safety_of
 from qlop.text.line import Tone
@@ -71,6 +71,9 @@ def part(text, title):
 @pytest.mark.parametrize("deeds", [0, 3, 298])
 def test_calm_status_fits_on_one_screen(count, deeds):
     status = monday(count, deeds=deeds)
+    head = {"at": NOW, "by": "ani", "reason": "Veeam", "until": NO_END, "risk": "no-recent-backup"}
+    accepted = (Accept(id=one.name, subject=one.name, **head) for one in status.subjects[-4:])
+    status = replace(status, orders=(*status.orders, *accepted))
 
     text = text_of(status)
 
@@ -173,6 +176,8 @@ def test_week_of_a_site_is_told_and_its_commands_work(tmp_path):
     site = Clinic(tmp_path, vm() + vm("web", "replicas: 2,"))
     assert "DONE (3) in the last 24 hours" in site.qlop("status")
     site.days("Monday", "Tuesday")
+    assert "NEEDS YOU (3) test-runner (800), web-1, web-2 No recent backup" in site.qlop("status")
+    site.qlop("accept 800 web-1 web-2 --reason 'no data'")
     assert "NEEDS YOU (0) WAITS (0) DONE (0)" in site.qlop("status")
 
     site.edit("memory: 1GiB", "memory: 2GiB")

@@ -90,6 +90,8 @@ def test_status_is_published() -> None:
 
     assert changes(before, metrics) == {
         "qlop_last_observation_timestamp_seconds": AT.timestamp(),
+        'qlop_problem{code="cluster-unreadable",subject="cluster",topic="outages"}': 1,
+        'qlop_problem{code="x",subject="",topic="daemon"}': 1,
         "qlop_leading": 1,
         'qlop_desired_revision_info{revision="r1"}': 1,
         'qlop_findings{severity="warning"}': 1,

@@ -28,6 +28,7 @@ from tests.faults.accidents import hospital
 from tests.faults.accidents.harm import HarmDetector
 from tests.faults.accidents.hospital import Site
 from tests.faults.accidents.month_causes import FOR_A_PERSON, Cause
+from tests.faults.accidents.month_messages import Fault, Messages
 from tests.faults.accidents.month_record import LateBackup, MonthRecord, Repair
 from tests.faults.accidents.soak import DAY, HOUR, Incident, steps_at
 from tests.scenarios import setup_token, stage, story
@@ -154,11 +155,12 @@ class Month:
     wrong: tuple[str, ...]
     harm: tuple[str, ...]
     transcript: str
+    messages: Messages
 
 
 def simulate(*, days: float, seed: int, with_qlop: bool, site: Site = hospital.DEFAULT) -> Month:
     """Simulate the hospital. The faults depend only on ``days``, ``seed`` and the site."""
-    scenario, services = _story(site, days=days, seed=seed, survive=with_qlop)
+    scenario, services, planned = _story(site, days=days, seed=seed, survive=with_qlop)
     if not with_qlop:
         others = [step for step in scenario.script if step.verb != "qlop"]
         stop = Step(at=_QLOP_ENDS_AT, verb="qlop", what="stop")
@@ -173,7 +175,9 @@ def simulate(*, days: float, seed: int, with_qlop: bool, site: Site = hospital.D
 
     played = stage.play(scenario, Watch)
     watch, record = seen[0], seen[0].month
+    watch.messages.faults = planned
     return Month(
+        messages=watch.messages,
         site=site,
         availability={
             service: 100 - 100 * record.down[service] / record.minutes for service in services
@@ -216,10 +220,12 @@ class _Watch(HarmDetector):
         self.tests: Counter[TestResult] = Counter()
         self.wrong: list[str] = []
         self._read = len(self._records)
+        self.messages = Messages()
 
     @override
     def record_cycle(self, result: CycleResult) -> None:
         super().record_cycle(result)
+        self.messages.note(result.status)
         # Nobody changes a manifest in this month, so a fuse could only keep a guest from healing.
         self.broken += {one.message for one in result.status.fuses} - {*self.broken}
         names = {one.name: one.vmid for one in result.status.subjects}
@@ -261,7 +267,7 @@ def is_right(test: RestoreTested, *, is_good: bool) -> bool:
 
 def _story(
     site: Site, *, days: float, seed: int, survive: bool
-) -> tuple[Story, Mapping[str, Sequence[int]]]:
+) -> tuple[Story, Mapping[str, Sequence[int]], list[Fault]]:
     backup_at_s = hospital.BACKUP_AT_S + _later_s(days)
     backups_at, tests_at = (
         time.strftime("%H:%M", time.gmtime(backup_at_s + hours * HOUR)) for hours in (0, 1.5)
@@ -270,7 +276,7 @@ def _story(
     manifests = hospital.manifests(site, schedules, survive=survive)
     guests = converged_cluster(hospital.cluster(site), manifests).spec.guests
     services = _services(guests)
-    script = _faults(days, random.Random(seed), guests, site)
+    script, planned = _faults(days, random.Random(seed), guests, site)
     backups = [
         Step(at=1, verb="sim", what=f"backup {vmid} {site.backups} age=0.25")
         for vmids in services.values()
@@ -288,8 +294,10 @@ def _story(
             script=_in_order([*backups, *ha, *script, end]),
             until=days * DAY,
             expect=Expectation(),
+            reports_risks=True,
         ),
         services,
+        planned,
     )
 
 
@@ -317,9 +325,10 @@ def _services(guests: Sequence[GuestSpec]) -> Mapping[str, Sequence[int]]:
 
 def _faults(
     days: float, chance: random.Random, guests: Sequence[GuestSpec], site: Site
-) -> list[Step]:
+) -> tuple[list[Step], list[Fault]]:
     """Return the faults at random times. Two faults of the same kind never overlap."""
     script: list[Step] = []
+    planned: list[Fault] = []
     managed = [one for one in guests if mark_of(one.config.get("description", ""))]
     vms = [one for one in managed if one.kind == "qemu"]
     for in_a_month, fault in FAULTS:
@@ -338,9 +347,10 @@ def _faults(
                 **{f"node{number}": site.nodes[number % len(site.nodes)] for number in range(3)},
                 "backups": site.backups,
             }
+            planned.append(Fault(fault.name, at, at + lasts_s * bool(fault.repair)))
             script += steps_at(at, fault.steps, words)
             script += steps_at(at + lasts_s, fault.repair, words)
-    return [step for step in script if step.at < days * DAY - 1]
+    return [step for step in script if step.at < days * DAY - 1], planned
 
 
 def _later_s(days: float) -> float:
@@ -394,6 +404,7 @@ def _rows(ours: Month, without: Month) -> Iterator[str]:
     for result in TestResult:
         yield _row(f"restore tests: {result.value}", ours.tests[result], _NONE)
     yield _row("restore tests with a wrong result", len(ours.wrong), _NONE)
+    yield from (_row(name, count, _NONE) for name, count in ours.messages.counts().items())
 
 
 def _causes(ours: Month, without: Month) -> Iterator[str]:
@@ -434,11 +445,19 @@ def main() -> int:
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--site", choices=hospital.SITES, default=hospital.DEFAULT.name)
     parser.add_argument("--transcript", action="store_true")
+    parser.add_argument("--messages", action="store_true", help="list faults and notifications")
     options = parser.parse_args()
     months = both(days=options.days, seed=options.seed, site=hospital.SITES[options.site])
     text = f"{faults(options.days)}\n\n{report(*months)}"
     print(f"{months[0].transcript if options.transcript else ''}{text}")  # noqa: T201
-    mistakes = (*months[0].harm, *months[0].wrong, *too_long(months[0]))
+    if options.messages:
+        print(months[0].messages.text())  # noqa: T201
+    mistakes = (
+        *months[0].messages.mistakes(),
+        *months[0].harm,
+        *months[0].wrong,
+        *too_long(months[0]),
+    )
     for mistake in mistakes:
         print(mistake)  # noqa: T201
     return 1 if mistakes else 0

@@ -25,6 +25,7 @@ def test_day_with_all_faults_is_better_with_qlop(sample) -> None:
 
     assert with_qlop.harm == (), text
     assert with_qlop.wrong == (), text
+    assert with_qlop.messages.mistakes() == [], with_qlop.messages.text()
     assert month.too_long(with_qlop) == [], text
     assert with_qlop.heals, text
     assert with_qlop.tests, text
