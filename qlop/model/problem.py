@@ -46,6 +46,8 @@ class Proof(Enum):
     ROUTE = "route"
     """The route is converged, or was removed."""
     VERDICT = "verdict"
+    COPY = "copy"
+    """As ``VERDICT``, for a temporary guest. If qlop gives that up, nothing was resolved."""
     BACKUP = "backup"
     DUMP = "dump"
     """A newer dump was verified."""
@@ -99,6 +101,9 @@ class Problem:
     proof: Proof = Proof.CLUSTER
     is_request: bool = False
     """It asks for an approval, so its notification is useless after the decision."""
+    is_unknown: bool = False
+    """It only says that qlop can't see. It is not sent while an earlier problem of its subject
+    waits for the same proof."""
     is_news: bool = False
     """It tells of something that has happened, so it is sent although nobody is needed."""
 

@@ -8,6 +8,7 @@ from qlop.model.local_time import before_time
 
 VALUE_LENGTH_MAX = 60
 """Longer values, such as keys and notes, lose their end. JSON has the full value."""
+TITLE_LENGTH_MAX = 140
 NAMES_SHOWN_MAX = 4
 """If a line has more guests than this, the rest is only counted."""
 
@@ -41,9 +42,9 @@ def short_pair(old: str, new: str) -> tuple[str, str]:
     return short(f"…{old[start:]}"), short(f"…{new[start:]}")
 
 
-def first_sentence(text: str) -> str:
-    """Return the beginning of any text, for a title."""
-    return text.partition(". ")[0]
+def title_of(text: str) -> str:
+    """Return the first sentence of any text, short enough for the subject of a mail."""
+    return sentence(short(text.partition(". ")[0], TITLE_LENGTH_MAX))
 
 
 def sentence(text: str) -> str:

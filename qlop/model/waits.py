@@ -4,7 +4,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from datetime import datetime
 
-from qlop.model.features.backups import BackupStatus
+from qlop.model.features.backups import BackupState, BackupStatus
 from qlop.model.features.risks import RiskKind
 from qlop.model.features.survive import SurviveStatus
 from qlop.model.guest.health import Condition
@@ -42,6 +42,11 @@ def key_of(one: Watched) -> str:
         return one.state.value
     kind = "backup" if isinstance(one, BackupStatus) else "survive"
     return f"{kind}/{one.guest}/{one.state.value}"
+
+
+def backup_keys(guest: str) -> tuple[str, ...]:
+    """Return the keys of all problems that the declared backups of a guest can have."""
+    return tuple(f"backup/{guest}/{state.value}" for state in BackupState)
 
 
 def need_in(status: Status, one: Watched) -> Need:

@@ -27,6 +27,8 @@ class Tracker:
         self._begun: dict[str, tuple[Notice, float]] = {}
         self._ended: dict[str, tuple[datetime, float]] = {}
         self._present: set[str] = set()
+        self._parts: set[str] = set()
+        """The present problems that were part of another one. They often end soon after it."""
         self._read_since_s: float | None = None
 
     def is_obsolete(self, notice: Notice) -> bool:
@@ -40,6 +42,7 @@ class Tracker:
         """Add the new notices after a cycle to the outbox, and return them."""
         found = problems_of(status)
         self._present = {one.key for one in found if one.needs_person or one.is_news}
+        self._parts = (self._parts | {one.key for one in found if one.part_of}) & self._present
         new: dict[str, Problem] = {}
         for one in found:
             if one.accepted is not None and one.key not in self._present:
@@ -47,6 +50,11 @@ class Tracker:
             elif one.key not in outbox.reported and (one.is_alarm or one.is_news):
                 new.setdefault(one.key, one)
         wanted = [one for one in new.values() if one.topic in self._topics]
+        if any(one.is_unknown for one in wanted):
+            told = {(one.problem.subject, one.problem.proof) for one in outbox.reported.values()}
+            wanted = [
+                one for one in wanted if not (one.is_unknown and (one.subject, one.proof) in told)
+            ]
         notices: list[Notice] = []
         if not outbox.has_first_risks:
             risks = [one for one in wanted if one.risk]
@@ -84,10 +92,13 @@ class Tracker:
             self._begun[problem.key] = Notice(problem=texts.told(problem), since=status.at), now_s
         first, seen_s = self._begun[problem.key]
         since, wait = first.since, status.waits.get(problem.key)
-        if wait is not None and wait.is_late:  # The time of its waiting is part of the delay.
+        delay = problem.delay
+        if problem.key in self._parts:
+            delay = max(delay, Delay.SLOW)
+        elif wait is not None and wait.is_late:  # The time of its waiting is part of the delay.
             since = wait.since
             seen_s = min(seen_s, now_s - (status.at - wait.since).total_seconds())
-        if now_s - seen_s < problem.delay * self._delay_s:
+        if now_s - seen_s < delay * self._delay_s:
             return None
         del self._begun[problem.key]
         return Notice(problem=texts.told(problem), since=since)

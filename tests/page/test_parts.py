@@ -114,6 +114,14 @@ def test_overview_answers_the_four_questions(browser, tmp_path):
         page.keyboard.type("finished\n")
         expect(page.get_by_role("dialog")).to_be_hidden()
         assert [(type(one), one.order) for one in daemon.given] == [(Revoke, SUSPEND.id)]
+        page.get_by_role("button", name="Accept risk").click()
+        page.get_by_role("dialog").get_by_label("Reason").fill("Veeam")
+        page.keyboard.press("Enter")
+        expect(page.get_by_role("dialog")).to_be_hidden()
+        assert (daemon.given[-1].subject, daemon.given[-1].risk) == ("billing", "no-recent-backup")
+        show(page, daemon, monday(), orders=(SUSPEND, daemon.given[-1]))
+        expect(page.get_by_role("button", name="Accept risk")).to_be_hidden()
+        expect(safe).to_contain_text("Veeam")
 
         page.get_by_role("button", name="Indonesia").click()
         page.set_viewport_size(PHONE["viewport"])

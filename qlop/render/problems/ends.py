@@ -44,8 +44,10 @@ class Evidence:
         return risks.Checked(self._status)
 
     def is_void(self, key: str, name: str, proof: Proof) -> bool:
-        """Return whether the subject of a risk is gone. That has resolved nothing."""
+        """Return whether the subject of a problem is gone. That has resolved nothing."""
         status = self._status
+        if proof is Proof.COPY:
+            return status.is_read and name not in self._subjects
         if not (status.is_read and all(node.online for node in status.nodes)):
             return False
         if proof is Proof.STORAGE:
@@ -66,7 +68,7 @@ class Evidence:
                 return not is_needed or (isinstance(guest, SubjectStatus) and guest.is_working)
             case Proof.ROUTE:
                 return name not in self._subjects or self._subjects[name].is_ready
-            case Proof.VERDICT:
+            case Proof.VERDICT | Proof.COPY:
                 return name not in self._subjects or _is_settled(self._subjects[name], key)
             case Proof.BACKUP:
                 return all(one.state in HARMLESS for one in status.backups if one.guest == name)

@@ -43,7 +43,7 @@ def _of_facts(status: Status, now: datetime) -> Problems:
     yield from dumps.problems(status, now)
     if status.is_read:
         yield from backups.problems(status)
-        yield from survive.problems(status, now)
+        yield from survive.problems(status, now, down)
         yield from holds.problems(status, now, down)
         yield from guests.differences(status)
         yield from guests.doubts(status, down, now)

@@ -11,10 +11,10 @@ from qlop.model.outage import HIDES_OTHERS, Cause, outages, unseen_guests
 from qlop.model.problem import DOWN, Delay, Doubt, Problem, Problems, Proof
 from qlop.model.remedy import Remedy, command
 from qlop.model.status import Status, SubjectStatus
-from qlop.model.text import sentence
+from qlop.model.text import sentence, title_of
 from qlop.model.topic import Topic
 from qlop.model.verdict import Hold, held_in
-from qlop.model.waits import Unseen, key_of, need_in
+from qlop.model.waits import Unseen, backup_keys, key_of, need_in
 from qlop.render.status_tables import is_unseen
 from qlop.text.duration import age_text
 
@@ -66,6 +66,7 @@ def doubts(status: Status, are_down: Collection[str], now: datetime) -> Problems
                 remedy=Remedy("See ", command("qlop", "explain", name), "."),
                 topic=Topic.OUTAGES,
                 proof=Proof.WORKING,
+                is_unknown=True,
                 fails_probe=True,
             )
         elif health is not None and health.condition is not Condition.HEALTHY:
@@ -95,8 +96,14 @@ def differences(status: Status) -> Problems:
         name, stray = guest.name, guest.stray_changes
         found = Problem(key=f"drift/{name}", code="drift", subjects=(name,), proof=Proof.VERDICT)
         if texts := dict.fromkeys(text for text in guest.warnings if text != stray):
-            title, message = f"{name} has a warning.", "; ".join(texts)
-            yield replace(found, title=title, message=message, risk="warnings")
+            message = "; ".join(texts)
+            yield replace(
+                found,
+                title=title_of(f"{name}: {message}"),
+                message=message,
+                part_of=(f"{DOWN}{name}", key_of(guest), *backup_keys(name)),
+                risk="warnings",
+            )
         if stray:
             title = f"{name} has pending changes that are in no manifest."
             yield replace(found, key=f"pending/{name}", title=title, message=stray)

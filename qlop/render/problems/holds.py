@@ -4,18 +4,17 @@ from collections.abc import Collection, Iterable, Mapping
 from datetime import datetime
 from typing import Final
 
+from qlop.model.guest.purpose import Purpose, purpose_of
 from qlop.model.local_time import utc_text
 from qlop.model.needs import Need, need_of
 from qlop.model.outage import Cause
 from qlop.model.problem import DOWN, Problem, Problems, Proof
 from qlop.model.remedy import Remedy, command
 from qlop.model.status import ObjectStatus, Status, SubjectStatus
-from qlop.model.text import first_sentence, sentence, short
+from qlop.model.text import title_of
 from qlop.model.verdict import Act, Held, Hold, held_in
-from qlop.model.waits import key_of, need_in, since_in
+from qlop.model.waits import backup_keys, key_of, need_in, since_in
 from qlop.text.duration import age_text
-
-_TITLE_MAX: Final = 120
 
 _ONE_ROW: Final[Mapping[Hold, tuple[str, ...]]] = {
     Hold.FUSE: ("fuse",),
@@ -55,16 +54,19 @@ def _hold(
     if since and need is Need.PERSON and need_of(held.reason) is Need.WAITS:
         message = f"{message} (since {utc_text(since)})"
     part_of = _ONE_MESSAGE.get(Hold.APPROVAL if held.repeats_request else held.reason, ())
+    purpose = purpose_of(subject.service) if isinstance(subject, SubjectStatus) else None
+    if purpose is Purpose.RESTORE_TEST:  # Without a good backup, there is nothing to test.
+        part_of += backup_keys(subject.name.partition("@")[0])
     return Problem(
         key=key_of(subject),
         code="held",
         subjects=(subject.name,),
         need=need,
-        title=sentence(f"{subject.name}: {short(first_sentence(held.message), _TITLE_MAX)}"),
+        title=title_of(f"{subject.name}: {held.message}"),
         message=message,
         remedy=held.remedy,
         since=since,
-        proof=Proof.VERDICT,
+        proof=Proof.COPY if purpose else Proof.VERDICT,
         part_of=(f"{DOWN}{subject.name}",) if is_down else part_of,
         has_own_row=not (is_down or held.repeats_request or held.reason in _ONE_ROW),
         hold=held.reason,

@@ -15,10 +15,9 @@ from qlop.model.outage import Cause
 from qlop.model.problem import Delay, Problem, Problems, Proof
 from qlop.model.remedy import Remedy, command
 from qlop.model.status import NOTIFICATION_FAILED, STANDBY_NOT_READY, Status
-from qlop.model.text import first_sentence, sentence, short
+from qlop.model.text import sentence, title_of
 from qlop.model.topic import Topic
 
-_TITLE_MAX: Final = 120
 _FAILURES: Final = {
     STANDBY_NOT_READY: "The standby can't take over.",
     REPORTS_FAILED: "The reports of the clusters can't be exchanged.",
@@ -65,7 +64,7 @@ def findings(status: Status, severity: Severity) -> Problems:
 
 
 def _warning(found: Problem, finding: Finding) -> Problem:
-    title = finding.title or short(first_sentence(finding.text), _TITLE_MAX)
+    title = finding.title or title_of(finding.text)
     return replace(
         found,
         key=finding.title or f"warning/{finding.code}/{finding.service}",

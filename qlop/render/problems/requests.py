@@ -17,6 +17,8 @@ from qlop.model.remedy import Remedy, command
 from qlop.model.status import Status
 from qlop.model.text import sentence, short
 from qlop.model.topic import Topic
+from qlop.model.verdict import Act
+from qlop.model.waits import need_in
 from qlop.render import by_hand
 from qlop.render.action import action_text, summary_and_reason
 from qlop.render.plan import approval_details, held_by, impact_span, other_applied
@@ -47,10 +49,15 @@ def fuses(status: Status) -> Problems:
 def changes_by_hand(status: Status) -> Problems:
     """Yield the changes in PVE that no request shows, and the news of those that qlop undid."""
     for guest, text in by_hand.unasked(status):
+        subject = status.guest_named(guest.name)
+        is_undoing = subject is not None and (
+            isinstance(subject.verdict, Act) or need_in(status, subject) is Need.WAITS
+        )
         yield Problem(
             key=f"by-hand/{guest.name}",
             code="by-hand",
             subjects=(guest.name,),
+            need=Need.WAITS if is_undoing else Need.PERSON,
             title=f"{guest.name} was changed in PVE.",
             message=text,
             delay=Delay.SHORT,

@@ -76,13 +76,15 @@ class Messages:
         ]
 
     def _repeated(self):
-        """Return the problems that were sent again, although no fault has begun in between."""
+        """Return the problems that were sent again, without a new fault or a restore in between."""
+        steps = [one.at for one in self.faults]
+        steps += [one.until for one in self.faults if one.name == "a colleague deletes a guest"]
         return [
             (later, key)
             for (key, at), (other, later) in pairwise(
                 sorted((key, at) for at, key in self._begun())
             )
-            if key == other and not any(at < one.at <= later for one in self.faults)
+            if key == other and not any(at < step <= later for step in steps)
         ]
 
     def _calm_days(self):

@@ -45,8 +45,6 @@ def problems(status: Status) -> Problems:
     for found in status.backups:
         if found.state in backups.HARMLESS:
             continue
-        # A missing key, or the hold of a job that deletes backups, is one problem for all its guests.
-        causes = (*map(_key_of, found.missing_keys), hold_name(Hold.BACKUPS_AT_RISK))
         yield Problem(
             key=key_of(found),
             code="backup",
@@ -57,8 +55,16 @@ def problems(status: Status) -> Problems:
             since=since_in(status, found),
             topic=Topic.BACKUPS,
             proof=Proof.BACKUP,
-            part_of=causes if found.state is BackupState.AT_RISK else (),
+            is_unknown=found.state is BackupState.UNKNOWN,
+            part_of=_causes(found),
         )
+
+
+def _causes(found: BackupStatus) -> tuple[str, ...]:
+    """Return the problems that are sent once for all their guests: a key, a job or a storage."""
+    if found.state is BackupState.AT_RISK:
+        return (*map(_key_of, found.missing_keys), hold_name(Hold.BACKUPS_AT_RISK))
+    return (f"storage/{found.storage}",) if found.state is BackupState.UNKNOWN else ()
 
 
 def _key_of(key: MissingKey) -> str:

@@ -93,6 +93,7 @@ def _problem(
         topic=Topic.BACKUPS,
         delay=Delay.SETUP if is_unsaved and not has_job else Delay.SLOW,
         proof=Proof.RISK,
+        is_unknown=kind in _UNREAD,
         part_of=(f"risk/{guest.vmid}/backup",) if is_unsaved and not is_about_job else (),
         risk=kind.value,
         accepted_as=guest.name_and_vmid,

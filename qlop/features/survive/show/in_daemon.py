@@ -1,9 +1,11 @@
 """What the daemon shows of guests that should survive the death of their node."""
 
+from collections.abc import Collection
 from datetime import datetime
 
 from qlop.features.survive.show.outlook import outlook_text, worst_first
 from qlop.model.features.survive import SurviveState
+from qlop.model.outage import Cause
 from qlop.model.problem import DOWN, Delay, Problem, Problems, Proof
 from qlop.model.status import Status
 from qlop.model.topic import Topic
@@ -18,7 +20,7 @@ _TITLES = {
 }
 
 
-def problems(status: Status, now: datetime) -> Problems:
+def problems(status: Status, now: datetime, are_down: Collection[str] = ()) -> Problems:
     """Yield the guests that are not ready. A late copy is reported at once."""
     is_expected = bool(status.drains) or not all(node.online for node in status.nodes)
     delays = {
@@ -39,8 +41,9 @@ def problems(status: Status, now: datetime) -> Problems:
                 topic=Topic.BACKUPS,
                 delay=delays.get(one.state, Delay.SLOW),
                 proof=Proof.SURVIVE,
-                part_of=(f"{DOWN}{one.guest}",),
-                has_own_row=False,
+                is_unknown=one.state is SurviveState.UNKNOWN,
+                part_of=(f"{DOWN}{one.guest}", Cause.NODE_OFFLINE.value),
+                has_own_row=one.guest not in are_down,
             )
 
 
