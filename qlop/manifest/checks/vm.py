@@ -3,6 +3,7 @@
 from collections import Counter
 from collections.abc import Iterator
 
+from qlop.manifest.checks.linux_only import check_linux_only
 from qlop.manifest.convert import devices, option_map, options, user_data
 from qlop.manifest.inherit.resolve import ValueOrigins
 from qlop.manifest.schema.guest.hardware import CloudInit, Disk
@@ -29,6 +30,7 @@ def check_vm(origins: ValueOrigins, spec: ServiceSpec) -> Iterator[Finding]:
     yield from _check_new_disks(origins, spec)
     yield from _check_boot_order(origins, spec)
     yield from _check_memory_hotplug(origins, spec)
+    yield from check_linux_only(origins, spec)
     if spec.dns is not None and spec.cloud_init is None and "dns" in origins.entry.spec:
         message = "dns of a VM requires cloudInit"
         yield origins.warning(("dns",), "no-effect", message, "add cloudInit, or remove dns")
