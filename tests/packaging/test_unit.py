@@ -32,6 +32,10 @@ def test_unit_has_a_low_exposure_level() -> None:
     assert "Overall exposure level" in done.stdout
 
 
+def test_unit_hides_no_file_that_the_metrics_of_the_process_need() -> None:
+    assert "ProcSubset=pid" not in UNIT.read_text().splitlines()
+
+
 def test_unit_is_valid(tmp_path: Path) -> None:
     program = tmp_path / "qlop"
     program.write_text("#!/bin/sh\n")
