@@ -50,7 +50,7 @@ def test_new_guest_that_never_ran_is_not_called_complete(power, text):
 def test_sentences_of_an_older_journal_become_values(reason, is_edit):
     old = {"format": 1, "record": "intended", "at": BEGIN.isoformat(), "verb": "configure"}
     old |= {
-        "cycle": 1,
+        "cycle": "1",
         "action": "a",
         "attempt": 1,
         "subject": "web",

@@ -14,7 +14,6 @@ from qlop.model.subject import SubjectKind, parse_subject
 
 _TASKS = {
     "started": ("start", "resume"),
-    "returned to its previous guest": ("start",),
     "shut down": ("shutdown", "stop"),
     "rebooted": ("reboot",),
     "restarted": ("reboot", "start"),
@@ -63,6 +62,8 @@ class DoneLaw:
                 return not any(guest.is_running for guest in guests) and len(guests) < len(vmids)
             case [_, "guest", vmid, "deleted"]:
                 return self._has_task({int(vmid)}, ("destroy",))
+            case ["returned", *_]:
+                return any(map(_has_second_turn, used))
             case ["moved", "to", node]:
                 return any(guest.node == node for guest in guests)
             case ["adopted" | "released"]:
@@ -107,6 +108,11 @@ class DoneLaw:
             and (task.exit or "OK").startswith(("OK", "WARN"))
             for task in self._world.tasks.values()
         )
+
+
+def _has_second_turn(guest: Guest) -> bool:
+    mark = parse_mark(guest.config["description"])
+    return mark is not None and [turn.vmid for turn in mark.line].count(guest.vmid) > 1
 
 
 def _in_use(guests: list[Guest]) -> list[Guest]:

@@ -202,7 +202,7 @@ def test_several_options_are_written_together_with_the_highest_impact() -> None:
     )
     assert configure.impact is Impact.HOT
     assert [one.field for one in configure.changes] == ["onboot", "cpulimit", "tags"]
-    assert configure.expects == {"digest": "d1"}
+    assert configure.expects == {"digest": "d1", "edit": "1"}
     assert (configure.precondition, configure.queues) == (
         planning.precondition(b.mark()),
         ("node:pve1",),

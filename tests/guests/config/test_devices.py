@@ -503,7 +503,7 @@ def test_new_container_gets_the_mac_in_its_owner_mark() -> None:
 
     mac = mark.hardware_id.removeprefix("mac:").upper()
     assert write(plan.on_guests) == ({"net0": f"bridge=vmbr0,hwaddr={mac},name=eth0"}, ())
-    assert plan.on_guests[0].expects == {"digest": "d1", "seal": mark.hardware_id}
+    assert plan.on_guests[0].expects == {"digest": "d1", "seal": mark.hardware_id, "edit": "1"}
 
 
 @pytest.mark.parametrize(

@@ -35,7 +35,7 @@ SETUP_TIME = timedelta(hours=1)
 """For so long, the first settings of a new guest are part of its creation."""
 
 _CHANGED, _STARTED, _STOPPED = "changed", "started", "shut down"
-_REPLACED = "replaced by a new guest"
+_REPLACED, _RETURNED = "replaced by a new guest", "returned to its previous guest"
 _WORDS = {
     Verb.CREATE: "created",
     Verb.CLONE: "created",
@@ -140,15 +140,16 @@ class DeedFold:
         is_new = intended.vmid in self._successors or intended.vmid in self._awaiting_start
         if verb in {Verb.REPLACE, Verb.START} or expect.OWNER.get(intended) == OURS:
             self._turns.begin(intended)
-        if verb is Verb.START:
+        if verb in _BOOTS:
             self._take_over(intended.vmid, at)
             self._note_start(intended.vmid)
         if TRAITS[verb].is_creation:
             self._create(intended, at)
         elif intended.role is TrialRole.UNDO:
             self._undoing[intended.replica] = _deed(intended, at)
-        elif is_setup and verb is Verb.START and not is_new and self._is_return(intended):
-            self._add(replace(_deed(intended, at), what="returned to its previous guest"))
+        elif is_setup and verb is Verb.START and not is_new and self._is_switch(intended):
+            what = _RETURNED if self._turns.has_returned(intended.vmid) else _REPLACED
+            self._add(replace(_deed(intended, at), what=what))
         elif is_setup:
             return
         elif not self._turns.is_beside(intended):
@@ -175,8 +176,8 @@ class DeedFold:
             what = _WORDS[Verb.ROLLBACK] if is_back else "rollback ended without success"
             self._add(replace(last, at=judged.at, what=what, detail="", needs_reboot=False))
 
-    def _is_return(self, start: Intended) -> bool:
-        """Return whether a start ends a replacement for which no guest was created."""
+    def _is_switch(self, start: Intended) -> bool:
+        """Return whether a start ends a replacement for which qlop has created no guest."""
         begun = self._new[start.subject]
         return begun.verb is Verb.REPLACE and begun.vmid != start.vmid
 

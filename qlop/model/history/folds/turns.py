@@ -19,6 +19,11 @@ class Turns:
         """Return whether another guest is in use than the one of an action."""
         return self._current(intended.replica) not in {None, intended.vmid}
 
+    def has_returned(self, vmid: VmId) -> bool:
+        """Return whether a guest was in use before, according to its owner mark."""
+        guest = self._known.get(vmid)
+        return guest is not None and any(turn.vmid == vmid for turn in guest.line[:-1])
+
     def begin(self, intended: Intended) -> None:
         """Note that the guest of an action is in use."""
         self._in_use[intended.replica] = intended.vmid

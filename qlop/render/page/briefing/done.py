@@ -56,13 +56,14 @@ def done_rows(status: Status, since: datetime) -> tuple[Row, ...]:
 def _newest_first(status: Status) -> Iterator[Deed]:
     """Yield the deeds. A write whose values are still pending has not changed its guest yet."""
     pending: set[str] = {one.name for one in status.subjects if one.has_pending}
-    off = {one.name for one in status.subjects if one.power is not Power.RUNNING}
+    off: set[str] = {one.name for one in status.subjects if one.power is not Power.RUNNING}
     for deed in reversed(status.deeds or ()):
         if deed.awaits_start and deed.subject in off:
             yield replace(deed, what=f"{deed.what}, but not started")
             continue
         if deed.is_boot:
             pending.discard(deed.subject)
+            off.add(deed.subject)  # If a new guest still awaits its start, another one has booted.
         is_pending = deed.needs_reboot and deed.subject in pending
         yield replace(deed, what="prepared for its next reboot") if is_pending else deed
 
