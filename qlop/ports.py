@@ -144,6 +144,14 @@ class PortError(Exception):
         return f"{self.message} ({details})" if details else self.message
 
 
+class JustStartedError(PortError):
+    """The guest agent was not asked, because its VM has only begun to boot."""
+
+
+class FolderError(PortError):
+    """A folder for dumps could not be read or written."""
+
+
 def port_error(
     call: PveCall, *, status: int, reason: str, fields: Mapping[str, str] | None = None
 ) -> PortError:

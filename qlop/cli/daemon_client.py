@@ -36,6 +36,8 @@ class Refusal:
     """A daemon runs, but gives no valid answer. ``message`` says why."""
 
     message: str
+    status: int | None = None
+    """The HTTP status, if the daemon has answered with an error."""
 
 
 NO_DAEMON: Final = Refusal(message="No daemon runs on this machine. Run `systemctl start qlop`.")
@@ -96,7 +98,7 @@ def _exchange(
     except OSError as error:
         return Refusal(message=f"The answer of the daemon at {socket} is incomplete: {error}")
     if status != OK:
-        return Refusal(message=content.decode(errors="replace").strip())
+        return Refusal(message=content.decode(errors="replace").strip(), status=status)
     try:
         reply = json.loads(content)
         return DaemonReply(document=reply["document"], lines=line.parse(reply["lines"]))

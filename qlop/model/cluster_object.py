@@ -115,3 +115,8 @@ def with_mark(want: DesiredObject, cluster: ClusterName) -> Mapping[str, str]:
 def mark_text(cluster: ClusterName, subject: Subject) -> str:
     """Return the owner mark of an object."""
     return f"[qlop/v1 {cluster} {subject}]"
+
+
+def privilege_on(privilege: str, path: str) -> str:
+    """Return the value of ``ObservedObjects.lacking`` for a privilege."""
+    return f"{privilege} on {path}"

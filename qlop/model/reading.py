@@ -1,6 +1,6 @@
 """Describe whether a value is known, absent or unknown."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Generic, TypeVar
 
 T_co = TypeVar("T_co", covariant=True)
@@ -23,10 +23,12 @@ class Unknown:
     """The value could not be read, so it may or may not exist. ``reason`` is for people."""
 
     reason: str
+    is_early: bool = field(default=False, repr=False, compare=False, kw_only=True)
+    """No read has failed: the guest was just started."""
 
     def remedy(self, after_failure: str) -> str:
         """Return what a person does. That is nothing if no read has failed."""
-        is_early = self in {NOT_READ, CHANGED} or self.reason.endswith(JUST_STARTED)
+        is_early = self in {NOT_READ, CHANGED} or self.is_early
         return "No action needed: qlop reads it in a moment." if is_early else after_failure
 
 

@@ -81,7 +81,7 @@ def _fits(service: apprise.NotifyBase, title: str, body: str) -> bool:
         return True
     has_title = service.title_maxlen <= 0 or service.overflow_amalgamate_title
     text = f"{title}\n{body}" if has_title else body
-    marked = convert_between(apprise.NotifyFormat.TEXT, service.resolve_format("text"), text)
+    marked = convert_between(apprise.NotifyFormat.TEXT, service.resolve_format("text"), text)  # type: ignore[no-untyped-call]
     return bool(len(marked) + _TITLE_MARKUP * has_title <= service.body_maxlen)
 
 

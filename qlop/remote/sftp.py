@@ -10,7 +10,7 @@ from typing import Final, TypeVar
 import asyncssh
 from typing_extensions import override
 
-from qlop.ports import ErrorKind, FileReader, FileStorage, FileWriter, PortError
+from qlop.ports import ErrorKind, FileReader, FileStorage, FileWriter, FolderError, PortError
 from qlop.remote import login
 from qlop.remote.login import Login
 
@@ -105,7 +105,7 @@ class SftpFolder(FileStorage):
             self._connection = await login.connect(self._host)
             client = await self._call(self._connection.start_sftp_client())
             if not await self._call(client.isdir(self._root)):
-                raise PortError(ErrorKind.TRANSIENT, f"{self.title}: this folder does not exist")
+                raise FolderError(ErrorKind.TRANSIENT, f"{self.title}: this folder does not exist")
             self._client = client
         return self._client
 
@@ -126,9 +126,9 @@ class SftpFolder(FileStorage):
             async with asyncio.timeout(IDLE_TIMEOUT_S):
                 return await awaitable
         except TimeoutError:
-            raise PortError(ErrorKind.TRANSIENT, f"{self.title} does not respond") from None
+            raise FolderError(ErrorKind.TRANSIENT, f"{self.title} does not respond") from None
         except (asyncssh.Error, OSError) as error:
-            raise PortError(_kind_of(error), f"{self.title}: {login.brief(error)}") from None
+            raise FolderError(_kind_of(error), f"{self.title}: {login.brief(error)}") from None
 
 
 class _File(FileReader, FileWriter):

@@ -1,6 +1,7 @@
 """Hold an action after failures, longer each time."""
 
 import re
+from collections.abc import Callable
 from dataclasses import replace
 from datetime import datetime, timedelta
 from shlex import quote
@@ -41,21 +42,27 @@ _CHANGED_BACK = (
 )
 
 
+def _next_attempt(at: datetime) -> str:
+    return f"Next attempt: {utc_seconds_text(at)}."
+
+
 def pause_of(
-    action: ActionId, history: History, policy: Policy, caller: str = ""
+    action: ActionId,
+    history: History,
+    policy: Policy,
+    caller: str = "",
+    when: Callable[[datetime], str] = _next_attempt,
 ) -> tuple[Held, datetime] | None:
     """Return why an action must wait and until when, None if it never failed.
 
-    ``caller`` is the user or token of qlop in PVE.
+    ``caller`` is the user or token of qlop in PVE. ``when`` gives the last sentence of the remedy.
     """
     what, is_fetch = infinitive(action), does(action, Verb.ADD, SubjectKind.IMAGE)
     waits: list[tuple[datetime, str]] = []
     failure, unsent = history.failures.get(action), history.unsent.get(action)
     if failure is not None:
         at = failure.at + missing_privilege.PAUSE
-        refused = missing_privilege.denial_in(
-            what, failure, caller, f"Next attempt: {utc_seconds_text(at)}."
-        )
+        refused = missing_privilege.denial_in(what, failure, caller, when(at))
         if refused is not None:
             return refused, at
         if is_fetch:
@@ -65,7 +72,7 @@ def pause_of(
             )
             name = action_name(action).subject.rpartition("/")[2].split("-", 3)[-1]
             message = f"Fetching {name} failed {_times(failure)}. Last error: {failure.message}"
-            remedy = f"{download_remedy(failure)} Next attempt: {utc_seconds_text(at)}."
+            remedy = f"{download_remedy(failure)} {when(at)}"
             if unsent is None or resend_at(unsent, policy) <= at:
                 return _paused(sentence(message), remedy.lstrip(), failure.count), at
         message = f"The attempt to {what} failed {_times(failure)}. Last error: {failure.message}"
@@ -85,7 +92,7 @@ def pause_of(
             or snapshot_remedy(message)
             or _REPEATS
         )
-        remedy = f"{advice} Next attempt: {utc_seconds_text(at)}."
+        remedy = f"{advice} {when(at)}"
         is_routine = failure is None and unsent is not None and unsent.count == 1
         held = _paused(sentence(message), remedy, failure.count if failure else 0)
         return replace(held, is_routine=is_routine), at
@@ -98,7 +105,7 @@ def pause_of(
         return Held(reason=Hold.IN_FLIGHT, message=message), at
     message = f"qlop had to {what} {times}, because something undid it each time."
     advice = _KEEPS_STOPPING if action_name(action).verb is Verb.START else _CHANGED_BACK
-    remedy = f"{advice} Next attempt: {utc_seconds_text(at)}."
+    remedy = f"{advice} {when(at)}"
     return _paused(message, remedy, repetition.count), at
 
 

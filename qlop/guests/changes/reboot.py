@@ -37,6 +37,7 @@ from qlop.model.guest.impact import Impact
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.plan.change_text import WITH_REBOOT
 from qlop.model.plan.plan import ProposedAction
+from qlop.model.plan.reason import Reason
 from qlop.model.verdict import Hold
 
 
@@ -183,19 +184,19 @@ def _step(
     ``pending`` are the options that require the reboot. PVE applies all other pending options
     too, so the reboot names them, except ``unnamed``.
     """
-    reason, known = f"{_keys(want, pending)} {WITH_REBOOT}", {*pending, *unnamed}
+    keys, rest, known = [*wording.option_names(want.kind, pending)], "", {*pending, *unnamed}
     if others := pending_changes.pending_names(have, known):
-        reason += f". The reboot also applies pending changes of {_keys(want, others)}"
+        rest += f". The reboot also applies pending changes of {_keys(want, others)}"
     changes = pending_changes.disconnecting_pending(want, have)
     if changes:
         slots = ", ".join(change.field for change in changes)
-        reason += f". Users would be disconnected: no manifest asks for the new {slots}"
+        rest += f". Users would be disconnected: no manifest asks for the new {slots}"
     action = reboot_writes.reboot_for(
         want, guest, pending, pending_changes.applied_values(want, have, known)
     )
     return ProposedAction(
         action=action,
-        reason=reason,
+        reason=Reason(f"{_keys(want, pending)} {WITH_REBOOT}", rest, keys),
         impact=Impact.DISCONNECT if changes else Impact.REBOOT,
         changes=changes,
         shown=pending_changes.values(want.kind, have, {*unnamed, *(one.field for one in changes)}),

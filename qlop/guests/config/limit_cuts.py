@@ -16,6 +16,7 @@ from qlop.model.guest.impact import Impact
 from qlop.model.guest.option import canonical
 from qlop.model.observed.state import GuestConfig, Observed, ObservedGuest
 from qlop.model.plan.plan import ProposedAction
+from qlop.model.plan.reason import Reason
 from qlop.model.units import MIB
 
 Numbers = Mapping[str, float]
@@ -99,7 +100,8 @@ def with_harm(step: ProposedAction, limits: list[Lowered]) -> ProposedAction:
         else one
         for one in step.changes
     )
-    reason = ". ".join((step.reason, *dict.fromkeys(one.harm for one in limits if one.harm)))
+    harms = dict.fromkeys(f". {one.harm}" for one in limits if one.harm)
+    reason = Reason(step.reason, "".join(harms))
     return replace(step, changes=changes, impact=max(one.impact for one in changes), reason=reason)
 
 

@@ -1,7 +1,6 @@
 """Decide whether a node has a file that qlop fetches, and note that the plan needs it."""
 
 from collections.abc import Collection
-from dataclasses import replace
 
 from qlop.guests.builder import backoff
 from qlop.guests.builder.capacity import storage_on
@@ -106,10 +105,14 @@ def wait(builder: PlanBuilder, image: DesiredImage, node: NodeName) -> Held | No
 def _waiting(builder: PlanBuilder, image: DesiredImage, action: AddObject) -> Held:
     """Return the hold during an attempt. After a failure its reason stays, so that it is steady."""
     source = builder.source
-    failed = backoff.pause_of(action_id(action), source.history, source.desired.cluster.policy)
+    failed = backoff.pause_of(
+        action_id(action),
+        source.history,
+        source.desired.cluster.policy,
+        when=lambda _: "qlop is trying again now.",
+    )
     if failed is not None and action_id(action) in source.history.failures:
-        cure = failed[0].remedy.partition("Next attempt")[0]
-        return replace(failed[0], remedy=f"{cure}qlop is trying again now.")
+        return failed[0]
     return Held(
         reason=Hold.DEPENDENCY,
         message=f"Waiting for the file {image.name} on {action.options[source_file.NODE]}.",

@@ -26,7 +26,7 @@ def hold_suspended(builder: PlanBuilder) -> None:
     orders = builder.orders
     freeze = max(orders.freezes, key=lambda order: order.until, default=None)
     for subject, chain in list(builder.actions.items()):
-        if held := hold_of(builder, chain):
+        if held := hold_of(builder, chain, is_urgent=any(one.undoes for one in chain[:1])):
             builder.hold(subject, _with_risk(held, chain[0]))
     if freeze is not None:
         for name in list(builder.object_actions):
@@ -45,7 +45,6 @@ def _with_risk(held: Held, first: PlannedAction) -> Held:
         return replace(
             held,
             message=f"{held.message} {sentence(f'A rollback waits, because {first.reason}')}{loss}",
-            remedy=held.remedy.removeprefix("No action needed. "),
         )
     if not isinstance(action, ProtectBackup) or not action.protected:
         return held
@@ -56,11 +55,13 @@ def _with_risk(held: Held, first: PlannedAction) -> Held:
     )
 
 
-def hold_of(builder: PlanBuilder, chain: Iterable[PlannedAction]) -> Held | None:
+def hold_of(
+    builder: PlanBuilder, chain: Iterable[PlannedAction], *, is_urgent: bool = False
+) -> Held | None:
     """Return the hold if a freeze or a suspension forbids these actions on a guest."""
     freeze = max(builder.orders.freezes, key=lambda order: order.until, default=None)
     order = freeze or _suspension_of(builder.orders, chain)
-    return _stopped_by(order) if order is not None else None
+    return _stopped_by(order, is_urgent=is_urgent) if order is not None else None
 
 
 def service_hold(
@@ -109,14 +110,15 @@ def _suspension_of(orders: Orders, chain: Iterable[PlannedAction]) -> Suspend | 
     return None
 
 
-def _stopped_by(order: Freeze | Suspend) -> Held:
+def _stopped_by(order: Freeze | Suspend, *, is_urgent: bool = False) -> Held:
+    calm = "" if is_urgent else "No action needed. "
     why = f": {order.reason}" if order.reason else ""
     until = utc_text(order.until)
     if isinstance(order, Freeze):
         return Held(
             reason=Hold.FROZEN,
             message=f"{order.by} froze all changes until {until}{why}.",
-            remedy="No action needed. To end the freeze now: `qlop revoke freeze`.",
+            remedy=f"{calm}To end the freeze now: `qlop revoke freeze`.",
         )
     if order.is_for_restore:
         return Held(
@@ -129,5 +131,5 @@ def _stopped_by(order: Freeze | Suspend) -> Held:
     return Held(
         reason=Hold.SUSPENDED,
         message=f"{order.by} suspended changes to {order.scope.text()} until {until}{why}.",
-        remedy=f"No action needed. To allow changes again now: `qlop revoke {order.id}`.",
+        remedy=f"{calm}To allow changes again now: `qlop revoke {order.id}`.",
     )

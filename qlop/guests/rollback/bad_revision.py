@@ -23,6 +23,7 @@ from qlop.model.ids import ServiceName
 from qlop.model.local_time import utc_text
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import PlannedAction, ProposedAction
+from qlop.model.plan.reason import Reason
 from qlop.model.text import sentence
 from qlop.model.verdict import Held, Hold
 
@@ -45,8 +46,13 @@ def why_not_applied(builder: PlanBuilder, want: DesiredGuest) -> Held | None:
     return Held(
         reason=Hold.REVISION_BAD,
         message=f"{_text(judged)}{rest}",
-        remedy=REMEDY + (" Look for the cause in the console of the guest." if lost else ""),
+        remedy=REMEDY + _console_hint(builder, want),
     )
+
+
+def _console_hint(builder: PlanBuilder, want: DesiredGuest) -> str:
+    is_lost = want.replica in builder.source.history.lost
+    return " Look for the cause in the console of the guest." if is_lost else ""
 
 
 def creation_hold(builder: PlanBuilder, want: DesiredGuest) -> Held | None:
@@ -129,7 +135,9 @@ def _with_offer(
     if want.service not in remedies:
         answer = questions.answer_to(builder, step, judged.at)
         if answer is None:
-            reason = f"one more trial of a bad revision. {_text(judged).removesuffix('.')}"
+            reason = Reason(
+                "one more trial of a bad revision", f". {_text(judged).removesuffix('.')}"
+            )
             key = questions.ask(builder, want, replace(step, reason=reason))
             remedy = (
                 "Undo the change in the manifest, or correct it. To try it once more: `qlop"
@@ -142,7 +150,7 @@ def _with_offer(
             if questions.is_valid_now(builder, answer):
                 forget(builder, want, judged.fingerprint, f"{answer.by} allows one more trial")
         remedies[want.service] = remedy
-    return replace(held, remedy=held.remedy.replace(REMEDY, remedies[want.service]))
+    return replace(held, remedy=remedies[want.service] + _console_hint(builder, want))
 
 
 @once_per_plan

@@ -21,6 +21,7 @@ from qlop.model.guest.impact import Impact
 from qlop.model.history.trial import Trial, TrialRole
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.plan.plan import Precondition, ProposedAction
+from qlop.model.plan.reason import Reason
 from qlop.model.reading import Known, Unknown
 from qlop.model.verdict import Hold
 
@@ -113,7 +114,10 @@ def _restart(
     step = _step(action, trial, Impact.REBOOT, precondition_of(have, Power.RUNNING))
     return (
         replace(
-            step, reason=step.reason + pending_changes.pending_text(guest.kind, have, trial.before)
+            step,
+            reason=Reason(
+                step.reason, pending_changes.pending_text(guest.kind, have, trial.before)
+            ),
         ),
     )
 

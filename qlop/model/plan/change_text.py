@@ -14,6 +14,7 @@ from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.wording import NONE, Wording
 from qlop.model.observed.ha_objects import RUN_ON
 from qlop.model.plan.plan import NOTES, Change, PlannedObject, ProposedAction
+from qlop.model.plan.reason import Reason
 from qlop.model.retention import parse_retention
 from qlop.model.subject import SubjectKind
 
@@ -118,12 +119,10 @@ def values_text(step: Step, *, hides: bool = True) -> str:
 def full_reason(step: Step, *, hides: bool = True) -> str:
     """Return the reason of an action with its values, for a text that has no table of them."""
     values = values_text(step, hides=hides)
-    first, stop, rest = step.reason.partition(". ")
-    if first.endswith(WITH_REBOOT):
-        keys = first.removesuffix(WITH_REBOOT).strip().split(", ")
-        if all(key in values for key in keys):  # The values name them.
-            first = f"the new settings {WITH_REBOOT}"
-    return f"{first} ({values}){stop}{rest}" if values and first else step.reason or values
+    reason = Reason(step.reason)
+    are_named = reason.reboot_keys and all(key in values for key in reason.reboot_keys)
+    lead = f"the new settings {WITH_REBOOT}" if are_named else reason.lead
+    return f"{lead} ({values}){reason.rest}" if values and lead else step.reason or values
 
 
 def _sentence(rows: Iterable[tuple[Change, Wording]], *, hides: bool) -> str:

@@ -3,7 +3,7 @@
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 
-from qlop.model.cluster_object import COMMENT, ObservedObject
+from qlop.model.cluster_object import COMMENT, ObservedObject, privilege_on
 from qlop.model.ids import ObjectId
 from qlop.model.subject import OBJECT_KINDS, Subject, SubjectKind
 from qlop.ports import Json
@@ -88,7 +88,7 @@ def missing_to_change(kind: SubjectKind, rights: Mapping[str, frozenset[str]]) -
             for place, given in rights.items()
             if place in {path, "/"} or (path != "/" and place.startswith(below))
         ):
-            return f"{privilege} on {path}"
+            return privilege_on(privilege, path)
     return ""
 
 

@@ -19,7 +19,7 @@ from qlop.model.history.records import AnyIntended, History, Intended
 from qlop.model.ids import NodeName, VmId
 from qlop.model.pauses import grown
 from qlop.model.reading import JUST_STARTED
-from qlop.ports import Clock, ErrorKind, Json, PortError, PveApi, PveCall
+from qlop.ports import Clock, ErrorKind, Json, JustStartedError, PortError, PveApi, PveCall
 from qlop.pve.calls import read_calls
 
 BOOT_MIN = timedelta(seconds=1)
@@ -61,7 +61,8 @@ class BootingAgents:
     async def call(self, call: PveCall) -> Json:
         """Pass a call on, unless it is for the agent of a VM that boots."""
         if "/agent/" in call.route and (error := self._error_of_boot(call)):
-            raise PortError(ErrorKind.TRANSIENT, error)
+            kind = JustStartedError if error is JUST_STARTED else PortError
+            raise kind(ErrorKind.TRANSIENT, error)
         return await self.api.call(call)
 
     async def run(self) -> NoReturn:

@@ -14,7 +14,7 @@ from qlop.model.features.files import ObservedFile
 from qlop.model.guest.guest import FileLocation
 from qlop.model.ids import VmId
 from qlop.model.reading import Known, Reading, Unknown
-from qlop.ports import Clock, PortError, PveApi
+from qlop.ports import Clock, JustStartedError, PortError, PveApi
 from qlop.pve.calls import read_calls
 from qlop.pve.parsers import parse_agent
 
@@ -114,6 +114,8 @@ class GuestFileReader:
     async def _read(self, file: FileLocation) -> Reading[ObservedFile]:
         try:
             answer = await self._api.call(read_calls.agent_file(file.node, file.vmid, file.path))
+        except JustStartedError as error:
+            return Unknown(str(error), is_early=True)
         except PortError as error:
             return parse_agent.parse_file_error(str(error))
         return parse_agent.parse_file(answer)

@@ -29,7 +29,7 @@ from qlop.features.dumps.run.keys import private_key
 from qlop.features.dumps.run.worker import run
 from qlop.model.features.dumps import LocalFolder, RemoteFolder
 from qlop.model.retention import Retention
-from qlop.ports import ErrorKind, PortError
+from qlop.ports import ErrorKind, FolderError
 from tests.e2e.served import wait_until
 from tests.features.dumps import servers, site
 from tests.features.dumps.plan.test_due import NIGHTLY
@@ -120,7 +120,7 @@ def test_full_storage_first_loses_the_dumps_that_keep_does_not_name(
 
     def limited(directory: Directory, path: str) -> object:
         if is_full():
-            raise PortError(ErrorKind.TRANSIENT, f"{root}: No space left on device")
+            raise FolderError(ErrorKind.TRANSIENT, f"{root}: No space left on device")
         return create(directory, path)
 
     monkeypatch.setattr(Directory, "free_bytes", free_bytes)

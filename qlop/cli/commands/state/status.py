@@ -84,9 +84,9 @@ def _ask(socket: Path, since: str | None, *, is_whole: bool) -> DaemonReply | Re
     reply = daemon_client.ask(socket, *path, *(() if since is None else ("since", since)))
     if since is None or not isinstance(reply, Refusal):
         return reply
-    if reply.message.startswith("--since"):
+    if reply.status == 400:
         raise typer.BadParameter(reply.message)
-    if reply.message.startswith("404"):
+    if reply.status == 404:
         return Refusal(
             message="The daemon is older than this command, and does not know --since. Run"
             " `systemctl restart qlop`, or use `qlop history`."

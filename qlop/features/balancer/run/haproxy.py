@@ -20,7 +20,7 @@ from qlop.model.features.balancer import (
 from qlop.model.ids import ServiceName, VmId
 from qlop.model.pauses import grown
 from qlop.model.reading import Known, Reading, Unknown
-from qlop.ports import Clock, ErrorKind, PortError, PveApi
+from qlop.ports import Clock, ErrorKind, JustStartedError, PortError, PveApi
 from qlop.pve.calls import balancer
 from qlop.pve.reads import guest_agent
 from qlop.pve.reads.guest_agent import SENT, CommandRunner, error_text
@@ -106,7 +106,7 @@ class BalancerReader:
                 program = await guest_agent.start(self._api, vm, command, only_reads=True)
                 result = await program.wait(self._clock, pauses_s)
         except PortError as error:
-            return Unknown(str(error))
+            return Unknown(str(error), is_early=isinstance(error, JustStartedError))
         except TimeoutError:
             return Unknown(f"no answer in {DEADLINE_S:.0f} s")
         assert result is not None, "the pauses have no end"

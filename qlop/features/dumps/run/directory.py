@@ -16,7 +16,7 @@ from typing import BinaryIO, Final, Literal, ParamSpec, TypeVar
 
 from typing_extensions import override
 
-from qlop.ports import ErrorKind, FileReader, FileStorage, FileWriter, PortError
+from qlop.ports import ErrorKind, FileReader, FileStorage, FileWriter, FolderError
 from qlop.system import atomic_file
 
 Arguments = ParamSpec("Arguments")
@@ -108,14 +108,14 @@ class Directory(FileStorage):
             async with asyncio.timeout(self._idle_timeout_s):
                 return await asyncio.to_thread(function, *args, **kwargs)
         except TimeoutError:
-            raise PortError(ErrorKind.TRANSIENT, f"{self.title} does not respond") from None
+            raise FolderError(ErrorKind.TRANSIENT, f"{self.title} does not respond") from None
         except OSError as error:
             kind = (
                 ErrorKind.NOT_FOUND
                 if isinstance(error, FileNotFoundError | NotADirectoryError)
                 else ErrorKind.TRANSIENT
             )
-            raise PortError(kind, f"{error.filename or self.title}: {error.strerror}") from None
+            raise FolderError(kind, f"{error.filename or self.title}: {error.strerror}") from None
 
 
 class _File(FileReader, FileWriter):

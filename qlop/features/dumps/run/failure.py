@@ -10,7 +10,6 @@ from typing import Final
 from qlop.ports import CommandResult
 
 LOAD_FAILED: Final = "The restore failed, and no database was changed"
-"""The beginning of the error of a restore that has come as far as keeping clients out."""
 NEW_KEY: Final = (
     "If the key is lost, create a new one with `age-keygen`, and commit it as recipients.test."
     " Older dumps then need the offline key."
@@ -38,6 +37,16 @@ class DumpError(Exception):
 
 class ChangedError(DumpError):
     """Somebody has changed or locked a table at a bad moment. Another attempt can succeed."""
+
+
+class LoadError(DumpError):
+    """A restore has failed after it has kept clients out. No database was changed."""
+
+
+class FailedLoad(str):
+    """The text of a ``LoadError``, as the problem of a job."""
+
+    __slots__ = ()
 
 
 class UnsureError(DumpError):

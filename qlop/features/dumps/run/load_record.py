@@ -14,7 +14,7 @@ from pydantic import TypeAdapter, ValidationError
 
 from qlop.features.dumps.plan import ordered_dump
 from qlop.features.dumps.run.dump_state import DumpState
-from qlop.features.dumps.run.failure import LOAD_FAILED, DumpError
+from qlop.features.dumps.run.failure import DumpError, FailedLoad
 from qlop.model.features.dumps import DumpTask, whole_dumps
 from qlop.model.ids import OrderId
 from qlop.model.orders import Restore
@@ -86,7 +86,7 @@ class OrderedLoads:
     def attempted(self, order: Restore, name: str, problem: str, note: str) -> DumpTask:
         """Note an attempt, and return its result. Too many that disconnected clients end the load."""
         end = self.end(order, name)
-        self._failures[order.id, name] += problem.startswith(LOAD_FAILED)
+        self._failures[order.id, name] += isinstance(problem, FailedLoad)
         if end is None and self._failures[order.id, name] >= _ATTEMPTS:
             problem = f"qlop stopped after {_ATTEMPTS} attempts, as each disconnects the clients. {problem}"
             end = DumpTask(doing="", has_ended=True, problem=problem)

@@ -31,7 +31,7 @@ from qlop.features.dumps.run.database_server import (
     version_numbers,
 )
 from qlop.features.dumps.run.encrypted_stream import Write
-from qlop.features.dumps.run.failure import LOAD_FAILED, DumpError, UnsureError
+from qlop.features.dumps.run.failure import LOAD_FAILED, DumpError, LoadError, UnsureError
 from qlop.features.dumps.run.job import Report
 from qlop.model.features.dumps import (
     DatabaseEngine,
@@ -210,7 +210,7 @@ class Restorer:
                 original=database.name, name=name, feed=feed, purpose=Purpose.USE, is_beside=True
             )
         except DumpError as error:
-            raise DumpError(f"{LOAD_FAILED}: {error}{await self._grant(error)}") from None
+            raise LoadError(f"{LOAD_FAILED}: {error}{await self._grant(error)}") from None
         except PortError as error:
             raise DumpError(
                 "The restore was interrupted, and no existing table was changed. If the copy"
@@ -268,7 +268,7 @@ class Restorer:
                 raise DumpError(f"{unknown} The cause: {error}") from None
             record(None)
             await self._remove_loaded()
-            raise DumpError(f"{LOAD_FAILED}: {error}{await self._grant(error)}") from None
+            raise LoadError(f"{LOAD_FAILED}: {error}{await self._grant(error)}") from None
         if kept:
             kept.append(
                 "Delete old databases with DROP DATABASE when you no longer need their rows."

@@ -25,7 +25,7 @@ from qlop.features.dumps.run import keys
 from qlop.features.dumps.run.archive import DumpFolder
 from qlop.features.dumps.run.database_server import DatabaseServer
 from qlop.features.dumps.run.directory import Directory
-from qlop.features.dumps.run.failure import DumpError
+from qlop.features.dumps.run.failure import DumpError, FailedLoad, LoadError
 from qlop.features.dumps.run.job import (
     CheckRestore,
     Job,
@@ -56,7 +56,7 @@ from qlop.model.features.dumps import (
     StoredDump,
 )
 from qlop.model.local_time import local_text
-from qlop.ports import GuestShell, PortError
+from qlop.ports import FolderError, GuestShell, PortError
 from qlop.remote.guest_identity import check_guest
 from qlop.remote.guest_shell import SshGuestShell
 from qlop.remote.login import Login
@@ -95,7 +95,7 @@ async def run(job: Job, report: Report) -> JobResult:
                     for step in job.steps:
                         note += await _do(step, job, folder, report)
             except (DumpError, PortError) as error:
-                problem = str(error)
+                problem = FailedLoad(error) if isinstance(error, LoadError) else str(error)
             wanted = job.dump.test_recipient, job.dump.offline_recipient
             archive = await keys.tried(await folder.read(), folder, job.access.key_file, *wanted)
             return JobResult(archive=archive, problem=problem, note=note)
@@ -193,10 +193,9 @@ async def _take(job: Job, step: TakeDump, folder: DumpFolder) -> None:
         attempt = partial(take, Request.of(dump, is_manual=step.is_manual), server, folder)
         try:
             await attempt()
-        except PortError as error:
+        except FolderError:
             # The dump may have grown, and not each storage tells its free space, or why it fails.
-            is_of_storage = str(error).startswith(folder.storage.title)
-            if not (may_remove and is_of_storage):
+            if not may_remove:
                 raise
             if not await folder.remove_expired(dump.keep, dump.schedule.zone):
                 raise

@@ -245,8 +245,7 @@ def _instead_of_restart(
     want = unhealthy.want
     if reset := _allowed_reset(builder, unhealthy):
         return reset
-    message = held.message.replace("Not rebooted", "Not restarted", 1)
-    held = replace(held, message=f"{_failure(unhealthy)} {message}")
+    held = replace(held, message=f"{_failure(unhealthy)} {held.message}")
     if want.kind is not GuestKind.VM or held.reason is Hold.LOCKED:
         return held
     by_hand = f"A reset needs no new start: `qlop restart {want.name} --reset`."

@@ -12,6 +12,7 @@ from qlop.guests.config import can_start
 from qlop.guests.config.can_start import Obstacle, Weight
 from qlop.guests.ownership.marks import config_of
 from qlop.model import privileges
+from qlop.model.cluster_object import privilege_on
 from qlop.model.desired.state import CloneSource, DesiredGuest
 from qlop.model.features import survive
 from qlop.model.features.survive import Survival
@@ -314,10 +315,12 @@ def denied(builder: PlanBuilder, kind: SubjectKind) -> Held | None:
     if listing is None or not listing.lacking:
         return None
     builder.ask(Questions(ha_rules=True))
-    privilege, _, path = listing.lacking.partition(" on ")
     grant = next(
-        one for one in privileges.GRANTS if (one.privileges, one.path) == ((privilege,), path)
+        one
+        for one in privileges.GRANTS
+        if [privilege_on(name, one.path) for name in one.privileges] == [listing.lacking]
     )
+    (privilege,), path = grant.privileges, grant.path
     caller = builder.source.caller or missing_privilege.CALLER
     user = caller.partition("!")[0]
     grantees = f"--users {user}" + (f" --tokens '{caller}'" if caller != user else "")

@@ -4,7 +4,7 @@ from collections.abc import Mapping, Sequence
 from datetime import datetime, timedelta
 from functools import partial
 
-from qlop.model.cluster_object import ObservedObject, ObservedObjects
+from qlop.model.cluster_object import ObservedObject, ObservedObjects, privilege_on
 from qlop.model.ids import ObjectId
 from qlop.model.observed.replication import ReplicationJobs
 from qlop.model.plan.questions import Questions
@@ -98,7 +98,7 @@ class ProtectionReader:
             lacking = parse_objects.missing_to_change(kind, given.value)
             if is_old and kind is SubjectKind.REPLICATION:
                 has = "Datastore.Allocate" in privileges_at("/storage", given.value)
-                lacking = "" if has else "Datastore.Allocate on /storage"
+                lacking = "" if has else privilege_on("Datastore.Allocate", "/storage")
             listed = known[kind] if kind in known else await self._list(kind, given.value)
             found[kind] = ObservedObjects(read_at=now, found=listed, lacking=lacking)
         return found

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from qlop.features.dumps.plan import ordered_dump
-from qlop.features.dumps.run.failure import LOAD_FAILED
+from qlop.features.dumps.run.failure import LOAD_FAILED, FailedLoad
 from qlop.features.dumps.run.load_record import OrderedLoads
 from qlop.model.features.dumps import DumpTask
 from qlop.model.orders import Revoke
@@ -62,7 +62,10 @@ async def test_swap_with_an_unknown_end_waits_for_a_person(
 
 
 async def test_load_that_disconnects_clients_fails_only_three_times(tmp_path: Path) -> None:
-    access, failed = replace(ACCESS, locks=tmp_path), f"{LOAD_FAILED}: the disk is full."
+    access, failed = (
+        replace(ACCESS, locks=tmp_path),
+        FailedLoad(f"{LOAD_FAILED}: the disk is full."),
+    )
     here = ordered_site(access=access, problems=[*["access denied"] * 4, *[failed] * 9])
 
     assert [name for name, _ in await here.after(60)] == ["Restore"] * 7

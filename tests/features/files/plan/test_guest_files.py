@@ -49,7 +49,7 @@ def site(
     [("not read yet", "No action"), (JUST_STARTED, "No action"), ("no agent", "Check that")],
 )
 def test_only_a_failed_read_asks_for_an_action(why: str, remedy: str) -> None:
-    plan = planner.plan(site(Unknown(why)))
+    plan = planner.plan(site(Unknown(why, is_early=why is JUST_STARTED)))
 
     assert plan.object_verdicts[SUBJECT].verdict.remedy.startswith(remedy)
 

@@ -1,0 +1,114 @@
+"""Code decides by fields. It neither searches nor edits the sentences that qlop writes."""
+
+import ast
+import re
+from collections import Counter
+
+import pytest
+
+from tests.architecture import syntax
+
+_SENTENCE = re.compile(
+    r"(?:\b|_)(message|remedy|reason|hint|summary|headline|detail|advice|why|problem|what"
+    r"|(?:problem|note|finding|risk)\.(?:text|title)|str\(error\)|(?<=_)(?<!read_)text\(.*\))"
+    r"(\.lower\(\))?$"
+)
+_METHODS = re.compile(r"remove(pre|suf)fix|(starts|ends)with|r?(partition|split|find)|replace")
+_SEARCHES = {"search", "match", "fullmatch", "sub", "findall", "finditer"}
+_LAYOUT = {".", ";", ",", "\n", "\n\n"}
+
+FOREIGN = {
+    "cli/main.py": 1,
+    "cli/recovery/single_files/locate.py": 2,
+    "controller/lease/etcd_store.py": 1,
+    "executor/tasks.py": 1,
+    "features/drain/run/read_ceph.py": 1,
+    "features/dumps/run/failure.py": 1,
+    "features/dumps/run/mariadb/mariadb_dump.py": 1,
+    "features/dumps/run/mariadb/mariadb_swap.py": 1,
+    "features/dumps/run/postgresql/postgresql_dump.py": 1,
+    "features/dumps/run/restore.py": 1,
+    "features/images/run/unpack.py": 1,
+    "features/objects/plan/cluster_objects.py": 1,
+    "guests/builder/backoff.py": 2,
+    "guests/builder/missing_privilege.py": 2,
+    "guests/changes/leftovers.py": 1,
+    "guests/config/disk_growth.py": 1,
+    "guests/existence/unreadable_guest.py": 1,
+    "guests/replacement/blockers.py": 1,
+    "guests/rollback/rollback_snapshot.py": 1,
+    "manifest/yaml/document.py": 2,
+    "model/archives.py": 1,
+    "model/job_coverage.py": 1,
+    "observer/cluster/change_log.py": 1,
+    "observer/health/programs.py": 1,
+    "observer/plan_questions/backup_contents.py": 1,
+    "pve/calls/lease_calls.py": 1,
+    "pve/parsers/parse.py": 2,
+    "pve/parsers/parse_agent.py": 2,
+    "pve/parsers/parse_site.py": 1,
+    "pve/reads/encryption_keys.py": 1,
+    "pve/reads/vnets.py": 2,
+    "remote/tcp_probe.py": 1,
+    "web/listening.py": 2,
+}
+"""How often each module looks for the words of another program, such as an error of PVE."""
+STORED = {"journal/record_json.py": 2}
+"""The sentences in the journals of older versions never change."""
+ONLY_SHOWN = {
+    "cli/commands/features/drain/drain.py": 1,
+    "cli/demo/demo_story.py": 2,
+    "cli/recovery/follow_order.py": 1,
+    "features/backups/run/backup_status.py": 1,
+    "features/dumps/show/dumps.py": 1,
+    "model/outage.py": 1,
+    "notify/problems.py": 1,
+    "render/page/briefing/lines.py": 1,
+    "render/page/briefing/present.py": 2,
+    "render/page/briefing/requests.py": 1,
+    "render/page/briefing/rows.py": 1,
+    "render/page/parts.py": 1,
+}
+"""These only shorten what people read, for example to avoid a repetition. Add no more."""
+
+
+def searches(source):
+    """Yield each expression that looks into a sentence."""
+    for node in ast.walk(ast.parse(source)):
+        match node:
+            case ast.Call(args=[ast.Constant(text), *_]) if text in _LAYOUT:
+                continue
+            case ast.Call(ast.Attribute(text, name), [_, *_]) if _METHODS.fullmatch(name):
+                pass
+            case ast.Call(ast.Attribute(_, name), [*_, text]) if name in _SEARCHES:
+                pass
+            case ast.Compare(_, [ast.In() | ast.NotIn()], [text]):
+                pass
+            case _:
+                continue
+        if _SENTENCE.search(ast.unparse(text)):
+            yield ast.unparse(node)
+
+
+@pytest.mark.slow(reason="parses all modules")
+def test_no_code_looks_into_a_sentence_of_qlop():
+    allowed = Counter(FOREIGN) + Counter(STORED) + Counter(ONLY_SHOWN)
+    found = {path: [*searches(syntax.source_of(path))] for path in syntax.paths()}
+
+    assert {path: one for path, one in found.items() if len(one) != allowed[path]} == {}
+
+
+@pytest.mark.parametrize(
+    ("source", "count"),
+    [
+        ("held.remedy.removeprefix('No action needed. ')", 1),
+        ("'failed' in held.message.lower()", 1),
+        ("re.search('Next attempt', finding.hint)", 1),
+        ("summary_text(drain).partition(': ')", 1),
+        ("str(error).startswith(title)", 1),
+        ("held.reason in STOPS_CARE", 0),
+        ("held.message.removesuffix('.')", 0),
+    ],
+)
+def test_lint_finds_each_form(source, count):
+    assert len([*searches(source)]) == count
