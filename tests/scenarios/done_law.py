@@ -7,6 +7,7 @@ from datetime import datetime
 from pvesim.core.engine import World
 from pvesim.core.state import Guest
 from qlop.controller.cycle import CycleResult
+from qlop.model.backup_job import job_with_id
 from qlop.model.guest.owner_mark import parse_mark
 from qlop.model.history.deed import Deed
 from qlop.model.history.records import History
@@ -92,7 +93,7 @@ class DoneLaw:
         subject, world = parse_subject(deed.subject), self._world
         lists = {
             SubjectKind.POOL: {*world.pools},
-            SubjectKind.BACKUP_JOB: {*world.jobs},
+            SubjectKind.BACKUP_JOB: {job_with_id(one).name for one in world.jobs},
             SubjectKind.REPLICATION: {*world.replications},
         }
         if subject is None or subject.kind not in lists or deed.what not in {"added", "removed"}:
