@@ -200,7 +200,7 @@ def _remedy(guest: SubjectStatus, held: Held) -> str:
     """Return the remedy of a hold for a guest that is down. These holds don't repair it."""
     if held.reason not in {Hold.FROZEN, Hold.SUSPENDED, Hold.VERIFYING}:
         return held.remedy
-    rest = held.remedy.removeprefix("No action needed.").strip()
+    rest = "" if held.reason is Hold.VERIFYING else held.way_out or held.remedy
     return f"Check the guest: `qlop explain {guest.name}`. {rest}".strip()
 
 

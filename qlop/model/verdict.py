@@ -159,6 +159,8 @@ class Held:
     until: datetime | None = None
     repeats_request: bool = False
     """The hold only repeats the request for an approval that the plan has for the same guest."""
+    way_out: str = field(default="", repr=False, compare=False)
+    """How to end a suspension. A guest that is down shows only this part of the remedy."""
     approval: str = field(default="", repr=False)
     """The id for ``qlop approve``, if a change or move of a guest waits for nothing else."""
     is_refused: bool = field(default=False, repr=False)
@@ -193,6 +195,7 @@ def merged(*holds: Held | None) -> Held | None:
         is_refused=all(held.is_refused for held in found),
         is_stuck=any(held.is_stuck for held in found),
         has_task=found[0].has_task,
+        way_out=found[0].way_out,
         waits_for=found[0].waits_for,
         with_restart=tuple(one for held in found for one in held.with_restart),
         is_new_change=any(held.is_new_change for held in found),

@@ -61,11 +61,7 @@ ONLY_SHOWN = {
     "cli/recovery/follow_order.py": 1,
     "features/backups/run/backup_status.py": 1,
     "features/dumps/show/dumps.py": 1,
-    "model/outage.py": 1,
-    "notify/problems.py": 1,
     "render/page/briefing/lines.py": 1,
-    "render/page/briefing/present.py": 2,
-    "render/page/briefing/requests.py": 1,
     "render/page/briefing/rows.py": 1,
     "render/page/parts.py": 1,
 }

@@ -34,6 +34,7 @@ from tests import virtual_time
 from tests.scenarios import converged_start, orders
 from tests.scenarios.converged_start import BEGIN, Start, converged_cluster
 from tests.scenarios.daemon_run import DaemonRun, Disk, Environment, Lease, call_text
+from tests.scenarios.done_law import DoneLaw
 from tests.scenarios.drain_node_shell import SimNodeShell
 from tests.scenarios.invariants import Invariants
 from tests.scenarios.maintained_site import SimSite
@@ -146,6 +147,7 @@ class StoryRun:
         self._invariants = self._watch(
             self._cluster.world, self._disk.records, self._adopted, self._story.expect.refused
         )
+        self._done_law = DoneLaw(self._cluster.world)
         token = self._story.token
         self._api = _Counting(InProcessApi(self._cluster, clock, token=token))
         self._environment = Environment(
@@ -298,6 +300,7 @@ class StoryRun:
         if result.source is not None:
             self._names.update(result.source.desired.services, self._cluster.world.storages)
         self._invariants.record_cycle(result)
+        self._invariants.broken += self._done_law.broken_by(result)
         self._cycled.set()
 
     async def _sim(self, command: str) -> None:

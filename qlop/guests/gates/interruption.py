@@ -18,6 +18,7 @@ from qlop.guests.gates import ha_manager
 from qlop.guests.ownership.marks import config_of
 from qlop.guests.preconditions import guest_running_qlop
 from qlop.model.action import action as act
+from qlop.model.action import expect
 from qlop.model.guest import hotplug, start_needs
 from qlop.model.guest.guest import GuestKind, MigrationMode, Power
 from qlop.model.ids import ReplicaId, ServiceName
@@ -82,7 +83,8 @@ def _next_start(
     if guest is None or not isinstance(guest.config, Known):
         return None
     if isinstance(action, act.RebootGuest | act.RestartGuest):
-        return _NextStart(_prepared(guest, steps[:position]), "Not rebooted, because the start")
+        done = "restarted" if expect.HEALING.is_in(steps[position]) else "rebooted"
+        return _NextStart(_prepared(guest, steps[:position]), f"Not {done}, because the start")
     if isinstance(action, act.MigrateGuest) and action.mode is MigrationMode.RESTART:
         return _NextStart(guest, "Not moved, because the start", is_elsewhere=True)
     if isinstance(action, act.RollbackSnapshot) and action.start and guest.power is Power.RUNNING:

@@ -115,10 +115,12 @@ def _stopped_by(order: Freeze | Suspend, *, is_urgent: bool = False) -> Held:
     why = f": {order.reason}" if order.reason else ""
     until = utc_text(order.until)
     if isinstance(order, Freeze):
+        way_out = "To end the freeze now: `qlop revoke freeze`."
         return Held(
             reason=Hold.FROZEN,
             message=f"{order.by} froze all changes until {until}{why}.",
-            remedy=f"{calm}To end the freeze now: `qlop revoke freeze`.",
+            remedy=calm + way_out,
+            way_out=way_out,
         )
     if order.is_for_restore:
         return Held(
@@ -128,8 +130,10 @@ def _stopped_by(order: Freeze | Suspend, *, is_urgent: bool = False) -> Held:
             f" `qlop restore --all --empty {order.scope.name}`. To end only this hold:"
             f" `qlop revoke {order.id}`.",
         )
+    way_out = f"To allow changes again now: `qlop revoke {order.id}`."
     return Held(
         reason=Hold.SUSPENDED,
         message=f"{order.by} suspended changes to {order.scope.text()} until {until}{why}.",
-        remedy=f"{calm}To allow changes again now: `qlop revoke {order.id}`.",
+        remedy=calm + way_out,
+        way_out=way_out,
     )

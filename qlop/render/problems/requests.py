@@ -10,8 +10,9 @@ from qlop.model.guest.value_record import checksum
 from qlop.model.guest.wording import DIFFERS
 from qlop.model.needs import Need
 from qlop.model.orders import approval_id
-from qlop.model.plan.change_text import WITH_REBOOT, values_text
+from qlop.model.plan.change_text import values_text
 from qlop.model.plan.plan import Planned, PlannedAction
+from qlop.model.plan.reason import Reason
 from qlop.model.problem import Delay, Problem, Problems, Proof
 from qlop.model.remedy import Remedy, command
 from qlop.model.status import Status
@@ -149,7 +150,8 @@ def _message(planned: Planned) -> str:
     elif not values:
         text = f"{action_text(planned.action)}: {reason}"
     elif isinstance(planned.action, RebootGuest):
-        is_plain = reason.endswith(WITH_REBOOT) and not other_applied(planned)
+        parts = Reason(reason)
+        is_plain = parts.reboot_keys and not (parts.rest or other_applied(planned))
         text = f"reboot for {values}" if is_plain else f"reboot for {values}: {reason}"
     else:
         text = values if reason == DIFFERS else f"{values}: {reason}"
