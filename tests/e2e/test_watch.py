@@ -28,7 +28,7 @@ def test_two_commands_lead_to_the_message_about_a_crash(tmp_path: Path) -> None:
     certificate = make_certificate(tmp_path, complete=True)
     settings = {
         "QLOP_CONFIG": f"{tmp_path}/etc/qlop.yaml",
-        "REQUESTS_CA_BUNDLE": str(certificate.file),
+        "REQUESTS_CA_BUNDLE": str(certificate.ca_file),
     }
     with (
         served.serve_site(tmp_path, spec_of([vm(100, "erp", onboot="0")]), speed=30) as site,
@@ -44,7 +44,6 @@ def test_two_commands_lead_to_the_message_about_a_crash(tmp_path: Path) -> None:
                 terminal.wait_for(QUESTION)
                 terminal.paste(f"jsons://127.0.0.1:{port}/{path}\n")
             assert terminal.exit_code() == 0, terminal.text
-        print(terminal.text)
         assert "qlop run --watch" in terminal.text
         assert receivers.TOKEN not in terminal.text
         assert [one["title"] for one in bodies] == ["[qlop] Test message"]
