@@ -12,6 +12,7 @@ from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.creation import create_guest
 from qlop.guests.data import replicas
 from qlop.guests.data.disk_data import DiskData
+from qlop.guests.data.judged_backup import Judged
 from qlop.guests.existence import last_seen, own_backups
 from qlop.guests.ownership.catalogue import summary
 from qlop.guests.ownership.marks import config_of, mark_of
@@ -33,7 +34,7 @@ from qlop.model.view import OfferedRestore
 LISTED_MAX = 10
 """How many backups a message lists, the newest first."""
 
-Candidate = own_backups.Judged[ObservedBackup]
+Candidate = Judged[ObservedBackup]
 
 
 class Ignored(Enum):
@@ -224,16 +225,9 @@ def _warnings(seen: CycleResult, want: DesiredGuest, found: Candidate) -> Iterat
     if gone is not None and isinstance(content, Known):
         remains = replicas.find(PlanBuilder(seen.source), want, gone.guest, content.value)
         yield from filter(None, [remains.text])
-    results = [
-        test
-        for tests in seen.source.history.restore_tests.values()
-        for test in tests
-        if test.backup == found.backup.volume and test.backup_works is not None
-    ]
-    last = max(results, key=lambda test: test.at, default=None)
-    if last is not None and not last.backup_works:
+    if found.failed_test:
         yield (
-            f"This backup failed its restore test at {utc_text(last.at)}: {last.message}."
+            f"This backup failed its restore test {found.failed_test}."
             f" To choose another one: `qlop backups {want.name}`, and --at."
         )
 

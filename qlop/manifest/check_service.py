@@ -204,7 +204,8 @@ def _check_vmids(
     first, last = cluster.vmid_range or DEFAULT_RANGE
     guests = spec.replicas or 1
     if spec.vmid is not None and spec.vmid_range is None:
-        if not first <= spec.vmid <= last - guests + 1:
+        is_runner = cluster.test_network is not None and cluster.test_network.runner == spec.vmid
+        if not (is_runner or first <= spec.vmid <= last - guests + 1):
             message = f"vmid: {spec.vmid} is outside of the cluster's vmidRange {first}-{last}"
             hint = "if that is intended, give the service a vmidRange of its own"
             yield origins.warning(("vmid",), "vmid-outside-range", message, hint)

@@ -1,7 +1,7 @@
 """Describe the archives of guests on PVE's storages, whoever has made them."""
 
 import re
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
 from enum import Enum
@@ -9,6 +9,7 @@ from enum import Enum
 from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import ClusterName, NodeName, StorageId, VmId
 from qlop.model.reading import Known, Reading, Unknown
+from qlop.model.remedy import Remedy, command
 
 # Define whether a backup was verified.
 
@@ -70,13 +71,14 @@ class Archive:
         return self.verification is Verification.KEY_MISSING
 
     @property
+    def has_failed(self) -> bool:
+        """Return whether it has failed its verification."""
+        return self.verification is Verification.FAILED
+
+    @property
     def is_usable(self) -> bool:
         """Return whether nothing speaks against a restore from this backup."""
-        return (
-            self.size_bytes > 0
-            and self.verification is not Verification.FAILED
-            and not self.lacks_key
-        )
+        return self.size_bytes > 0 and not self.has_failed and not self.lacks_key
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -122,11 +124,43 @@ class Archives:
         backups = found.value.get(vmid, ())
         return Known(tuple(backup for backup in backups if kind in {None, backup.kind}))
 
+    def everywhere(self, vmid: VmId, kind: GuestKind | None) -> list[Archive]:
+        """Return the backups of a VMID on the storages that have answered, oldest first."""
+        lists = (self.of(vmid, kind, name) for name in self.on_storage)
+        found = (one for listed in lists if isinstance(listed, Known) for one in listed.value)
+        return sorted(found, key=lambda one: (one.taken_at, one.volume))
+
     def lacks_key(self, volume: str, vmid: VmId) -> bool:
         """Return whether a backup is listed, and its storage can't decrypt it."""
         listed = self.of(vmid, None, StorageId(volume.partition(":")[0]))
         found = listed.value if isinstance(listed, Known) else ()
         return any(one.volume == volume and one.lacks_key for one in found)
+
+
+OF_THE_SYSTEM = "local"
+"""The storage on the root file system of each node."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class DisabledStorage:
+    """A storage whose backups are unread. Some people enable it only for the night."""
+
+    since: datetime
+    """When this process first saw it disabled."""
+    nodes: frozenset[NodeName] = frozenset()
+    """The nodes to which it is limited, empty if it is for all."""
+
+
+def disabled_text(storage: str) -> str:
+    """Return why the backups on a disabled storage are unknown."""
+    return f"storage {storage} is disabled"
+
+
+def enabling(storages: Sequence[str]) -> Remedy:
+    """Return how to make the backups on disabled storages readable."""
+    commands = (command("pvesm", "set", name, "--disable", 0) for name in storages)
+    parts = [Remedy(", " if index else "", one) for index, one in enumerate(commands)]
+    return Remedy("To enable the storage, run on a node: ", *parts, ".")
 
 
 def locked_out(backups: Collection[Archive]) -> list[Archive]:

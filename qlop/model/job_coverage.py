@@ -113,6 +113,13 @@ def jobs_in(observed: Observed) -> Known[Jobs] | Unknown:
     return found if isinstance(found, Unknown) else NOT_READ
 
 
+def storages_of_jobs(observed: Observed) -> set[str]:
+    """Return the storages that enabled jobs name, as far as the jobs are known."""
+    jobs = jobs_in(observed)
+    known = jobs.value.all if isinstance(jobs, Known) else ()
+    return {one.found.options.get(backup_job.STORAGE, "") for one in known if one.is_enabled}
+
+
 def _coverage(observed: Observed, job: Job, node: NodeName) -> Coverage | None:
     """Return what a job does on a node, None if it fails there because it lacks its storage."""
     options = job.found.options
@@ -150,6 +157,9 @@ def _in_folder(
 
 
 def _takes_backups(observed: Observed, storage: str, node: NodeName) -> bool:
+    """Return whether a job can write to a storage. A disabled one may be enabled for each run."""
+    if disabled := observed.disabled.get(StorageId(storage)):
+        return not disabled.nodes or node in disabled.nodes
     store = observed.storages.get((StorageId(storage), node))
     return store is not None and "backup" in store.content
 

@@ -48,7 +48,7 @@ _observed = _all_but(
     "replication",  # See `_has_same_jobs`.
     "usage",  # A request to lower a limit stays while only the use varies.
     *("read_at", "configs_at", "listed_backups"),  # The planner does not use them.
-    *("hidden_backups", "own_rights", "reused_vmids"),  # The same.
+    *("hidden_backups", "own_rights", "reused_vmids", "opened_backups"),  # The same.
 )
 # Free memory and space matter for new guests and moves, and such a plan has `needs_room`. So the
 # note that a storage has no space for snapshots may appear some minutes late.

@@ -128,6 +128,7 @@ def test_every_field_of_the_input_counts_unless_it_is_named():
     assert _ignored(PlanInput, of_input, but=("observed", "reads")) == {"now"}
     times = {"taken_at", "read_at", "configs_at"}
     only_shown = {"edits", "listed_backups", "hidden_backups", "own_rights", "reused_vmids"}
+    only_shown |= {"opened_backups"}
     ignored = _ignored(Observed, of_observed, but=in_parts)
     assert ignored == {*times, *only_shown, "silent_s", "usage"}
     assert _ignored(ObservedNode, of_each("nodes")) == {"memory_used_bytes", "uptime_s"}

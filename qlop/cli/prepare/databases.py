@@ -29,7 +29,13 @@ from qlop.cli.terminal import CommandError
 from qlop.features.dumps.run import keys
 from qlop.features.dumps.run.failure import NEW_KEY, DumpError
 from qlop.manifest.export.text import block_lines, short_text
-from qlop.model.features.dumps import DesiredDump, LocalFolder, TakeRequest, VerifyRequest
+from qlop.model.features.dumps import (
+    TEST_GUEST_SUFFIX,
+    DesiredDump,
+    LocalFolder,
+    TakeRequest,
+    VerifyRequest,
+)
 from qlop.model.privileges import Feature
 from qlop.remote import key_pair
 from qlop.settings.settings import Settings
@@ -218,7 +224,7 @@ class _Preparation:
         assert wishes.to is not None, "checked: a new DatabaseDump has a folder"
         is_taken = any(one.name == want.name for one in site.desired.dumps)
         name = f"{want.name}-{source.engine}" if is_taken else want.name
-        tester = wishes.test_on or f"{name}-dump-test"
+        tester = wishes.test_on or f"{name}{TEST_GUEST_SUFFIX}"
         has_replicas = len(site.desired.services[want.service].guests) > 1
         spec: Spec = {
             "service": want.service,

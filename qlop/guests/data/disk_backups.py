@@ -8,6 +8,7 @@ from itertools import product
 
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.data.backup_jobs import jobs_by_guest
+from qlop.guests.data.judged_backup import Judged, record
 from qlop.guests.ownership.catalogue import Ours
 from qlop.guests.ownership.marks import config_of, mark_of
 from qlop.model.archives import Archive, cluster_in
@@ -55,7 +56,7 @@ class DiskBackups:
         self._ask(backups)
         # After an undo, the newest backup has the data that a person has given up.
         for backup in sorted(
-            backups, key=lambda one: (self._has_failed(one), one.vmid != mark.vmid)
+            backups, key=lambda one: (bool(self._judged(one).failed_test), one.vmid != mark.vmid)
         ):
             if (has := self._has(backup, disk)) is None:
                 return Unknown(f"{backup.volume} could not be read")
@@ -68,7 +69,7 @@ class DiskBackups:
         """Return the last backup up to a time from which a restore gets a disk back."""
         found = (one for one in self._before(disk, at) if self._has(one, disk))
         return next(
-            (one for one in found if self._is_from_use(one) and not self._has_failed(one)), None
+            (one for one in found if self._is_from_use(one) and self._judged(one).is_sound), None
         )
 
     def damaged_at(self, volume: str) -> datetime | None:
@@ -77,7 +78,7 @@ class DiskBackups:
         storage = StorageId(volume.partition(":")[0])
         listed = archives and archives.of(guest.vmid, guest.kind, storage)
         for one in listed.value if isinstance(listed, Known) else ():
-            if one.volume == volume and (not one.is_usable or self._has_failed(one)):
+            if one.volume == volume and not self._judged(one).is_sound:
                 return one.taken_at
         return None
 
@@ -130,14 +131,13 @@ class DiskBackups:
 
     def _has(self, backup: Archive, disk: str) -> bool | None:
         """Return whether a backup of this replica has a disk, None if it is not read."""
-        content = self._observed.backup_contents.get(backup.volume)
-        if not isinstance(content, Known) or backup.lacks_key:
+        found = self._judged(backup)
+        if found.content is None or backup.lacks_key:
             return None
-        saved = content.value.config
-        owner = self._builder.catalogue.owner(backup.volume, backup.vmid, backup.notes)
+        saved, owner = found.content.config, found.owner
         if not isinstance(owner, Ours) and saved.hardware_id not in self._hardware_ids:
             return False
-        disks = [one for one in saved.disks.values() if one.slot not in content.value.left_out]
+        disks = [one for one in saved.disks.values() if one.slot not in found.content.left_out]
         if disk != OTHER_DISKS:
             slot, _, new = disk.partition(BEFORE)
             return disk == ALL_DISKS or any(
@@ -154,20 +154,18 @@ class DiskBackups:
 
     def _is_from_use(self, backup: Archive) -> bool:
         """Return whether a restore accepts a backup: its guest was in use at that time."""
-        owner = self._builder.catalogue.owner(backup.volume, backup.vmid, backup.notes)
+        owner = self._judged(backup).owner
         return not isinstance(owner, Ours) or owner.mark.is_in_use
 
-    def _has_failed(self, backup: Archive) -> bool:
-        tests = self._builder.source.history.restore_tests.get(self._want.replica, ())
-        results = {test.backup_works for test in tests if test.backup == backup.volume}
-        return False in results and True not in results
+    def _judged(self, backup: Archive) -> Judged[Archive]:
+        return record(self._builder, backup.vmid, backup)
 
     @cached_property
     def _hardware_ids(self) -> set[str]:
         """Return what identifies a backup without an owner mark: this guest, or a marked backup."""
         found = {config_of(self._guest).hardware_id}
         for one in self._listed({self._guest.vmid}, self.places):
-            owner = self._builder.catalogue.owner(one.volume, one.vmid, one.notes)
+            owner = self._judged(one).owner
             found |= {owner.mark.hardware_id} if isinstance(owner, Ours) else set()
         return found
 

@@ -7,8 +7,10 @@ use the VMID that a restore needs, and let the retention delete the good backups
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.data import replicas
 from qlop.guests.data.disk_data import DiskData
+from qlop.guests.data.judged_backup import Judged
 from qlop.guests.existence import last_seen, own_backups
 from qlop.guests.ownership import catalogue, ownership
+from qlop.model.archives import disabled_text
 from qlop.model.desired.state import DesiredGuest, ExistingSource
 from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import VmId
@@ -121,8 +123,7 @@ def _reported_missing(builder: PlanBuilder, want: DesiredGuest, gone: VanishedGu
     newest = found.backup if found is not None else None
     if choice.found is not None:  # It may be of a guest that the journal does not know.
         newest = choice.found.backup
-        if choice.unseen and builder.catalogue.is_searched:
-            remains += f" A newer one may exist: {catalogue.summary(choice.unseen)}."
+    remains += _unseen_text(builder, choice)
     if newest is None and choice.future is not None:
         return Held(
             reason=Hold.MISSING,
@@ -138,6 +139,14 @@ def _reported_missing(builder: PlanBuilder, want: DesiredGuest, gone: VanishedGu
         message=f"{message} {_backup_text(data, newest)}{dumps} {remains.lstrip()}".rstrip(),
         remedy=f"{restore} {'' if doubt else recreate}".rstrip(),
     )
+
+
+def _unseen_text(builder: PlanBuilder, choice: own_backups.Choice) -> str:
+    """Return where a better backup may be, with a space before it."""
+    if choice.found is not None and choice.unseen and builder.catalogue.is_searched:
+        return f" A newer one may exist: {catalogue.summary(choice.unseen)}."
+    disabled = ", ".join(builder.catalogue.disabled)
+    return disabled and f" More backups may exist: {disabled_text(disabled)}."
 
 
 def _coming_back(builder: PlanBuilder, want: DesiredGuest, vmid: VmId, who: str) -> Held | None:
@@ -165,7 +174,7 @@ def _deletion_text(builder: PlanBuilder, gone: VanishedGuest) -> str:
     return f"{deletion.by} deleted it at {utc_text(deletion.at)}."
 
 
-def _doubt_text(listed: object, found: own_backups.Judged[ObservedBackup] | None) -> str:
+def _doubt_text(listed: object, found: Judged[ObservedBackup] | None) -> str:
     if found is not None:
         return f"{found.backup.volume} may be its newest backup, but {found.doubt}."
     assert isinstance(listed, Unknown), "only a backup or a list can be in doubt"

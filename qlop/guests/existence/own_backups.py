@@ -8,17 +8,19 @@ newest one is read.
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
-from typing import Generic, Self, TypeVar
+from typing import Self
 
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.data.disk_data import DiskData
+from qlop.guests.data.judged_backup import DAMAGED, FUTURE, Backup, Judged, record
 from qlop.guests.existence import last_seen
 from qlop.guests.ownership.catalogue import NOT_READ, Ours, SomebodyElses, Unreadable, doubt_text
 from qlop.guests.ownership.marks import config_of
-from qlop.model.archives import Archive, Verification, cluster_in, no_key_text
+from qlop.model.archives import Archive, Verification, cluster_in, disabled_text
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.lineage import Lineage, Turn, in_use_at
 from qlop.model.ids import StorageId, VmId
+from qlop.model.job_coverage import storages_of_jobs
 from qlop.model.local_time import utc_text
 from qlop.model.observed.state import ObservedBackup
 from qlop.model.plan.questions import Questions
@@ -29,28 +31,6 @@ READ_AHEAD = 8
 
 NOT_IN_USE = "it was made while its guest was not in use"
 NOT_LISTED = "not listed yet"
-DAMAGED = "it failed its verification"
-FUTURE = "its date is in the future, so its age is unknown"
-
-Backup = TypeVar("Backup", Archive, ObservedBackup)
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Judged(Generic[Backup]):
-    """A backup of a VMID of the line.
-
-    ``refusal`` is why it does not count. ``doubt`` is why this is not known.
-    """
-
-    backup: Backup
-    vmid: VmId
-    refusal: str = ""
-    doubt: str = ""
-
-    @property
-    def counts(self) -> bool:
-        """Return whether the backup is known to count."""
-        return not self.refusal and not self.doubt
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -142,6 +122,12 @@ class OwnBackups:
         readings = self._builder.source.observed.backups
         if not all(isinstance(readings.get(vmid), Known) for vmid in self.vmids):
             return Unknown("; ".join(self.gaps()))
+        disabled = {*self._builder.catalogue.disabled} if not listed else set()
+        if disabled and disabled & {
+            self._declared,
+            *storages_of_jobs(self._builder.source.observed),
+        }:
+            return Unknown("; ".join(self.gaps()))
         return [one for one in listed if one.refusal != DAMAGED]
 
     def gaps(self) -> tuple[str, ...]:
@@ -153,7 +139,11 @@ class OwnBackups:
                 gaps.append(listed.reason if isinstance(listed, Unknown) else NOT_LISTED)
             else:
                 gaps += observed.backup_gaps.get(vmid, ())
-        gaps += self._builder.catalogue.absent(self._want)
+        gaps += map(disabled_text, self._builder.catalogue.disabled)
+        if self._declared not in self._builder.catalogue.disabled:
+            gaps += self._builder.catalogue.absent(self._want)
+        if isinstance(observed.disabled_storages, Unknown):
+            gaps.append(f"a storage may be disabled: {observed.disabled_storages.reason}")
         return tuple(dict.fromkeys(gaps))
 
     def _listed(self, at: datetime | None) -> list[Judged[ObservedBackup]]:
@@ -180,12 +170,10 @@ class OwnBackups:
         self, vmid: VmId, backup: ObservedBackup, at: datetime | None
     ) -> Judged[ObservedBackup]:
         """Judge a backup. A missing key is a doubt, because somebody may still have that key."""
-        if backup.verification is Verification.FAILED:
-            return Judged(backup=backup, vmid=vmid, refusal=DAMAGED)
         found = self._judge(vmid, backup, at)
-        if backup.verification is Verification.KEY_MISSING and not found.refusal:
-            return replace(found, doubt=no_key_text(backup.storage, backup.key))
-        return found
+        if found.damage == DAMAGED:
+            return replace(found, refusal=DAMAGED, doubt="")
+        return replace(found, doubt=found.damage) if found.damage and not found.refusal else found
 
     def choice(self, at: datetime | None = None) -> Choice:
         """Ask for all that a restore must know, and return its backup from ``at`` or before."""
@@ -293,6 +281,16 @@ class OwnBackups:
         if passed is not None:
             at = utc_text(passed.backup.taken_at)
             yield f"The backup from {at} does not count: {passed.refusal}."
+        if (
+            found
+            and passed
+            and passed.refusal == DAMAGED
+            and passed.backup.storage == found.backup.storage
+        ):
+            yield (
+                f"Backups on {found.backup.storage} share their data, so this one may be damaged"
+                " too. To find a good one, verify all backups of the guest again on the server."
+            )
         if found is None or not self.line:
             return
         last = self.line[-1].vmid
@@ -376,19 +374,19 @@ class OwnBackups:
                 return
 
     def _judge(self, vmid: VmId, backup: Backup, at: datetime | None = None) -> Judged[Backup]:
-        if at is None and self._builder.source.is_future(backup.taken_at):
-            return Judged(backup=backup, vmid=vmid, refusal=FUTURE)
         owner = self._builder.catalogue.owner(backup.volume, vmid, backup.notes)
-        in_use = in_use_at(self.line, backup.taken_at)
-        if not isinstance(owner, Unreadable):
-            return Judged(backup=backup, vmid=vmid, refusal=self._refusal(vmid, owner, in_use))
-        if isinstance(backup, Archive) and vmid not in self._others:
-            if vmid not in in_use:
-                return Judged(backup=backup, vmid=vmid, refusal=NOT_IN_USE)
-            is_noted = cluster_in(backup.notes) is not None and len(in_use) == 1
-            if is_noted and owner.reason == NOT_READ:
-                return Judged(backup=backup, vmid=vmid)
-        return Judged(backup=backup, vmid=vmid, doubt=owner.reason)
+        in_use, refusal, doubt = in_use_at(self.line, backup.taken_at), "", ""
+        if at is None and self._builder.source.is_future(backup.taken_at):
+            refusal = FUTURE
+        elif not isinstance(owner, Unreadable):
+            refusal = self._refusal(vmid, owner, in_use)
+        elif not isinstance(backup, Archive) or vmid in self._others:
+            doubt = owner.reason
+        elif vmid not in in_use:
+            refusal = NOT_IN_USE
+        elif cluster_in(backup.notes) is None or len(in_use) > 1 or owner.reason != NOT_READ:
+            doubt = owner.reason
+        return record(self._builder, vmid, backup, owner=owner, refusal=refusal, doubt=doubt)
 
     def _refusal(self, vmid: VmId, owner: Ours | SomebodyElses, in_use: frozenset[VmId]) -> str:
         """Return why the guest in a backup was not the one in use, empty if it was."""

@@ -10,6 +10,7 @@ from functools import partial
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.plan_facts import PlanFacts, once_per_plan
 from qlop.guests.data.backup_jobs import known_jobs
+from qlop.guests.existence.own_backups import OwnBackups
 from qlop.guests.new_vmid import job_edits, old_archives
 from qlop.guests.new_vmid.references import JOBS, References
 from qlop.guests.ownership import ownership
@@ -62,18 +63,22 @@ def foreign_jobs(facts: PlanFacts) -> Sequence[Job] | Unknown:
 def archives_of(builder: PlanBuilder, vmid: VmId) -> list[Archive]:
     """Return the usable backups of a VMID on the storages that have answered, oldest first."""
     archives = builder.source.observed.archives
-    lists = [archives.of(vmid, None, name) for name in archives.on_storage] if archives else []
-    found = (one for listed in lists if isinstance(listed, Known) for one in listed.value)
-    return sorted(
-        (one for one in found if one.is_usable), key=lambda one: (one.taken_at, one.volume)
-    )
+    return [one for one in archives.everywhere(vmid, None) if one.is_usable] if archives else []
 
 
-def is_backed_up(builder: PlanBuilder, guest: ObservedGuest) -> bool:
+def is_backed_up(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> bool:
     """Return whether a guest has a backup from after the time when it came into use."""
     line = mark_of(guest).line
     since = line[-1].since if line else None
-    return any(since is None or one.taken_at >= since for one in archives_of(builder, guest.vmid))
+    own = OwnBackups(builder, want)
+    found = [
+        one
+        for one in own.archives()
+        if one.vmid == guest.vmid and (since is None or one.backup.taken_at >= since)
+    ]
+    if found:
+        own.ask_for_proof()
+    return any(one.is_restorable for one in found)
 
 
 def _former_vmids(builder: PlanBuilder) -> Mapping[ReplicaId, Sequence[VmId]]:
@@ -212,7 +217,7 @@ def _no_backup(
     if not want.has_data or builder.source.desired.services[want.service].backup is not None:
         return
     builder.ask(Questions(archives=True))
-    if is_backed_up(builder, guest):
+    if is_backed_up(builder, want, guest):
         return
     archives = builder.source.observed.archives
     lists = archives.on_storage if archives is not None else {}
@@ -221,6 +226,9 @@ def _no_backup(
     own = [job for job in known if job.selects(guest.vmid, guest.pool)]
     earlier = [one.storage for vmid in olds for one in archives_of(builder, vmid)]
     is_recent = want.replica in builder.ownership.predecessors
+    places = {job.found.options.get(backup_job.STORAGE) for job in own}
+    if not is_recent and not places.isdisjoint(builder.catalogue.disabled):
+        return  # The status of its backups says that they are unread.
     if not earlier and not (silent and own and is_recent):
         return
     detail = "it has no backup yet"

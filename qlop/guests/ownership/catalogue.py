@@ -11,17 +11,19 @@ from datetime import datetime
 from functools import cached_property
 
 from qlop.guests.ownership.renames import Renames
-from qlop.model.archives import cluster_in, guest_name_in, kind_of
+from qlop.model.archives import OF_THE_SYSTEM, cluster_in, enabling, guest_name_in, kind_of
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.owner_mark import OwnerMark
 from qlop.model.guest.purpose import purpose_of
-from qlop.model.ids import ClusterName, ReplicaId, VmId
+from qlop.model.ids import ClusterName, ReplicaId, StorageId, VmId
+from qlop.model.job_coverage import storages_of_jobs
 from qlop.model.local_time import utc_text
 from qlop.model.observed.last_known import KnownGuest
 from qlop.model.observed.state import GuestConfig, name_in
 from qlop.model.observed.vmid_uses import StoredVolume
 from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Known, Reading, Unknown
+from qlop.model.remedy import Remedy
 
 NOT_READ = "it has not been read yet"
 REPAIR = "Repair the storage. For an encryption key, see docs/backups.md#a-missing-encryption-key."
@@ -171,6 +173,16 @@ class Catalogue:
             return ()
         return (f"storage {name} is not available on any node",)
 
+    @cached_property
+    def disabled(self) -> tuple[StorageId, ...]:
+        """Return the disabled storages that may have backups. Many sites never use ``local``."""
+        observed = self._source.observed
+        return tuple(
+            name
+            for name in sorted(observed.disabled)
+            if name != OF_THE_SYSTEM or name in storages_of_jobs(observed)
+        )
+
     def is_named(self, want: DesiredGuest) -> bool:
         """Return whether the notes of a backup of this cluster have the name of a guest.
 
@@ -195,7 +207,11 @@ class Catalogue:
         newest = next((one for one, _ in self.doubts(want) if one in self._unmarked), None)
         if newest is not None:
             return f"{REPAIR} " * bool(self.unreadable) + by_hand(want, newest)
-        return ADD_STORAGE if self.absent(want) else REPAIR
+        other = ADD_STORAGE if self.absent(want) else REPAIR
+        if not self.disabled:
+            return other
+        is_all = not (self.absent(want) or self.unreadable or self._source.observed.backup_gaps)
+        return Remedy(enabling(self.disabled), "" if is_all else f" {other}")
 
     def doubts(
         self, want: DesiredGuest, after: datetime | None = None

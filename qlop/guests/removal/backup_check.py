@@ -4,6 +4,7 @@ from collections.abc import Mapping
 from datetime import datetime, timedelta
 
 from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.data.judged_backup import record
 from qlop.guests.lost_answers import SKEW
 from qlop.guests.ownership.marks import config_of
 from qlop.model.archives import Verification, cluster_in, no_key_text
@@ -79,15 +80,18 @@ def judge(
     locked = [one for one in recent if one.verification is Verification.KEY_MISSING]
     recent = [backup for backup in recent if backup not in locked]
     builder.ask(Questions(backup_contents=frozenset(backup.volume for backup in recent)))
-    contents = {backup: observed.backup_contents.get(backup.volume) for backup in recent}
-    unread = [backup for backup, found in contents.items() if not isinstance(found, Known)]
+    judged = {backup: record(builder, guest.vmid, backup) for backup in recent}
+    unread = [backup for backup, one in judged.items() if one.content is None]
     recent = [
         backup
-        for backup, found in contents.items()
-        if isinstance(found, Known) and _is_same_guest(found.value.config, have)
+        for backup, one in judged.items()
+        if one.content is not None and _is_same_guest(one.content.config, have)
     ]
-    usable = {Verification.GOOD, Verification.NOT_OFFERED}
-    good = [backup for backup in recent if backup.verification in usable]
+    good = [
+        one
+        for one in recent
+        if judged[one].is_sound and one.verification is not Verification.PENDING
+    ]
     if good:
         return max(good, key=lambda backup: (backup.taken_at, backup.volume, backup.node))
     if recent:
@@ -102,7 +106,7 @@ def judge(
             message=f"Backup {unread[-1].volume} could not be read, so it may be of another guest.",
             remedy=_REMEDY,
         )
-    earlier = (backup.taken_at for backup in listed if backup not in contents)
+    earlier = (backup.taken_at for backup in listed if backup not in judged)
     newest = max(earlier, default=None)
     older = f"; the newest is of {utc_text(newest)}" if newest else ""
     return Held(

@@ -5,8 +5,9 @@ from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from enum import Enum
 
-from qlop.model.archives import key_text
+from qlop.model.archives import Archive, key_text
 from qlop.model.features.restore_tests import RestoreTested
+from qlop.model.guest.guest import Disk
 from qlop.model.ids import GuestName, StorageId, VmId
 from qlop.model.retention import Retention, RetentionPolicy
 from qlop.model.schedule import Schedule
@@ -80,7 +81,7 @@ class BackupState(Enum):
     """The newest backup is good, but the job for the next ones is held."""
     AT_RISK = "at-risk"
     """The newest backup is good, but something in PVE deletes backups that ``keep`` keeps, or older
-    ones have no key."""
+    ones have no key, or have failed their verification."""
     UNDECLARED = "undeclared"
     """The manifest declares no backups for the guest."""
 
@@ -106,6 +107,32 @@ class MissingKey:
             " under another name and with that key. If the key is lost for ever, delete these"
             " backups. See docs/backups.md#a-missing-encryption-key."
         )
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Holdings:
+    """What the storages have of one guest."""
+
+    newest: tuple[Archive, ...] = ()
+    """For each storage, the newest backup that a restore accepts."""
+    unproven: tuple[tuple[Archive, str], ...] = ()
+    """For each storage, a newer backup that may be another guest's, with the reason."""
+    damaged: tuple[Archive, ...] = ()
+    """The backups that have failed their verification."""
+    missing_keys: tuple[MissingKey, ...] = ()
+    slots: frozenset[str] | None = None
+    """The disks in the newest backup, None if they are unknown."""
+
+    def lacks(self, disk: Disk) -> bool:
+        """Return whether the newest backup is known to lack a volume with data."""
+        has_data = disk.storage is not None and not disk.is_cdrom
+        return has_data and self.slots is not None and disk.slot not in self.slots
+
+
+VERIFY_AGAIN = (
+    "Backups share their data, so others may be damaged too. Check the disks of the backup server,"
+    " make a new backup, and verify all backups again there. Then delete those that still fail."
+)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -138,6 +165,11 @@ class BackupStatus:
     """The keys of the backups that no storage can decrypt."""
     jobs: tuple[str, ...] | None = field(default=None, repr=False)
     """Without ``backup`` in the manifest: the jobs of PVE that save the guest, None if unknown."""
+    holdings: Holdings = field(default=Holdings(), repr=False)
+    is_lost_with_node: bool = field(default=False, repr=False)
+    """Only the node of the guest has its backups, and one of its disks."""
+    is_expected: bool = field(default=False, repr=False)
+    """The state is unknown because the storage is disabled, and no backup is overdue since."""
 
     @property
     def is_unread(self) -> bool:
@@ -201,5 +233,7 @@ class GuestBackups:
     hint: str = ""
     hidden: str = field(default="", repr=False)
     """Why PVE lists none of them. Empty if the API token may see them."""
+    disabled: tuple[StorageId, ...] = field(default=(), repr=False)
+    """Those of ``unread`` that are disabled."""
     cleanup: tuple[str, ...] = field(default=(), repr=False)
     """The commands that delete the backups of its destroyed guests which ``keep`` does not need."""

@@ -14,6 +14,9 @@ from qlop.model.schedule import Schedule
 
 # Describe which databases are dumped, when, and where the dumps are kept.
 
+TEST_GUEST_SUFFIX = "-dump-test"
+"""The name of a test guest from ``qlop prepare`` ends with this."""
+
 
 class DatabaseEngine(Enum):
     """The kind of a database server."""

@@ -6,6 +6,7 @@ from datetime import datetime, timedelta
 from enum import Enum
 
 from qlop.model.ids import NodeName, StorageId, VmId
+from qlop.model.remedy import Command
 
 RECENT = timedelta(days=8)
 """A backup is recent for this time, unless a job of its guest has a schedule that qlop can read."""
@@ -16,11 +17,15 @@ class RiskKind(Enum):
 
     NO_RECENT_BACKUP = "no-recent-backup"
     KEY_MISSING = "backup-key-missing"
+    DAMAGED = "backup-damaged"
     BACKUP_UNKNOWN = "backup-unknown"
     NO_JOB = "no-job"
     JOB_UNKNOWN = "job-unknown"
+    JOB_WITHOUT_BACKUP = "job-without-backup"
+    SCHEDULE_UNKNOWN = "schedule-unknown"
     DISK_LEFT_OUT = "disk-left-out"
     BESIDE_BACKUP = "disk-beside-backup"
+    SAME_NODE = "backup-on-same-node"
     NO_START = "no-start-with-node"
     STAYS_DOWN = "stays-down"
     FAILOVER_UNKNOWN = "failover-unknown"
@@ -37,6 +42,9 @@ class GuestAtRisk:
     node: NodeName
     is_managed: bool
     detail: str = ""
+    is_expected: bool = field(default=False, repr=False)
+    """The risk should end with the next run of a job, so nobody has to act yet. The guest or a
+    disk is new, the guest is new in its job, or the storage is disabled between two runs."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -49,6 +57,8 @@ class Risk:
     guests: tuple[GuestAtRisk, ...] = ()
     commands: tuple[str, ...] = ()
     """The remedy for all of the guests, to run as root on any node."""
+    steps: tuple[Command, ...] = field(default=(), repr=False)
+    """The same commands as values."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -66,6 +76,10 @@ class RiskReport:
     has_hidden_disks: bool = False
     """The token may not list disks, so a failover was judged by the settings of their storages."""
     risks: tuple[Risk, ...] = ()
+    unopened: tuple[StorageId, ...] = ()
+    """The storages whose backups were accepted by VMID and date: the token may not open them."""
+    is_reading: bool = field(default=False, repr=False)
+    """Backups are still being listed or opened, so more risks may appear in a moment."""
 
     def guests_with(self, kind: RiskKind) -> list[GuestAtRisk]:
         """Return the guests that have a kind of risk."""

@@ -4,7 +4,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from datetime import datetime
 
-from qlop.model.archives import Archives, PruneRequest, Verification
+from qlop.model.archives import Archives, DisabledStorage, PruneRequest, Verification
 from qlop.model.backup_job import DefaultsByPlace
 from qlop.model.cluster_object import ObservedObjects
 from qlop.model.evidence import ReadTimes
@@ -340,6 +340,23 @@ class Observed:
     """The last lists that were read, also if no plan needs ``archives``. Only the status uses them."""
     job_defaults: DefaultsByPlace = field(default_factory=dict, repr=False)
     """What backup jobs get from their storages and nodes. ``job_coverage`` applies it."""
+    opened_backups: Mapping[str, Reading[BackupContent]] | None = field(
+        default=None, compare=False, repr=False
+    )
+    """The guests in the newest of ``listed_backups``, for the status. None if none are opened."""
+    disabled_storages: Known[Mapping[StorageId, DisabledStorage]] | Unknown | None = field(
+        default=None, repr=False
+    )
+    """The storages for backups that ``storages`` lacks. None if no backups were read."""
+
+    @property
+    def disabled(self) -> Mapping[StorageId, DisabledStorage]:
+        """Return the storages for backups that are known to be disabled."""
+        return self.disabled_storages.value if isinstance(self.disabled_storages, Known) else {}
+
+    def deleted_at(self, vmid: VmId) -> datetime | None:
+        """Return when an earlier guest with this VMID was deleted, None if none is known."""
+        return self.reused_vmids.value.get(vmid) if isinstance(self.reused_vmids, Known) else None
 
     def with_offers(self) -> "Observed":
         """Return the observation with ``offers`` in place of the answers for a plan."""

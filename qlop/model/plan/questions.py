@@ -26,7 +26,7 @@ class Questions:
     deleted: frozenset[VmId] = frozenset()
     """Vanished guests, and VMs in their first boot: read their tasks from the lists of the nodes."""
     reused_vmids: bool = False
-    """Which guests have the VMID of a deleted one. Only the status of backups needs it."""
+    """For the status of backups: read which VMIDs were reused, and open the newest backups."""
     vmid_uses: bool = False
     """Read which VMIDs are in use on storages and in backup jobs, to create a guest."""
     vmids: frozenset[VmId] = frozenset()

@@ -32,12 +32,14 @@ from qlop.observer.plan_questions.job_defaults import JobDefaultsReader
 from qlop.observer.plan_questions.mappings import MappingReader
 from qlop.observer.plan_questions.migrations import MigrationReader
 from qlop.observer.plan_questions.node_offers import OfferReader
+from qlop.observer.plan_questions.opened_backups import BackupOpener
 from qlop.observer.plan_questions.sparse_pools import SparseReader
 from qlop.observer.plan_questions.token_rights import TokenRightsReader
 from qlop.observer.plan_questions.vmid_uses import VmidUseReader
 from qlop.ports import Clock, GuestLogins, PveApi
 from qlop.pve.parsers.payload import Row
 from qlop.pve.reads.assemble import Overview
+from qlop.pve.reads.disabled_storages import DisabledStorageReader
 from qlop.pve.reads.guest_files import GuestFileReader
 from qlop.pve.reads.limits import WantedReads
 from qlop.pve.reads.node_offers import SiteReader
@@ -72,6 +74,8 @@ class AnswerReader:
         self._objects = ObjectReader(api)
         self._job_defaults = JobDefaultsReader(api)
         self._archives = ArchiveReader(api)
+        self._disabled = DisabledStorageReader(api)
+        self._opener = BackupOpener(api)
         self._hidden = HiddenBackupReader(api)
         self._reused = ReusedVmidReader(api)
         self._backup_contents = BackupContentReader(api)
@@ -99,6 +103,7 @@ class AnswerReader:
         """Cancel all reads."""
         await self.firewalls.close()
         await self._archives.close()
+        await self._opener.close()
 
     def forget_archives(self) -> None:
         """Read the backups again in the next observation, because they may have changed."""
@@ -146,6 +151,9 @@ class AnswerReader:
         await self._objects.read_due(now, asked.objects - SURVIVE_KINDS)
         if jobs := self._objects.found.get(SubjectKind.BACKUP_JOB):
             await self._job_defaults.read_due(now, jobs, wanted_reads.backup_storages, overview)
+        reads_backups = asked.archives or wanted_reads.lists_backups or bool(asked.missing)
+        if await self._disabled.read_due(now, overview, wanted=reads_backups):
+            self._archives.forget()
         await self._archives.read_due(
             now,
             wanted=asked.archives,
@@ -208,8 +216,13 @@ class AnswerReader:
         await self._ceph.read_due(observed, wanted=wanted.questions.ha_services)
         await self._hidden.read_due(observed, overview, wanted=wanted.hidden_backups)
         await self._reused.read_due(observed, wanted=wanted.questions.reused_vmids)
+        is_shown = wanted.questions.reused_vmids or wanted.lists_backups
+        await self._opener.read_due(observed, wanted=is_shown, waits=not wanted.lists_backups)
         observed = replace(
-            observed, hidden_backups=self._hidden.found, reused_vmids=self._reused.found
+            observed,
+            opened_backups=self._opener.found,
+            hidden_backups=self._hidden.found,
+            reused_vmids=self._reused.found,
         )
         read_at = {**observed.read_at, **self._offers.read_at, **self._ceph.read_at}
         observed = replace(
@@ -245,6 +258,7 @@ class AnswerReader:
             ha_services=self._ha_services.found,
             archives=self._archives.found,
             listed_backups=self._archives.listed,
+            disabled_storages=self._disabled.found,
             guest_runs=self._guest_runs.found,
             boots=self._boots.found,
             images=self._images.found,

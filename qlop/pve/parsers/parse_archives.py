@@ -104,6 +104,19 @@ def parse_keys(payload: Json) -> Mapping[StorageId, str]:
     }
 
 
+@reading_of("storages")
+def parse_disabled(payload: Json) -> Mapping[StorageId, frozenset[NodeName]]:
+    """Return the nodes of each disabled storage for backups, from ``GET /storage``."""
+    rows, _ = objects_of(payload)
+    return {
+        StorageId(name_in(row, "storage")): frozenset(
+            NodeName(one) for one in text(row, "nodes").split(",") if one
+        )
+        for row in rows
+        if flag(row, "disable") and "backup" in text(row, "content").split(",")
+    }
+
+
 @reading_of("time of a node")
 def parse_zone(payload: Json) -> str:
     """Return the time zone of a node, from ``GET /nodes/{node}/time``."""

@@ -11,7 +11,7 @@ from tests.e2e import served
 
 @pytest.mark.real
 @pytest.mark.slow  # runs all checks twice
-def test_only_an_encrypting_storage_gets_the_reminder(tmp_path: Path) -> None:
+def test_only_an_encrypting_or_disabled_storage_is_named(tmp_path: Path) -> None:
     spec = served.spec()
     with served.serve_site(
         tmp_path, replace(spec, storages=(*spec.storages, cluster_spec.PBS))
@@ -19,8 +19,13 @@ def test_only_an_encrypting_storage_gets_the_reminder(tmp_path: Path) -> None:
         site.declare()
         plain = site.qlop("doctor")
         site.do("pbs pbs key new")
+        site.cluster.world.storages["pbs"].disabled = True
         encrypting = site.qlop("doctor")
 
     assert "encrypts" not in plain.stdout
+    assert ["Storage pbs is disabled" in one.stdout for one in (plain, encrypting)] == [
+        False,
+        True,
+    ]
     assert "Keep /etc/pve/priv/storage/pbs.enc outside the cluster" in encrypting.stdout
     assert encrypting.returncode == plain.returncode

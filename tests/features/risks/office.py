@@ -1,16 +1,21 @@
 """A cluster that people have built by hand, and qlop with the token of ``setup --read-only``."""
 
+import asyncio
 import json
 import re
 from collections.abc import Sequence
 from dataclasses import replace
 from pathlib import Path
 
+import pytest
+
 from pvesim import cluster_spec
 from pvesim.accidents import commands
 from pvesim.cluster import Cluster
 from pvesim.cluster_spec import AclSpec, ClusterSpec, GuestSpec, StorageSpec
+from qlop.controller.features import CycleFeatures
 from qlop.model import privileges
+from qlop.model.status import Status
 from qlop.render.pveum import CALLER
 from tests.laws.blindness.blind_api import Fault
 from tests.laws.blindness.virtual_machine import Ended, Machine
@@ -97,3 +102,36 @@ class Office:
         ]
         assert found, shown
         self.root_runs(*found)
+
+    def adopt(self, backup: str = "") -> None:
+        """Let qlop manage all guests, with this ``backup`` in the manifest of erp."""
+        assert self.run("import", "--all", "--out", str(self.root / "desired")).code == 0
+        assert self.run("adopt", "--all").code == 0
+        if backup:
+            file = next(self.root.rglob("erp.yaml"))
+            file.write_text(
+                file.read_text().replace("\nspec:\n", f"\nspec:\n  backup: {backup}\n")
+            )
+        self.wait(60)
+
+    def watch(self, *steps: str | float) -> list[Status]:
+        """Return a daemon's first status, and one after each command of root or jump in time."""
+        seen, with_reads = [], CycleFeatures.with_reads
+
+        def as_daemon(features, *others):
+            if features.risks is None:
+                features.lists_backups = True
+                features.report_risks()
+            return with_reads(features, *others)
+
+        async def course(cycles):
+            for step in (0, *steps):
+                self.root_runs(step) if isinstance(step, str) else self.wait(step)
+                await asyncio.sleep(700)
+                seen.append(cycles[-1].status)
+
+        with pytest.MonkeyPatch.context() as patch:
+            patch.setattr(CycleFeatures, "with_reads", as_daemon)
+            patch.setattr("tests.laws.blindness.virtual_machine.SERVED_MAX_S", 30 * DAY_S)
+            self.machine.serve(course)
+        return seen

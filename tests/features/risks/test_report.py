@@ -149,7 +149,7 @@ def test_storage_that_is_disabled_gives_unknown(tmp_path):
     office.root_runs("pvesm set nas --disable 1")
 
     assert office.names("backup-unknown") == ["erp"]
-    assert "storage nas does not answer" in office.text()
+    assert "storage nas is disabled" in office.text()
 
 
 def test_token_that_sees_no_storage_gives_unknown(tmp_path):
@@ -189,6 +189,7 @@ def test_disk_on_the_storage_of_its_backups_is_named_until_another_job_has_it(tm
     assert "Disks and backups are both on storage nas: erp" in office.text()
 
     office.follow("/cluster/backup --storage pbs")
+    office.wait(DAY_S)
 
     assert office.names("disk-beside-backup") == []
 
@@ -326,7 +327,8 @@ def test_keys_that_the_report_names_end_the_risks_of_a_managed_guest(tmp_path):
     (key,) = {*re.findall(r"`qlop approve (\w+)`", office.run("apply").output)}
     assert office.run("approve", key).code == 0
     applied = office.run("apply")
-    office.wait(120)
+    assert "Disks in no backup yet: erp (100, scsi1)" in office.text("--all")
+    office.follow("/vzdump")
 
     assert office.report()["risks"] == [], applied.output
 

@@ -7,7 +7,7 @@ from datetime import timedelta
 
 import pytest
 
-from qlop.features.backups.run.backup_status import backups
+from qlop.features.backups.plan.backup_status import backups
 from qlop.features.backups.show.backups import backup_lines
 from qlop.model.evidence import AGE_MAX, NEEDS, Fact, Word
 from qlop.model.features.backups import BackupState

@@ -63,7 +63,7 @@ def plan_protection(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGue
     changes: list[tuple[Archive, str]] = []
     for vmid in former:
         is_at_risk = _may_be_saved(builder, vmid)
-        may_end = not is_at_risk and left_behind.is_backed_up(builder, guest)
+        may_end = not is_at_risk and left_behind.is_backed_up(builder, want, guest)
         for backup in left_behind.archives_of(builder, vmid):
             if is_at_risk and backup.volume in restored and not backup.is_protected:
                 changes.append((backup, _AT_RISK.format(vmid)))

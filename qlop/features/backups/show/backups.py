@@ -4,6 +4,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
 from datetime import datetime
 
+from qlop.model.archives import enabling
 from qlop.model.event import Event, EventKind
 from qlop.model.features.backups import (
     SHARED_STORAGE,
@@ -116,6 +117,11 @@ def list_lines(found: GuestBackups, *, now: datetime) -> list[Line]:
     unread = [
         line(Span(f"  Storage {name} does not answer. It may have more.", Tone.BAD))
         for name in found.unread
+        if name not in found.disabled
+    ]
+    unread += [
+        line(Span(f"  Storage {name} is disabled. It may have more. {enabling([name])}", Tone.BAD))
+        for name in found.disabled
     ]
     doubts = (found.hidden,) if found.hidden else found.unreadable
     unread += [line(Span(f"  It may have more: {why}.", Tone.BAD)) for why in doubts]
@@ -163,7 +169,8 @@ def backup_row(found: BackupStatus, now: datetime) -> tuple[Span, ...]:
     missing = "the guest is missing" if found.is_guest_missing else ""
     root = f"only root can restore it: {', '.join(found.needs_root)}" if found.needs_root else ""
     former = only_of(found.predecessor) if found.predecessor and not found.message else ""
-    remarks = "; ".join(filter(None, (missing, former, found.message, left_out, root)))
+    local = "its disks and backups are all on one node" if found.is_lost_with_node else ""
+    remarks = "; ".join(filter(None, (missing, former, found.message, local, left_out, root)))
     return (
         Span(found.guest),
         Span(_state_text(found), _TONES[found.state]),
@@ -190,7 +197,7 @@ def backup_events(before: Status | None, after: Status) -> Iterator[Event]:
     old = {found.guest: found.state for found in before.backups} if before is not None else {}
     for found in after.backups:
         was = old.get(found.guest, BackupState.GOOD)
-        if found.state is was and key_of(found) not in late:
+        if (found.state is was and key_of(found) not in late) or found.is_expected:
             continue
         if found.state not in HARMLESS:
             text = f"{found.state.value}: {found.message}"

@@ -1,25 +1,27 @@
 """Make the report of risks, and keep it until the cluster changes."""
 
 from collections import Counter
+from collections.abc import Mapping
 from dataclasses import replace
 from datetime import datetime, timedelta
 
 from qlop.features.drain.plan.node_failures import node_failures
-from qlop.features.risks.run import downtime
-from qlop.features.risks.run.data_loss import DataCheck
-from qlop.features.risks.run.findings import Findings
+from qlop.features.risks.plan import downtime
+from qlop.features.risks.plan.data_loss import DataCheck
+from qlop.features.risks.plan.findings import Findings
+from qlop.features.risks.plan.memory import Memory
 from qlop.guests.changes.power import is_ha_managed
 from qlop.model.desired.site_policy import Policy
-from qlop.model.desired.state import Desired, DesiredCluster
+from qlop.model.desired.state import Desired, DesiredCluster, ExistingSource
 from qlop.model.evidence import Fact, Facts
-from qlop.model.features.backups import BackupState
+from qlop.model.features.dumps import TEST_GUEST_SUFFIX
 from qlop.model.features.risks import RiskKind, RiskReport
 from qlop.model.finding import Origin
 from qlop.model.guest.guest import Power
 from qlop.model.guest.node_device import owner_of
 from qlop.model.guest.purpose import purpose_of
 from qlop.model.history.records import History
-from qlop.model.ids import ClusterName, Revision
+from qlop.model.ids import ClusterName, GuestName, Revision, VmId
 from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.plan.plan import PlanInput
 from qlop.model.plan.questions import Questions
@@ -38,6 +40,7 @@ class RiskCheck:
         """After the first report, PVE HA is read only if it has guests."""
         self.awaits_backups = False
         """Whether the storages are still listing their backups."""
+        self._memory = Memory()
         self._last: tuple[tuple[object, ...], datetime, RiskReport] | None = None
 
     def with_reads(self, wanted: WantedReads) -> WantedReads:
@@ -66,6 +69,8 @@ class RiskCheck:
                 observed.listed_backups,
                 observed.hidden_backups,
                 observed.reused_vmids,
+                observed.opened_backups,
+                observed.disabled_storages,
             ),
             *(observed.objects, observed.ha_services, observed.replication),
             *(status.backups, status.node_failures),
@@ -75,7 +80,7 @@ class RiskCheck:
             if before == made_from and timedelta() <= source.now - at < JUDGED_EVERY:
                 return report
         self._has_ha = any(map(is_ha_managed, observed.guests.values()))
-        report = _report(source, status if source.desired.revision else None)
+        report = _report(source, status if source.desired.revision else None, self._memory)
         self._last = made_from, source.now, report
         return report
 
@@ -97,25 +102,28 @@ def without_manifests(observed: Observed, now: datetime, ahead: timedelta) -> Pl
     )
 
 
-def _report(source: PlanInput, status: Status | None) -> RiskReport:
+def _report(source: PlanInput, status: Status | None, memory: Memory) -> RiskReport:
     observed, visible = source.observed, _without_hidden_disks(source)
     failures = status.node_failures if status and visible is source else node_failures(visible)
     facts = (
         status.facts if status else Facts(read_at={**observed.read_at, Fact.CLUSTER: source.now})
     )
-    guests = [one for _, one in sorted(observed.guests.items()) if _is_lasting(one)]
-    running = [one for one in guests if one.power in {Power.RUNNING, Power.PAUSED}]
     others = {one.vmid for one in status.unmanaged} if status else set()
     subjects = [one for one in status.subjects if not one.orphan] if status else []
     managed = {one.vmid: one.name for one in subjects if one.vmid and one.vmid not in others}
-    states = {one.guest: one.state for one in status.backups} if status else {}
-    declared = {
-        vmid: states[name]
-        for vmid, name in managed.items()
-        if states.get(name, BackupState.UNDECLARED) is not BackupState.UNDECLARED
-    }
+    helpers = _helpers(source.desired, managed)
+    guests = [
+        one
+        for vmid, one in sorted(observed.guests.items())
+        if _is_lasting(one) and vmid not in helpers
+    ]
+    running = [one for one in guests if one.power in {Power.RUNNING, Power.PAUSED}]
+    states = (
+        {one.guest: one for one in status.backups if not one.is_guest_missing} if status else {}
+    )
+    judged = {vmid: states[name] for vmid, name in managed.items() if name in states}
     found = Findings(managed)
-    data = DataCheck(found, source, facts, declared)
+    data = DataCheck(found, source, facts, judged, memory)
     backed_up = sum(map(data.add, running))
     for guest in guests:
         if not observed.is_online(guest.node):
@@ -126,6 +134,7 @@ def _report(source: PlanInput, status: Status | None) -> RiskReport:
             found.add(guest, RiskKind.UNREAD, message, "Run `qlop doctor`.")
         elif guest.power is Power.STOPPED:
             data.add_stopped(guest)
+    data.finish()
     downtime.add_starts(found, running)
     downtime.add_failures(found, running, source, failures, facts)
     return RiskReport(
@@ -134,7 +143,22 @@ def _report(source: PlanInput, status: Status | None) -> RiskReport:
         from_task_logs=observed.hidden_backups.from_task_logs if observed.hidden_backups else (),
         has_hidden_disks=visible is not source,
         risks=found.grouped(),
+        unopened=tuple(sorted(data.storages.unopened)),
+        is_reading=data.storages.is_reading,
     )
+
+
+def _helpers(desired: Desired, managed: Mapping[VmId, GuestName]) -> set[VmId]:
+    """Return the guests that ``qlop prepare`` adds for tests. They have no data and no users."""
+    network = desired.cluster.test_network
+    names = {one.test_on for one in desired.dumps if one.test_on.endswith(TEST_GUEST_SUFFIX)}
+    return {
+        vmid
+        for vmid, name in managed.items()
+        if name in names or (network is not None and vmid == network.runner)
+        if (want := desired.guests.get(name)) and not isinstance(want.source, ExistingSource)
+        if desired.services[want.service].backup is None
+    }
 
 
 def _without_hidden_disks(source: PlanInput) -> PlanInput:

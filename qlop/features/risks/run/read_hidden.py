@@ -7,7 +7,7 @@ guest, which is slow and often forbidden. There, the logs of the backup tasks ar
 """
 
 import asyncio
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from datetime import datetime
 from functools import partial
 
@@ -15,6 +15,7 @@ from qlop.model.evidence import Fact
 from qlop.model.features.risks import RECENT, HiddenBackups
 from qlop.model.guest.guest import Power
 from qlop.model.ids import StorageId, Upid, VmId
+from qlop.model.job_coverage import jobs_in
 from qlop.model.observed.account import TokenRights
 from qlop.model.observed.node import ObservedStorage
 from qlop.model.observed.state import Observed, ObservedTask
@@ -92,7 +93,7 @@ class HiddenBackupReader:
         """Add the backups in the logs, the newest first. Return why some may be missing."""
         tasks, doubt = await self._tasks(observed, rights)
         self._logs = {one.upid: self._logs[one.upid] for one in tasks if one.upid in self._logs}
-        missing = {vmid for vmid, one in observed.guests.items() if one.power is Power.RUNNING}
+        missing = {*_expected(observed, newest.keys())}
         for first in range(0, len(tasks), LOGS_AT_ONCE):
             logs = await asyncio.gather(*map(self._log, tasks[first : first + LOGS_AT_ONCE]))
             for log in logs:
@@ -102,7 +103,9 @@ class HiddenBackupReader:
                 for name, times in newest.items():
                     if log.value.storage in {name, ""}:
                         _add(times, log.value.times)
-                        missing -= times.keys()
+                        missing -= {
+                            (one, vmid) for vmid in log.value.times for one in (name, None)
+                        }
             if not missing:
                 break
         return doubt
@@ -138,6 +141,22 @@ class HiddenBackupReader:
         if isinstance(found, Known) and task.exit_status:
             self._logs[task.upid] = found.value
         return found
+
+
+def _expected(
+    observed: Observed, servers: Collection[StorageId]
+) -> Iterator[tuple[StorageId | None, VmId]]:
+    """Yield where each running guest should have a backup. None is any of the servers."""
+    jobs = jobs_in(observed)
+    for vmid, guest in observed.guests.items():
+        if guest.power is Power.RUNNING:
+            own = (
+                jobs.value.covering(vmid, guest.node, guest.pool)
+                if isinstance(jobs, Known)
+                else ()
+            )
+            yield None, vmid
+            yield from ((one.storage, vmid) for one in own if one.storage in servers)
 
 
 def _add(newest: dict[VmId, datetime], more: Mapping[VmId, datetime]) -> None:

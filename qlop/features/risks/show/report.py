@@ -12,13 +12,14 @@ TITLE = "Are we safe?"
 NAMES_SHOWN = 4
 ROWS_SHOWN = 3
 """Of nodes, of the risks of one kind, and of the commands of one risk."""
-COMMAND_LENGTH_MAX = 200
+COMMAND_LENGTH_MAX = 260
 
 _ALL = "`qlop status --all`"
 _OF_FAILURES = frozenset({RiskKind.STAYS_DOWN, RiskKind.FAILOVER_UNKNOWN})
 _TONES = {
     RiskKind.NO_RECENT_BACKUP: Tone.BAD,
     RiskKind.KEY_MISSING: Tone.BAD,
+    RiskKind.DAMAGED: Tone.BAD,
     RiskKind.STAYS_DOWN: Tone.PLAIN,
     RiskKind.STOPPED_WITHOUT_BACKUP: Tone.PLAIN,
 }
@@ -42,8 +43,11 @@ def report_lines(report: RiskReport, *, is_whole: bool) -> list[Line]:
 def _backup_lines(report: RiskReport) -> Iterator[Line]:
     running = sum(report.running.values())
     text = f"  Recent backups: {report.backed_up} of {counted(running, 'running guest')}."
-    tone = Tone.GOOD if report.backed_up == running else Tone.STRONG
+    tone = Tone.GOOD if report.backed_up == running and not report.unopened else Tone.STRONG
     yield line(Span(text, tone) if running else "  No guest is running.")
+    if report.unopened:
+        text = "    Not checked: whose they are, and whether they are intact. The token may not open them."
+        yield line(Span(text, Tone.DIM))
     if running and report.from_task_logs:
         text = (
             f"    The token may not list the backups on {names_text(report.from_task_logs)}."

@@ -14,12 +14,17 @@ from qlop.text.wrap import WIDTH
 
 _OTHER_RISKS = {
     RiskKind.KEY_MISSING: "with backups that lack their key",
+    RiskKind.DAMAGED: "with damaged backups",
+    RiskKind.SAME_NODE: "with disks and backups on one node",
+    RiskKind.JOB_WITHOUT_BACKUP: "in a job that leaves no backups",
+    RiskKind.SCHEDULE_UNKNOWN: "with an unclear backup schedule",
     RiskKind.NO_JOB: "in no backup job",
     RiskKind.JOB_UNKNOWN: "with unread backup jobs",
     RiskKind.DISK_LEFT_OUT: "with disks in no backup",
     RiskKind.BESIDE_BACKUP: "on the storage of the backups",
     RiskKind.NO_START: "not started at boot",
 }
+_FLAWS = {RiskKind.KEY_MISSING, RiskKind.DAMAGED, RiskKind.SAME_NODE, RiskKind.SCHEDULE_UNKNOWN}
 _NAMES_MAX = 12
 
 
@@ -54,7 +59,8 @@ def _backups(report: RiskReport) -> Safety:
     running = sum(report.running.values())
     without = report.guests_with(RiskKind.NO_RECENT_BACKUP)
     unread = report.guests_with(RiskKind.BACKUP_UNKNOWN)
-    logs = ", says the task log" if report.from_task_logs else ""
+    logs = ", by their dates only" if report.unopened else ""
+    logs = ", says the task log" if report.from_task_logs else logs
     text = f"Backups: {report.backed_up} of {running}{logs}."
     if unchecked := len(report.guests_with(RiskKind.UNREAD)):
         text += f" Not checked: {unchecked}."
@@ -66,8 +72,9 @@ def _backups(report: RiskReport) -> Safety:
     elif not (running or unchecked):
         text, tone = "Backups: no guest is running.", Tone.PLAIN
     else:
-        has_no_key = report.guests_with(RiskKind.KEY_MISSING)
-        tone = Tone.WARN if has_no_key or unchecked or report.backed_up < running else Tone.GOOD
+        has_flaw = any(one.kind in _FLAWS for one in report.risks)
+        best = Tone.PLAIN if report.unopened else Tone.GOOD
+        tone = Tone.WARN if has_flaw or unchecked or report.backed_up < running else best
     return Safety(topic="backups", text=text, tone=tone)
 
 

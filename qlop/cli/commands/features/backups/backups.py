@@ -46,7 +46,7 @@ def _list(name: str, config: Path | None, overrides: list[str] | None, *, as_jso
     from qlop.cli.recovery import chosen_backup
     from qlop.controller.cycle import CycleResult
     from qlop.controller.prediction.preview import problem_of
-    from qlop.features.backups.run import backup_list
+    from qlop.features.backups.plan import backup_list
     from qlop.features.backups.show.backups import list_lines
     from qlop.model.desired.state import DesiredGuest
     from qlop.model.plan.plan import Plan, PlanInput

@@ -1,13 +1,15 @@
 """Collect the risks of single guests, and group them by their remedy."""
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from typing import Self
 
 from qlop.model.features.risks import GuestAtRisk, Risk, RiskKind
 from qlop.model.ids import GuestName, VmId
 from qlop.model.observed.state import ObservedGuest
+from qlop.model.remedy import Command
 
-Commands = Callable[[Sequence[ObservedGuest]], list[str]]
+Commands = Callable[[Sequence[ObservedGuest]], list[Command]]
 """Returns the commands that end a risk of these guests."""
 
 
@@ -16,7 +18,7 @@ class Findings:
     """The risks that were found so far. ``managed`` has the names of the managed guests."""
 
     managed: Mapping[VmId, GuestName]
-    _guests: dict[Risk, list[tuple[ObservedGuest, str]]] = field(default_factory=dict)
+    _guests: dict[Risk, list[tuple[ObservedGuest, str, bool]]] = field(default_factory=dict)
     _commands: dict[Risk, Commands] = field(default_factory=dict)
 
     def add(
@@ -28,12 +30,24 @@ class Findings:
         *,
         commands: Commands | None = None,
         detail: str = "",
+        is_expected: bool = False,
     ) -> None:
         """Add a risk of a guest. Risks with the same remedy must have the same ``commands``."""
         risk = Risk(kind=kind, message=message, remedy=remedy)
-        self._guests.setdefault(risk, []).append((guest, detail))
+        self._guests.setdefault(risk, []).append((guest, detail, is_expected))
         if commands is not None:
             self._commands[risk] = commands
+
+    def keep(self, before: Self, unjudged: Mapping[VmId, Collection[RiskKind]]) -> None:
+        """Add the earlier risks of the kinds that could not be judged now. They have not ended."""
+        now = {(risk.kind, row[0].vmid) for risk, rows in self._guests.items() for row in rows}
+        for risk, rows in before._guests.items():
+            for row in rows:
+                vmid = row[0].vmid
+                if risk.kind in unjudged.get(vmid, ()) and (risk.kind, vmid) not in now:
+                    self._guests.setdefault(risk, []).append(row)
+                    if risk in before._commands:
+                        self._commands[risk] = before._commands[risk]
 
     def grouped(self) -> tuple[Risk, ...]:
         """Return the risks by kind. Within a kind, the one with the most guests comes first."""
@@ -52,8 +66,11 @@ class Findings:
                 node=guest.node,
                 is_managed=guest.vmid in self.managed,
                 detail=detail,
+                is_expected=is_expected,
             )
-            for guest, detail in rows
+            for guest, detail, is_expected in rows
         )
-        made = commands([guest for guest, _ in rows]) if commands is not None else ()
-        return replace(risk, guests=tuple(guests), commands=tuple(made))
+        made = commands([guest for guest, _, _ in rows]) if commands is not None else ()
+        return replace(
+            risk, guests=tuple(guests), commands=tuple(one.text for one in made), steps=tuple(made)
+        )

@@ -2,11 +2,12 @@
 
 from qlop.guests.adoption import lost_mark
 from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.data.judged_backup import FUTURE, Judged, by_hardware
 from qlop.guests.existence import deleted_guests
-from qlop.guests.existence.own_backups import FUTURE, Judged, OwnBackups
+from qlop.guests.existence.own_backups import OwnBackups
 from qlop.guests.new_vmid import old_archives
 from qlop.guests.ownership.catalogue import summary
-from qlop.model.archives import Archive, Verification, no_key_text
+from qlop.model.archives import Archive
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.features.backups import GuestBackups, ListedBackup
 from qlop.model.ids import StorageId
@@ -25,18 +26,7 @@ def judged(builder: PlanBuilder, plan: Plan, want: DesiredGuest) -> list[Judged[
     guest = observed.guests.get(verdict.vmid) if verdict and verdict.vmid is not None else None
     if guest is None:
         return None
-    archives = observed.archives
-    lists = (
-        [archives.of(guest.vmid, guest.kind, one) for one in archives.on_storage]
-        if archives
-        else []
-    )
-    return own.preferred(
-        Judged(backup=backup, vmid=guest.vmid)
-        for found in lists
-        if isinstance(found, Known)
-        for backup in found.value
-    )
+    return own.preferred(by_hardware(builder.source, guest, builder.cluster_names))
 
 
 def _with_other_guests(source: PlanInput, plan: Plan, want: DesiredGuest) -> list[Judged[Archive]]:
@@ -104,18 +94,21 @@ def backups_of(source: PlanInput, plan: Plan, want: DesiredGuest) -> GuestBackup
             volume=one.backup.volume,
             size_bytes=one.backup.size_bytes,
             is_protected=one.backup.is_protected,
-            counts=one.counts and one.backup.is_usable,
-            reason=one.refusal or _damage(one.backup) or one.doubt,
+            counts=one.is_restorable,
+            reason=one.refusal or one.damage or one.doubt,
             is_in_doubt=not one.refusal and one.backup.is_usable and bool(one.doubt),
-            is_default=one is best and one.counts and one.backup.is_usable,
+            is_default=one is best and one.is_restorable,
             restore_test=results.get(one.backup.volume),
         )
         for one in found
     )
+    builder = PlanBuilder(source)
+    disabled = builder.catalogue.disabled
     return GuestBackups(
         guest=want.name,
         backups=tuple(sorted(listed, key=lambda one: (one.taken_at, one.volume), reverse=True)),
-        unread=unread_storages(PlanBuilder(source), want),
+        unread=tuple(sorted({*unread_storages(builder, want), *disabled})),
+        disabled=disabled,
         unreadable=tuple(_unreadable(source, want, found)),
         hidden=hidden_by_pve(source, plan, want),
         hint=_hint(PlanBuilder(source), want, has_backups=bool(found)),
@@ -129,11 +122,3 @@ def _hint(builder: PlanBuilder, want: DesiredGuest, *, has_backups: bool) -> str
     if lost := lost_mark.hold(builder, want):
         return f"{lost.message} {lost.remedy}"
     return "" if has_backups else deleted_guests.rename_hint(builder, want)
-
-
-def _damage(backup: Archive) -> str:
-    if backup.verification is Verification.FAILED:
-        return "it failed its verification"
-    if backup.lacks_key:
-        return no_key_text(backup.storage, backup.key)
-    return "" if backup.is_usable else "it is empty"

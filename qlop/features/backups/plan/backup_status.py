@@ -6,37 +6,37 @@ from datetime import datetime, timedelta
 from itertools import takewhile
 from statistics import median_low
 
-from qlop.features.backups.plan import backup_jobs, foreign_jobs
+from qlop.features.backups.plan import backup_jobs, backup_list, foreign_jobs, holdings
 from qlop.features.backups.plan.foreign_jobs import Judgement
-from qlop.features.backups.run import backup_list
 from qlop.guests.adoption import lost_mark
 from qlop.guests.builder import schedule_times
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.creation import root_restore
-from qlop.guests.existence.own_backups import Judged
+from qlop.guests.data.judged_backup import Judged
 from qlop.guests.lost_answers import SKEW
 from qlop.guests.removal.backup_check import is_in_backups
-from qlop.model.archives import Archive, locked_out, no_key_text
+from qlop.model.archives import Archive, disabled_text, locked_out, no_key_text
 from qlop.model.backup_job import job_of
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.features.backups import (
+    VERIFY_AGAIN,
     BackupPolicy,
     BackupState,
     BackupStatus,
+    Holdings,
     MissingKey,
     missing_keys_text,
     only_of,
 )
-from qlop.model.features.restore_tests import TestResult
 from qlop.model.guest.guest import Power
-from qlop.model.ids import VmId
+from qlop.model.ids import StorageId, VmId
 from qlop.model.job_coverage import Jobs, jobs_in
 from qlop.model.local_time import local_text
 from qlop.model.observed.state import BackupContent, ObservedGuest
 from qlop.model.plan.plan import Plan, PlanInput
-from qlop.model.reading import Known, Unknown
+from qlop.model.reading import Known
 from qlop.model.text import after_colon
-from qlop.model.units import rounded_size
+from qlop.model.units import counted, rounded_size
 from qlop.model.verdict import STOPS_ROUTINE_CARE, Converged, Hold, held_in
 from qlop.text.duration import age_text
 
@@ -50,6 +50,7 @@ SMALL_SHARE = 0.5
 """A backup is unusually small below this share of the median. A database that was emptied, or a
 disk that is no longer included, gives such backups."""
 
+_NOTHING = Holdings()
 _MOMENT = timedelta(microseconds=1)
 _PASSING = frozenset({Hold.IN_FLIGHT, Hold.TASK_RUNNING})
 _STOPPING = (STOPS_ROUTINE_CARE - _PASSING) | {Hold.SUSPENDED, Hold.FROZEN, Hold.NO_QUORUM}
@@ -62,9 +63,7 @@ def backups(
 
     ``is_listing``: they are read for the status, also if the plan does not need them.
     """
-    observed = source.observed
-    if observed.archives is None and observed.listed_backups is not None:
-        source = replace(source, observed=replace(observed, archives=observed.listed_backups))
+    source = holdings.for_status(source)
     is_declared = any(service.backup for service in source.desired.services.values())
     if source.observed.archives is None and not (is_declared or is_listing):
         return ()
@@ -115,7 +114,13 @@ def _status(
     is_missing = want.replica in source.history.vanished
     vmid = verdict.vmid if verdict is not None and not is_missing else None
     guest = source.observed.guests.get(vmid) if vmid is not None else None
-    policy, found = service.backup, _find(builder, want, judged)
+    possible, disabled = (
+        holdings.possible(source.observed, judged),
+        _disabled(builder, want, guest, jobs),
+    )
+    policy, found = service.backup, _find(builder, want, possible, vmid, disabled)
+    own = [one for one in possible if one.vmid == vmid]
+    kept = holdings.summed_up(source.observed, own) if own else _NOTHING
     is_own = guest is not None and backup_jobs.is_made_by_qlop_itself(
         builder, service, guest.vmid, plan
     )
@@ -134,7 +139,9 @@ def _status(
         state, message = _judge(policy, found, usual, source.cluster_now, cause)
     newest = found.usable[-1] if found.usable else None
     if state is BackupState.GOOD and newest is not None:
-        state, message = _objection(builder, plan, want, newest) or (state, message)
+        chosen = next(one for one in possible if one.backup is newest)
+        state, message = _objection(builder, plan, want, chosen) or (state, message)
+    state, message = _with_damage(state, message, kept.damaged)
     state, message = _with_keys(state, message, keys)
     if others is not None:
         state, message = _with_other_jobs(state, message, others)
@@ -148,7 +155,14 @@ def _status(
         storage=newest.storage if newest is not None else None,
         size_bytes=newest.size_bytes if newest is not None else 0,
         usual_bytes=usual,
-        left_out=tuple(_left_out(guest)) if guest is not None else (),
+        holdings=kept,
+        is_lost_with_node=guest is not None
+        and holdings.are_lost_with_node(
+            source.observed, guest, [(one.storage, one.node) for one in kept.newest]
+        )
+        and not found.doubt,
+        is_expected=state is BackupState.UNKNOWN and _is_off_between_runs(source, policy),
+        left_out=tuple(_left_out(guest, kept)) if guest is not None else (),
         data_loss_max=policy.data_loss_max if policy is not None else None,
         is_guest_missing=is_missing,
         needs_root=_needs_root(source, guest) if guest is not None else (),
@@ -209,35 +223,63 @@ def _saved_on(guest: ObservedGuest | None) -> set[str | None]:
     return {one.storage for one in disks if not one.is_cdrom and is_in_backups(guest.kind, one)}
 
 
-def _find(builder: PlanBuilder, want: DesiredGuest, judged: Sequence[Judged[Archive]]) -> _Found:
-    """Return the backups that count.
+def _disabled(
+    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest | None, jobs: Jobs | None
+) -> list[StorageId]:
+    """Return the disabled storages that get the backups of a guest, or may have got them."""
+    names = builder.source.observed.disabled
+    if not names:
+        return []
+    if policy := builder.source.desired.services[want.service].backup:
+        return [name for name in names if name == policy.storage]
+    covering = jobs.covering(guest.vmid, guest.node, guest.pool) if guest and jobs else ()
+    used = {one.storage for one in covering}
+    return [name for name in builder.catalogue.disabled if not used or name in used]
 
-    qlop reads the owner marks only in the newest backups of guests with declared backups. So a
-    doubt about any other backup does not speak against it, unless its VMID was free since.
+
+def _is_off_between_runs(source: PlanInput, policy: BackupPolicy | None) -> bool:
+    if policy is None or (off := source.observed.disabled.get(policy.storage)) is None:
+        return False
+    return off.since + source.cluster_ahead > needed_since(policy, source.cluster_now)
+
+
+def _find(
+    builder: PlanBuilder,
+    want: DesiredGuest,
+    possible: Sequence[Judged[Archive]],
+    vmid: VmId | None,
+    disabled: Sequence[StorageId],
+) -> _Found:
+    """Return the backups up to the newest one that a restore accepts, and newer damaged ones.
+
+    qlop opens only the newest backups. So a doubt about an older one does not speak against it.
     """
-    source = builder.source
-    is_declared = source.desired.services[want.service].backup is not None
-    reused = source.observed.reused_vmids
-    deleted_at = reused.value if isinstance(reused, Known) else {}
-    possible = [
-        one
-        for one in judged
-        if not one.refusal
-        if one.counts or one.backup.taken_at >= deleted_at.get(one.vmid, one.backup.taken_at)
-    ]
-    unproven = [*takewhile(lambda one: not (one.counts and one.backup.is_usable), possible)]
-    doubtful = [one for one in unproven if is_declared and one.doubt and one.backup.is_usable]
-    doubt = ""
-    if unread := backup_list.unread_storages(builder, want):
+    observed = builder.source.observed
+    usable = (one for one in possible if vmid in {None, one.vmid} and not one.damage)
+    doubts = ((one.backup.volume, holdings.doubt_of(observed, one)) for one in usable)
+    doubtful, doubt = dict(takewhile(lambda pair: pair[1], doubts)), ""
+    if disabled:
+        doubt = disabled_text(", ".join(disabled))
+    elif unread := backup_list.unread_storages(builder, want):
         doubt = f"storage {', '.join(unread)} does not answer"
-    elif source.observed.archives is None:
+    elif observed.archives is None:
         doubt = "the storages have not answered yet"
-    elif isinstance(reused, Unknown) and unproven and not is_declared:
-        doubt = f"the backups may be of a deleted guest with this VMID: {reused.reason}"
     elif doubtful:
-        doubt = f"{doubtful[0].backup.volume} may be of another guest: {doubtful[0].doubt}"
-    backups = tuple(one.backup for one in reversed(possible) if one not in doubtful)
-    return _Found(backups=backups, doubt=doubt)
+        volume, why = next(iter(doubtful.items()))
+        doubt = f"{volume} may be of another guest: {why}"
+    backups = (one.backup for one in reversed(possible) if one.backup.volume not in doubtful)
+    return _Found(backups=tuple(backups), doubt=doubt)
+
+
+def _with_damage(
+    state: BackupState, message: str, damaged: Sequence[Archive]
+) -> tuple[BackupState, str]:
+    """Return the state and the message of declared backups, of which some are damaged."""
+    if not damaged or state in {BackupState.UNDECLARED, BackupState.UNKNOWN}:
+        return state, message
+    worse = {BackupState.GOOD: BackupState.AT_RISK, BackupState.MISSING: BackupState.DAMAGED}
+    text = f"{counted(len(damaged), 'backup')} failed the verification. {VERIFY_AGAIN}"
+    return worse.get(state, state), "; ".join(filter(None, (message, text.rstrip("."))))
 
 
 def _usual_size(usable: Sequence[Archive]) -> int:
@@ -253,7 +295,7 @@ def _judge(
 ) -> tuple[BackupState, str]:
     """Return the state of a guest's backups, and what is wrong."""
     newest = found.usable[-1] if found.usable else None
-    is_late = newest is None or newest.taken_at + SKEW < _needed_since(policy, now)
+    is_late = newest is None or newest.taken_at + SKEW < needed_since(policy, now)
     if found.backups and (last := found.backups[-1]).lacks_key:
         why = no_key_text(last.storage, last.key)
         return BackupState.DAMAGED, f"the newest backup can't be restored: {why}"
@@ -279,14 +321,11 @@ def _judge(
 
 
 def _objection(
-    builder: PlanBuilder, plan: Plan, want: DesiredGuest, newest: Archive
+    builder: PlanBuilder, plan: Plan, want: DesiredGuest, judged: Judged[Archive]
 ) -> tuple[BackupState, str] | None:
     """Return why a recent backup is not good: it can't be restored, or its job is held."""
-    source = builder.source
-    tests = source.history.restore_tests.get(want.replica, ())
-    ended = {one.backup: one for one in tests if one.result is not TestResult.NOT_VERIFIED}
-    test = ended.get(newest.volume)
-    if test is not None and test.result is TestResult.FAILED and test.took is None:
+    source, newest = builder.source, judged.backup
+    if judged.failed_test:
         return BackupState.DAMAGED, f"{newest.volume} failed its restore test; make a new backup"
     observed = source.observed
     if not any(
@@ -306,7 +345,7 @@ def _objection(
     )
 
 
-def _needed_since(policy: BackupPolicy, now: datetime) -> datetime:
+def needed_since(policy: BackupPolicy, now: datetime) -> datetime:
     """Return the time after which a backup must have been made.
 
     Without a limit in the manifest it is the scheduled time before the last one, because the last
@@ -319,9 +358,9 @@ def _needed_since(policy: BackupPolicy, now: datetime) -> datetime:
     return before or now - timedelta(days=366)
 
 
-def _left_out(guest: ObservedGuest) -> Iterator[str]:
+def _left_out(guest: ObservedGuest, kept: Holdings) -> Iterator[str]:
     if not isinstance(guest.config, Known):
         return
     for slot, disk in sorted(guest.config.value.disks.items()):
-        if not is_in_backups(guest.kind, disk):
+        if not is_in_backups(guest.kind, disk) or kept.lacks(disk):
             yield slot

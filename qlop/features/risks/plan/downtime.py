@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 
 from qlop.features.drain.plan.ha_recovery import local_disks
-from qlop.features.risks.run.findings import Findings
+from qlop.features.risks.plan.findings import Findings
 from qlop.features.survive.plan import outlook
 from qlop.guests.changes import power, replication_targets
 from qlop.model.evidence import Fact, Facts, Word, first_doubt
@@ -15,6 +15,7 @@ from qlop.model.observed.ha_services import Votes
 from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Known
+from qlop.model.remedy import Command, command
 
 _DOCTOR = "Run `qlop doctor`."
 
@@ -34,9 +35,11 @@ def add_starts(found: Findings, guests: Sequence[ObservedGuest]) -> None:
                 found.add(guest, RiskKind.NO_START, message, remedy, commands=_set_onboot)
 
 
-def _set_onboot(guests: Sequence[ObservedGuest]) -> list[str]:
+def _set_onboot(guests: Sequence[ObservedGuest]) -> list[Command]:
     return [
-        f"pvesh set /nodes/{one.node}/{one.kind.value}/{one.vmid}/config --onboot 1"
+        command(
+            "pvesh", "set", f"/nodes/{one.node}/{one.kind.value}/{one.vmid}/config", "--onboot", 1
+        )
         for one in guests
     ]
 
@@ -113,5 +116,8 @@ def _add_without_ha(
     found.add(guest, RiskKind.STAYS_DOWN, message, remedy, commands=commands, detail=detail)
 
 
-def _add_to_ha(guests: Sequence[ObservedGuest]) -> list[str]:
-    return [f"pvesh create /cluster/ha/resources --sid {power.ha_id(one)}" for one in guests]
+def _add_to_ha(guests: Sequence[ObservedGuest]) -> list[Command]:
+    return [
+        command("pvesh", "create", "/cluster/ha/resources", "--sid", power.ha_id(one))
+        for one in guests
+    ]

@@ -5,8 +5,8 @@ from datetime import timedelta
 
 import pytest
 
-from qlop.features.backups.run.backup_list import backups_of, questions
-from qlop.features.backups.run.backup_status import backups
+from qlop.features.backups.plan.backup_list import backups_of, questions
+from qlop.features.backups.plan.backup_status import backups
 from qlop.features.backups.show.backups import NEEDS_QLOP, backup_lines, list_lines
 from qlop.model.archives import Archive, Verification
 from qlop.model.features.backups import BackupPolicy, BackupState, BackupStatus

@@ -1,0 +1,127 @@
+"""Say what each storage is known to have of a guest, and what is unread."""
+
+from collections.abc import Iterable
+from datetime import datetime
+
+from qlop.features.backups.plan import holdings
+from qlop.features.risks.plan.memory import Memory
+from qlop.guests.data.judged_backup import by_hardware
+from qlop.guests.ownership.catalogue import NOT_READ
+from qlop.model.archives import OF_THE_SYSTEM, disabled_text
+from qlop.model.evidence import Facts, Word, first_doubt
+from qlop.model.features.backups import Holdings
+from qlop.model.features.risks import RECENT, HiddenBackups
+from qlop.model.ids import NodeName, StorageId
+from qlop.model.observed.node import ObservedStorage
+from qlop.model.observed.state import ObservedGuest
+from qlop.model.plan.plan import PlanInput
+from qlop.model.reading import Known, Unknown
+
+
+class Storages:
+    """The storages for backups at one time."""
+
+    def __init__(self, source: PlanInput, facts: Facts, memory: Memory) -> None:
+        self._source, self._memory = holdings.for_status(source), memory
+        self._observed = observed = source.observed
+        self._hidden = observed.hidden_backups or HiddenBackups()
+        stores = [one for one in observed.storages.values() if "backup" in one.content]
+        self._on_node: dict[NodeName, list[ObservedStorage]] = {}
+        for one in stores:
+            if one.active and observed.is_online(one.node):
+                self._on_node.setdefault(one.node, []).append(one)
+        self._active = {one.storage for own in self._on_node.values() for one in own}
+        self.names = self._active | {one.storage for one in stores if one.shared}
+        """The storages that should answer."""
+        rights, reused = observed.own_rights, observed.reused_vmids
+        self.are_visible = rights is not None and not rights.lacks("Datastore.Audit", "/storage")
+        self.outdated = first_doubt(facts.evidence(Word.GOOD), source.now) or (
+            reused.reason if isinstance(reused, Unknown) else ""
+        )
+        self.unopened: set[StorageId] = set()
+        self.is_reading = observed.listed_backups is None
+        made_from = (observed.guests, observed.listed_backups, observed.opened_backups, reused)
+        hour = source.cluster_now.hour  # A date stops being in the future.
+        if memory.holdings_from != (*made_from, hour):
+            memory.holdings, memory.holdings_from = {}, (*made_from, hour)
+
+    def of_unmanaged(self, guest: ObservedGuest) -> Holdings:
+        """Return the backups of a guest that no manifest has."""
+        if guest.vmid not in self._memory.holdings:
+            possible = holdings.possible(self._observed, by_hardware(self._source, guest))
+            self._memory.holdings[guest.vmid] = holdings.summed_up(self._observed, possible)
+        return self._memory.holdings[guest.vmid]
+
+    def newest(self, guest: ObservedGuest, kept: Holdings) -> dict[StorageId, datetime]:
+        """Return the time of the newest backup on each storage that answers."""
+        found = {one.storage: one.taken_at for one in kept.newest if one.storage in self._active}
+        deleted_at = self._observed.deleted_at(guest.vmid)
+        for name, times in self._hidden.newest.items():
+            at = times.get(guest.vmid)
+            if at is None or name not in self._active or not self.is_hidden(guest, name):
+                continue
+            if not self._source.is_future(at) and (deleted_at is None or at > deleted_at):
+                found[name] = at
+                self.unopened.add(name)
+        return found
+
+    def is_hidden(self, guest: ObservedGuest, storage: StorageId) -> bool:
+        """Return whether PVE hides the backups of a guest from the token."""
+        rights = self._observed.own_rights
+        return rights is None or not rights.sees_backups(guest.vmid, storage)
+
+    def has_only_logs(self, guest: ObservedGuest) -> bool:
+        """Return whether backups of a guest are known only from the logs of tasks."""
+        return any(self.is_hidden(guest, name) for name in self._hidden.from_task_logs)
+
+    def doubt(
+        self, guest: ObservedGuest, kept: Holdings, names: set[StorageId | None], since: datetime
+    ) -> str:
+        """Return why these storages may have a backup after ``since`` that qlop does not know."""
+        if self._observed.listed_backups is None:
+            return "the storages have not answered yet"
+        if self.outdated or not self.are_visible:
+            return self.outdated or "the API token may not see all storages"
+        if None in names:
+            return "the job writes to a place that qlop can't list"
+        if disabled := sorted(name for name in self._observed.disabled if name in names):
+            return disabled_text(disabled[0])
+        doubts = (self._doubt(guest, kept, name, since) for name in sorted(filter(None, names)))
+        return next(filter(None, doubts), "")
+
+    def _doubt(
+        self, guest: ObservedGuest, kept: Holdings, name: StorageId, since: datetime
+    ) -> str:
+        lists, hidden = self._observed.listed_backups, self._hidden
+        listed = lists.of(guest.vmid, guest.kind, name) if lists and name in self._active else None
+        if not isinstance(listed, Known):
+            return f"storage {name} does not answer"
+        for backup, why in kept.unproven:
+            if backup.storage == name and backup.taken_at >= since:
+                self.is_reading |= why == NOT_READ
+                how = "has not been opened yet" if why == NOT_READ else "can't be opened"
+                return f"the newest one on {name} {how}"
+        if not self.is_hidden(guest, name):
+            return ""
+        if name in hidden.doubts or name not in hidden.newest:
+            return hidden.doubts.get(name, f"storage {name} has not been read yet")
+        if name in hidden.from_task_logs and since < self._source.cluster_now - RECENT:
+            return f"the API token may not list older backups on {name}"
+        return ""
+
+    def target(
+        self, guest: ObservedGuest, of_jobs: Iterable[StorageId | None], *, is_shared: bool = False
+    ) -> StorageId | None:
+        """Return the best storage for backups of a guest: that of its job, else a shared one.
+
+        Backups could fill the root file system of a node, so qlop does not suggest it.
+        """
+        disks = guest.config.value.attached.values() if isinstance(guest.config, Known) else ()
+        used, own = {one.storage for one in disks if not one.is_cdrom}, {*of_jobs}
+        ranked = [
+            (one.storage in own, one.shared, one.plugin == "pbs", one.free_bytes, one.storage)
+            for one in self._on_node.get(guest.node, ())
+            if one.storage not in used and (one.shared or not is_shared)
+            if one.storage in own or one.storage != OF_THE_SYSTEM
+        ]
+        return max(ranked)[-1] if ranked else None

@@ -1,0 +1,54 @@
+"""Read which storages for backups are disabled. Only their settings show that they exist."""
+
+from collections.abc import Mapping
+from datetime import datetime, timedelta
+
+from qlop.model.archives import DisabledStorage
+from qlop.model.ids import NodeName, StorageId
+from qlop.model.reading import Known, Unknown
+from qlop.ports import PveApi
+from qlop.pve.calls import read_calls
+from qlop.pve.parsers.parse_archives import parse_disabled
+from qlop.pve.reads import api_reads
+from qlop.pve.reads.assemble import Overview
+
+TIMEOUT_S = 5.0
+PERIOD = timedelta(minutes=10)
+RETRY = timedelta(minutes=1)
+
+
+async def read(api: PveApi) -> Known[Mapping[StorageId, frozenset[NodeName]]] | Unknown:
+    """Return each disabled storage for backups, with the nodes to which it is limited."""
+    return await api_reads.ask(api, read_calls.storages(), parse_disabled, TIMEOUT_S)
+
+
+class DisabledStorageReader:
+    """Reads when a storage appears or disappears, and otherwise rarely."""
+
+    def __init__(self, api: PveApi) -> None:
+        self._api = api
+        self._read_at: datetime | None = None
+        self._listed: set[StorageId] = set()
+        self._known: Mapping[StorageId, DisabledStorage] = {}
+        self.found: Known[Mapping[StorageId, DisabledStorage]] | Unknown | None = None
+
+    async def read_due(self, now: datetime, overview: Overview, *, wanted: bool) -> bool:
+        """Read them if that is due. Return whether a storage was disabled or enabled since."""
+        if not wanted:
+            self.found = self._read_at = None
+            return False
+        listed, before = {name for name, _ in overview.storages}, self._known
+        period = PERIOD if isinstance(self.found, Known) else RETRY
+        is_same = self._read_at is not None and listed == self._listed
+        if is_same and self._read_at is not None and abs(now - self._read_at) < period:
+            return False
+        answer, self._read_at, self._listed = await read(self._api), now, listed
+        if isinstance(answer, Unknown):
+            self.found = self.found if is_same else answer
+            return False
+        self._known = {
+            name: DisabledStorage(nodes=nodes, since=before[name].since if name in before else now)
+            for name, nodes in answer.value.items()
+        }
+        self.found = Known(self._known)
+        return before.keys() != self._known.keys()
