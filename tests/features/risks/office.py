@@ -115,7 +115,7 @@ class Office:
         self.wait(60)
 
     def watch(self, *steps: str | float) -> list[Status]:
-        """Return a daemon's first status, and one after each command of root or jump in time."""
+        """Return a daemon's first status, and one after each command, accident or jump in time."""
         seen, with_reads = [], CycleFeatures.with_reads
 
         def as_daemon(features, *others):
@@ -126,7 +126,10 @@ class Office:
 
         async def course(cycles):
             for step in (0, *steps):
-                self.root_runs(step) if isinstance(step, str) else self.wait(step)
+                if isinstance(step, str):
+                    (self.root_runs if step.startswith("pve") else self.do)(step)
+                else:
+                    self.wait(step)
                 await asyncio.sleep(700)
                 seen.append(cycles[-1].status)
 

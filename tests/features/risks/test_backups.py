@@ -199,6 +199,15 @@ def test_risk_does_not_end_while_its_storage_is_disabled(tmp_path):
     assert [risks(one)["no-recent-backup"] for one in office.watch(OFF, ON)] == [False] * 3
 
 
+def test_risk_does_not_end_while_the_node_of_its_guest_is_offline(tmp_path):
+    office = Office(tmp_path, spec_of([vm(100, "erp", "pve2")]), reads_only=False)
+    office.adopt()
+
+    _, offline = office.watch("node pve2 down")
+
+    assert risks(offline).keys() == {"no-recent-backup", "no-job", "unread"}
+
+
 def test_new_guest_and_new_job_are_expected_until_a_run_has_passed(tmp_path):
     office = site(tmp_path, job("nas"))
     office.adopt()

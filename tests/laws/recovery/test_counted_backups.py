@@ -125,4 +125,4 @@ def test_token_that_may_not_open_backups_says_so(tmp_path):
     office.do("backup 100 nas")
 
     assert office.report()["unopened"] == ["nas"]
-    assert "Not checked: whose they are" in office.text()
+    assert "Not checked: their owner" in office.text()

@@ -17,7 +17,7 @@ from qlop.model.archives import disabled_text, enabling
 from qlop.model.evidence import Facts
 from qlop.model.features.backups import VERIFY_AGAIN, BackupState, BackupStatus, Holdings
 from qlop.model.features.risks import RECENT, RiskKind
-from qlop.model.guest.guest import Disk, GuestKind
+from qlop.model.guest.guest import Disk, GuestKind, Power
 from qlop.model.ids import StorageId, VmId
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import PlanInput
@@ -27,6 +27,10 @@ from qlop.text.duration import age_text
 
 _BAD = frozenset({BackupState.LATE, BackupState.MISSING, BackupState.DAMAGED})
 _UNDECIDED = frozenset({BackupState.UNKNOWN, BackupState.UNDECLARED})
+_OF_BACKUPS = (
+    *(RiskKind.NO_RECENT_BACKUP, RiskKind.KEY_MISSING, RiskKind.DAMAGED),
+    *(RiskKind.DISK_LEFT_OUT, RiskKind.STOPPED_WITHOUT_BACKUP),
+)
 _OF_PLACES = (RiskKind.BESIDE_BACKUP, RiskKind.SAME_NODE)
 _OF_JOBS = (RiskKind.NO_JOB, RiskKind.JOB_WITHOUT_BACKUP, RiskKind.SCHEDULE_UNKNOWN)
 _NO_STORAGE = "Add a storage for backups, without their disks, under Datacenter > Storage."
@@ -94,6 +98,9 @@ class DataCheck:
 
     def finish(self) -> None:
         """Keep the risks of the last report that a failed read hides now."""
+        for vmid, guest in self._observed.guests.items():
+            if guest.power is Power.UNKNOWN or not isinstance(guest.config, Known):
+                self._unjudged[vmid] = [*_OF_BACKUPS, *_OF_JOBS, *_OF_PLACES]
         if self._memory.findings is not None and self._unjudged:
             self._found.keep(self._memory.findings, self._unjudged)
         self._memory.findings = self._found

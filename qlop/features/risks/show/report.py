@@ -46,7 +46,7 @@ def _backup_lines(report: RiskReport) -> Iterator[Line]:
     tone = Tone.GOOD if report.backed_up == running and not report.unopened else Tone.STRONG
     yield line(Span(text, tone) if running else "  No guest is running.")
     if report.unopened:
-        text = "    Not checked: whose they are, and whether they are intact. The token may not open them."
+        text = "    Not checked: their owner and their state. The token may not open them."
         yield line(Span(text, Tone.DIM))
     if running and report.from_task_logs:
         text = (
