@@ -6,7 +6,7 @@ from datetime import datetime, timedelta
 from operator import is_
 from typing import Self
 
-from qlop.features.backups.run import backup_status
+from qlop.features.backups.plan import backup_status
 from qlop.features.backups.show.backups import backup_events
 from qlop.features.drain.plan.node_failures import node_failures
 from qlop.features.drain.run.failure_check import FailureCheck
@@ -135,7 +135,8 @@ class CycleFeatures:
 
     def _backup_status(self, source: PlanInput, plan: Plan) -> tuple[BackupStatus, ...]:
         """Return the backups of all guests, judged again every minute or after a change."""
-        listed = source.observed.listed_backups, source.observed.reused_vmids
+        observed = source.observed
+        listed = observed.listed_backups, observed.reused_vmids, observed.opened_backups
         if self._backups is not None:
             judged, lists, at, found = self._backups
             # Without a plan that needs backups, no manifest says how old they may be.

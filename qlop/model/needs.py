@@ -125,11 +125,15 @@ TABLE: Final[Mapping[State, Rule]] = {
     Severity.INFO: _INFO,
     RiskKind.NO_RECENT_BACKUP: _PERSON,
     RiskKind.KEY_MISSING: _PERSON,
+    RiskKind.DAMAGED: _PERSON,
     RiskKind.NO_JOB: _PERSON,
+    RiskKind.JOB_WITHOUT_BACKUP: _PERSON,
+    RiskKind.SAME_NODE: _PERSON,
     RiskKind.BESIDE_BACKUP: _PERSON,
     RiskKind.BACKUP_UNKNOWN: Rule(Need.WAITS, timedelta(days=1)),  # Some servers are off by day.
     # People choose these on purpose, or another problem names the cause.
     RiskKind.JOB_UNKNOWN: _INFO,
+    RiskKind.SCHEDULE_UNKNOWN: _INFO,
     RiskKind.DISK_LEFT_OUT: _INFO,
     RiskKind.NO_START: _INFO,
     RiskKind.STAYS_DOWN: _INFO,

@@ -31,8 +31,6 @@ class Delay(IntEnum):
     """During a move or a swap, the rules of PVE HA follow the guest."""
     SLOW = 10
     """Users don't notice the problem yet."""
-    SETUP = 60
-    """Somebody may still be setting the guest up."""
 
 
 class Proof(Enum):

@@ -54,6 +54,8 @@ def need_in(status: Status, one: Watched) -> Need:
     found = _state_of(one)
     if found is None:
         return Need.INFO
+    if isinstance(one, BackupStatus) and one.is_expected:
+        return Need.INTENDED
     wait = status.waits.get(key_of(one))
     return need_of(found, is_late=wait is not None and wait.is_late)
 
@@ -122,8 +124,12 @@ class WaitClock:
 
 def _problems(status: Status) -> Iterator[Watched]:
     found: tuple[BackupStatus | SurviveStatus, ...] = (*status.backups, *status.survive)
-    yield from (one for one in found if rule_of(one.state).need is not Need.INFO)
-    if status.risks and any(one.kind is RiskKind.BACKUP_UNKNOWN for one in status.risks.risks):
+    for one in found:
+        is_expected = isinstance(one, BackupStatus) and one.is_expected
+        if rule_of(one.state).need is not Need.INFO and not is_expected:
+            yield one
+    unread = status.risks.guests_with(RiskKind.BACKUP_UNKNOWN) if status.risks else ()
+    if not all(guest.is_expected for guest in unread):
         yield UnreadBackups()
 
 

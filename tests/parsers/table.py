@@ -375,6 +375,10 @@ CLUSTER: Mapping[str, Parser] = {
         parse_archives.parse_keys,
         [{"storage": "a", "type": "pbs", "encryption-key": "b"}],
     ),
+    "disabled storages": of_json(
+        parse_archives.parse_disabled,
+        [{"storage": "a", "disable": 1, "content": "backup", "nodes": "b"}],
+    ),
     "zone": of_json(parse_archives.parse_zone, {"timezone": ZONE}),
     "certificates": of_json(
         parse_members.parse_certificates,

@@ -83,8 +83,8 @@ def _storage_command(cluster: Cluster, node: str, words: list[str]) -> None:
             cluster.world.storages[storage].content = types.split(",")
         case ["pvesm", "set", storage, "--prune-backups", rules]:
             _call(cluster, "PUT", f"/storage/{storage}", {"prune-backups": rules})
-        case ["pvesm", "set", storage, "--disable", "1"]:
-            cluster.world.storages[storage].disabled = True
+        case ["pvesm", "set", storage, "--disable", "0" | "1" as flag]:
+            cluster.world.storages[storage].disabled = flag == "1"
         case _:
             root_commands.root(cluster, [node, *words])
 

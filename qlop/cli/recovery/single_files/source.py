@@ -16,7 +16,7 @@ from qlop.cli.recovery.single_files.saved_tree import ask
 from qlop.cli.terminal import CommandError
 from qlop.controller.prediction.preview import problem_of
 from qlop.controller.restore_orders import LISTED_MAX, Ignored
-from qlop.model.archives import Archive, guest_name_in, no_key_text
+from qlop.model.archives import OF_THE_SYSTEM, Archive, disabled_text, guest_name_in, no_key_text
 from qlop.model.ids import GuestName, NodeName, VmId
 from qlop.model.local_time import utc_text
 from qlop.model.observed.state import name_in
@@ -27,7 +27,7 @@ from qlop.pve.http.client import ProxmoxerApi
 from qlop.pve.parsers import parse_archives, parse_resources
 from qlop.pve.parsers.payload import objects_of, reading_of
 from qlop.pve.parsers.upid import vmid_of
-from qlop.pve.reads import assemble, encryption_keys
+from qlop.pve.reads import assemble, disabled_storages, encryption_keys
 from qlop.pve.reads.archives import VERIFYING
 from qlop.settings.settings import Settings
 from qlop.text.duration import age_text
@@ -144,6 +144,11 @@ def _backups_of(
     called = (row for row in rows if str(row.get("name")).casefold() == name)
     vmids: set[VmId | None] = {vmid_of(typed)} - {None} or {*map(parse_resources.vmid_in, called)}
     backups, gaps = list[Archive](), [why.reason for _, why in overview.unavailable(_BACKUP)]
+    disabled = asyncio.run(disabled_storages.read(api))
+    if isinstance(disabled, Known):
+        gaps += map(disabled_text, sorted(disabled.value.keys() - {OF_THE_SYSTEM}))
+    else:
+        gaps.append(f"a storage may be disabled: {disabled.reason}")
     for store in (one for one in overview.stores(_BACKUP) if only in {"", one.storage}):
         parser = partial(
             parse_archives.parse_archives,

@@ -17,7 +17,7 @@ from qlop.guests.data.backup_jobs import jobs_by_guest, known_jobs, own_jobs
 from qlop.guests.data.disk_data import DiskData
 from qlop.model import backup_job
 from qlop.model.action.action_id import action_name
-from qlop.model.archives import Archives, PruneRequest, is_made_by_qlop, is_prune_refusal
+from qlop.model.archives import Archives, PruneRequest, enabling, is_made_by_qlop, is_prune_refusal
 from qlop.model.cluster_object import DesiredObject, ObservedObject, ObservedObjects, is_ours
 from qlop.model.desired.state import DesiredService, declared_job
 from qlop.model.features.backups import BackupPolicy
@@ -132,6 +132,13 @@ def why_not_as_declared(builder: PlanBuilder, service: DesiredService) -> Held |
         for (name, _), store in builder.source.observed.storages.items()
         if name == policy.storage
     ]
+    if not stores and policy.storage in builder.source.observed.disabled:
+        return Held(
+            reason=Hold.NO_STORAGE,
+            message=f"Storage {policy.storage} is disabled, so {service.name} is not backed up now.",
+            remedy=enabling([policy.storage]),
+            is_intended=True,  # The state of the backups needs a person when one is overdue.
+        )
     if not stores:
         return Held(
             reason=Hold.NO_STORAGE,

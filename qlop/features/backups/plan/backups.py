@@ -22,6 +22,7 @@ from qlop.guests.builder.capacity import storage_on
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.plan_facts import PlanFacts, once_per_plan
 from qlop.guests.builder.proposal import Proposal, on_guest, precondition_of
+from qlop.guests.data import judged_backup
 from qlop.guests.data.disk_data import DiskData
 from qlop.guests.lost_answers import SKEW
 from qlop.guests.ownership.marks import mark_of
@@ -66,7 +67,8 @@ def plan_backups(
     held = backup_jobs.why_not_as_declared(builder, service)
     listed = job_retention.archives_of(builder.source.observed, guest.vmid, policy.storage)
     if held is not None or not (isinstance(listed, Known) or _is_mounted(builder, guest, policy)):
-        return Proposal(held=held)  # `qlop backups` shows storages that do not answer.
+        # `qlop backups` shows storages that do not answer, or are disabled.
+        return Proposal(held=None if held and held.is_intended else held)
     now, retentions = builder.source.cluster_now, builder.source.history.retentions
     approved = approved_policy(retentions, Kept.BACKUP.of(guest.vmid), policy.retention)
     mode = backup_mode.own_mode(
@@ -247,7 +249,8 @@ def deletable(
     return {
         backup.taken_at: backup
         for backup in listed.value
-        if backup.is_usable and not backup.is_protected and archives.is_made_by_qlop(backup, names)
+        if not backup.is_protected and archives.is_made_by_qlop(backup, names)
+        if judged_backup.record(builder, guest.vmid, backup).is_restorable
         if not builder.source.is_future(backup.taken_at)
     }
 

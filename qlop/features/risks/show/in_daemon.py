@@ -10,7 +10,7 @@ from qlop.model.features.backups import BackupState
 from qlop.model.features.risks import GuestAtRisk, Risk, RiskKind, RiskReport
 from qlop.model.ids import VmId
 from qlop.model.needs import Need, need_of
-from qlop.model.problem import Delay, Problem, Proof
+from qlop.model.problem import Problem, Proof
 from qlop.model.remedy import Remedy, command
 from qlop.model.status import Status
 from qlop.model.text import after_colon
@@ -19,7 +19,7 @@ from qlop.model.waits import UnreadBackups, need_in
 
 _UNREAD: Final = frozenset({RiskKind.BACKUP_UNKNOWN, RiskKind.JOB_UNKNOWN, RiskKind.UNREAD})
 _IN_BACKUP_STATE: Final = frozenset(
-    {RiskKind.NO_RECENT_BACKUP, RiskKind.KEY_MISSING, RiskKind.BACKUP_UNKNOWN}
+    {RiskKind.NO_RECENT_BACKUP, RiskKind.KEY_MISSING, RiskKind.DAMAGED, RiskKind.BACKUP_UNKNOWN}
 )
 """If a manifest declares the backups, their state is the problem."""
 _SEE_COMMANDS: Final = Remedy("For the commands: ", command("qlop", "status", "--all"))
@@ -60,7 +60,7 @@ def _problems(same: _Same, declared: AbstractSet[str], *, is_blind: bool) -> tup
         _problem(
             risk,
             guest,
-            need=need if need is Need.PERSON else Need.INFO,
+            need=need if need is Need.PERSON and not guest.is_expected else Need.INFO,
             is_unsaved=guest.vmid in unsaved,
             has_job=guest.vmid not in jobless,
         )
@@ -91,7 +91,6 @@ def _problem(
         remedy=_SEE_COMMANDS if risk.commands else risk.remedy,
         details=(guest.detail,) if guest.detail else (),
         topic=Topic.BACKUPS,
-        delay=Delay.SETUP if is_unsaved and not has_job else Delay.SLOW,
         proof=Proof.RISK,
         is_unknown=kind in _UNREAD,
         part_of=(f"risk/{guest.vmid}/backup",) if is_unsaved and not is_about_job else (),
@@ -105,7 +104,7 @@ def is_complete(status: Status) -> bool:
     """Return whether the backups of all guests were read."""
     report = status.risks
     return report is not None and not (
-        report.unread or any(risk.kind in _UNREAD for risk in report.risks)
+        report.unread or report.is_reading or any(risk.kind in _UNREAD for risk in report.risks)
     )
 
 
@@ -114,9 +113,10 @@ class Checked:
 
     def __init__(self, status: Status) -> None:
         report = status.risks or RiskReport(unread="not asked")
-        self._status, self._is_read = status, not report.unread
+        self._status, self._is_read = status, not (report.unread or report.is_reading)
         doubts = _UNREAD | {RiskKind.NO_RECENT_BACKUP}
         self._in_doubt = {one.vmid for kind in doubts for one in report.guests_with(kind)}
+        self._expected = {one.key for one in problems(status)}
         self._existing = {one.vmid for one in status.subjects if not one.is_kept} | {
             one.vmid for one in (*status.unmanaged, *status.unknown)
         }
@@ -128,7 +128,8 @@ class Checked:
     def is_checked(self, key: str) -> bool:
         """Return whether the guest of a problem runs, and was seen with a recent backup."""
         vmid = _vmid_in(key)
-        return self._is_read and vmid not in self._in_doubt and vmid in self._status.usage.guests
+        is_open = vmid in self._in_doubt or key in self._expected
+        return self._is_read and not is_open and vmid in self._status.usage.guests
 
 
 def _vmid_in(key: str) -> VmId:
