@@ -8,7 +8,7 @@ import pytest
 
 from qlop.features.survive.plan.outlook import alert_age
 from qlop.features.survive.run.failover_watch import FailoverWatch
-from qlop.features.survive.show import in_daemon, outlook
+from qlop.features.survive.show import outlook
 from qlop.model.features.survive import Failover, SurviveState
 from qlop.model.guest.guest import Power
 from qlop.model.reading import Unknown
@@ -17,6 +17,7 @@ from qlop.render.explain import explanation_document, explanation_lines
 from qlop.render.explanation import explanations_of
 from qlop.render.handbook import recovery
 from qlop.render.handbook.facts import Facts
+from qlop.render.problems.find import problems_of
 from qlop.render.status import status_document, status_lines
 from qlop.text.line import plain
 from tests.scenarios import stage, story
@@ -56,7 +57,11 @@ class Run:
         """Return the status and the problem of each cycle in which a problem is due."""
         since, due = {}, []
         for status in (one.status for one in self.cycles):
-            found = list(in_daemon.problems(status, MINUTE))
+            found = [
+                (one, one.delay * MINUTE)
+                for one in problems_of(status)
+                if one.code == "survive" and one.needs_person
+            ]
             since = {one.key: since.get(one.key, status.at) for one, _ in found}
             due += [(status, one) for one, delay in found if status.at - since[one.key] >= delay]
         return due

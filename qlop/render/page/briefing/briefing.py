@@ -6,7 +6,7 @@ from datetime import datetime, timedelta
 
 from qlop.model.outage import CLUSTER, Cause
 from qlop.model.problem import Doubt
-from qlop.model.text import first_names, short
+from qlop.model.text import first_names
 from qlop.model.units import counted
 from qlop.render.page.briefing.done import done_rows
 from qlop.render.page.briefing.present import present_rows
@@ -65,16 +65,9 @@ def briefing_of(
         waits=waits,
         done=None if status.deeds is None else done_rows(status, since),
         done_since=since,
-        safe=(*safety_of(status, now), *_accepted(situation)),
+        safe=safety_of(status, now, situation.problems),
         has_manifests=status.revision is not None,
     )
-
-
-def _accepted(situation: Situation) -> tuple[Safety, ...]:
-    orders = {one.accepted: one.subject for one in situation.problems if one.accepted}
-    named = [f'{name or CLUSTER} "{short(order.reason)}"' for order, name in orders.items()]
-    text = f"Accepted risks: {first_names(named, 1 if len(named) > 2 else 2)}."
-    return (Safety(topic="accepted", text=text, tone=Tone.PLAIN),) if named else ()
 
 
 def _doubt(situation: Situation, stale_after: timedelta) -> str:

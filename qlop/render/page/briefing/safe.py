@@ -1,12 +1,14 @@
 """Answer "Are we safe?" in a few lines: backups, restore tests, the failure of a node, the rest."""
 
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime
 
 from qlop.model.features.risks import GuestAtRisk, RiskKind, RiskReport
+from qlop.model.outage import CLUSTER
+from qlop.model.problem import Problem
 from qlop.model.status import Status
-from qlop.model.text import first_names, names_text, sentence
+from qlop.model.text import first_names, names_text, sentence, short
 from qlop.model.units import counted
 from qlop.text.duration import age_text
 from qlop.text.line import Tone
@@ -30,21 +32,38 @@ _NAMES_MAX = 12
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Safety:
-    """A line of the answer. ``topic`` is ``backups``, ``restore``, ``failure`` or ``other``."""
+    """A line of the answer. ``topic`` is ``backups``, ``restore``, ``failure``, ``other`` or ``accepted``."""
 
     topic: str
     text: str
     tone: Tone
 
 
-def safety_of(status: Status, now: datetime) -> tuple[Safety, ...]:
-    """Return two to four lines. ``qlop status --all`` has the details and the remedies."""
+def safety_of(
+    status: Status, now: datetime, problems: Sequence[Problem] = ()
+) -> tuple[Safety, ...]:
+    """Return two to five lines. ``qlop status --all`` has the details and the remedies."""
+    accepted = [one for one in problems if one.accepted]
     report, tested = status.risks, _restore_tests(status, now)
     if report is None or report.unread:
         why = f" {sentence(report.unread[:1].upper() + report.unread[1:])}" if report else ""
         text = f"Backups and the failure of a node: not read.{why}"
-        return Safety(topic="backups", text=text, tone=Tone.WARN), tested
-    return _backups(report), tested, *_failure(report), *_others(status, report)
+        return Safety(topic="backups", text=text, tone=Tone.WARN), tested, *_accepted(accepted)
+    backups = _backups(report)
+    elsewhere = {
+        one.accepted_as for one in accepted if one.risk == RiskKind.NO_RECENT_BACKUP.value
+    }
+    without = {one.name_and_vmid for one in report.guests_with(RiskKind.NO_RECENT_BACKUP)}
+    if without and without <= elsewhere:
+        backups = replace(backups, tone=Tone.PLAIN)
+    return backups, tested, *_failure(report), *_others(status, report), *_accepted(accepted)
+
+
+def _accepted(problems: Sequence[Problem]) -> Iterator[Safety]:
+    orders = {one.accepted: one.subject for one in problems if one.accepted}
+    if named := [f'{name or CLUSTER} "{short(order.reason)}"' for order, name in orders.items()]:
+        text = f"Accepted risks: {first_names(named, 1 if len(named) > 2 else 2)}."
+        yield Safety(topic="accepted", text=text, tone=Tone.PLAIN)
 
 
 def _fitting(before: str, guests: Sequence[GuestAtRisk], after: str = "") -> str:
