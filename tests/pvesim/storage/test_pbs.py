@@ -127,7 +127,7 @@ def test_invalid_command_is_refused(lab: Lab, command: str) -> None:
     ("accident", "error"),
     [
         ("lose", "missing key - manifest was created with key {}"),
-        ("new", "wrong key - manifest's"),
+        ("new", "wrong key - unable to verify signature since manifest's key {}"),
     ],
 )
 def test_backups_without_their_key_are_listed_but_not_read(

@@ -14,7 +14,7 @@ from pvesim.messages import ApiError, ScriptError, TaskError
 from pvesim.storage import pbs
 
 HELP = """\
-backup VMID [STORAGE] [age=DAYS] [notes=TEXT] [protected=1] [unfinished=1]
+backup VMID [STORAGE] [age=DAYS] [notes=TEXT] [protected=1] [unfinished=1] [split=1]
                                                  create a backup of any age
 archive VMID | VOLID damage                      the backup is damaged: restores fail
 archive VMID | VOLID damage app                  restores succeed, but services do not start
@@ -22,6 +22,10 @@ pbs STORAGE verify [SECONDS]                     verify all backups on a Proxmox
                                                  and lock them for that time
 pbs STORAGE down | up                            the server is off: the storage is inactive
 pbs STORAGE access read | write                  its user may only read, or also make backups
+pbs STORAGE rights namespace | datastore         with rights only on a namespace, all sizes are 0
+pbs STORAGE maintenance read-only|offline|off    set the maintenance mode of the datastore
+pbs STORAGE read VMID SECONDS                    a reader locks the newest backup of a guest
+pbs STORAGE damage VMID PATH                     damage a file in all backups that share its chunk
 pbs STORAGE owner VMID USER                      give the backups of a guest to another user
 pbs STORAGE sync [SOURCE]                        pull new backups from another server now
 pbs STORAGE prune job RETENTION                  set the server's prune job, and run it now
@@ -37,6 +41,8 @@ vzdump cron HH:MM OPTION=VALUE…                  add a daily job to vzdump.cro
 _PBS_USAGE = (
     "pbs STORAGE verify [SECONDS] | prune allow|deny | list SECONDS | key[file] new|lose|back | down | up"
     " | access read|write | owner VMID USER | sync [SOURCE] | prune job RETENTION | gc"
+    " | rights namespace|datastore | maintenance read-only|offline|off | read VMID SECONDS"
+    " | damage VMID PATH"
 )
 
 
@@ -68,6 +74,7 @@ def backup(cluster: Cluster, words: list[str]) -> str:
     if options.get("unfinished") == "1":
         begun = archives.begin(world, guest, _server_of(world, name), at)
         return f"created unfinished backup {begun.volid}"
+    split = _server_of(world, name) if options.get("split") == "1" else None
     try:
         archive = archives.write(
             world,
@@ -79,6 +86,8 @@ def backup(cluster: Cluster, words: list[str]) -> str:
         )
     except TaskError as error:
         raise ScriptError(str(error)) from error
+    if split is not None:
+        split.server.split.add(archive.name)
     return f"created backup {archive.volid}"
 
 
@@ -125,7 +134,13 @@ def backup_server(cluster: Cluster, words: list[str]) -> str:
         ScriptError: the storage is not a Proxmox Backup Server, or the command is unknown.
     """
     storage = _server_of(cluster.world, words[0])
+    if storage.server.is_active:
+        storage.server.inactive_since = cluster.world.now
     match words[1:]:
+        case ["maintenance", "read-only" | "offline" | "off" as word]:
+            storage.server.maintenance = "" if word == "off" else word
+        case ["rights", "namespace" | "datastore" as word]:
+            storage.server.namespace_only = word == "namespace"
         case ["down" | "up" as word]:
             storage.server.is_down = word == "down"
         case ["access", "read" | "write" as word]:
@@ -156,10 +171,31 @@ def _run_job(world: World, storage: Storage, words: list[str]) -> None:
         case ["prune", "job", retention]:
             storage.server.prune_job = retention
             pbs_jobs.prune(world, storage)
+        case ["read", vmid, seconds]:
+            volid = _newest_on(world, storage, vmid).volid
+            world.schedule(float(seconds), lambda: storage.server.readers.remove(volid))
+            storage.server.readers.append(volid)
+        case ["damage", vmid, path]:
+            _damage_chunk(storage, _newest_on(world, storage, vmid), path)
         case ["gc"]:
             pbs_jobs.collect_garbage(world, storage)
         case _:
             raise ScriptError(_PBS_USAGE)
+
+
+def _newest_on(world: World, storage: Storage, vmid: str) -> Volume:
+    found = archives.previous(world, guest_of(world, vmid), storage)
+    if found is None:
+        raise ScriptError(f"storage '{storage.name}' has no backup of guest {vmid}")
+    return found
+
+
+def _damage_chunk(storage: Storage, found: Volume, path: str) -> None:
+    contents = (disk.software.files.get(path) for disk in found.saved.values())
+    content = next(filter(None, contents), None)
+    if content is None:
+        raise ScriptError(f"{found.volid} has no file {path} that was written to the guest")
+    storage.server.bad_chunks.add((pbs.group_of(found.name), content))
 
 
 def _change_owner(world: World, storage: Storage, vmid: str, user: str) -> None:

@@ -22,6 +22,9 @@ _EXTENSIONS = {
     (Kind.LXC, "0"): "tar",
 }
 
+_COMPRESSION = 2
+"""Each kind of compression halves the data. A Proxmox Backup Server always compresses."""
+
 _INDEX_BYTES = 1024
 """The index and the configuration in a backup on a Proxmox Backup Server."""
 
@@ -62,6 +65,21 @@ def newest(world: World, vmid: int) -> Volume | None:
         if (volume.content, volume.vmid) == ("backup", vmid) and not volume.unfinished
     ]
     return max(found, key=lambda volume: volume.ctime, default=None)
+
+
+def previous(world: World, guest: Guest, storage: Storage) -> Volume | None:
+    """Return the backup on a Proxmox Backup Server whose chunks the next one uses."""
+    if not storage.is_pbs:
+        return None
+    start = f"{storage.name}:backup/{group(guest)}/"
+    found = (one for one in world.volumes.values() if one.vmid == guest.vmid)
+    own = (one for one in found if one.volid.startswith(start) and not one.unfinished)
+    return max(own, key=lambda one: one.ctime, default=None)
+
+
+def data_bytes(backup: Volume) -> int:
+    """Return how many bytes a restore writes."""
+    return backup.used_bytes * (1 if backup.format in {"vma", "tar"} else _COMPRESSION)
 
 
 def payload(world: World, guest: Guest) -> int:
@@ -130,18 +148,23 @@ def write(
     """
     saved = contents(world, guest)
     size = sum(disk.used_bytes for disk in saved.values())
+    if storage.is_pbs or compress != "0":
+        size //= _COMPRESSION
     file = snapshot_name(guest, at) if storage.is_pbs else name(guest, at, compress)
-    if volumes.free_bytes(storage, guest.node) < size // 2:
+    if volumes.free_bytes(storage, guest.node) < size:
+        if storage.is_pbs:
+            raise TaskError(pbs.no_space(storage))
         raise TaskError("vma_queue_write: write error - No space left on device")
     config = {key: value for key, value in guest.config.items() if key != "lock"}
     is_pbs = storage.is_pbs
-    return volumes.add(
+    base = previous(world, guest, storage) if storage.server.bad_chunks else None
+    backup = volumes.add(
         world,
         Volume(
             volid=f"{storage.name}:backup/{file}",
             node=volumes.place(storage, guest.node),
-            size_bytes=_logical_bytes(guest, saved) if is_pbs else max(1, size // 2),
-            used_bytes=size // 2,
+            size_bytes=_logical_bytes(guest, saved) if is_pbs else max(1, size),
+            used_bytes=size,
             format=f"pbs-{_type(guest)}" if is_pbs else file.partition(".")[2],
             content="backup",
             ctime=int(at.timestamp()),
@@ -150,11 +173,14 @@ def write(
             firewall=firewall_file.read(world, guest.vmid),
             notes=_filled(world, guest, notes),
             protected=is_protected,
-            verification="ok" if is_pbs and storage.verifies_new else "",
             key=pbs.key_of(storage),
             config=replace(guest, config=config, pending={}, deletes={}, snapshots={}).text(),
         ),
     )
+    pbs.upload(storage, backup, base)
+    if is_pbs and storage.verifies_new:
+        pbs.verify(backup, storage)
+    return backup
 
 
 def _logical_bytes(guest: Guest, saved: Mapping[str, Saved]) -> int:

@@ -27,10 +27,10 @@ def begin(world: World) -> None:
 def _run_due(world: World) -> None:
     begin(world)
     for storage in world.storages.values():
-        if not storage.is_pbs or storage.server.is_down:
+        if not storage.is_pbs or storage.server.is_down or storage.server.maintenance:
             continue
         source = world.storages.get(storage.server.syncs_from)
-        if source is not None and not source.server.is_down:
+        if source is not None and source.server.is_active:
             sync(world, storage, source)
         if world.now % _DAY_S < _HOUR_S:
             prune(world, storage)
@@ -58,10 +58,14 @@ def sync(world: World, target: Storage, source: Storage) -> None:
         for backup in backups:
             if backup.unfinished or backup.ctime <= last:
                 continue
-            if backup.damaged or volumes.free_bytes(target, "") < backup.used_bytes:
+            if (
+                pbs.is_damaged(source, backup)
+                or volumes.free_bytes(target, "") < backup.used_bytes
+            ):
                 break
             volid = f"{target.name}:{backup.name}"
             volumes.add(world, replace(backup, volid=volid, protected=False))
+            target.server.split |= source.server.split & {backup.name}
 
 
 def prune(world: World, storage: Storage) -> None:
@@ -94,7 +98,7 @@ def verify(world: World, storage: Storage, seconds: float) -> None:
         storage.server.verifying -= locked
         for backup in found:
             if backup.volid in locked:
-                pbs.verify(backup)
+                pbs.verify(backup, storage)
 
     storage.server.verifying |= locked
     if seconds:

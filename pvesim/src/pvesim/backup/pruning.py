@@ -91,7 +91,9 @@ def prune_preview(call: Call) -> Json:
             "volid": volume.volid,
             "ctime": volume.ctime,
             "type": volume.saved_kind.value,
-            "vmid": volume.vmid if archives.has_usual_name(volume) else str(volume.vmid),
+            "vmid": volume.vmid
+            if archives.has_usual_name(volume) and not storage.is_pbs
+            else str(volume.vmid),
             "mark": mark,
         }
         for mark, volume in marked

@@ -206,9 +206,7 @@ def _dump(call: Call, task: Task, guest: Guest, storage_name: str) -> Worker:
         if was_running and mode == "stop":
             yield from _stop_first(call, task, guest)
         if storage.is_pbs:
-            name = archives.snapshot_name(guest, at)
-            task.say(f"INFO: creating Proxmox Backup Server archive '{name}'")
-            pbs.check_new(storage, name)
+            _connect(task, guest, storage, archives.snapshot_name(guest, at))
             begun = archives.begin(world, guest, storage, at)
         else:
             name = archives.name(guest, at, call.text("compress", "0"))
@@ -216,7 +214,8 @@ def _dump(call: Call, task: Task, guest: Guest, storage_name: str) -> Worker:
         yield from backup_process.begin(world, task, guest, was_running=was_running)
         size = archives.payload(world, guest)
         usual_s = world.spec.timing.backup_s_per_gib * size / 1024**3 + 1.0
-        yield bandwidth.at_least_s(usual_s, size, call.number("bwlimit"))
+        with pbs.reading(storage, archives.previous(world, guest, storage)):
+            yield bandwidth.at_least_s(usual_s, size, call.number("bwlimit"))
         _write_archive(call, task, guest, storage, at)
     finally:
         if begun is not None and volumes.find(world, begun.volid, "") is begun:
@@ -233,6 +232,24 @@ def _dump(call: Call, task: Task, guest: Guest, storage_name: str) -> Worker:
         f"({seconds // 3600:02d}:{seconds % 3600 // 60:02d}:{seconds % 60:02d})"
     )
     task.say(f"INFO: Backup finished at {_clock(world)}")
+
+
+def _connect(task: Task, guest: Guest, storage: Storage, name: str) -> None:
+    """Fail if a Proxmox Backup Server refuses the backup."""
+    task.say(f"INFO: creating Proxmox Backup Server archive '{name}'")
+    if guest.kind is Kind.QEMU:
+        pbs.check_new(storage, name)
+    elif refusal := pbs.new_refusal(storage, name):
+        raise _client_error(task, guest, storage, refusal)
+
+
+def _client_error(task: Task, guest: Guest, storage: Storage, reason: str) -> TaskError:
+    """Log why the client could not save a container, and return the error, which lacks that."""
+    task.say(f"INFO: Error: {reason}")
+    arguments = f"root.pxar:/mnt/vzsnap0 --backup-type ct --backup-id {guest.vmid}"
+    is_mapped = guest.config.get("unprivileged") == "1"
+    command = pbs.client_command(storage, "backup", arguments, is_unprivileged=is_mapped)
+    return TaskError(f"command '{command}' failed: exit code 255")
 
 
 def _check_limits(call: Call, guest: Guest, storage: Storage) -> None:
@@ -260,15 +277,23 @@ def _check_limits(call: Call, guest: Guest, storage: Storage) -> None:
 def _write_archive(
     call: Call, task: Task, guest: Guest, storage: Storage, at: dt.datetime
 ) -> None:
-    archive = archives.write(
-        call.world,
-        guest,
-        storage,
-        at,
-        compress=call.text("compress", "0"),
-        notes=call.text("notes-template"),
-        is_protected=call.flag("protected"),
-    )
+    uses_client = storage.is_pbs and guest.kind is Kind.LXC
+    try:
+        archive = archives.write(
+            call.world,
+            guest,
+            storage,
+            at,
+            compress=call.text("compress", "0"),
+            notes=call.text("notes-template"),
+            is_protected=call.flag("protected"),
+        )
+    except TaskError as error:
+        if uses_client:
+            raise _client_error(task, guest, storage, str(error)) from error
+        raise
+    if uses_client and call.text("pbs-change-detection-mode") in {"data", "metadata"}:
+        storage.server.split.add(archive.name)
     if not storage.is_pbs:
         task.say(f"INFO: archive file size: {_size_text(archive.size_bytes)}")
     if call.text("notes-template"):
@@ -384,10 +409,11 @@ def extract_config(call: Call) -> Json:
     if (parts := volume_access.split(volid)) is not None:
         storage = volumes.config_of(call.world, parts[0])
         call.demand(f"/vms/{volume_access.named(storage, parts[1]).owner}", "VM.Backup")
-    volume = volumes.need(call.world, volid, call.node)
-    pbs.check_finished(volume)
-    pbs.check_key(call.world.storages[volume.storage], volume)
-    return volume.config
+        if storage.is_pbs and not storage.disabled and volumes.is_on_node(storage, call.node):
+            return pbs.open_config(
+                storage, volid, volumes.find(call.world, volid, call.node)
+            ).config
+    return volumes.need(call.world, volid, call.node).config
 
 
 HANDLERS: Handlers = {

@@ -23,3 +23,20 @@ class BackupServer:
     garbage: list[tuple[float, int]] = field(default_factory=list)
     """The chunks of each deleted backup: when they were last touched, and their bytes."""
     collected_at: float = 0.0
+    maintenance: str = ""
+    """The maintenance mode of the datastore: ``read-only`` or ``offline``. Empty: it has none."""
+    inactive_since: float = 0.0
+    """While the storage is inactive: when it was last active."""
+    namespace_only: bool = False
+    """The user has its rights only on a namespace, so it can't see the size of the datastore."""
+    readers: list[str] = field(default_factory=list)
+    """The backup that each reader has locked."""
+    bad_chunks: set[tuple[str, bytes]] = field(default_factory=set)
+    """The damaged chunks. A chunk is the content of a file in the backups of one group."""
+    split: set[str] = field(default_factory=set)
+    """The names of the containers' backups that have their metadata in an archive of its own."""
+
+    @property
+    def is_active(self) -> bool:
+        """Return whether PVE can read the status of the datastore."""
+        return not self.is_down and self.maintenance != "offline"

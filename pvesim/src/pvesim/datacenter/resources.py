@@ -204,10 +204,12 @@ def _storages(call: Call) -> Iterator[Row]:
                 "shared": 1 if storage.shared else 0,
                 "status": "unknown",
             }
-            if world.now - world.pushed_at[node] <= STALE_S and not storage.server.is_down:
+            pushed_at = world.pushed_at[node]
+            if not storage.server.is_active:  # pvestatd skips it, so its last values stay.
+                pushed_at = min(pushed_at, storage.server.inactive_since)
+            if world.now - pushed_at <= STALE_S:
                 row["status"] = "available"
-                row["disk"] = volumes.used_bytes(storage, node)
-                row["maxdisk"] = storage.total_bytes
+                row["disk"], row["maxdisk"] = volumes.shown_bytes(storage, node)
             yield row
 
 

@@ -79,10 +79,11 @@ def _restore(call: Call, task: Task, given: dict[str, str]) -> Worker:
         task.say(f"extracting archive '{_path(world, archive)}'")
         is_reading = True
         storages = {value.partition(":")[0] for value in mounts.values() if value[0] != "/"}
-        yield bandwidth.restore_s(call, archive.used_bytes * 2, storages)
-        _read_to_end(task, archive)
+        with pbs.reading(world.storages[archive.storage], archive):
+            yield bandwidth.restore_s(call, archives.data_bytes(archive), storages)
+        _read_to_end(world, task, archive)
         is_reading = False
-        task.say(f"Total bytes read: {archive.used_bytes * 2}")
+        task.say(f"Total bytes read: {archives.data_bytes(archive)}")
         _fill(world, guest, mounts, archive)
         if _may_change_firewall(call):
             firewall_file.write(world, vmid, archive.firewall)
@@ -106,8 +107,12 @@ def _recovered(archive: Volume) -> dict[str, str]:
     return parse(archive.config)[0]
 
 
-def _read_to_end(task: Task, archive: Volume) -> None:
-    """Fail if the backup is damaged, with the messages of ``tar``."""
+def _read_to_end(world: World, task: Task, archive: Volume) -> None:
+    """Fail if the backup is damaged, with the messages of ``tar`` or of the server's client."""
+    storage = world.storages[archive.storage]
+    if storage.is_pbs and pbs.is_damaged(storage, archive):
+        task.say("Error: error extracting archive - failed to copy file contents")
+        raise TaskError("exit code 255")
     if archive.damaged:
         task.say("tar: Unexpected EOF in archive\ntar: Error is not recoverable: exiting now")
         raise TaskError("exit code 2")
@@ -124,6 +129,10 @@ _COMPRESSED = {"zst": "--zstd ", "gz": "-z ", "lzo": "--lzop "}
 def _command(call: Call, config: dict[str, str]) -> str:
     """Return the command that unpacks a backup (``restore_tar_archive_command``)."""
     is_unprivileged = _is_unprivileged(call, config)
+    name, _, snapshot = call.params["ostemplate"].partition(":backup/")
+    if (storage := call.world.storages.get(name)) is not None and storage.is_pbs:
+        arguments = f"{snapshot} root.pxar /var/lib/lxc/{call.vmid}/rootfs --allow-existing-dirs"
+        return pbs.client_command(storage, "restore", arguments, is_unprivileged=is_unprivileged)
     compression = _COMPRESSED.get(call.params["ostemplate"].rpartition(".")[2], "")
     return (
         f"{_MAPPED * is_unprivileged}tar xpf - {compression}--totals --one-file-system -p --sparse "
@@ -184,7 +193,7 @@ def _wanted_mounts(call: Call, config: dict[str, str], given: dict[str, str]) ->
 
 def _fill(world: World, guest: Guest, mounts: dict[str, str], archive: Volume) -> None:
     """Unpack the backup. Mount points that are not in it stay empty."""
-    rest = Saved(used_bytes=archive.used_bytes * 2)
+    rest = Saved(used_bytes=archives.data_bytes(archive))
     for key, value in mounts.items():
         volume = volumes.find(world, drives.parse(value)["file"], guest.node)
         if volume is None:

@@ -97,14 +97,15 @@ def _restore(call: Call, task: Task, archive: Volume) -> Worker:
         _check_storages(call, config)
         _clear(world, guest, config)
         for key in [key for key in sorted(config) if drives.is_drive(key)]:
-            disk = archive.saved.get(key, Saved(used_bytes=archive.used_bytes * 2))
+            disk = archive.saved.get(key, Saved(used_bytes=archives.data_bytes(archive)))
             config[key] = _restore_disk(call, task, disk, config[key], made)
         storages = {archive.storage, *(volume.storage for volume in made)}
-        seconds = bandwidth.restore_s(call, archive.used_bytes * 2, storages)
-        yield seconds
-        _read_to_end(task, archive)
+        seconds = bandwidth.restore_s(call, archives.data_bytes(archive), storages)
+        with pbs.reading(world.storages[archive.storage], archive):
+            yield seconds
+        _read_to_end(world, task, archive)
         task.say(
-            f"progress 100% (read {archive.used_bytes * 2} bytes, duration {seconds:.0f} sec)"
+            f"progress 100% (read {archives.data_bytes(archive)} bytes, duration {seconds:.0f} sec)"
         )
     except (ApiError, TaskError) as error:
         for volume in made:
@@ -117,9 +118,9 @@ def _restore(call: Call, task: Task, archive: Volume) -> Worker:
     _finish(call, task, guest, config)
 
 
-def _read_to_end(task: Task, archive: Volume) -> None:
+def _read_to_end(world: World, task: Task, archive: Volume) -> None:
     """Fail if the backup is damaged, with the messages of ``vma``."""
-    if archive.damaged:
+    if pbs.is_damaged(world.storages[archive.storage], archive):
         task.say("** ERROR **: restore failed - short vma extent (compressed 4096)")
         raise TaskError("exit code 133")
 

@@ -13,8 +13,10 @@ import tarfile
 import zipfile
 from collections.abc import Iterator
 
+from pvesim.core import conffile
 from pvesim.core.call import Call, Handlers
-from pvesim.core.state import Kind, Task, Volume, Worker
+from pvesim.core.state import Kind, Storage, Task, Volume, Worker
+from pvesim.guests import drives
 from pvesim.messages import ApiError, Row, SimResponse, TaskError, bad_parameters
 from pvesim.outside import Json
 from pvesim.storage import pbs, saved_files, volume_access, volumes
@@ -24,6 +26,7 @@ _LIST_TIMEOUT_S = 25.0
 _HELPER_IDLE_S = 600.0
 """The helper VM ends after this time without a call."""
 _ZSTD_BLOCK_BYTES = 128 * 1024
+_ARCHIVES = frozenset({saved_files.ARCHIVE, saved_files.SPLIT_ARCHIVE})
 _MODES = {"d": 0o40755, "f": 0o100644, "l": 0o120777, "h": 0o100644}
 _TYPES = {"d": tarfile.DIRTYPE, "f": tarfile.REGTYPE, "l": tarfile.SYMTYPE}
 
@@ -31,10 +34,13 @@ _TYPES = {"d": tarfile.DIRTYPE, "f": tarfile.REGTYPE, "l": tarfile.SYMTYPE}
 def listing(call: Call) -> Json:
     """Answer ``GET …/file-restore/list``."""
     backup = _readable(call, _volid(call))
-    tree, given = saved_files.tree_of(backup), call.params["filepath"]
+    tree, given = _tree(call.world.storages[backup.storage], backup), call.params["filepath"]
     path = () if given == "/" else _decoded(given)
     if not path:
-        return [_row(backup, ("", *one), tree[one]) for one in _children(tree, ())]
+        return [
+            _row(backup, ("", *one), tree[one]) | {"size": _archive_bytes(backup, one[0])}
+            for one in _children(tree, ())
+        ]
     if backup.saved_kind is Kind.QEMU:
         _wait_for_helper(call, backup)
         return _list_in_vm(backup, tree, path)
@@ -43,6 +49,20 @@ def listing(call: Call) -> Json:
     if tree[path].kind != "d":
         raise ApiError("parent is not a directory - internal error")
     return [_row(backup, one, tree[one]) for one in _children(tree, path)]
+
+
+def _tree(storage: Storage, backup: Volume) -> Tree:
+    if backup.name in storage.server.split:
+        return saved_files.tree_of(backup, saved_files.SPLIT_ARCHIVE)
+    return saved_files.tree_of(backup)
+
+
+def _archive_bytes(backup: Volume, name: str) -> int:
+    """Return the size of a container's files, or of one drive of a VM."""
+    if name in _ARCHIVES:
+        return sum(disk.used_bytes for disk in backup.saved.values())
+    drive = conffile.parse(backup.config)[0][name.removeprefix("drive-").partition(".")[0]]
+    return drives.size_bytes(drives.parse(drive).get("size", "0"))
 
 
 def _list_in_vm(backup: Volume, tree: Tree, path: Path) -> Json:
@@ -118,14 +138,7 @@ def _volid(call: Call) -> str:
 
 def _readable(call: Call, volid: str) -> Volume:
     storage = volumes.config_of(call.world, volid.partition(":")[0])
-    if storage.server.is_down:
-        raise ApiError(volumes.no_connection(storage))
-    backup = volumes.find(call.world, volid, call.node)
-    if backup is None:
-        raise ApiError(f"snapshot {volid.partition(':backup/')[2]} does not exist.")
-    pbs.check_finished(backup)
-    pbs.check_key(storage, backup)
-    return backup
+    return pbs.open_files(storage, volid, volumes.find(call.world, volid, call.node))
 
 
 def _decoded(text: str) -> Path:
@@ -138,16 +151,19 @@ def _decoded(text: str) -> Path:
 def download(call: Call) -> SimResponse:
     """Answer ``GET …/file-restore/download``. Only the task shows that it has failed."""
     volid, content, refusal, path = _volid(call), b"", "", Path()
+    storage, backup = call.world.storages[call.params["storage"]], None
     try:
         path = _decoded(call.params["filepath"])
-        content = _content(_readable(call, volid), path, is_tar=call.flag("tar"))
+        backup = _readable(call, volid)
+        content = _content(storage, backup, path, is_tar=call.flag("tar"))
     except ApiError as error:
         refusal = error.text
 
     def work(task: Task) -> Worker:
         name = os.fsencode("/".join(path)).decode(errors="replace")
         task.say(f"Starting download of file: {name}")
-        yield call.world.spec.timing.config_s
+        with pbs.reading(storage, backup):
+            yield call.world.spec.timing.config_s
         if refusal:
             task.say(f"Error: {refusal}")
             raise TaskError(
@@ -160,8 +176,8 @@ def download(call: Call) -> SimResponse:
     return SimResponse(content=sent, is_stream=True)
 
 
-def _content(backup: Volume, path: Path, *, is_tar: bool) -> bytes:
-    tree, is_vm = saved_files.tree_of(backup), backup.saved_kind is Kind.QEMU
+def _content(storage: Storage, backup: Volume, path: Path, *, is_tar: bool) -> bytes:
+    tree, is_vm = _tree(storage, backup), backup.saved_kind is Kind.QEMU
     if is_vm and not _is_mounted(path):
         raise ApiError(f'invalid path, cannot restore meta-directory: "{"/".join(path)}"')
     found = _found_in_vm(tree, path) if is_vm else path
@@ -174,14 +190,17 @@ def _content(backup: Volume, path: Path, *, is_tar: bool) -> bytes:
     else:
         content = tree[found].content if tree[found].kind == "f" else _zip(tree, path, found)
     content = content[: len(content) // 2] if backup.damaged else content
+    sent = {tree[one].content for one in (found, *saved_files.below(tree, found))}
+    for chunk in sorted(pbs.bad_chunks(storage, backup) & sent):
+        content = content.partition(chunk)[0]
     return _zstd(content) if is_tar else content
 
 
 def _members(tree: Tree, path: Path, found: Path) -> Iterator[tuple[str, Node]]:
     """Yield the entries of an archive. Their names begin with the name of the folder."""
-    if path[0] == saved_files.ARCHIVE and tree[found].kind != "d":
+    if path[0] in _ARCHIVES and tree[found].kind != "d":
         return  # Asked for a link, the client sends an empty archive.
-    top = () if path == (saved_files.ARCHIVE,) else path[-1:]
+    top = () if path[0] in _ARCHIVES and len(path) == 1 else path[-1:]
     if top:
         is_link = path in tree and tree[path].kind == "l"
         yield top[0], tree[path] if is_link or tree[found].kind == "f" else saved_files.FOLDER
@@ -193,10 +212,13 @@ def _tar(backup: Volume, tree: Tree, path: Path, found: Path) -> bytes:
     """Return a tar archive. That of a VM has no end mark (``tar_directory``).
 
     In a container, ``create_tar`` looks for a hard link in the wrong place. The link becomes an
-    empty file, or ends the archive if the folder is not in the root.
+    empty file, or ends the archive if the folder is not in the root. Only a fetch of the root
+    itself has real links.
     """
     is_vm, content = backup.saved_kind is Kind.QEMU, bytearray()
-    for name, node in _members(tree, path, found):
+    members = [*_members(tree, path, found)]
+    has_links = not is_vm and len(path) == 1
+    for name, node in sorted(members, key=lambda one: has_links and one[1].kind == "h"):
         if node.kind == "h" and not is_vm and len(path) > 2:
             return bytes(content)
         data = node.content if node.kind == "f" else b""
@@ -210,6 +232,8 @@ def _tar(backup: Volume, tree: Tree, path: Path, found: Path) -> bytes:
             member.type = tarfile.AREGTYPE  # The helper VM leaves the type of a file unset.
         member.mode, member.mtime = _MODES[node.kind], backup.ctime
         member.linkname = node.content.decode() if node.kind == "l" else ""
+        if node.kind == "h" and has_links:
+            member.type, member.linkname = tarfile.LNKTYPE, node.content.decode().lstrip("/")
         content += member.tobuf(tarfile.GNU_FORMAT) + data + bytes(-len(data) % tarfile.BLOCKSIZE)
     return bytes(content) + bytes(0 if is_vm else 2 * tarfile.BLOCKSIZE)
 

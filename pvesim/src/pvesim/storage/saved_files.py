@@ -17,6 +17,7 @@ from pvesim.guests import drives
 Path = tuple[str, ...]
 
 ARCHIVE = "root.pxar.didx"
+SPLIT_ARCHIVE = "root.mpxar.didx"
 ROOT_PARTITION = "part/1"
 
 
@@ -41,16 +42,16 @@ def split(path: str) -> Path:
     return tuple(filter(None, path.split("/")))
 
 
-def tree_of(backup: Volume) -> Tree:
-    """Return all entries of a backup."""
+def tree_of(backup: Volume, archive: str = ARCHIVE) -> Tree:
+    """Return all entries of a backup. Those of a container are in ``archive``."""
     config = conffile.parse(backup.config)[0]
     tree: Tree = {}
     if backup.saved_kind is Kind.LXC:
-        points: dict[Path, Path | None] = {(): (ARCHIVE,)}
+        points: dict[Path, Path | None] = {(): (archive,)}
         for key in filter(drives.is_mount, config):
             if key != "rootfs":
                 point = split(drives.parse(config[key]).get("mp", ""))
-                points[point] = (ARCHIVE, *point) if key in backup.saved else None
+                points[point] = (archive, *point) if key in backup.saved else None
         _add(tree, backup.saved["rootfs"].software, config.get("hostname", ""), points)
         return tree
     tree |= {_drive(key): Node("v") for key in backup.saved}

@@ -161,7 +161,7 @@ def node_list(call: Call) -> Json:
             continue
         row = _status_row(call, storage)
         if row["active"]:
-            used, total = volumes.used_bytes(storage, call.node), storage.total_bytes
+            used, total = volumes.shown_bytes(storage, call.node)
             row["used_fraction"] = used / total if total else 0
         rows.append({"storage": name, **row})
     return rows
@@ -169,16 +169,17 @@ def node_list(call: Call) -> Json:
 
 def _status_row(call: Call, storage: Storage) -> Row:
     enabled = not storage.disabled and volumes.is_on_node(storage, call.node)
-    usable = enabled and not storage.server.is_down
+    usable = enabled and storage.server.is_active
+    used, total = volumes.shown_bytes(storage, call.node) if usable else (0, 0)
     return {
         "type": storage.type,
         "content": ",".join(storage.content),
         "shared": 1 if storage.shared else 0,
         "enabled": 1 if enabled else 0,
         "active": 1 if usable else 0,
-        "total": storage.total_bytes if usable else 0,
-        "used": volumes.used_bytes(storage, call.node) if usable else 0,
-        "avail": volumes.free_bytes(storage, call.node) if usable else 0,
+        "total": total,
+        "used": used,
+        "avail": max(0, total - used),
     }
 
 
@@ -351,8 +352,10 @@ def _volume(call: Call) -> Volume:
 def volume_read(call: Call) -> Json:
     """Answer ``GET …/content/{volume}``."""
     volume_access.check(call, _volid(call), 0)
+    storage = volumes.config_of(call.world, call.params["storage"])
+    found = volumes.find(call.world, _volid(call), call.node)
+    of_server = pbs.attributes(storage, found) if storage.is_pbs else {}
     volume = _volume(call)
-    storage = call.world.storages[volume.storage]
     row: Row = {
         "path": f"{storage.options.get('path', '/dev/pve')}/{volume.name}",
         "size": volume.size_bytes,
@@ -363,13 +366,13 @@ def volume_read(call: Call) -> Json:
         row["protected"] = 1 if volume.protected else 0
         if volume.notes:
             row["notes"] = volume.notes
-    return row
+    return row | of_server
 
 
 def volume_update(call: Call) -> None:
     """Answer ``PUT …/content/{volume}``: change notes and protection of a backup.
 
-    PVE keeps both in files of their own, so it does not notice a missing backup.
+    A directory keeps both in files of their own, so PVE does not notice a missing backup.
     """
     volid = _volid(call)
     volume_access.check(call, volid, 0)
@@ -380,9 +383,11 @@ def volume_update(call: Call) -> None:
         if "protected" in call.params:
             raise ApiError("only backups support attribute 'protected'")
     volume = volumes.find(call.world, volid, call.node)
-    if volume is None:
-        return
     server = call.world.storages[storage]
+    if volume is None:
+        if server.is_pbs:
+            pbs.check_update(server, None, protects="notes" not in call.params)
+        return
     if "notes" in call.params:
         pbs.check_update(server, volume, protects=False)
         volume.notes = call.params["notes"]
@@ -434,12 +439,12 @@ def volume_delete(call: Call) -> Json:
 
 def _delete(call: Call, task: Task, volid: str) -> Worker:
     volume = volumes.find(call.world, volid, call.node)
-    if volume is not None and volume.protected:
+    if volume is not None and volume.protected and not call.world.storages[volume.storage].is_pbs:
         raise TaskError(f"cannot remove protected volume '{volume.name}' on '{volume.storage}'")
     if refusal := pbs.prune_refusal(volumes.config_of(call.world, call.params["storage"])):
         raise TaskError(refusal)
     if volume is not None:
-        pbs.check_deletion(call.world.storages[volume.storage], volume)
+        pbs.check_deletion(call.world.storages[volume.storage], volume, task)
     yield call.world.spec.timing.allocate_s
     yield from volumes.lock(call.world, task, call.params["storage"])
     if volume is not None:

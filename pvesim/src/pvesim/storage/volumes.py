@@ -119,6 +119,13 @@ def _no_quorum(name: str) -> str:
     return f"cfs-lock 'storage-{name}' error: no quorum!"
 
 
+def shown_bytes(storage: Storage, node: str) -> tuple[int, int]:
+    """Return the used and the total space that PVE gets from an active storage."""
+    if storage.server.namespace_only:
+        return 0, 0
+    return used_bytes(storage, node), storage.total_bytes
+
+
 def free_bytes(storage: Storage, node: str) -> int:
     """Return the free space of the storage."""
     return max(0, storage.total_bytes - used_bytes(storage, node))
