@@ -134,6 +134,7 @@ class TaskWatch:
             return TaskEnd(error=None, message=_shortened([exit_status, *warnings[-LOG_TAIL:]]))
         lines = [line for line in lines if not _NOISE.match(line)]
         errors = [line for line in lines if _ERROR.search(line) and exit_status not in line]
+        errors.sort(key=lambda line: line.startswith(_OF_CLIENT))  # Only the end is kept.
         kind = port_error(_CALL, status=500, reason=exit_status).kind
         if exit_status == UNEXPECTED_STATUS:
             exit_status = "the task was interrupted, for example by a restart of its node"
@@ -161,8 +162,13 @@ _ERROR = re.compile(
 _NOISE = re.compile(
     r"TASK ERROR|\d+K[ .,]+[ \d]|Length: |Saving to: |calculating checksum|.* saved \["
     r"|.*(?:command '.*' failed: got signal 13|send/receive failed, cleaning up.*)$"
+    r"|INFO: (?:Failed at |Backup job finished with errors|run: )|source: Error \{$"
 )
-"""The exit status once more, the progress of a download, and a sender whose receiver has failed."""
+"""The exit status once more, the progress of a download, a sender whose receiver has failed, the
+commands and closing lines of vzdump, and the frame of a backup server's nested error."""
+
+_OF_CLIENT = "INFO: Error: "
+"""vzdump logs the reason for a container's failed backup so, before the errors of its cleanup."""
 
 _LONG_COMMAND = re.compile(r"^(?>(.*?command '\S+) ).{100,}'(?= failed)")
 

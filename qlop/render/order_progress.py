@@ -6,6 +6,7 @@ from datetime import datetime
 from enum import Enum
 from typing import Final, assert_never
 
+from qlop.model import backup_failure
 from qlop.model.action import expect
 from qlop.model.action.action_id import action_name
 from qlop.model.action.traits import Aim, kept_running, verbs_for
@@ -159,8 +160,9 @@ def _backup(
         began_at, finished = attempt
         if finished.outcome is not Outcome.SUCCEEDED:
             message = f"The backup of {want.name} has failed: {finished.message}"
-            remedy = "Correct the cause in PVE, or choose another --storage. Then try again."
-            return OrderProgress(Stage.FAILED, message, remedy)
+            other = "Correct the cause in PVE, or choose another --storage."
+            remedy = backup_failure.remedy(finished.message, order.storage, other)
+            return OrderProgress(Stage.FAILED, message, f"{remedy} Then try again.")
         took = duration_text(finished.at - began_at)
         return OrderProgress(
             Stage.DONE, f"{want.name} was backed up to {order.storage} in {took}."

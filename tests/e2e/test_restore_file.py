@@ -278,6 +278,48 @@ def test_file_that_the_helper_vm_reads_only_in_part_is_noticed(desk: Desk, monke
     assert desk.is_empty()
 
 
+@pytest.mark.parametrize(("name", "vmid"), [("app", 10000), ("201", 201)])
+def test_intact_files_come_from_backups_with_a_bad_chunk(desk: Desk, name: str, vmid: int) -> None:
+    desk.back_up(vmid, "write /d/big unchanged", "write /d/a old", to="pbs age=1")
+    desk.back_up(vmid, "write /d/a new")
+    desk.server.do(f"pbs pbs damage {vmid} /d/big")
+    desk.server.do("pbs pbs verify")
+
+    assert "This backup failed its verification" in desk.restore(f"{name} --file /d/a")
+    for path in ("/d/big", "/d"):
+        assert "nothing was kept" in desk.restore(f"{name} --file {path}", 1)
+    assert desk.files() == {"a": "new"}
+
+
+@pytest.mark.parametrize(("name", "vmid"), [("app", 10000), ("201", 201)])
+def test_intact_backup_comes_before_a_newer_one_with_a_bad_chunk(
+    desk: Desk, name: str, vmid: int
+) -> None:
+    desk.back_up(vmid, "write /a old", to="pbs age=1")
+    desk.back_up(vmid, "write /a new", "write /big data")
+    desk.server.do(f"pbs pbs damage {vmid} /big")
+    desk.server.do("pbs pbs verify")
+
+    text = desk.restore(f"{name} --file /a")
+    (desk.here / "a").rename(desk.here / "first")
+    desk.follow(text, "--at")
+
+    assert desk.files() == {"first": "old", "a": "new"}
+
+
+@pytest.mark.parametrize("to", ["pbs", "pbs split=1"])
+def test_top_folder_is_offered_if_a_hard_link_ends_the_archive(desk: Desk, to: str) -> None:
+    desk.back_up(201, "write /d/e/f/a text", "link /d/e/f/b /d/e/f/a hard", to=to)
+
+    text = desk.restore("201 --file /d/e/f", 1)
+
+    assert "smaller" not in text
+    desk.follow(text, "--file")
+    assert desk.files() == {"d/e/f/a": "text"}
+    desk.restore("201 --file /")
+    assert (desk.here / "root/d/e/f/b").samefile(desk.here / "root/d/e/f/a")
+
+
 def test_links_of_a_container_are_never_shown_as_files(desk: Desk) -> None:
     links = ("link /d/far /etc/shadow", "link /d/same /d/a hard", "link /d/e/same /d/a hard")
     desk.back_up(201, "write /d/a text", "write /d/e/b text", *links)

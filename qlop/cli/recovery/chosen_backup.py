@@ -1,5 +1,6 @@
 """Choose the backup that a restore takes."""
 
+from collections.abc import Callable
 from datetime import UTC, datetime
 from typing import Annotated
 
@@ -42,10 +43,12 @@ def read(
     *,
     is_swap: bool = False,
     only: str = "",
+    view: Callable[[CycleResult], CycleResult] = lambda seen: seen,
 ) -> tuple[CycleResult, ObservedBackup]:
     """Return the state of the cluster, and the newest backup of a guest from ``at`` or before.
 
     A repeated swap keeps its backup. A newer one has the data that the person wants to be rid of.
+    The backup is chosen in the ``view`` of the cluster.
 
     Raises:
         CommandError: if there is none, or the cluster could not be read.
@@ -58,7 +61,9 @@ def read(
         return read_cluster.read_more(
             settings,
             lambda seen: check(seen, guest),
-            lambda seen: restore_orders.backup_question(seen, guest, until, only).joined(more),
+            lambda seen: restore_orders.backup_question(view(seen), guest, until, only).joined(
+                more
+            ),
         )
 
     seen = read_backups()
@@ -75,7 +80,7 @@ def read(
         )
         seen = read_backups()
     chosen = restore_orders.choose(
-        seen, restore_orders.wanted_guest(seen, guest), until, ignores=ignores, only=only
+        view(seen), restore_orders.wanted_guest(seen, guest), until, ignores=ignores, only=only
     )
     _show(seen, chosen.backup)
     terminal.show_on_stderr([line(Span(text, Tone.WARN)) for text in chosen.warnings])

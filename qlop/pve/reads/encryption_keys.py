@@ -23,7 +23,7 @@ from qlop.pve.reads import api_reads
 
 TIMEOUT_S = 30.0
 OPEN_TIMEOUT_S = 10.0
-_KEY_ERROR = re.compile("wrong key|missing key|no encryption key file")
+KEY_ERROR = re.compile("wrong key|missing key|no encryption key file")
 
 Backup = TypeVar("Backup", Archive, ObservedBackup)
 Keys = Known[Mapping[StorageId, str]] | Unknown
@@ -56,7 +56,7 @@ async def _opens(api: PveApi, node: NodeName, volume: str) -> bool | None:
     answer = await api_reads.read(api, read_calls.backup_config(node, volume), OPEN_TIMEOUT_S)
     if isinstance(answer, Known):
         return True
-    return False if _KEY_ERROR.search(answer.reason) else None
+    return False if KEY_ERROR.search(answer.reason) else None
 
 
 def compared(

@@ -6,7 +6,10 @@ from dataclasses import dataclass
 from http import HTTPStatus
 from typing import Final
 
+from qlop.model.archives import is_prune_refusal
+from qlop.model.reading import Unknown
 from qlop.ports import ErrorKind, Json, Method, PortError, PveApi, PveCall
+from qlop.pve.reads.encryption_keys import KEY_ERROR
 
 SILENT_S: Final = 4.0
 """A read that is cancelled sooner was no longer needed. After this time, its reader gave up."""
@@ -19,6 +22,15 @@ def watched(api: PveApi) -> PveApi:
     """Return an API that notes its failed reads in ``FAILED``, if that is set."""
     failed = FAILED.get(None)
     return api if failed is None else _Watched(api, failed)
+
+
+def _is_answer(error: PortError) -> bool:
+    """Return whether an error is a fact: PVE is older, a server won't prune, or a key is wrong."""
+    return (
+        error.status == HTTPStatus.NOT_IMPLEMENTED
+        or is_prune_refusal(Unknown(str(error)))
+        or KEY_ERROR.search(str(error)) is not None
+    )
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,8 +47,9 @@ class _Watched:
         try:
             answer = await self.api.call(call)
         except PortError as error:
-            is_answer = error.status == HTTPStatus.NOT_IMPLEMENTED  # An older version of PVE.
-            if error.kind in {ErrorKind.TRANSIENT, ErrorKind.INVALID} and not is_answer:
+            if _is_answer(error):
+                self.failed.pop(read, None)
+            elif error.kind in {ErrorKind.TRANSIENT, ErrorKind.INVALID}:
                 self.failed[read] = f"{read}: {error}"
             raise
         except asyncio.CancelledError:

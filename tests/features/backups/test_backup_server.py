@@ -262,6 +262,21 @@ def test_verification_delays_protection_and_deletion_and_holds_nothing(tmp_path)
     assert "verifies or reads" not in site.qlop("plan")
 
 
+@pytest.mark.parametrize(
+    ("accident", "cause"),
+    [("read 10000 3600", "verifies or reads"), ("maintenance read-only", "maintenance mode")],
+)
+def test_refused_protection_names_its_possible_causes_and_is_repeated(tmp_path, accident, cause):
+    site = _site(tmp_path, more=BACKUP.replace(", keep: {last: 2}", ""))
+    site.days("first"), site.do(f"pbs pbs {accident}"), site.qlop(TEST), site.qlop("apply", (0, 1))
+
+    assert cause in site.qlop("plan", (0, 2))
+
+    site.do("pbs pbs maintenance off"), site.wait(7200), site.qlop("apply")
+
+    assert len(_protected(site)) == 1
+
+
 def test_prune_job_of_the_server_keeps_the_proven_backup(tmp_path):
     site = _site(tmp_path, more=BACKUP.replace(", keep: {last: 2}", ""))
     site.do("pbs pbs prune deny", "pbs pbs prune job keep-last=1")

@@ -1,5 +1,6 @@
 """``qlop restore NAME --file PATH``: fetch a file or a folder from a backup, or list a folder."""
 
+from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path, PurePosixPath
@@ -10,13 +11,14 @@ import typer
 from qlop.cli import options, terminal
 from qlop.cli.commands.recovery.restore_site import SiteOptions
 from qlop.cli.order_options import OrderOptions
-from qlop.cli.recovery.single_files import fetch, locate, other_storage, show, source
+from qlop.cli.recovery.single_files import damaged, fetch, locate, other_storage, show, source
 from qlop.cli.recovery.single_files.request import ROOT, Request
 from qlop.cli.recovery.single_files.saved_tree import IncompleteError, SavedTree, ask
 from qlop.cli.terminal import CommandError
 from qlop.controller.restore_orders import Ignored
 from qlop.model.archives import kind_of
 from qlop.model.guest.guest import GuestKind
+from qlop.model.remedy import Remedy
 from qlop.ports import ErrorKind, PortError
 from qlop.pve.calls import read_calls
 from qlop.pve.parsers.parse_archives import parse_backup_config
@@ -29,7 +31,15 @@ _AGAIN = (
     "Run the command again. If it fails again, the backup may be damaged: choose another one"
     " with --at."
 )
-_SMALLER = "In a container, a hard link can also end the archive. Then fetch smaller folders."
+_DAMAGED = (
+    "This backup failed its verification, so some of its files can't be read. The others are"
+    " intact."
+)
+_DAMAGED_VM = "A folder of a VM can then be incomplete without an error, so check its files."
+_AROUND = (
+    "The damage of this backup may be in this path. Fetch the files that you need one by one, or"
+    " choose another backup with --at."
+)
 _PRIVILEGES = "The token needs VM.Backup on the VMID, and Datastore.AllocateSpace on the storage."
 _UNREADABLE = (
     "Check that the node in api.endpoints reaches the backup server, and has the key of the backup."
@@ -109,11 +119,9 @@ def restore_file(
     ignores = Ignored.ALL if site.ignores_unreadable else Ignored.STORAGES
     with open_api(settings, None) as api:
         backup = source.find(settings, api, name, at, ignores, only=site.only)
-        if not source.is_on_server(backup.volume):
+        if not damaged.is_on_server(backup.volume):
             raise other_storage.refusal(backup, path)
-        # The exact time keeps the backup in the next command, because "yesterday" changes.
         same = (
-            *(("--at", backup.taken_at.isoformat()) if at is not None else ()),
             *(("--ignore-unreadable",) if site.ignores_unreadable else ()),
             *(("--from", site.only) if site.only else ()),
             *(("--list",) if wanted.only_lists else ()),
@@ -122,6 +130,9 @@ def restore_file(
         request = Request(
             name=name, path=path, file_system=wanted.file_system, options=same, config=given.config
         )
+        terminal.show_on_stderr(line(Span(text, Tone.WARN)) for text in _warnings(backup, request))
+        if at is not None:  # The exact time keeps the backup, because "yesterday" changes.
+            request = replace(request, options=("--at", backup.taken_at.isoformat(), *same))
         files = SavedTree(api, backup.volume, settings.api.token_id)
         kind = kind_of(backup.volume)
         try:
@@ -140,15 +151,40 @@ def restore_file(
             into = None if wanted.only_lists else target
             _finish(files, place, request, into, head if as_json else None)
         except IncompleteError as error:
-            more = f"\n{_SMALLER}" if kind is GuestKind.CONTAINER else ""
             message = f"The download is incomplete, so nothing was kept: {error}."
-            raise CommandError(message, _AGAIN + more) from None
+            raise CommandError(message, _after_cut(backup, request, place)) from None
         except PortError as error:
             remedy = _PRIVILEGES if error.kind is ErrorKind.DENIED else _UNREADABLE
             remedy = _AGAIN if error.kind is ErrorKind.TRANSIENT else remedy
             message = f"The backup can't be read, so nothing was kept: {error}."
             raise CommandError(message, remedy) from None
     return 0
+
+
+def _warnings(backup: source.Source, request: Request) -> Iterator[str]:
+    """Yield what a person has to know about damaged backups."""
+    if backup.is_damaged:
+        yield f"{_DAMAGED} {_DAMAGED_VM}" if kind_of(backup.volume) is GuestKind.VM else _DAMAGED
+    if backup.newer_damaged is not None:
+        at = backup.newer_damaged.isoformat()
+        yield Remedy(
+            "The newer, damaged backup may still have this path intact. To try it, move the result"
+            " of this command away, and run ",
+            request.command(request.path, request.file_system, "--at", at),
+        )
+
+
+def _after_cut(backup: source.Source, request: Request, place: locate.Place) -> str:
+    """Return the remedy for an incomplete download."""
+    first, names = _AROUND if backup.is_damaged else _AGAIN, request.path.parts[1:]
+    is_subfolder = place.entry.kind is EntryKind.FOLDER and len(names) > 1
+    if kind_of(backup.volume) is GuestKind.VM or not is_subfolder:
+        return first
+    return Remedy(
+        first,
+        "\nIn a container, a hard link can also end the archive. Then fetch the top folder: ",
+        request.command(ROOT / names[0], None),
+    )
 
 
 def _checked_path(wanted: FileOptions) -> PurePosixPath:

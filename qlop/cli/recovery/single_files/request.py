@@ -5,7 +5,10 @@ import shlex
 from dataclasses import dataclass
 from pathlib import Path, PurePosixPath
 
+from typing_extensions import override
+
 from qlop.cli.options import command_text
+from qlop.model.remedy import Command, Remedy
 
 ROOT = PurePosixPath("/")
 
@@ -20,12 +23,22 @@ class Request:
     options: tuple[str, ...] = ()
     config: Path | None = None
 
-    def command(self, path: PurePosixPath, file_system: str | None, *more: str) -> str:
+    def command(self, path: PurePosixPath, file_system: str | None, *more: str) -> Remedy:
         """Return the command for another path in the same backup."""
         chosen = ("--file-system", file_system) if file_system else ()
         options = (word for word in self.options if word not in more)
         words = ("restore", self.name, *options, *chosen, "--file", str(path), *more)
-        return f"`{command_text(' '.join(map(quoted, words)), self.config)}`"
+        program, *settings = shlex.split(command_text("", self.config))
+        return Remedy(_BashCommand((program, *words, *settings)))
+
+
+class _BashCommand(Command):
+    """A command with the name of a guest's file, which may have any characters."""
+
+    @property
+    @override
+    def text(self) -> str:
+        return " ".join(map(quoted, self.words))
 
 
 def quoted(word: str) -> str:

@@ -12,6 +12,7 @@ from functools import partial
 
 from qlop.cli import arguments, read_cluster, terminal
 from qlop.cli.recovery import chosen_backup
+from qlop.cli.recovery.single_files.damaged import Damaged, is_on_server
 from qlop.cli.recovery.single_files.saved_tree import ask
 from qlop.cli.terminal import CommandError
 from qlop.controller.prediction.preview import problem_of
@@ -19,7 +20,7 @@ from qlop.controller.restore_orders import LISTED_MAX, Ignored
 from qlop.model.archives import Archive, guest_name_in, no_key_text
 from qlop.model.ids import GuestName, NodeName, VmId
 from qlop.model.local_time import utc_text
-from qlop.model.observed.state import name_in
+from qlop.model.observed.state import ObservedBackup, name_in
 from qlop.model.reading import Known
 from qlop.ports import PortError
 from qlop.pve.calls import read_calls
@@ -47,6 +48,19 @@ class Source:
     volume: str
     node: NodeName
     taken_at: datetime
+    is_damaged: bool = False
+    newer_damaged: datetime | None = None
+    """The time of a newer backup that was passed because it has failed its verification."""
+
+
+def _source(backup: Archive | ObservedBackup, damaged: Damaged) -> Source:
+    return Source(
+        volume=backup.volume,
+        node=backup.node,
+        taken_at=backup.taken_at,
+        is_damaged=backup.volume in damaged.times,
+        newer_damaged=damaged.newest_after(backup),
+    )
 
 
 def find(
@@ -66,29 +80,32 @@ def find(
     Raises:
         CommandError: if there is none.
     """
+    damaged = Damaged(until=None if at is None else arguments.parse_time("--at", at), only=only)
     if vmid_of(typed) is not None:
-        return _without_manifest(api, typed, at, only)
+        return _without_manifest(api, typed, damaged)
     seen, _ = read_cluster.read(settings)
     if seen.source is None:
         terminal.show_note(f"The manifests are not used: {problem_of(seen)}")
-        return _without_manifest(api, typed, at, only)
+        return _without_manifest(api, typed, damaged)
     named, desired = arguments.found_in(seen, typed), seen.source.desired
     guests = [want.name for want in desired.guests.values() if want.service == named.name]
     if named.name not in desired.guests and not guests:
-        return _without_manifest(api, str(named.vmid or typed), at, only)
+        return _without_manifest(api, str(named.vmid or typed), damaged)
     name = named.name if named.name in desired.guests else arguments.only_guest(named.name, guests)
     try:
-        _, backup = chosen_backup.read(settings, GuestName(name), at, ignores, only=only)
+        _, backup = chosen_backup.read(
+            settings, GuestName(name), at, ignores, only=only, view=damaged.admitted_in
+        )
     except CommandError as error:
         other = (
             f"To take any backup of its VMID, write {named.vmid or 'the VMID'} instead of {typed}."
         )
         raise CommandError(str(error), f"{error.remedy}\n{other}".strip()) from None
-    return Source(volume=backup.volume, node=backup.node, taken_at=backup.taken_at)
+    return _source(backup, damaged)
 
 
-def _without_manifest(api: ProxmoxerApi, typed: str, at: str | None, only: str) -> Source:
-    until = None if at is None else arguments.parse_time("--at", at)
+def _without_manifest(api: ProxmoxerApi, typed: str, damaged: Damaged) -> Source:
+    until, only = damaged.until, damaged.only
     backups, gaps = _backups_of(api, typed, only)
     terminal.show_on_stderr(
         line(Span(f"Backups may be missing: {why}", Tone.WARN)) for why in gaps
@@ -101,6 +118,7 @@ def _without_manifest(api: ProxmoxerApi, typed: str, at: str | None, only: str) 
     if len(vmids := sorted({backup.vmid for backup in backups})) > 1:
         listed = ", ".join(map(str, vmids))
         raise CommandError(f"Several guests were called {typed}: {listed}.", "Write the VMID.")
+    backups = damaged.admitted(backups)
     # Of two copies, the one on a backup server comes first.
     usable = sorted(
         (backup for backup in backups if backup.is_usable),
@@ -131,7 +149,7 @@ def _without_manifest(api: ProxmoxerApi, typed: str, at: str | None, only: str) 
         f"The guest in this backup is called {name_in(config.options) or found.vmid}."
         " Check this name, because PVE reuses the VMIDs of deleted guests."
     )
-    return Source(volume=found.volume, node=found.node, taken_at=found.taken_at)
+    return _source(found, damaged)
 
 
 def _backups_of(
@@ -165,8 +183,3 @@ def _backups_of(
     checked = asyncio.run(encryption_keys.checked(api, tuple(backups)))
     # Without the keys, PVE still refuses a backup that it can't decrypt.
     return checked.value if isinstance(checked, Known) else backups, gaps
-
-
-def is_on_server(volume: str) -> bool:
-    """Return whether a backup is on a Proxmox Backup Server."""
-    return volume.partition(":")[2].startswith(("backup/vm/", "backup/ct/"))

@@ -388,8 +388,10 @@ def refusal_to_prune(storage: StorageId, answer: Reading[tuple[str, ...]] | None
         return None
     return Held(
         reason=Hold.DENIED,
-        message=f"The Proxmox Backup Server of storage {storage} refuses to delete backups. Its"
-        " user probably lacks Datastore.Prune. Backups continue, and backup.keep is not applied.",
-        remedy="Remove backup.keep from the manifest, and add a prune job on the backup server. Or"
-        " give the user of the storage the role DatastorePowerUser there.",
+        message=f"The Proxmox Backup Server of storage {storage} refuses to delete backups, so"
+        " backup.keep is not applied. PVE does not say why. Its user lacks Datastore.Prune, or"
+        " its datastore is in maintenance mode. In that mode, new backups fail too.",
+        remedy="If the datastore is in maintenance mode, end that on the backup server. Otherwise"
+        " give the user of the storage the role DatastorePowerUser there. Or add a prune job there,"
+        " and remove backup.keep from the manifest.",
     )

@@ -3,19 +3,21 @@
 import re
 
 from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.model import backup_failure
 from qlop.model.action.action_id import action_id
 from qlop.model.plan.plan import ProposedAction
 
-LOCKED = re.compile(
-    "unable to acquire .{0,20}lock|snapshot is in use|updating the protection status"
-)
-"""A verification or a restore has locked the backup (``backup_info.rs`` in proxmox-backup).
+LOCKED = re.compile("unable to acquire .{0,20}lock|snapshot is in use")
+"""A verification or a reader has locked the backup (``backup_info.rs`` in proxmox-backup).
 
-The words differ between versions."""
+The log of a deletion has these words, which differ between versions."""
 WHILE_LOCKED = "The backup server verifies or reads this backup. qlop tries again later."
 
 LIMIT = re.compile(r"protected backups per guest is limited to (\d+)")
 """``update_volume_attribute`` in ``PVE/Storage.pm``."""
+
+_REFUSED, _FORBIDDEN = "400 Bad Request", "403 Forbidden"
+"""Of a refused protection, PVE passes on only the server's status line (``PBSPlugin.pm``)."""
 
 
 def last_error(builder: PlanBuilder, step: ProposedAction) -> str:
@@ -38,20 +40,14 @@ def remedy(error: str, storage: str, other: str) -> str:
         )
     if LOCKED.search(error):
         return WHILE_LOCKED
-    if "backup owner check failed" in error:
+    if error.startswith(_REFUSED):
         return (
-            "The backups of this VMID belong to another user of the backup server, so PVE can"
-            " neither see them nor add one. If they are of this guest, use Change Owner in the"
-            f" content of the datastore there. Otherwise give storage {storage} its own namespace."
+            "PVE does not pass on the reason. The backup server refuses while it verifies or reads"
+            " this backup, and while its datastore is in maintenance mode. qlop tries again later."
         )
-    if "missing permissions 'Datastore.Backup'" in error:
-        return (
-            f"The user of storage {storage} may not make backups. Give it the role DatastoreBackup"
-            " on the backup server, or write another storage in backup.storage."
-        )
-    if "missing Datastore.Modify|Datastore.Backup" in error:
+    if error.startswith(_FORBIDDEN):
         return (
             f"The user of storage {storage} may not change this backup. Protect it in the"
             " interface of the backup server."
         )
-    return other
+    return backup_failure.remedy(error, storage, other)
