@@ -2,11 +2,11 @@
 
 import asyncio
 import re
-from datetime import timedelta
 
 import pytest
 
 from qlop.features.backups.show import in_daemon
+from qlop.model.problem import Delay
 from tests.laws.recovery.clinic import ALL, BACKUP, DAY_S, RESTORE, SWAP, Clinic, vm
 
 pytestmark = pytest.mark.slow(reason="each case runs commands against the simulated cluster")
@@ -82,12 +82,15 @@ def test_new_key_is_reported_at_once_and_a_new_backup_is_made(tmp_path, with_job
     before = [one.volid for one in site.backups()]
 
     status = _served(site, 20, "ab:" * 31 + "cd")[-1].status
-    [(problem, delay)] = in_daemon.problems(status, timedelta(minutes=5))
+    [problem] = (one for one in in_daemon.problems(status) if not one.part_of)
 
     assert [one.volid for one in site.backups()][:-1] == before
     assert site.saved()[-1] == "second"
-    assert (problem.title, delay) == ("Backups on storage pbs can't be decrypted.", timedelta())
-    assert site.backups()[0].key[:23] in problem.details[0]
+    assert (problem.title, problem.delay) == (
+        "Backups on storage pbs can't be decrypted.",
+        Delay.NONE,
+    )
+    assert site.backups()[0].key[:23] in problem.message
     assert _state(site) == "at-risk"
     assert "encryption key" in site.qlop("status", None)
 

@@ -228,7 +228,7 @@ def test_list_of_backups_opens_the_newest_one(tmp_path, command):
 
     said = site.qlop(command, None)
 
-    assert "missing key" in said
+    assert "does not have its encryption key" in said
     assert not re.search(r"\bgood\b|default for", said)
 
 

@@ -149,10 +149,11 @@ def restore_file(
                 "file_system": place.file_system,
             }
             into = None if wanted.only_lists else target
-            _finish(files, place, request, into, head if as_json else None)
-        except IncompleteError as error:
-            message = f"The download is incomplete, so nothing was kept: {error}."
-            raise CommandError(message, _after_cut(backup, request, place)) from None
+            try:
+                _finish(files, place, request, into, head if as_json else None)
+            except IncompleteError as error:
+                message = f"The download is incomplete, so nothing was kept: {error}."
+                raise CommandError(message, _after_cut(backup, request, place)) from None
         except PortError as error:
             remedy = _PRIVILEGES if error.kind is ErrorKind.DENIED else _UNREADABLE
             remedy = _AGAIN if error.kind is ErrorKind.TRANSIENT else remedy
