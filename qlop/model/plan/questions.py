@@ -28,7 +28,7 @@ class Questions:
     last_runs: frozenset[tuple[VmId, GuestKind, NodeName]] = frozenset()
     """Read until when these stopped guests have run, because qlop went back in time."""
     reused_vmids: bool = False
-    """Which guests have the VMID of a deleted one. Only the status of backups needs it."""
+    """For the status of backups: read which VMIDs were reused, and open the newest backups."""
     vmid_uses: bool = False
     """Read which VMIDs are in use on storages and in backup jobs, to create a guest."""
     vmids: frozenset[VmId] = frozenset()

@@ -1,12 +1,14 @@
 """Answer "Are we safe?" in a few lines: backups, restore tests, the failure of a node, the rest."""
 
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime
 
 from qlop.model.features.risks import GuestAtRisk, RiskKind, RiskReport
+from qlop.model.outage import CLUSTER
+from qlop.model.problem import Problem
 from qlop.model.status import Status
-from qlop.model.text import first_names, names_text, sentence
+from qlop.model.text import first_names, names_text, sentence, short
 from qlop.model.units import counted
 from qlop.text.duration import age_text
 from qlop.text.line import Tone
@@ -14,32 +16,54 @@ from qlop.text.wrap import WIDTH
 
 _OTHER_RISKS = {
     RiskKind.KEY_MISSING: "with backups that lack their key",
+    RiskKind.DAMAGED: "with damaged backups",
+    RiskKind.SAME_NODE: "with disks and backups on one node",
+    RiskKind.JOB_WITHOUT_BACKUP: "in a job that leaves no backups",
+    RiskKind.SCHEDULE_UNKNOWN: "with an unclear backup schedule",
     RiskKind.NO_JOB: "in no backup job",
     RiskKind.JOB_UNKNOWN: "with unread backup jobs",
     RiskKind.DISK_LEFT_OUT: "with disks in no backup",
     RiskKind.BESIDE_BACKUP: "on the storage of the backups",
     RiskKind.NO_START: "not started at boot",
 }
+_FLAWS = {RiskKind.KEY_MISSING, RiskKind.DAMAGED, RiskKind.SAME_NODE, RiskKind.SCHEDULE_UNKNOWN}
 _NAMES_MAX = 12
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Safety:
-    """A line of the answer. ``topic`` is ``backups``, ``restore``, ``failure`` or ``other``."""
+    """A line of the answer. ``topic`` is ``backups``, ``restore``, ``failure``, ``other`` or ``accepted``."""
 
     topic: str
     text: str
     tone: Tone
 
 
-def safety_of(status: Status, now: datetime) -> tuple[Safety, ...]:
-    """Return two to four lines. ``qlop status --all`` has the details and the remedies."""
+def safety_of(
+    status: Status, now: datetime, problems: Sequence[Problem] = ()
+) -> tuple[Safety, ...]:
+    """Return two to five lines. ``qlop status --all`` has the details and the remedies."""
+    accepted = [one for one in problems if one.accepted]
     report, tested = status.risks, _restore_tests(status, now)
     if report is None or report.unread:
         why = f" {sentence(report.unread[:1].upper() + report.unread[1:])}" if report else ""
         text = f"Backups and the failure of a node: not read.{why}"
-        return Safety(topic="backups", text=text, tone=Tone.WARN), tested
-    return _backups(report), tested, *_failure(report), *_others(status, report)
+        return Safety(topic="backups", text=text, tone=Tone.WARN), tested, *_accepted(accepted)
+    backups = _backups(report)
+    elsewhere = {
+        one.accepted_as for one in accepted if one.risk == RiskKind.NO_RECENT_BACKUP.value
+    }
+    without = {one.name_and_vmid for one in report.guests_with(RiskKind.NO_RECENT_BACKUP)}
+    if without and without <= elsewhere:
+        backups = replace(backups, tone=Tone.PLAIN)
+    return backups, tested, *_failure(report), *_others(status, report), *_accepted(accepted)
+
+
+def _accepted(problems: Sequence[Problem]) -> Iterator[Safety]:
+    orders = {one.accepted: one.subject for one in problems if one.accepted}
+    if named := [f'{name or CLUSTER} "{short(order.reason)}"' for order, name in orders.items()]:
+        text = f"Accepted risks: {first_names(named, 1 if len(named) > 2 else 2)}."
+        yield Safety(topic="accepted", text=text, tone=Tone.PLAIN)
 
 
 def _fitting(before: str, guests: Sequence[GuestAtRisk], after: str = "") -> str:
@@ -54,7 +78,8 @@ def _backups(report: RiskReport) -> Safety:
     running = sum(report.running.values())
     without = report.guests_with(RiskKind.NO_RECENT_BACKUP)
     unread = report.guests_with(RiskKind.BACKUP_UNKNOWN)
-    logs = ", says the task log" if report.from_task_logs else ""
+    logs = ", by their dates only" if report.unopened else ""
+    logs = ", says the task log" if report.from_task_logs else logs
     text = f"Backups: {report.backed_up} of {running}{logs}."
     if unchecked := len(report.guests_with(RiskKind.UNREAD)):
         text += f" Not checked: {unchecked}."
@@ -66,8 +91,9 @@ def _backups(report: RiskReport) -> Safety:
     elif not (running or unchecked):
         text, tone = "Backups: no guest is running.", Tone.PLAIN
     else:
-        has_no_key = report.guests_with(RiskKind.KEY_MISSING)
-        tone = Tone.WARN if has_no_key or unchecked or report.backed_up < running else Tone.GOOD
+        has_flaw = any(one.kind in _FLAWS for one in report.risks)
+        best = Tone.PLAIN if report.unopened else Tone.GOOD
+        tone = Tone.WARN if has_flaw or unchecked or report.backed_up < running else best
     return Safety(topic="backups", text=text, tone=tone)
 
 
