@@ -96,6 +96,26 @@ def test_risks_and_limits_come_in_one_message_and_never_again(tmp_path: Path) ->
     assert not any("/agent/" in one for one in desk.reads)
 
 
+def test_crash_does_not_improve_the_count_of_backups(desk: WatchDesk) -> None:
+    desk.do("backup 100 nas")
+    with desk.daemon():
+        desk.do("guest 101 crash")
+        assert "Backups: 1 of 3" in desk.type("qlop status")
+
+
+def test_backup_that_has_become_late_is_sent(desk: WatchDesk) -> None:
+    desk.root_runs("pvesh create /cluster/backup --schedule 01:00 --storage nas --all 1")
+    desk.skip_days(1)
+    with desk.daemon():
+        desk.wait(200)
+        assert desk.told("erp (100)") == []
+    desk.do("lock 100 snapshot")
+    desk.skip_days(9)
+    with desk.daemon():
+        desk.wait(900)
+        assert len(desk.told("erp (100): no recent backup")) == 1, desk.sent
+
+
 def test_watcher_lets_a_person_accept_a_risk_and_end_that(desk: WatchDesk) -> None:
     with desk.daemon():
         desk.type("qlop accept erp -r Veeam")
