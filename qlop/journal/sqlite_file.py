@@ -10,7 +10,7 @@ from typing import Generic, TypeVar
 
 from qlop.journal.json_values import NewerRecordError, RecordError
 from qlop.ports import ErrorKind, PortError
-from qlop.system import atomic_file
+from qlop.system import atomic_file, disk
 
 T = TypeVar("T")
 
@@ -112,6 +112,9 @@ class SqliteFile(Generic[T]):
         match getattr(error, "sqlite_errorcode", 0) & 0xFF:
             case sqlite3.SQLITE_CORRUPT | sqlite3.SQLITE_NOTADB:
                 return self.invalid_file(path, str(error))
+            case sqlite3.SQLITE_IOERR | sqlite3.SQLITE_CANTOPEN if disk.is_full(path.parent):
+                reason = "the disk is full. Free some space"
+                return PortError(ErrorKind.TRANSIENT, self.failed.format(path=path, reason=reason))
             case sqlite3.SQLITE_READONLY | sqlite3.SQLITE_PERM | sqlite3.SQLITE_CANTOPEN:
                 return self._denied_file(path, error)
             case _:

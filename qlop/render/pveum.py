@@ -10,6 +10,12 @@ from qlop.model.privileges import Feature, Grant
 
 CALLER = "qlop@pve!daemon"
 
+EXPIRY = "--expire $(($(printf '%(%s)T') + 30 * 86400))"
+IF_EXPIRY_IS_REQUIRED = (
+    "If PVE requires an expiry date (token-policy), add this after --privsep 1, and run",
+    f"all commands again. 30 is the number of days: {EXPIRY}",
+)
+
 Listed = Mapping[str, frozenset[str]]
 """The privileges of a user or token by path, as PVE lists them."""
 

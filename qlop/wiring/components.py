@@ -4,6 +4,7 @@ import asyncio
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from datetime import timedelta
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 from qlop.controller.background import Silent, Tasks
@@ -121,6 +122,21 @@ class Components:
             self.triggers.request_cycle()
 
         self.tasks.append(Silent(CrashWatch(self.api, self.clock, self.source, read_again).run))
+
+    def warn_early(self, file: Path | None) -> None:
+        """Add the task that warns before the daemon loses its access to the cluster."""
+        from qlop.controller.early_warnings.access_watch import AccessWatch  # noqa: PLC0415
+
+        watch = AccessWatch(
+            settings=self.settings,
+            api=self.api,
+            clock=self.clock,
+            file=file,
+            on_change=self.triggers.request_cycle,
+            answering=self.api.endpoints.answering,
+        )
+        self.additions.append(watch.added_to)
+        self.tasks.append(Silent(watch.run))
 
     def source(self) -> PlanInput | None:
         """Return the input of the last plan."""

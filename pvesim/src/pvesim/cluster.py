@@ -179,6 +179,8 @@ class Cluster:
         if not is_login:
             guard.check(world, route, who, {**raw, **at})
         node = self._resolve(route, at, contacted)
+        if route.method == "PUT" and world.nodes[contacted].release >= (9, 3):
+            route = schema.since_9_3(route)
         call = Call(
             world=world,
             route=route,

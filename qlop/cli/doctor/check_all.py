@@ -10,6 +10,7 @@ from qlop.cli.doctor import (
     connection,
     drain,
     dumps,
+    early_warnings,
     firewall,
     guest_agents,
     images,
@@ -35,8 +36,9 @@ from qlop.wiring import manifest_sources
 async def check_all(settings: Settings) -> tuple[CheckedArea, ...]:
     """Return the results of all areas. Nothing is changed."""
     about_lease, is_standby = await other_daemons.check_options(settings)
+    api = (lease_setup.api_settings(settings) if is_standby else settings).api
     connected, manifests, ssh, notify = await asyncio.gather(
-        connection.check((lease_setup.api_settings(settings) if is_standby else settings).api),
+        connection.check(api),
         _read_manifests(settings),
         machine.check_ssh(settings),
         reporting.check_notifications(settings),
@@ -52,6 +54,10 @@ async def check_all(settings: Settings) -> tuple[CheckedArea, ...]:
     else:
         found, observed = await _cluster_areas(settings, connected, manifests)
         areas += found
+    if connected.version is not None:
+        usable = connected.only_usable(api)
+        if early := await early_warnings.check(usable, settings, manifests.desired, observed):
+            areas.append(CheckedArea(name="future problems", results=tuple(early)))
     ssh += await drain.check(settings, observed)
     local = await asyncio.to_thread(_machine_results, settings)
     about_manifests = cluster.check_manifests(manifests.desired, manifests.findings, observed)
@@ -93,11 +99,10 @@ async def _cluster_areas(
     settings: Settings, connected: Connection, manifests: ActiveManifests
 ) -> tuple[list[CheckedArea], Observed | None]:
     """Return the results for the cluster, the API token and the guests."""
-    usable = tuple(answer.endpoint for answer in connected.answers if answer.version is not None)
-    api_settings = settings.api.model_copy(update={"endpoints": usable})
+    api_settings = connected.only_usable(settings.api)
     settings = settings.model_copy(update={"api": api_settings})
     try:
-        observed = await read_cluster.read_site(settings, manifests.desired)
+        observed = await read_cluster.read_site(settings, manifests.desired, offers=True)
     except PortError as error:
         failed = failure(f"The cluster could not be read: {error}")
         return [CheckedArea(name="the cluster", results=(failed,))], None

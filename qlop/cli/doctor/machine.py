@@ -9,9 +9,10 @@ from pathlib import Path
 
 from qlop.cli import daemon_client
 from qlop.cli.daemon_client import DaemonReply, Refusal
+from qlop.controller.early_warnings import own_disk
 from qlop.model.check_result import CheckResult, failure, passed, skipped, warning
 from qlop.model.desired.state import Desired
-from qlop.model.units import GIB, MIB, counted, rounded_size
+from qlop.model.units import counted, rounded_size
 from qlop.ports import PortError
 from qlop.pve.parsers import vmlist
 from qlop.remote.ssh import SshShell
@@ -19,11 +20,8 @@ from qlop.secrets.store import SecretStore
 from qlop.settings.connections import SshSettings
 from qlop.settings.settings import SecretSettings, Settings
 from qlop.sources import git
-from qlop.system import age
+from qlop.system import age, disk
 
-SPACE_MIN = 100 * MIB
-SPACE_LOW = GIB
-"""Free space for the journal. Without a journal entry qlop makes no change."""
 SSH_TIMEOUT_S = 6.0
 GIT_TIMEOUT_S = 5.0
 _OF_DAEMON = ("git-", "notification-", "secret-", "gateway-", "vpn-")
@@ -62,18 +60,13 @@ def _daemon_problems(status: object) -> Iterator[CheckResult]:
 def check_space(settings: Settings) -> list[CheckResult]:
     """Return whether the disk has space for the journal."""
     directory = settings.journal.parent
-    while not directory.exists():
-        directory = directory.parent
     try:
-        free = shutil.disk_usage(directory).free
+        free, total = disk.free_and_total(directory)
     except OSError as error:
         return [failure(f"{directory} can't be read: {error.strerror}")]
-    text = f"{rounded_size(free)} free for the journal in {settings.journal.parent}"
-    if free < SPACE_MIN:
-        return [failure(f"Only {text}. If it is full, qlop changes nothing.", "Free some space.")]
-    if free < SPACE_LOW:
-        return [warning(f"Only {text}.", "Free some space.")]
-    return [passed(f"{text}.")]
+    report = failure if free < own_disk.SPACE_MIN else warning
+    found = [report(one.message, one.hint) for one in own_disk.warnings(directory, free, total)]
+    return found or [passed(f"{rounded_size(free)} free for the journal in {directory}.")]
 
 
 async def check_ssh(settings: Settings) -> list[CheckResult]:

@@ -72,6 +72,21 @@ def connect(request: Request, dialog: Dialog, environ: Mapping[str, str]) -> Clu
     server = request.servers[0]
     found = read_certificate(server)
     _show_certificate(server, found)
+    cluster = _sign_in(request, found, dialog, environ)
+    if cluster.fingerprints:
+        terminal.show_note(
+            f"qlop pins the certificates of the nodes. This machine does not trust their issuer"
+            f" ({found.issuer}), or can't reach the nodes by the names in the certificates. After"
+            " each renewal, qlop refuses the node until you run qlop setup again. To avoid this,"
+            " let this machine trust the CA: docs/install.md#change-the-certificates-of-the-nodes"
+        )
+    return cluster
+
+
+def _sign_in(
+    request: Request, found: ServerCertificate, dialog: Dialog, environ: Mapping[str, str]
+) -> Cluster:
+    server = request.servers[0]
     is_verified = _is_known(server, found, request)
     secret, source = _known_secret(request, environ)
     if secret:
@@ -197,6 +212,7 @@ def _show_certificate(server: Address, found: ServerCertificate) -> None:
         [
             line(Span(f"Certificate of {server.url}", Tone.STRONG)),
             line(f"  names        {', '.join(found.names) or 'none'}"),
+            line(f"  issuer       {found.issuer}"),
             line(f"  valid until  {utc_text(found.expires_at)}"),
             line(f"  fingerprint  {found.fingerprint}"),
             line(""),
@@ -221,6 +237,7 @@ def _show_commands(request: Request) -> None:
             line("Messages that something already exists are no problem, except for the token."),
             line(f"If it exists, remove it first: pveum user token remove {user} {name}"),
             line("If another qlop uses it, keep it: end this setup, and choose a new --token-id."),
+            *map(line, pveum.IF_EXPIRY_IS_REQUIRED),
             line(""),
             *(line(Span(command, Tone.CHANGE)) for command in commands),
             line(""),

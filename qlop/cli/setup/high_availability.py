@@ -91,7 +91,8 @@ def standby_steps(token_id: str) -> list[tuple[str, list[str]]]:
                 f"The token {lease} gets User.Modify, to expire the token of a failed daemon.\n"
                 f"   With it, this token can also replace, create and delete all tokens of {user}.\n"
                 f"   So its secret gives all privileges of {user}. Add no other user to the group.\n"
-                "   If you accept this, run as root on a node. The last command prints the secret:"
+                + "".join(f"   {row}\n" for row in pveum.IF_EXPIRY_IS_REQUIRED)
+                + "   If you accept this, run as root on a node. The last command prints the secret:"
             ),
             pveum.lease_token_commands(lease),
         ),

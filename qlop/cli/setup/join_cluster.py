@@ -2,21 +2,25 @@
 
 import asyncio
 import contextlib
+import re
 import socket
+import ssl
 import tempfile
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, replace
+from functools import partial
 from pathlib import Path
 
-from qlop.cli.doctor.connection import REFUSED, UNAUTHORIZED
 from qlop.cli.terminal import CommandError
+from qlop.controller.early_warnings.endpoints import REFUSED
 from qlop.model.ids import NodeName
 from qlop.model.privileges import only_reads
 from qlop.model.reading import Known, Unknown
 from qlop.ports import PortError
 from qlop.pve.calls import read_calls
 from qlop.pve.http import certificate
+from qlop.pve.http.certificate import ServerCertificate
 from qlop.pve.http.client import ProxmoxerApi
 from qlop.pve.parsers import parse, parse_members
 from qlop.pve.parsers.parse_members import Members
@@ -26,6 +30,7 @@ from qlop.settings.values import Address
 
 TIMEOUT_S = 5.0
 """Certificates of a node that takes longer are not read."""
+_HOST_NAME = re.compile(r"(?:[a-z0-9-]{1,63}\.)+[a-z][a-z0-9-]{0,62}")
 
 
 class TokenRefusedError(CommandError):
@@ -36,7 +41,7 @@ class TokenRefusedError(CommandError):
 class Cluster:
     """What qlop needs to know for its settings.
 
-    ``ca`` is the CA of the cluster (PEM), empty if none is needed. Without it, ``fingerprints``
+    ``ca`` has the CAs to trust (PEM), and is empty if none is needed. Without it, ``fingerprints``
     are trusted, and without these the CAs of the system.
     """
 
@@ -66,7 +71,7 @@ async def read(api_settings: ApiSettings, servers: Sequence[Address]) -> Cluster
         try:
             members = parse_members.parse_members(await api.call(read_calls.cluster_status()))
         except PortError as error:
-            if error.status == UNAUTHORIZED:
+            if error.status == api_reads.UNAUTHORIZED:
                 raise TokenRefusedError(f"{REFUSED}.") from None
             raise
         if isinstance(members, Unknown):
@@ -80,7 +85,12 @@ async def read(api_settings: ApiSettings, servers: Sequence[Address]) -> Cluster
     known = [answer.value for answer in answers if isinstance(answer, Known)]
     pins = frozenset(api_settings.fingerprints).union(*(node.fingerprints for node in known))
     ca = next((node.ca for node in known if node.ca), "")
-    cluster = await asyncio.to_thread(_choose, members.value, servers, ca, pins)
+    named: dict[str, Sequence[str]] = {
+        node: answer.value.names
+        for node, answer in zip(sorted(members.value.online), answers, strict=True)
+        if isinstance(answer, Known)
+    }
+    cluster = await asyncio.to_thread(_choose, members.value, servers, ca, pins, named)
     changing = tuple(sorted(one for one in names if not only_reads(one)))
     return replace(
         cluster,
@@ -98,28 +108,92 @@ async def _certificates(
 
 
 def _choose(
-    members: Members, servers: Sequence[Address], ca: str, pins: frozenset[str]
+    members: Members,
+    servers: Sequence[Address],
+    ca: str,
+    pins: frozenset[str],
+    named: Mapping[str, Sequence[str]],
 ) -> Cluster:
     """Choose the endpoints, and a way to trust all of them.
 
     The CA of the cluster also signs later certificates of the nodes, so it is the first choice.
-    Fingerprints are the last one: they change when a certificate is renewed.
+    ACME certificates are valid only for full names, so these are tried with the CAs of the system.
+    Fingerprints are the last choice: they change when a certificate is renewed.
     """
     candidates = {**dict.fromkeys(servers, ""), **_other_nodes(members, servers)}
     with tempfile.TemporaryDirectory() as directory, ThreadPoolExecutor(len(candidates)) as pool:
-        ca_file = Path(directory) / "ca.pem"
-        ca_file.write_text(ca, encoding="ascii")
-        seen = dict(zip(candidates, pool.map(_fingerprint, candidates), strict=True))
-        reachable = [server for server in candidates if seen[server]]
-        later = _usable_later(members, servers, candidates, reachable)
-        for file in (ca_file, None) if ca else (None,):
-            trusted = [*pool.map(lambda server, file=file: _is_trusted(server, file), reachable)]
-            used = [server for server, good in zip(reachable, trusted, strict=True) if good]
-            if servers[0] in used:
-                return _cluster(members.name, candidates, [*used, *later], ca=ca if file else "")
-    used = [server for server in reachable if seen[server] in pins]
-    marks = tuple(dict.fromkeys(seen[server] for server in used))
-    return _cluster(members.name, candidates, used, fingerprints=marks)
+        shown = zip(candidates, pool.map(_certificate, candidates), strict=True)
+        seen = {server: found for server, found in shown if found is not None}
+        later = _usable_later(members, servers, candidates, [*seen])
+
+        def trusted(file: Path | None, server: Address) -> Address | None:
+            found = seen.get(server)
+            if found is not None and _is_trusted(server, file):
+                return server
+            node = members.local if server == servers[0] else _node_of(server, members)
+            names = found.names if found and found.fingerprint in pins else named.get(node, ())
+            for other in _full_names(server, node, names):
+                there = _certificate(other)
+                if there and there.fingerprint in pins and _is_trusted(other, file):
+                    return other
+            return None
+
+        used: dict[Address, Address] = {}
+        chosen, file = "", Path(directory) / "ca.pem"
+        for text in _authorities(ca):
+            file.write_text(text, encoding="ascii")
+            results = pool.map(partial(trusted, file if text else None), candidates)
+            good = {old: new for old, new in zip(candidates, results, strict=True) if new}
+            if servers[0] in good and len(good) > len(used):
+                used, chosen = good, text
+            if seen.keys() <= used.keys():
+                break
+    if not used:
+        used = {server: server for server in seen if seen[server].fingerprint in pins}
+        marks = tuple(dict.fromkeys(seen[server].fingerprint for server in used))
+        return _cluster(members.name, candidates, used, fingerprints=marks)
+    down = _while_down([one for one in later if one not in used], members, used)
+    return _cluster(members.name, candidates, used | dict(down), ca=chosen)
+
+
+def _while_down(
+    servers: Sequence[Address], members: Members, used: Mapping[Address, Address]
+) -> Iterator[tuple[Address, Address]]:
+    """Yield the endpoints of nodes that are down. If the others need full names, these do too."""
+    domains = {new.host.partition(".")[2] for old, new in used.items() if new != old}
+    for server in servers:
+        if not domains or _HOST_NAME.fullmatch(server.host):
+            yield server, server
+            continue
+        host = f"{_node_of(server, members).lower()}.{min(domains)}"
+        if _is_same(other := Address(host=host, port=server.port), server):
+            yield server, other
+
+
+def _authorities(ca: str) -> Iterator[str]:
+    """Yield the CAs to try: the cluster's, the system's (empty), and both for a mixed cluster."""
+    if ca:
+        yield ca
+    yield ""
+    if of_system := ssl.create_default_context().get_ca_certs(binary_form=True):
+        yield "\n".join([ca, *map(ssl.DER_cert_to_PEM_cert, of_system)])
+
+
+def _node_of(server: Address, members: Members) -> str:
+    found = (node for node, address in members.addresses.items() if address == server.host)
+    return next(found, server.host.partition(".")[0])
+
+
+def _full_names(server: Address, node: str, names: Sequence[str]) -> list[Address]:
+    """Return the names in a certificate that mean this node. Nodes may share one certificate."""
+    hosts = [*filter(_HOST_NAME.fullmatch, (name.replace("*", node).lower() for name in names))]
+    others = [Address(host=host, port=server.port) for host in hosts]
+    own = [one for one in others if one.host.startswith(f"{node.lower()}.") or len(names) == 1]
+    return own + [one for one in others if one not in own and _is_same(one, server)]
+
+
+def _is_same(name: Address, server: Address) -> bool:
+    return not _resolved(name).isdisjoint(_resolved(server))
 
 
 def _usable_later(
@@ -144,14 +218,14 @@ def _usable_later(
 def _cluster(
     name: str,
     candidates: Mapping[Address, str],
-    used: Sequence[Address],
+    used: Mapping[Address, Address],
     *,
     ca: str = "",
     fingerprints: tuple[str, ...] = (),
 ) -> Cluster:
     return Cluster(
         name=name,
-        endpoints=tuple(used),
+        endpoints=tuple(dict.fromkeys(used.values())),
         ca=ca,
         fingerprints=fingerprints,
         left_out=tuple(
@@ -184,12 +258,12 @@ def _resolved(server: Address) -> set[str]:
     return {str(address[0]) for *_, address in found}
 
 
-def _fingerprint(server: Address) -> str:
-    """Return the fingerprint of the certificate, empty if the server can't be reached."""
+def _certificate(server: Address) -> ServerCertificate | None:
+    """Return the certificate, None if the server can't be reached."""
     try:
-        return certificate.fetch(server).fingerprint
+        return certificate.fetch(server)
     except (OSError, ValueError):
-        return ""
+        return None
 
 
 def _is_trusted(server: Address, ca_file: Path | None) -> bool:

@@ -53,6 +53,19 @@ class Obstacle(NamedTuple):
     weight: Weight = Weight.LASTING
     fails: bool | None = None
     """Whether the start fails for certain, if this does not follow from the weight."""
+    storage: StorageId | None = None
+    """The storage that is not active."""
+
+
+def is_fatal(found: Obstacle) -> bool:
+    """Return whether a start on the guest's own node fails for certain."""
+    least = Weight.PASSING if found.reason is Hold.NO_STORAGE else Weight.LASTING
+    return found.weight >= least if found.fails is None else found.fails
+
+
+def is_unread(found: Obstacle) -> bool:
+    """Return whether the obstacle only says that a read is missing."""
+    return found.remedy is _READ
 
 
 def obstacle(
@@ -130,8 +143,7 @@ def reboot_hold(
 ) -> Held | None:
     """Return the hold for the first obstacle with which the start fails for certain."""
     for found in among:
-        least = Weight.PASSING if found.reason is Hold.NO_STORAGE else Weight.LASTING
-        if found.weight >= least if found.fails is None else found.fails:
+        if is_fatal(found):
             text = f"{lead} would fail: node {guest.node} {found.text}."
             return Held(reason=found.reason, message=text, remedy=found.remedy)
     return None
@@ -292,7 +304,9 @@ def _of_storage(storage: StorageId, node: NodeName, capacity: Capacity) -> Itera
     if found is None or not found.active:
         remedy = f"Make the storage available on {node}, or choose another storage."
         weight = Weight.PASSING if found else Weight.LASTING
-        yield Obstacle(Hold.NO_STORAGE, f"has no active storage {storage}", remedy, weight)
+        yield Obstacle(
+            Hold.NO_STORAGE, f"has no active storage {storage}", remedy, weight, storage=storage
+        )
 
 
 def _of_content(

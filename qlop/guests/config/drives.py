@@ -6,6 +6,7 @@ from dataclasses import replace
 from qlop.model.desired.state import CloneSource, DesiredDisk, DesiredGuest, ImageSource
 from qlop.model.guest.device import CLOUD_INIT_VOLUME, is_cloud_init_drive
 from qlop.model.guest.guest import Disk, GuestKind, OptionValue
+from qlop.model.guest.node_device import owner_of
 from qlop.model.guest.option import (
     base_of,
     excluding,
@@ -15,6 +16,7 @@ from qlop.model.guest.option import (
 )
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.reading import Known
+from qlop.model.remedy import Command, Remedy, command
 from qlop.model.verdict import Held, Hold
 
 _IDE_SLOTS = ("ide2", "ide0", "ide3", "ide1", *(f"sata{number}" for number in range(5, -1, -1)))
@@ -43,6 +45,14 @@ def cloud_init_slot(have: GuestConfig | None) -> str:
     """Return the slot of a guest's cloud-init drive, empty if it has none."""
     disks = have.disks.values() if have is not None else ()
     return next((disk.slot for disk in disks if is_cloud_init_drive(disk)), "")
+
+
+def cloud_init_move(have: GuestConfig, source: str | None, target: str) -> Command | None:
+    """Return the command that moves the cloud-init drive, None if it is not on ``source``."""
+    drive = have.disks.get(cloud_init_slot(have))
+    if drive is None or drive.storage != source or not (vmid := owner_of(drive.volume)):
+        return None
+    return command("qm", "disk", "move", vmid, drive.slot, target, "--delete", 1)
 
 
 def free_slot(want: DesiredGuest, have: GuestConfig | None) -> str:
@@ -123,7 +133,7 @@ def mismatch(
             remedy = "Write another slot in cdDrives."
             found = f"{disk.slot} is {_noun(current)}, should be a CD drive.", remedy
     elif current is not None:
-        found = _volume_mismatch(disk, current, is_template=is_template) or _fixed_mismatch(
+        found = _volume_mismatch(disk, current, have, is_template=is_template) or _fixed_mismatch(
             kind, disk, current, is_template=is_template
         )
     if found is None:
@@ -156,7 +166,7 @@ def _cloud_init_mismatch(
 
 
 def _volume_mismatch(
-    disk: DesiredDisk, current: Disk, *, is_template: bool
+    disk: DesiredDisk, current: Disk, have: GuestConfig, *, is_template: bool
 ) -> tuple[str, str] | None:
     slot = disk.slot
     if current.is_cdrom:
@@ -170,12 +180,16 @@ def _volume_mismatch(
             remedy = (
                 f"Write full: true and storage: {disk.storage} in source.clone (for all disks)"
             )
+        remedy = f"{remedy}, or write {current.storage} in the manifest."
+        if not is_template and (move := cloud_init_move(have, current.storage, disk.storage)):
+            also = " With the disk, move the cloud-init drive too, as root on the guest's node: "
+            remedy = Remedy(remedy, also, move, ".")
         return (
             (
                 f"{slot} is on storage {current.storage}, should be on {disk.storage}. qlop does not"
                 " move disks between storages."
             ),
-            f"{remedy}, or write {current.storage} in the manifest.",
+            remedy,
         )
     wanted = f"on {disk.storage}" if disk.storage and current.storage is None else disk.volume
     if wanted is not None and wanted != current.volume:

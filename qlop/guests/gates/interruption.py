@@ -140,13 +140,18 @@ def _start_hold(
     return can_start.unless_emergency(builder, step.action.subject, service, start.guest, held)
 
 
-def obstacles(guest: ObservedGuest, capacity: Capacity) -> Iterator[can_start.Obstacle]:
+def obstacles(
+    guest: ObservedGuest, capacity: Capacity, *, lists_disks: bool = True
+) -> Iterator[can_start.Obstacle]:
     """Yield the obstacles of the next start of a guest on its node."""
     have, needs = config_of(guest), can_start.needs_of(guest)
     needs = replace(
         needs,
         nics=[nic.properties for _, nic in sorted(have.nics.items())],
-        volumes=[*needs.volumes, *start_needs.own_disks(have.disks.values())],
+        volumes=[
+            *needs.volumes,
+            *start_needs.own_disks(have.disks.values() if lists_disks else ()),
+        ],
     )
     yield from can_start.of_config(guest)
     yield from can_start.obstacles(needs, guest.node, capacity)

@@ -59,6 +59,15 @@ def sizes(template: ObservedGuest) -> Mapping[StorageId, int]:
     return found
 
 
+def lost_storages(template: ObservedGuest, observed: Observed) -> list[StorageId]:
+    """Return the storages of a template that are disabled or removed. One that is down is not lost."""
+    listed = {name for name, node in observed.storages if node == template.node}
+    if not (listed and observed.is_online(template.node) and isinstance(template.config, Known)):
+        return []
+    disks = template.config.value.disks.values()
+    return sorted({disk.storage for disk in disks if disk.storage} - listed)
+
+
 def slots(template: ObservedGuest) -> frozenset[str]:
     """Return the slots in which a clone of a template has disks."""
     assert isinstance(template.config, Known), "only a template that was read is cloned"
@@ -103,6 +112,8 @@ def _drive_refusal(
     """Return why PVE can't clone a drive to any node, empty if it can."""
     if is_local_path(disk):
         return f"PVE can't clone {disk.slot}, a directory or device of {template.node}"
+    if source.is_built and disk.storage in lost_storages(template, observed):
+        return f"its storage {disk.storage} is disabled or removed"
     if source.full or disk.storage is None or disk.is_cdrom or disk.slot == "tpmstate0":
         return ""
     storage = storage_on(observed, disk.storage, template.node)

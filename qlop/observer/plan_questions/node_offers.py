@@ -1,4 +1,4 @@
-"""Read what the nodes have for the existing guests, for the check of node failures."""
+"""Read what the nodes have for the existing guests, for the checks of failures and starts."""
 
 from collections.abc import Mapping
 from dataclasses import replace
@@ -38,7 +38,7 @@ class OfferReader:
 
     async def read_due(self, observed: Observed, asked: Questions, overview: Overview) -> None:
         """Read the offers. An offline node keeps its last ones, so that HA rules stay the same."""
-        if not asked.node_limits or len(overview.online) < 2:
+        if not asked.node_limits or len(overview.online) < (1 if len(observed.nodes) == 1 else 2):
             return
         now, guests = observed.taken_at, observed.guests
         if guests is not self._guests:

@@ -24,7 +24,14 @@ class ServerCertificate:
     fingerprint: str
     names: tuple[str, ...]
     """The host names and addresses for which it is valid."""
+    begins_at: datetime
     expires_at: datetime
+    issuer: str
+
+    @property
+    def is_of_cluster(self) -> bool:
+        """Return whether it names a CA of PVE as its issuer (``PVE/Cluster/Setup.pm``)."""
+        return "O=PVE Cluster Manager CA" in self.issuer
 
 
 def fetch(server: Address) -> ServerCertificate:
@@ -37,8 +44,10 @@ def fetch(server: Address) -> ServerCertificate:
     found = x509.load_der_x509_certificate(content)
     return ServerCertificate(
         fingerprint=tls.fingerprint(content),
-        names=_names(found),
+        names=tuple(filter(str.isprintable, _names(found))),
         expires_at=found.not_valid_after_utc,
+        begins_at=found.not_valid_before_utc,
+        issuer="".join(filter(str.isprintable, found.issuer.rfc4514_string())),
     )
 
 

@@ -21,14 +21,14 @@ _NOT_YET_VALID = 9
 _UNKNOWN_ISSUER = frozenset({2, 18, 19, 20, 21})
 _WRONG_NAME = frozenset({62, 64})
 """OpenSSL's verification errors (``X509_V_ERR_…``)."""
+_IF_CHANGED = "if it was changed on purpose, run qlop setup again"
 
 
 class FingerprintError(ssl.SSLError):
     """The fingerprint of the server's certificate is not in the settings."""
 
-    def __init__(self, pinned: tuple[str, ...], found: str) -> None:
+    def __init__(self, found: str) -> None:
         super().__init__(f"fingerprint {found} is not pinned")
-        self.pinned = pinned
         self.found = found
 
 
@@ -87,7 +87,7 @@ def check_pins(sock: ssl.SSLSocket, pins: tuple[str, ...]) -> None:
     if pins:
         found = fingerprint(sock.getpeercert(binary_form=True) or b"")
         if found not in pins:
-            raise FingerprintError(pins, found)
+            raise FingerprintError(found)
 
 
 def fingerprint(certificate: bytes) -> str:
@@ -100,11 +100,7 @@ def explain(error: BaseException) -> str | None:
     """Return the cause of a TLS error and how to fix it, None for other errors."""
     for cause in causes(error):
         if isinstance(cause, FingerprintError):
-            return (
-                f"the certificate has the fingerprint {cause.found}, expected"
-                f" {' or '.join(cause.pinned)}; if the certificate was renewed,"
-                " update api.fingerprints"
-            )
+            return f"the fingerprint {cause.found} is not in api.fingerprints; {_IF_CHANGED}"
         if isinstance(cause, ssl.SSLCertVerificationError):
             return _explain_verification(cause)
     for cause in causes(error):
@@ -116,20 +112,13 @@ def explain(error: BaseException) -> str | None:
 def _explain_verification(error: ssl.SSLCertVerificationError) -> str:
     code = error.verify_code
     if code == _EXPIRED:
-        return "the certificate has expired; renew it on that node (pvecm updatecerts --force)"
+        return "the certificate has expired; renew it on that node"
     if code == _NOT_YET_VALID:
         return "the certificate is not valid yet; check the clock of this machine"
     if code in _WRONG_NAME:
-        return (
-            "the certificate is for another name; use the name in the certificate"
-            " as endpoint, or pin its fingerprint"
-        )
+        return f"the certificate is for another name; {_IF_CHANGED}"
     if code in _UNKNOWN_ISSUER:
-        return (
-            "the certificate is signed by an unknown CA; set ca_file to the CA of"
-            " the cluster (/etc/pve/pve-root-ca.pem), or pin the fingerprint of"
-            " the certificate"
-        )
+        return f"the certificate is signed by an unknown CA; {_IF_CHANGED}"
     return f"the certificate is not accepted: {error.verify_message}"
 
 

@@ -29,6 +29,8 @@ class NodeCertificates:
 
     ca: str
     fingerprints: frozenset[str]
+    names: tuple[str, ...] = ()
+    """The names in a certificate that was uploaded or ordered."""
 
 
 @reading_of("cluster status")
@@ -64,4 +66,11 @@ def parse_certificates(payload: Json) -> NodeCertificates:
     return NodeCertificates(
         ca=next((text(row, "pem") for row in cas), ""),
         fingerprints=frozenset(text(row, "fingerprint").upper() for row in own),
+        names=tuple(
+            str(name)
+            for row in own
+            if text(row, "filename").endswith("pveproxy-ssl.pem")
+            and isinstance(names := row.get("san"), list)
+            for name in names
+        ),
     )

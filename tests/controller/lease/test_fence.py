@@ -81,3 +81,29 @@ async def test_daemon_that_may_not_fence_does_not_act() -> None:
 
     assert "token can't be expired" in await lease.confirm()
     assert (lease_text(cluster), bool(lease.awaited())) == ("free", True)
+
+
+POLICIES = ["require-expiry=1", "max-lifetime=86400", "disallow-expiry-extension=1"]
+
+
+@pytest.mark.parametrize("policy", POLICIES)
+async def test_no_token_is_expired_that_the_policy_would_keep_expired(policy: str) -> None:
+    cluster = cluster_with_lease(WITH_GUESTS)
+    cluster.world.options["token-policy"] = policy
+
+    for pair in (PAIR, PAIR[::-1], PAIR):
+        machine = Machine(cluster, pair=pair)
+        async with machine.lease.kept():
+            assert machine.lease.obstacle() == ""
+            await machine.stop_guest()
+
+
+@pytest.mark.parametrize("policy", POLICIES)
+async def test_standby_that_a_new_policy_locks_out_leaves_the_other_token(policy: str) -> None:
+    cluster = cluster_with_lease()
+    async with Machine(cluster, pair=PAIR).lease.kept():
+        cluster.world.options["token-policy"] = policy
+
+    assert "token-policy keeps" in await Machine(cluster, pair=PAIR[::-1]).lease.confirm()
+    assert cluster.world.access.users["root@pam"].tokens["first"].expire == 0
+    assert await Machine(cluster, pair=PAIR).lease.confirm() == ""

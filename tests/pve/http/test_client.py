@@ -491,7 +491,7 @@ def test_environment_can_not_change_trusted_certificates(
         pytest.param(
             "127.0.0.1",
             (timedelta(days=-9), timedelta(days=-1)),
-            "the certificate has expired; renew it on that node (pvecm updatecerts --force)",
+            "the certificate has expired; renew it on that node",
             id="expired",
         ),
         pytest.param(
@@ -503,7 +503,7 @@ def test_environment_can_not_change_trusted_certificates(
         pytest.param(
             "10.0.0.1",
             (timedelta(days=-1), timedelta(days=1)),
-            "the certificate is for another name; use the name in the certificate as endpoint, or pin its fingerprint",
+            "the certificate is for another name; if it was changed on purpose, run qlop setup again",
             id="wrong-host",
         ),
     ],
@@ -531,7 +531,9 @@ def test_certificate_of_an_unknown_ca_is_not_trusted(
         asyncio.run(api.call(call))
 
     assert caught.value.kind is ErrorKind.DENIED
-    assert "signed by an unknown CA; set ca_file to the CA of the cluster" in str(caught.value)
+    assert "signed by an unknown CA; if it was changed on purpose, run qlop setup" in str(
+        caught.value
+    )
 
 
 @BOTH
@@ -560,7 +562,7 @@ def test_certificate_with_another_fingerprint_is_refused(
         asyncio.run(api.call(call))
 
     assert caught.value.kind is ErrorKind.DENIED
-    assert f"fingerprint {certificate.fingerprint}, expected {pin}" in str(caught.value)
+    assert f"fingerprint {certificate.fingerprint} is not in api.fingerprints" in str(caught.value)
     assert server.requests == []
 
 

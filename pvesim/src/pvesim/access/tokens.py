@@ -1,5 +1,6 @@
 """Manage API tokens."""
 
+from pvesim.core import policies
 from pvesim.core.access import Token, User
 from pvesim.core.call import Call, Handlers
 from pvesim.messages import ApiError, Row, bad_parameters
@@ -58,7 +59,7 @@ def create_token(call: Call) -> Json:
     token = Token(
         secret=qemu_options.new_uuid(call.world),
         privsep=call.text("privsep", "1") == "1",
-        expire=call.number("expire"),
+        expire=policies.token_expiry(call),
         comment=call.get("comment"),
     )
     user.tokens[name] = token
@@ -74,8 +75,7 @@ def update_token(call: Call) -> Json:
     """Answer ``PUT /access/users/{userid}/token/{tokenid}``."""
     token = _token(call)
     call.world.need_quorum_prefixed("updating token info failed: ", "file-user_cfg")
-    if "expire" in call.params:
-        token.expire = call.number("expire")
+    token.expire = policies.token_expiry(call, token.expire)
     if "privsep" in call.params:
         token.privsep = call.flag("privsep")
     if "comment" in call.params:

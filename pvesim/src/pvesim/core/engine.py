@@ -171,6 +171,8 @@ class World:
     _events: list[tuple[float, int, str, Callable[[], None]]] = field(default_factory=list)
     _sequence: int = 0
     _log_uid: int = 0
+    former_vmids: set[int] = field(default_factory=set)
+    """The VMIDs of deleted guests."""
 
     def schedule(self, after_s: float, action: Callable[[], None]) -> None:
         """Run ``action`` in ``after_s`` seconds."""
@@ -320,6 +322,7 @@ class World:
         if guest.seen is not None:
             self.left_seen[guest.vmid] = (self.now, guest.seen)
         self.guests.pop(guest.vmid, None)
+        self.former_vmids.add(guest.vmid)
         self.vmlist_version += 1
 
     def leave_running(self, guest: Guest) -> None:

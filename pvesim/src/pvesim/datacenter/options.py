@@ -18,7 +18,7 @@ _FOR_ALL = ("console", "tag-style")
 
 _PARTED = {
     "crs", "ha", "migration", "next-id", "notify", "replication", "tag-style", "u2f",
-    "user-tag-access", "webauthn",
+    "token-policy", "user-tag-access", "webauthn",
 }  # fmt: skip
 _DEFAULT_KEYS = {"migration": "type", "replication": "type"}
 _NEXT_ID = (100, 1_000_000)

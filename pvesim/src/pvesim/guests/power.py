@@ -121,6 +121,9 @@ def _check_startable(world: World, guest: Guest) -> None:
         is_disk = drives.is_drive(key) or drives.is_mount(key)
         if is_disk:
             volid = drives.parse(value).get("file", "none")
+            storage = world.storages.get(volid.partition(":")[0])
+            if storage is not None and storage.disabled:  # ``activate_storage``, PVE/Storage.pm
+                raise TaskError(f"storage '{storage.name}' is disabled")
             if ":" in volid and volumes.find(world, volid, guest.node) is None:
                 _create_missing(world, guest, volid)
         elif key.startswith("net") and key[3:].isdigit():

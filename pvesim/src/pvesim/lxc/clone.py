@@ -2,7 +2,7 @@
 
 import re
 
-from pvesim.core import task_workers
+from pvesim.core import policies, task_workers
 from pvesim.core.call import Call, Handlers, check_lock, write
 from pvesim.core.engine import World
 from pvesim.core.state import Guest, Kind, Task, Volume, Worker
@@ -29,6 +29,7 @@ def clone(call: Call) -> Json:
     world.need_quorum()
     call.enter()
     guest = call.guest()
+    policies.check_vmid(world, newid)
     if newid in world.guests:
         taken = world.guests[newid]
         name = "VM" if taken.kind is Kind.QEMU else "CT"

@@ -4,7 +4,7 @@ import re
 from dataclasses import replace
 from hashlib import sha256
 
-from pvesim.core import task_workers
+from pvesim.core import policies, task_workers
 from pvesim.core.access import denied
 from pvesim.core.call import Call, Handlers, check_lock, write
 from pvesim.core.engine import guest_lock
@@ -92,6 +92,7 @@ def _check_mounts(call: Call, given: dict[str, str], storage: str) -> None:
 
 def _refuse_taken(call: Call) -> None:
     """Refuse a VMID in use, unless the call replaces a container on this node."""
+    policies.check_vmid(call.world, call.vmid)
     taken = call.world.guests.get(call.vmid)
     if taken is None:
         return

@@ -4,6 +4,7 @@ import re
 from collections.abc import Mapping
 from dataclasses import dataclass
 
+from pvesim.core import policies
 from pvesim.core.access import denied
 from pvesim.core.call import Call, Handlers, check_lock, write
 from pvesim.core.engine import World, guest_lock
@@ -87,6 +88,7 @@ def _plan(call: Call, newid: int, target: str) -> _Plan:
         grants.check_cpu_model(call, section)
     if target and not is_shared:
         raise ApiError(f"can't clone VM to node '{target}' (VM uses local storage)")
+    policies.check_vmid(world, newid)
     if newid in world.guests:
         raise ApiError(f"unable to create VM {newid}: config file already exists")
     return _sort(call, section, full=full, snapname=snapname)

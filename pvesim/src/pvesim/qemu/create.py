@@ -1,5 +1,6 @@
 """Create and destroy VMs."""
 
+from pvesim.core import policies
 from pvesim.core.access import denied
 from pvesim.core.call import Call, Handlers, check_lock, write
 from pvesim.core.engine import guest_lock
@@ -30,6 +31,7 @@ def create(call: Call) -> Json:
     completion.check(call, pool)
     if not grants.may_create(call, pool, Kind.QEMU, is_restore="archive" in call.params):
         raise denied()
+    policies.check_vmid(world, vmid)
     if "archive" in call.params:
         return restore.qemu(call)
     config = qemu_options.given(call)
@@ -175,7 +177,7 @@ def next_id(call: Call) -> Json:
         return wanted
     limits = drives.parse(call.world.options.get("next-id", ""), "lower")
     number = int(limits.get("lower", "100"))
-    while number in call.world.guests:
+    while number in call.world.guests or policies.is_spent(call.world, number):
         number += 1
     return str(number)
 

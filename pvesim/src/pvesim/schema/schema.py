@@ -7,7 +7,7 @@ derived from PVE's own description of its API.
 import functools
 import re
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from importlib import resources
 from typing import Any
 
@@ -110,6 +110,29 @@ class Table:
         return None if route is None else (route, at)
 
 
+_SWITCH = Spec(type="b", optional=True)
+_TOKEN_POLICY = {
+    "max-lifetime": Spec(type="i", minimum=1, optional=True),
+    "default-to-max-lifetime": _SWITCH,
+    "require-expiry": _SWITCH,
+    "require-privilege-separation": _SWITCH,
+    "disallow-expiry-extension": _SWITCH,
+    "allow-extension-on-regenerate": _SWITCH,
+}
+_SINCE_9_3 = {
+    "PUT /cluster/options": {
+        "next-id": Spec(type="s", format="@next-id-9.3", optional=True),
+        "token-policy": Spec(type="s", format="@token-policy", optional=True),
+    },
+    "PUT /access/users/{userid}/token/{tokenid}": {"regenerate": _SWITCH},
+}
+
+
+def since_9_3(route: Route) -> Route:
+    """Return a method with the parameters for the policies of PVE 9.3."""
+    return replace(route, params={**route.params, **_SINCE_9_3.get(route.key, {})})
+
+
 def _spec(raw: Mapping[str, Any]) -> Spec:
     return Spec(
         type=raw.get("t", "s"),
@@ -170,6 +193,8 @@ def table() -> Table:
         name: {key: _spec(spec) for key, spec in keys.items()}
         for name, keys in raw["formats"].items()
     }
+    formats["@next-id-9.3"] = {**formats["@next-id"], "enforce": _SWITCH, "unique": _SWITCH}
+    formats["@token-policy"] = _TOKEN_POLICY
     children = {path: tuple(names) for path, names in raw["children"].items()}
     return Table(root=root, formats=formats, children=children)
 

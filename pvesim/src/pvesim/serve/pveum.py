@@ -15,8 +15,8 @@ from urllib.parse import quote, urlencode, urlsplit
 def request_of(words: list[str]) -> tuple[str, str] | None:
     """Return the method and the path for the words before the options, None if they are unknown."""
     match words:
-        case ["user", "token", "add" | "remove" | "delete" as verb, user, name]:
-            method = "POST" if verb == "add" else "DELETE"
+        case ["user", "token", "add" | "modify" | "remove" | "delete" as verb, user, name]:
+            method = {"add": "POST", "modify": "PUT"}.get(verb, "DELETE")
             return method, f"/access/users/{quote(user)}/token/{name}"
         case ["user" | "group" | "role" as kind, "add", _]:
             return "POST", f"/access/{kind}s"

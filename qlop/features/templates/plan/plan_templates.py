@@ -27,7 +27,7 @@ from qlop.guests.preconditions import availability, in_flight, suspend
 from qlop.model.desired.state import CloneSource, DesiredGuest, DesiredTemplate
 from qlop.model.guest.build_mark import Build, Stage, name_for, parse_build
 from qlop.model.guest.purpose import Purpose, service_of_copy
-from qlop.model.ids import GuestName, NodeName, ObjectId, ServiceName
+from qlop.model.ids import GuestName, NodeName, ObjectId, ServiceName, StorageId
 from qlop.model.local_time import utc_text
 from qlop.model.subject import Subject, SubjectKind
 from qlop.model.verdict import Act, Converged, Held, Hold, held_in
@@ -85,9 +85,7 @@ class TemplatePlan:
         stuck = {name: one for name, one in holds.items() if one and one.reason not in _GOES_ON}
         goes_on = len(stuck) < len(holds)
         if current:
-            is_built = not (
-                known_sources.is_built_from(builder, self.template, current[0]) or stuck
-            )
+            is_built = not stuck and self._why_outdated(self.template)
             if not (goes_on and (is_built or self._last_steps(self.template) - stuck.keys())):
                 return None
         held = Held(
@@ -213,12 +211,25 @@ class TemplatePlan:
         self._work.append(want.name)
         return want.name in self.builder.actions
 
+    def _why_outdated(self, template: DesiredTemplate) -> str:
+        """Return why new guests need a newer version than the current one, empty if they don't."""
+        if not known_sources.is_built_from(self.builder, template, self._current[0]):
+            return "the Template has changed"
+        declared = {disk.storage for disk in template.guest.disks}
+        lost = self._lost_storages(self._current[0].build.version) - declared
+        return f"its storage {min(lost)} is disabled or removed" if lost else ""
+
+    def _lost_storages(self, version: int) -> set[StorageId]:
+        observed = self.builder.source.observed
+        guests = (vm.guest for vm in self.vms if vm.build.version == version)
+        return {name for one in guests for name in find_template.lost_storages(one, observed)}
+
     def _reason_to_build(self, template: DesiredTemplate) -> str:
         builder, current = self.builder, self._current
         if not current:
             return "the template does not exist"
-        if not known_sources.is_built_from(builder, template, current[0]):
-            return "the Template has changed"
+        if reason := self._why_outdated(template):
+            return reason
         if template.renew is None:
             return ""
         now = builder.source.cluster_now
@@ -271,7 +282,12 @@ class TemplatePlan:
         older = sorted({vm.build.version for vm in self.vms} - {current[0].build.version})
         notes = [
             f"version {current[0].build.version} of {built}: {places}",
-            *(f"version {one} is kept for linked clones" for one in older),
+            *(
+                f"version {one} is kept until storage {min(lost)} is back"
+                if (lost := self._lost_storages(one))
+                else f"version {one} is kept for linked clones"
+                for one in older
+            ),
             *(() if self.template else (_REMOVED,)),
         ]
         return "; ".join(notes)

@@ -11,7 +11,7 @@ from qlop.guests.existence import known_sources
 from qlop.guests.ownership import built_templates
 from qlop.guests.ownership.built_templates import TemplateVm
 from qlop.guests.ownership.marks import config_of
-from qlop.guests.placement import choose_node
+from qlop.guests.placement import choose_node, find_template
 from qlop.model.action.action import DeleteCopy, StopCopy
 from qlop.model.action.action_id import action_id
 from qlop.model.desired.site_policy import Prune
@@ -132,6 +132,8 @@ def removal(builder: PlanBuilder, vm: TemplateVm, why: str) -> Proposal:
         return vm_steps.step(vm, StopCopy(**on_guest(vm.name, guest)), why)
     if has_linked_clones(builder, vm):
         return Proposal()
+    if vm.is_usable and find_template.lost_storages(guest, builder.source.observed):
+        return Proposal()  # PVE could not delete its disks.
     if config_of(guest).options.get("protection") == "1":
         return Proposal.hold(
             Hold.PROTECTED,

@@ -1,0 +1,127 @@
+"""Check the endpoints, the token, the policies and the own disk beside the cycles of the daemon."""
+
+import asyncio
+from collections.abc import Awaitable, Callable, Mapping
+from contextlib import suppress
+from dataclasses import dataclass, field, replace
+from pathlib import Path
+
+from pydantic import TypeAdapter
+
+from qlop.controller.early_warnings import endpoints, own_disk, policies
+from qlop.controller.early_warnings.endpoints import Answer
+from qlop.model.desired.state import Desired
+from qlop.model.finding import Finding
+from qlop.model.reading import Unknown
+from qlop.model.status import Status
+from qlop.ports import Clock, PveApi
+from qlop.settings.connections import ApiSettings
+from qlop.settings.settings import Settings
+from qlop.settings.values import Address
+from qlop.system import atomic_file, disk
+
+PERIOD_S = 300.0
+WARNED_PERIOD_S = 60.0
+"""A person who follows a remedy sees its result after this time."""
+SECOND_TRY_S = 10.0
+"""A node that restarts its services refuses connections and tokens for a moment."""
+_DISK = "disk"
+
+_Warnings = dict[str, tuple[Finding, ...]]
+
+
+@dataclass(slots=True, kw_only=True)
+class AccessWatch:
+    """The warnings of each check. Only a successful read ends one, also after a restart."""
+
+    settings: Settings
+    api: PveApi
+    clock: Clock
+    file: Path | None
+    """Keeps the warnings for the next run. None in a dry run."""
+    on_change: Callable[[], None]
+    answering: Callable[[], Mapping[str, bool]] = dict
+    """Returns which endpoints answer the cycles. A change is checked at once."""
+    ask: Callable[[ApiSettings, Address], Awaitable[Answer]] = endpoints.ask
+    _found: _Warnings = field(default_factory=dict)
+    _saved: _Warnings = field(default_factory=dict)
+    _desired: Desired | None = None
+    _answered: Mapping[str, bool] | None = None
+    _due: asyncio.Event = field(default_factory=asyncio.Event)
+
+    def __post_init__(self) -> None:
+        """Begin with the warnings of the last run, except those of removed endpoints."""
+        if self.file is not None:
+            with suppress(OSError, ValueError):
+                content = self.file.read_bytes()
+                self._saved = TypeAdapter(_Warnings).validate_json(content)
+        urls = (one.url for one in self.settings.api.endpoints)
+        keys = (_DISK, policies.TOKENS, policies.VMIDS, *urls)
+        self._found = {key: self._saved.get(key, ()) for key in keys}
+
+    def added_to(self, status: Status, desired: Desired | None) -> Status:
+        """Return the status of a cycle with the warnings."""
+        self._desired = desired or self._desired
+        if (answered := self.answering()) != self._answered:
+            self._answered = answered
+            self._due.set()
+        found = [one for some in self._found.values() for one in some]
+        return replace(status, findings=(*status.findings, *found)) if found else status
+
+    async def run(self) -> None:
+        """Check after the first cycle, which reads the manifests, and then regularly."""
+        await self._due.wait()
+        while True:
+            self._due.clear()
+            self._check_disk()
+            await asyncio.gather(self._check_policies(), self._check_endpoints())
+            self._save()
+            await asyncio.sleep(SECOND_TRY_S)
+            period_s = WARNED_PERIOD_S if any(self._found.values()) else PERIOD_S
+            with suppress(TimeoutError):
+                async with asyncio.timeout(period_s - SECOND_TRY_S):
+                    await self._due.wait()
+
+    def _check_disk(self) -> None:
+        directory, was_low = self.settings.journal.parent, bool(self._found[_DISK])
+        with suppress(OSError):
+            free, total = disk.free_and_total(directory)
+            self._note(_DISK, own_disk.warnings(directory, free, total, was_low=was_low))
+
+    async def _check_policies(self) -> None:
+        found = await policies.check(self.api, self.settings, self._desired, self.clock.now())
+        for key, warnings in found.items():
+            if not isinstance(warnings, Unknown):
+                self._note(key, warnings)
+
+    async def _check_endpoints(self) -> None:
+        api = self.settings.api
+        answers = await asyncio.gather(*map(self._answer, api.endpoints))
+        judged = [one for one in answers if one.error is None or one.is_denied]
+        # If no endpoint works, the cycles report that. One remedy is enough then.
+        for one in judged if any(one.error is None for one in answers) else judged[:1]:
+            found, key = endpoints.warnings(one, api, self.clock.now()), one.endpoint.url
+            if one.error is not None or one.certificate is None:
+                found += tuple(old for old in self._found[key] if old.code == endpoints.EXPIRES)
+            self._note(key, found)
+
+    async def _answer(self, endpoint: Address) -> Answer:
+        answer = await self.ask(self.settings.api, endpoint)
+        is_known = any(one.code == endpoints.UNUSABLE for one in self._found[endpoint.url])
+        if is_known or not answer.is_denied:
+            return answer
+        await asyncio.sleep(SECOND_TRY_S)
+        return await self.ask(self.settings.api, endpoint)
+
+    def _note(self, key: str, found: tuple[Finding, ...]) -> None:
+        before, self._found[key] = self._found[key], found
+        if [one.title for one in before] != [one.title for one in found]:
+            self._save()
+            self.on_change()
+
+    def _save(self) -> None:
+        found = {key: some for key, some in self._found.items() if some}
+        if self.file is not None and found != self._saved:
+            with suppress(OSError):  # The next check tries again.
+                atomic_file.write(self.file, TypeAdapter(_Warnings).dump_json(found))
+                self._saved = found

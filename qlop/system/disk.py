@@ -1,0 +1,34 @@
+"""Find out how much space a disk of this machine has left."""
+
+import errno
+import os
+import shutil
+import tempfile
+from pathlib import Path
+
+_PROBE_BYTES = 256 * 1024
+"""Enough for the files that SQLite creates when it opens the journal."""
+
+
+def free_and_total(directory: Path) -> tuple[int, int]:
+    """Return the bytes of the disk on which a directory is, or will be created.
+
+    Raises:
+        OSError: if they can't be read.
+    """
+    usage = shutil.disk_usage(_existing(directory))
+    return usage.free, usage.total
+
+
+def is_full(directory: Path) -> bool:
+    """Return whether a small file does not fit. Only a write also finds quotas and used up inodes."""
+    try:
+        with tempfile.TemporaryFile(dir=_existing(directory)) as file:
+            file.write(os.urandom(_PROBE_BYTES))
+    except OSError as error:
+        return error.errno in {errno.ENOSPC, errno.EDQUOT}
+    return False
+
+
+def _existing(directory: Path) -> Path:
+    return next(one for one in (directory, *directory.parents) if one.exists())
