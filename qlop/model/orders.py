@@ -60,6 +60,7 @@ class OrderKind(Enum):
     DRAIN = "drain"
     CANCEL_RETURN = "cancel-return"
     REBALANCE = "rebalance"
+    ACCEPT = "accept"
     REVOKE = "revoke"
 
 
@@ -125,6 +126,8 @@ class Approve(_Order):
 
     action: ActionId
     since: datetime | None = None
+    passes_fuse: bool | None = field(default=None, repr=False)
+    """The person has confirmed that more guests are affected at ``since`` than the fuse allows."""
 
     @property
     def is_refusal(self) -> bool:
@@ -401,6 +404,16 @@ class Rebalance(_Order):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class Accept(_Order):
+    """Accept a risk of a guest, a storage or the cluster. It stays visible, and is silent."""
+
+    subject: str
+    risk: str
+    other_names: tuple[str, ...] = field(default=(), repr=False)
+    """What a person may type for the subject, to end the order."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Revoke(_Order):
     """End another order early. This is permanent, whatever ``until`` says."""
 
@@ -432,6 +445,7 @@ Order = (
     | Drain
     | CancelReturn
     | Rebalance
+    | Accept
     | Revoke
 )
 
@@ -460,6 +474,7 @@ KINDS: Mapping[type[Order], OrderKind] = {
     Drain: OrderKind.DRAIN,
     CancelReturn: OrderKind.CANCEL_RETURN,
     Rebalance: OrderKind.REBALANCE,
+    Accept: OrderKind.ACCEPT,
     Revoke: OrderKind.REVOKE,
 }
 

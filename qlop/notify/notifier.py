@@ -10,11 +10,11 @@ import structlog
 
 from qlop.model.finding import Finding
 from qlop.model.pauses import grown
-from qlop.model.problem import FindProblems
 from qlop.model.status import NOTIFICATION_FAILED, Status
 from qlop.notify import destination, message, outbox
 from qlop.notify.destination import Destination
 from qlop.notify.message import Message, Sender
+from qlop.notify.parts import Refused
 from qlop.notify.tracker import Tracker
 from qlop.settings.reporting import NotifySettings
 from qlop.system import atomic_file
@@ -42,11 +42,10 @@ class Notifier:
         self,
         settings: NotifySettings,
         file: Path,
-        of_features: Sequence[FindProblems],
         send: Callable[[Destination, Message], Awaitable[str]] = destination.send,
     ) -> None:
         self._settings, self._file, self._send = settings, file, send
-        self._tracker = Tracker(settings, of_features)
+        self._tracker = Tracker(settings)
         self._outbox = outbox.Outbox()
         self._sender = Sender()
         self._group: asyncio.TaskGroup | None = None
@@ -73,10 +72,10 @@ class Notifier:
         current = {one.id: one for one in destination.destinations(self._settings)}
         self._outbox.use_destinations(current)
         now_s = asyncio.get_running_loop().time()
-        notices = self._tracker.notices(status, self._outbox.reported, now_s)
-        for notice in notices:
-            self._outbox.add(notice)
-        if notices or self._save_error:
+        before = len(self._outbox.reported), self._outbox.has_first_risks
+        notices = self._tracker.note(status, self._outbox, now_s)
+        after = len(self._outbox.reported), self._outbox.has_first_risks
+        if notices or before != after or self._save_error:
             self._save()
         for removed in self._deliveries.keys() - current.keys():
             if task := self._deliveries.pop(removed).task:
@@ -121,7 +120,11 @@ class Notifier:
                 self._save()
                 return True
             composed = message.compose(notices, self._sender, forgotten)
-            delivery.failure = await self._send(to, composed)
+            failure = await self._send(to, composed)
+            if isinstance(failure, Refused):
+                forms = message.short_forms(notices, self._sender, forgotten)
+                failure = await self._send_short(to, composed, forms, failure)
+            delivery.failure = failure
         if delivery.failure:
             log.warning("notification not sent", to=to.name, error=delivery.failure)
             return False
@@ -129,6 +132,22 @@ class Notifier:
         self._save()
         log.info("notification sent", to=to.name, title=composed.title)
         return True
+
+    async def _send_short(
+        self, to: Destination, whole: Message, forms: Sequence[Message], refusal: Refused
+    ) -> str:
+        """Send the first short form that the server accepts. Return why that failed.
+
+        A server that refuses all forms is down. Such an outage may end between two forms, so the
+        whole message gets one more attempt.
+        """
+        for form in forms:
+            failure = await self._send(to, form)
+            if not failure and await self._send(to, whole):
+                log.warning("notification shortened", to=to.name, error=refusal)
+            if not isinstance(failure, Refused):
+                return failure
+        return refusal
 
     def _save(self) -> None:
         """Save the outbox. If the disk is full, messages are still sent."""

@@ -13,6 +13,7 @@ from qlop.model import orders as kind
 from qlop.model.action.verb import Verb
 from qlop.model.active_orders import in_force
 from qlop.model.desired.contact_address import static_address
+from qlop.model.desired.site_policy import Disruption
 from qlop.model.desired.state import Desired, DesiredGuest, Exporter
 from qlop.model.evidence import Fact, Facts, patience
 from qlop.model.finding import Finding
@@ -27,7 +28,7 @@ from qlop.model.ids import CycleId, GuestName, NodeName, ReplicaId, ServiceName,
 from qlop.model.observed.node import ObservedNode
 from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.orders import Order, Restore, UndoRestore
-from qlop.model.plan.plan import Plan, PlanInput, PlannedAction
+from qlop.model.plan.plan import Plan, PlanInput, PlannedAction, PlannedObject
 from qlop.model.reading import Known
 from qlop.model.renames import former_names
 from qlop.model.status import BEFORE_FIRST_CYCLE, NodeStatus, ObjectStatus, Status, SubjectStatus
@@ -41,8 +42,7 @@ def subjects(
 ) -> tuple[SubjectStatus, ...]:
     """Return the status of every guest in the plan, sorted by name."""
     found = tuple(
-        _subject(name, plan, desired.guests.get(name), observed, history)
-        for name in sorted(plan.verdicts)
+        _subject(name, plan, desired, observed, history) for name in sorted(plan.verdicts)
     )
     if not any(one.orphan for one in found):
         return found
@@ -117,6 +117,7 @@ def _is_used(order: Order, source: PlanInput) -> bool:  # noqa: C901, PLR0912 - 
             kind.Suspend() | kind.Freeze() | kind.BreakGlass() | kind.Acknowledge() | kind.Drain()
             | kind.Undelete() | kind.UndoRestore() | kind.MakeCopy() | kind.NotOurs()
             | kind.Rename() | kind.RenameCluster() | kind.Rebalance() | kind.Revoke()
+            | kind.Accept()
         ):  # fmt: skip
             return False
         case _ as never:
@@ -165,6 +166,8 @@ def _marks(service: ServiceName, index: int, observed: Observed) -> list[OwnerMa
 def fuse_limit(desired: Desired, plan: Plan) -> int | None:
     """Return the lowest limit of the fuse for the waiting interruptions, None without one."""
     kinds = {one.disruption for one in plan.awaiting_approval if isinstance(one, PlannedAction)}
+    if any(isinstance(one, PlannedObject) and one.shortens for one in plan.awaiting_approval):
+        kinds.add(Disruption.SHORTEN)
     fuse = desired.cluster.policy.fuse
     return min((fuse.limit(kind, len(desired.guests)) for kind in kinds - {None}), default=None)
 
@@ -251,11 +254,11 @@ def _exporters(want: DesiredGuest, guest: ObservedGuest | None) -> tuple[Exporte
 def _subject(
     name: GuestName,
     plan: Plan,
-    want: DesiredGuest | None,
+    desired: Desired,
     observed: Observed,
     history: History,
 ) -> SubjectStatus:
-    verdict = plan.verdicts[name]
+    want, verdict = desired.guests.get(name), plan.verdicts[name]
     guest = observed.guests.get(verdict.vmid) if verdict.vmid is not None else None
     in_flight = history.inflight.get(name)
     service, index = want.replica if want is not None else _replica_of(name, guest)
@@ -283,6 +286,7 @@ def _subject(
         inflight=in_flight if in_flight is not None and in_flight.ended_at is None else None,
         health=_health(want, guest, observed) if guest is not None and not is_off else None,
         is_in_service=want is not None and _is_in_service(want, guest, history) and not is_off,
+        has_checks=want is not None and bool(desired.services[service].checks),
         is_left_off=is_off,
         off_until=plan.left_off.get(name),
         was_deleted=want is not None and guest is None and _was_deleted(want, observed, history),
