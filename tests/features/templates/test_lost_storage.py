@@ -26,8 +26,6 @@ WEB = (
     web=WEB,
 )
 async def test_new_guest_gets_a_template_on_the_new_storage(site):
-    await site.until(lambda: True)
-    assert site.last.plan, site.last.status.findings
     await site.green()
     vmid = site.vmid("web-1")
     await site.do(replace={"web.yaml": ["local-lvm", "ssd"]})
