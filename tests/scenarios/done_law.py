@@ -7,6 +7,7 @@ from datetime import datetime
 from pvesim.core.engine import World
 from pvesim.core.state import Guest
 from qlop.controller.cycle import CycleResult
+from qlop.model.backup_job import job_with_id
 from qlop.model.guest.owner_mark import parse_mark
 from qlop.model.history.deed import Deed
 from qlop.model.history.records import History
@@ -14,7 +15,6 @@ from qlop.model.subject import SubjectKind, parse_subject
 
 _TASKS = {
     "started": ("start", "resume"),
-    "returned to its previous guest": ("start",),
     "shut down": ("shutdown", "stop"),
     "rebooted": ("reboot",),
     "restarted": ("reboot", "start"),
@@ -63,6 +63,8 @@ class DoneLaw:
                 return not any(guest.is_running for guest in guests) and len(guests) < len(vmids)
             case [_, "guest", vmid, "deleted"]:
                 return self._has_task({int(vmid)}, ("destroy",))
+            case ["returned", *_]:
+                return any(map(_has_second_turn, used))
             case ["moved", "to", node]:
                 return any(guest.node == node for guest in guests)
             case ["adopted" | "released"]:
@@ -91,7 +93,7 @@ class DoneLaw:
         subject, world = parse_subject(deed.subject), self._world
         lists = {
             SubjectKind.POOL: {*world.pools},
-            SubjectKind.BACKUP_JOB: {*world.jobs},
+            SubjectKind.BACKUP_JOB: {job_with_id(one).name for one in world.jobs},
             SubjectKind.REPLICATION: {*world.replications},
         }
         if subject is None or subject.kind not in lists or deed.what not in {"added", "removed"}:
@@ -107,6 +109,11 @@ class DoneLaw:
             and (task.exit or "OK").startswith(("OK", "WARN"))
             for task in self._world.tasks.values()
         )
+
+
+def _has_second_turn(guest: Guest) -> bool:
+    mark = parse_mark(guest.config["description"])
+    return mark is not None and [turn.vmid for turn in mark.line].count(guest.vmid) > 1
 
 
 def _in_use(guests: list[Guest]) -> list[Guest]:

@@ -10,13 +10,16 @@ from qlop.model.guest.value_record import checksum
 from qlop.model.guest.wording import DIFFERS
 from qlop.model.needs import Need
 from qlop.model.orders import approval_id
-from qlop.model.plan.change_text import WITH_REBOOT, values_text
+from qlop.model.plan.change_text import values_text
 from qlop.model.plan.plan import Planned, PlannedAction
+from qlop.model.plan.reason import Reason
 from qlop.model.problem import Delay, Problem, Problems, Proof
 from qlop.model.remedy import Remedy, command
 from qlop.model.status import Status
 from qlop.model.text import sentence, short
 from qlop.model.topic import Topic
+from qlop.model.verdict import Act
+from qlop.model.waits import need_in
 from qlop.render import by_hand
 from qlop.render.action import action_text, summary_and_reason
 from qlop.render.plan import approval_details, held_by, impact_span, other_applied
@@ -47,10 +50,15 @@ def fuses(status: Status) -> Problems:
 def changes_by_hand(status: Status) -> Problems:
     """Yield the changes in PVE that no request shows, and the news of those that qlop undid."""
     for guest, text in by_hand.unasked(status):
+        subject = status.guest_named(guest.name)
+        is_undoing = subject is not None and (
+            isinstance(subject.verdict, Act) or need_in(status, subject) is Need.WAITS
+        )
         yield Problem(
             key=f"by-hand/{guest.name}",
             code="by-hand",
             subjects=(guest.name,),
+            need=Need.WAITS if is_undoing else Need.PERSON,
             title=f"{guest.name} was changed in PVE.",
             message=text,
             delay=Delay.SHORT,
@@ -142,7 +150,8 @@ def _message(planned: Planned) -> str:
     elif not values:
         text = f"{action_text(planned.action)}: {reason}"
     elif isinstance(planned.action, RebootGuest):
-        is_plain = reason.endswith(WITH_REBOOT) and not other_applied(planned)
+        parts = Reason(reason)
+        is_plain = parts.reboot_keys and not (parts.rest or other_applied(planned))
         text = f"reboot for {values}" if is_plain else f"reboot for {values}: {reason}"
     else:
         text = values if reason == DIFFERS else f"{values}: {reason}"
