@@ -17,6 +17,7 @@ from qlop.audit_trail.writer import Trail
 from qlop.controller import restore_orders
 from qlop.controller.background import Tasks
 from qlop.controller.cycle import CycleResult
+from qlop.controller.early_warnings import own_disk
 from qlop.controller.git.git_watch import GitWatch
 from qlop.controller.git.pull_requests import PullRequestComments
 from qlop.controller.keep.live_guest import live_guest
@@ -143,6 +144,8 @@ class Daemon:
             self._trail.write(
                 "daemon-started", {"qlop_version": full_version(), "acting": self._act}
             )
+            if self._act and not await own_disk.await_space(self._settings, self._wait_for):
+                return
             lease = FileLease(self._settings.lease_file)
             other = watcher.OTHER_WATCHER if self._watch else LEASE
             if (self._act or self._watch) and not await self._wait_for(
@@ -212,6 +215,8 @@ class Daemon:
     async def _run_parts(self, parts: Components) -> None:
         self._parts = parts
         features.add_tasks(parts)
+        kept = watcher.state_file(self._settings, "warnings.json", watches=self._watch)
+        parts.warn_early(kept if self._act or self._watch else None)
         parts.cycle_runner.features.lists_backups = True
         parts.cycle_runner.features.report_risks()
         try:

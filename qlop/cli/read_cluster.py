@@ -221,7 +221,9 @@ def _needs_health(plan: Plan) -> bool:
 # Read everything in the cluster that manifests name.
 
 
-async def read_site(settings: Settings, desired: Desired | None) -> Observed:
+async def read_site(
+    settings: Settings, desired: Desired | None, *, offers: bool = False
+) -> Observed:
     """Return the cluster with its bridges and pools, and with the files that ``desired`` names.
 
     Raises:
@@ -234,7 +236,9 @@ async def read_site(settings: Settings, desired: Desired | None) -> Observed:
     wanted = WantedReads(
         cluster=desired.cluster.name if desired is not None else ClusterName(""),
         snapshots_of=frozenset(),
-        questions=Questions(site=True, files=frozenset(filter(None, files)), mappings=kinds),
+        questions=Questions(
+            site=True, files=frozenset(filter(None, files)), mappings=kinds, node_limits=offers
+        ),
     )
     # The manifests are known, so their git server is not needed.
     async with for_commands.read_only(settings.model_copy(update={"git": None})) as parts:

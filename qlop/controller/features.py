@@ -6,6 +6,7 @@ from datetime import datetime, timedelta
 from operator import is_
 from typing import Self
 
+from qlop.controller.early_warnings.next_start import NextStartCheck
 from qlop.features.backups.plan import backup_status
 from qlop.features.backups.show.backups import backup_events
 from qlop.features.drain.plan.node_failures import node_failures
@@ -52,6 +53,7 @@ class CycleFeatures:
     failure_check: FailureCheck = field(default_factory=FailureCheck)
     outlook: OutlookCheck = field(default_factory=OutlookCheck)
     failovers: FailoverWatch = field(default_factory=FailoverWatch)
+    next_start: NextStartCheck = field(default_factory=NextStartCheck)
     maintenance: MaintenanceFile | None = None
     load_tests: LoadTestRunner | None = None
     """None in commands: only the daemon has this part."""
@@ -94,6 +96,7 @@ class CycleFeatures:
     def with_risks(self, status: Status, source: PlanInput) -> Status:
         """Return a finished status with the risks of all guests, if they are wanted."""
         status = self.add_watched(status, source)
+        status = self.next_start.added_to(status, source) if self.risks else status
         return replace(status, risks=self.risks.current(source, status)) if self.risks else status
 
     def with_reads(self, wanted: WantedReads, desired: Desired, now: datetime) -> WantedReads:

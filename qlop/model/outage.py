@@ -31,6 +31,7 @@ class Cause(Enum):
     NOT_RUNNING = "not-running"
     UNHEALTHY = "unhealthy"
     ROUTE_DOWN = "route-down"
+    HUNG = "hung"
 
 
 HIDES_OTHERS = frozenset({Cause.CLUSTER_UNREADABLE, Cause.NO_QUORUM, Cause.NO_GUEST_ANSWERS})

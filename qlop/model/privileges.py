@@ -309,6 +309,7 @@ READ_ONLY: Final = Grant(
     privileges=(
         *(name for one in GRANTS if one.feature is Feature.READ for name in one.privileges),
         *("SDN.Audit", "Mapping.Audit"),  # The bridges and devices that a failover needs.
+        "VM.GuestAgent.Audit",  # Only from PVE 9: its old name also allows commands in guests.
     ),
     path="/",
     role="QlopReadOnly",

@@ -6,7 +6,7 @@ from dataclasses import dataclass, replace
 from typing import Final, Literal
 
 from qlop.model.local_time import local_text, with_local_times
-from qlop.model.problem import DOWN
+from qlop.model.problem import DOWN, NOTE
 from qlop.model.topic import Topic
 from qlop.model.units import counted
 from qlop.notify.outbox import Notice
@@ -108,7 +108,7 @@ def _headline(notice: Notice, sender: Sender) -> str:
     if notice.ended_at is not None:
         return f"Resolved: {title}"
     if notice.problem.is_news:
-        return f"DONE: {title}"
+        return f"NOTE: {title}" if notice.problem.key.startswith(NOTE) else f"DONE: {title}"
     return title if notice.problem.key.startswith(DOWN) else f"NEEDS YOU: {title}"
 
 
@@ -128,6 +128,8 @@ def _counts(notices: Sequence[Notice], noun: str) -> str:
     done = sum(one.problem.is_news and one.ended_at is None for one in notices)
     rest = len(notices) - ended - done
     parts = [counted(rest, noun)] if rest else []
-    parts += [f"{done} done"] if done else []
+    notes = sum(one.problem.key.startswith(NOTE) and one.ended_at is None for one in notices)
+    parts += [f"{done - notes} done"] if done > notes else []
+    parts += [counted(notes, "note")] if notes else []
     parts += [f"{ended} resolved"] if ended else []
     return ", ".join(parts)

@@ -135,6 +135,8 @@ def _role(
 
 def _role_with(role: str, names: list[str], *, before_9: bool | None) -> Iterator[str]:
     new = " ".join(dict.fromkeys(names))
+    if role == privileges.READ_ONLY.role:  # Before PVE 9, no privilege only reads guest agents.
+        names = [name for name in names if name not in privileges.BEFORE_9]
     old = " ".join(dict.fromkeys(privileges.BEFORE_9.get(name, name) for name in names))
     add = f"pveum role modify {role} --append 1 --privs"
     yield f"pveum role add {role} 2>/dev/null"

@@ -17,6 +17,7 @@ from qlop.model.orders import Accept
 from qlop.model.outage import outages
 from qlop.model.status import ObjectStatus, Status, SubjectStatus
 from qlop.model.text import sentence
+from qlop.model.units import counted
 from qlop.model.verdict import SubjectVerdict
 from qlop.render import status_tables as tables
 from qlop.render.commit import commit_text, short_revision
@@ -114,6 +115,14 @@ def _footer(situation: Situation, *, is_whole: bool) -> list[Line]:
     matching = f"{matching_text(status.ready, status.wanted, len(situation.not_adopted()))}."
     more = "" if is_whole else f"Details: {SHOW_ALL}"
     read = f" · read {age_text(now - status.observed_at)} ago" if status.observed_at else ""
+    if status.only_watches:
+        watched = (
+            counted(len(status.unmanaged), "guest") if situation.is_current else "the cluster"
+        )
+        return [
+            line(Span(f"qlop watches {watched}, and changes nothing. {more}".strip(), Tone.DIM)),
+            line(Span(f"watcher{read} · now {local_text(now, status.zone)}", Tone.DIM)),
+        ]
     role = "active" if status.leading else "standby: another qlop is active"
     texts = (
         f"{matching if situation.is_current else ''} {more}".strip(),
@@ -130,7 +139,10 @@ def briefing_document(
     situation = situation_of(status, now=now, is_old=False)
     briefing = briefing_of(situation, since=since, stale_after=stale_after)
     problems: list[Plain] = [*map(problem_document, situation.problems)]
-    return {**status_document(status), "problems": problems, "briefing": json_value(briefing)}
+    document = status_document(status)
+    if status.only_watches:
+        document["down"] = json_value([*situation.outages.values()])
+    return {**document, "problems": problems, "briefing": json_value(briefing)}
 
 
 def parse_unmanaged(document: Plain) -> tuple[Unmanaged, ...]:

@@ -30,6 +30,7 @@ FOREIGN = {
     "features/dumps/run/restore.py": 1,
     "features/images/run/unpack.py": 1,
     "features/objects/plan/cluster_objects.py": 1,
+    "features/oversight/run/pools.py": 1,
     "guests/builder/backoff.py": 2,
     "guests/builder/missing_privilege.py": 2,
     "guests/changes/leftovers.py": 1,

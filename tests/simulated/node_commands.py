@@ -76,6 +76,9 @@ def _storage_command(cluster: Cluster, node: str, words: list[str]) -> None:
             if world.left_running.pop((node, Kind.QEMU, vmid), None) is None:
                 assert world.guests[vmid].node == node, f"{pid_file} is not on {node}"
                 power.kill(world, world.guests[vmid])
+        case ["qm", "disk", "move", vmid, disk, storage, "--delete", "1"]:
+            move = {"disk": disk, "storage": storage, "delete": "1"}
+            _call(cluster, "POST", f"/nodes/{node}/qemu/{vmid}/move_disk", move)
         case ["pveam", "update"]:
             cluster.mirror.faults.pop("aplinfo", None)
         case ["pvesm", "free", volume]:

@@ -37,7 +37,7 @@ def check_service(settings: Settings) -> list[CheckResult]:
                 warning(
                     "The daemon is not running, so nothing is applied automatically.",
                     "Start it: systemctl enable --now qlop. `qlop setup` installs the service,"
-                    " except with --read-only. `qlop plan` needs no daemon.",
+                    " as a watcher with --read-only. `qlop plan` needs no daemon.",
                 )
             ]
         case Refusal(message=message):

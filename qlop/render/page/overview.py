@@ -44,6 +44,7 @@ def headline(situation: Situation) -> Fields:
             else [one.name for one in status.subjects]
         ),
         "guests_left_off": first_rows(situation.in_doubt(Doubt.LEFT_OFF)),
+        "only_watches": status.only_watches,
         "nodes_down": nodes_down,
         "guests_down": len(outages) - nodes_down - (CLUSTER in outages),
     }
@@ -90,7 +91,7 @@ def _outage(
     return {
         "subject": outage.subject,
         "is_guest": outage.subject != CLUSTER
-        and outage.cause not in {Cause.NODE_OFFLINE, Cause.ROUTE_DOWN},
+        and situation.status.guest_named(outage.subject) is not None,
         "cause": outage.cause,
         "node": outage.node,
         "detail": outage.detail,
@@ -122,6 +123,8 @@ def _totals(situation: Situation) -> Fields:
 
 def _node(situation: Situation, node: NodeStatus, guests: Sequence[RatedGuest]) -> Fields:
     status = situation.status
+    watched = status.unmanaged if status.only_watches else ()
+    total = len(guests) + sum(one.node == node.name for one in watched)
     named = guests if len(guests) <= NAMES_ON_NODE_MAX else ()
     load = status.usage.nodes.get(node.name)
     drain = next((one for one in status.drains if one.node == node.name), None)
@@ -131,7 +134,7 @@ def _node(situation: Situation, node: NodeStatus, guests: Sequence[RatedGuest]) 
         "state": "online" if node.online else "maintenance" if is_drained else "offline",
         "cpu": round(load.cpu, 3) if load else None,
         "memory": (load.memory_used_bytes, load.memory_bytes) if load else None,
-        "guests": {"rows": [(guest.name, state) for state, guest in named], "total": len(guests)},
+        "guests": {"rows": [(guest.name, state) for state, guest in named], "total": total},
         "problems": sum(state in PROBLEMS for state, _ in guests),
         "drain": _drain(drain) if drain is not None else None,
     }

@@ -8,6 +8,7 @@ from qlop.features.backups.show import in_daemon as backups
 from qlop.features.drain.show import in_daemon as drain
 from qlop.features.dumps.show import in_daemon as dumps
 from qlop.features.gateways.show import in_daemon as gateways
+from qlop.features.oversight.show import in_daemon as oversight
 from qlop.features.risks.show import in_daemon as risks
 from qlop.features.survive.show import in_daemon as survive
 from qlop.model.finding import Severity
@@ -35,6 +36,7 @@ def _of_facts(status: Status, now: datetime) -> Problems:
     down = {one.subject for one in outages}
     yield from outages
     if status.is_read:
+        yield from oversight.problems(status, down)
         yield from requests.fuses(status)
     yield from own_work.findings(status, Severity.ERROR)
     if status.is_read:

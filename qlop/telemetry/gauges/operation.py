@@ -44,7 +44,7 @@ GAUGES = (
     ),
     single(
         "leading",
-        "1 while this daemon holds the lease, which allows it to make changes.",
+        "1 while this daemon holds the lease, which allows it to make changes. A watcher needs none, and has 1.",
         lambda status: status.leading,
     ),
     single(

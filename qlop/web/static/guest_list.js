@@ -34,7 +34,7 @@ function sortingHead([key, title]) {
 }
 
 export function guestTable(list, head = ([, title]) => html`<th>${title}</th>`) {
-  if (!list.total) return html`<p class="empty" role="status">${t("No guests found.")}</p>`;
+  if (!list.total) return !state.site.only_watches && html`<p class="empty" role="status">${t("No guests found.")}</p>`;
   return html`<table>
     <thead><tr>${Object.entries(titles()).map(head)}<th>${t("Details")}</th></tr></thead>
     <tbody>${list.rows.map(row)}</tbody>

@@ -52,6 +52,8 @@ export default {
   "Node {node} is offline": "Node {node} sedang offline",
   "{name} is missing": "{name} hilang",
   "No request works through {name}": "Tidak ada permintaan yang berhasil melalui {name}",
+  "{name} does not answer": "{name} tidak menjawab",
+  "qlop only watches": "qlop hanya memantau",
   "{name} is not running": "{name} tidak berjalan",
   "{name} fails its health checks": "{name} gagal dalam pemeriksaan kesehatan",
   "The data below is from {time}. It may be wrong now.": "Data di bawah ini dari {time}. Kondisi sekarang mungkin berbeda.",

@@ -65,7 +65,7 @@ function preferences() {
 function footer(site) {
   return html`<footer>
     <span>qlop ${site.version}</span>
-    <span>${t("Revision")} ${site.revision}</span>
+    <span>${site.only_watches ? t("qlop only watches") : `${t("Revision")} ${site.revision}`}</span>
     ${site.commit && html`<${Message} text=${site.commit} />`}
     <span>${t("Time zone")} ${site.zone}</span>
     ${!state.caller.may_order && html`<${Message} lang=${state.language} text=${t("Read only. To give orders, sign in with a token from `qlop token NAME --operate`.")} />`}

@@ -5,7 +5,7 @@ import { size, t } from "./format.js";
 import { GuestList, showGuests } from "./guest_list.js";
 import { OrderButton, Orders } from "./orders.js";
 import { Parts } from "./parts.js";
-import { isCurrent } from "./state.js";
+import { isCurrent, state as page } from "./state.js";
 import { Summary, headline } from "./summary.js";
 
 export function Overview({ outages, totals, parts, orders, nodes, storages, guests, dumps, gateways, unmanaged }) {
@@ -47,7 +47,7 @@ function nodeCard(node) {
       ${isCurrent() && !guests.rows.length && node.problems > 0 && html`<span class="badge warn">
         ${t("{count} problem|{count} problems", { count: node.problems })}
       </span>`}
-      ${node.state !== "offline" && html`<${OrderButton} kind=${drain && drain.state !== "returning" ? "undrain" : "drain"} target=${name} />`}
+      ${node.state !== "offline" && !page.site.only_watches && html`<${OrderButton} kind=${drain && drain.state !== "returning" ? "undrain" : "drain"} target=${name} />`}
     </div>
   </article>`;
 }

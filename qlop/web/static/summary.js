@@ -39,6 +39,7 @@ export function outageTitle({ cause, subject: name, node }) {
     missing: t("{name} is missing", { name }),
     "not-running": t("{name} is not running", { name }),
     unhealthy: t("{name} fails its health checks", { name }),
+    hung: t("{name} does not answer", { name }),
     "route-down": t("No request works through {name}", { name }),
   }[cause];
 }

@@ -11,6 +11,7 @@ from qlop.features.risks.plan.data_loss import DataCheck
 from qlop.features.risks.plan.findings import Findings
 from qlop.features.risks.plan.memory import Memory
 from qlop.guests.changes.power import is_ha_managed
+from qlop.guests.lasting import is_lasting
 from qlop.model.desired.site_policy import Policy
 from qlop.model.desired.state import Desired, DesiredCluster, ExistingSource
 from qlop.model.evidence import Fact, Facts
@@ -19,10 +20,9 @@ from qlop.model.features.risks import RiskKind, RiskReport
 from qlop.model.finding import Origin
 from qlop.model.guest.guest import Power
 from qlop.model.guest.node_device import owner_of
-from qlop.model.guest.purpose import purpose_of
 from qlop.model.history.records import History
 from qlop.model.ids import ClusterName, GuestName, Revision, VmId
-from qlop.model.observed.state import Observed, ObservedGuest
+from qlop.model.observed.state import Observed
 from qlop.model.plan.plan import PlanInput
 from qlop.model.plan.questions import Questions
 from qlop.model.reading import Known
@@ -62,7 +62,9 @@ class RiskCheck:
             self._last = None
             why = "; ".join(observed.gaps) or "the cluster could not be read completely"
             return RiskReport(unread=why)
+        down = {one.vmid for one in status.watched.guests} if status.watched else set()
         made_from = (
+            down,
             *(
                 source.desired.revision,
                 observed.guests,
@@ -80,7 +82,7 @@ class RiskCheck:
             if before == made_from and timedelta() <= source.now - at < JUDGED_EVERY:
                 return report
         self._has_ha = any(map(is_ha_managed, observed.guests.values()))
-        report = _report(source, status if source.desired.revision else None, self._memory)
+        report = _report(source, status if source.desired.revision else None, self._memory, down)
         self._last = made_from, source.now, report
         return report
 
@@ -102,7 +104,10 @@ def without_manifests(observed: Observed, now: datetime, ahead: timedelta) -> Pl
     )
 
 
-def _report(source: PlanInput, status: Status | None, memory: Memory) -> RiskReport:
+def _report(
+    source: PlanInput, status: Status | None, memory: Memory, down: set[VmId]
+) -> RiskReport:
+    """Return the risks. The guests in ``down`` should run, so their crash ends no risk."""
     observed, visible = source.observed, _without_hidden_disks(source)
     failures = status.node_failures if status and visible is source else node_failures(visible)
     facts = (
@@ -115,9 +120,11 @@ def _report(source: PlanInput, status: Status | None, memory: Memory) -> RiskRep
     guests = [
         one
         for vmid, one in sorted(observed.guests.items())
-        if _is_lasting(one) and vmid not in helpers
+        if is_lasting(one) and vmid not in helpers
     ]
-    running = [one for one in guests if one.power in {Power.RUNNING, Power.PAUSED}]
+    running = [
+        one for one in guests if one.power in {Power.RUNNING, Power.PAUSED} or one.vmid in down
+    ]
     states = (
         {one.guest: one for one in status.backups if not one.is_guest_missing} if status else {}
     )
@@ -132,7 +139,7 @@ def _report(source: PlanInput, status: Status | None, memory: Memory) -> RiskRep
         elif guest.power is Power.UNKNOWN or not isinstance(guest.config, Known):
             message = "State or configuration could not be read"
             found.add(guest, RiskKind.UNREAD, message, "Run `qlop doctor`.")
-        elif guest.power is Power.STOPPED:
+        elif guest.power is Power.STOPPED and guest.vmid not in down:
             data.add_stopped(guest)
     data.finish()
     downtime.add_starts(found, running)
@@ -173,10 +180,3 @@ def _without_hidden_disks(source: PlanInput) -> PlanInput:
         return source
     offers = replace(offers, shared_disks=visible)
     return replace(source, observed=replace(source.observed, offers=offers))
-
-
-def _is_lasting(guest: ObservedGuest) -> bool:
-    """Return whether a guest is no template, and none of qlop's temporary guests."""
-    mark = guest.config.value.mark if isinstance(guest.config, Known) else None
-    is_temporary = mark is not None and mark.vmid == guest.vmid and purpose_of(mark.service)
-    return not (guest.template or is_temporary)

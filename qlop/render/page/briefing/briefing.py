@@ -4,6 +4,7 @@ from collections import Counter
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 
+from qlop.features.oversight.show.in_daemon import unseen_text
 from qlop.model.outage import CLUSTER, Cause
 from qlop.model.problem import Doubt
 from qlop.model.text import first_names
@@ -65,9 +66,14 @@ def briefing_of(
         waits=waits,
         done=None if status.deeds is None else done_rows(status, since),
         done_since=since,
-        safe=safety_of(status, now, situation.problems),
-        has_manifests=status.revision is not None,
+        safe=(*safety_of(status, now, situation.problems), *_unseen(situation)),
+        has_manifests=status.revision is not None and not status.only_watches,
     )
+
+
+def _unseen(situation: Situation) -> tuple[Safety, ...]:
+    text = unseen_text(situation.status)
+    return (Safety(topic="unseen", text=text, tone=Tone.PLAIN),) if text else ()
 
 
 def _doubt(situation: Situation, stale_after: timedelta) -> str:
