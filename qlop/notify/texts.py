@@ -44,7 +44,8 @@ def summary(risks: Sequence[Problem]) -> Told:
     """Return the risks that qlop has found at its first start, with a line for each kind."""
     kinds: dict[str, list[str]] = {}
     for one in risks:
-        kinds.setdefault(one.message, []).extend(one.subjects)
+        remedy = one.remedy if one.finding or one.topic is Topic.OUTAGES else ""
+        kinds.setdefault(f"{one.message} {remedy}".strip(), []).extend(one.subjects)
     lines = [
         f"{first_names(names, NAMES_MAX)}: {message}" if names else message
         for message, names in kinds.items()

@@ -57,8 +57,8 @@ class Tracker:
             ]
         notices: list[Notice] = []
         if not outbox.has_first_risks:
-            risks = [one for one in wanted if one.risk]
-            wanted = [one for one in wanted if not one.risk]
+            risks = [one for one in wanted if one.risk and not one.outage]
+            wanted = [one for one in wanted if one.outage or not one.risk]
             notices += self._first_risks(status, risks, outbox, now_s)
         due = [notice for one in wanted if (notice := self._if_due(one, status, now_s))]
         due += self._recoveries(status, outbox, now_s)

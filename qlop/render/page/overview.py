@@ -98,6 +98,7 @@ def _outage(
         "remedy": outage.remedy,
         "since": outage.since,
         "notes": notes_beside_outage(briefing, outage.subject),
+        "risk": situation.needing_person[outage.subject].risk,
         "may_restore": situation.may_restore(outage.subject),
         "guests": first_rows(guests),
         "groups": first_rows(

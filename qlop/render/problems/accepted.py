@@ -20,7 +20,10 @@ _INCLUDED = {
 
 
 def marked(found: Sequence[Problem], orders: Iterable[Order]) -> Sequence[Problem]:
-    """Return the problems. One that is accepted has its order, and needs nobody."""
+    """Return the problems. One that is accepted has its order, and needs nobody.
+
+    Of a guest that was shut down from inside, only this stop is accepted, and no later crash.
+    """
     given = {
         (order.subject, risk): order
         for order in orders
@@ -30,8 +33,10 @@ def marked(found: Sequence[Problem], orders: Iterable[Order]) -> Sequence[Proble
 
     def judged(problem: Problem) -> Problem:
         for name in (problem.subject or CLUSTER, problem.accepted_as):
-            if order := given.get((name, problem.risk)):
-                return replace(problem, need=Need.INFO, accepted=order, part_of=())
+            order = given.get((name, problem.risk))
+            if order and not (problem.outage and problem.since and order.at < problem.since):
+                calm = replace(problem, need=Need.INFO, outage=None, fails_probe=False)
+                return replace(calm, accepted=order, part_of=())
         return problem
 
     return [judged(one) if one.risk else one for one in found] if given else found

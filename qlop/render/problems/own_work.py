@@ -69,6 +69,7 @@ def _warning(found: Problem, finding: Finding) -> Problem:
         found,
         key=finding.title or f"warning/{finding.code}/{finding.service}",
         title=sentence(title),
+        proof=Proof.CLUSTER if finding.code in _FAILED_WORK else Proof.NODES,
         risk="" if finding.code in _FAILED_WORK else finding.code,
     )
 

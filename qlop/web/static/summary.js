@@ -114,6 +114,7 @@ function outageRow(outage) {
       ${groups.rows.map((group) => guestGroup(group, outage.node))}
       ${groups.total > groups.rows.length && html`<button class="chip" onClick=${() => showGuests({ node: outage.node })}>${moreText(groups)}</button>`}
     </div>
+    ${outage.risk && html`<${OrderButton} kind="accept" target=${outage.subject} risk=${outage.risk} subjects=${[outage.subject]} />`}
     ${outage.may_restore && html`<${OrderButton} kind="restore" target=${outage.subject} />`}
     ${outage.since && html`<span class="minor">${t("since {time}", { time: time(outage.since) })}</span>`}
   </li>`;

@@ -114,6 +114,8 @@ def _outage(guest: TroubledGuest, name: str, *, fails_probe: bool) -> Problem:
         delay=Delay.SHORT,
         outage=outage,
         fails_probe=fails_probe,
+        risk="silent-agent" if hangs else "stays-off",
+        other_names=(guest.name, str(guest.vmid)),
     )
 
 
@@ -140,7 +142,7 @@ def _remedy(guest: TroubledGuest) -> Remedy:
         )
         cause = Remedy("Run ", run("unlock")) if guest.lock == "backup" else "Correct the cause."
         return Remedy(cause, " Then run ", off, ", and a minute later ", on, ".")
-    return Remedy("Run ", run("start"), " If it should stay off, shut it down in PVE afterwards.")
+    return Remedy("Run ", run("start"))
 
 
 def _damaged(pool: DamagedPool) -> Problem:

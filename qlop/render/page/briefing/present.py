@@ -55,11 +55,12 @@ def _entries(problem: Problem) -> list[Entry]:
 def _outages(situation: Situation) -> Iterator[Entry]:
     """Yield each node, guest or route that is down, with the reason. The message has its name."""
     down = situation.outages
-    messages = {one.subject: one.message for one in situation.problems if one.outage}
+    problems = {one.subject: one for one in situation.problems if one.outage}
     if (cluster := down.get(CLUSTER)) is not None:  # The headline has its message.
         yield "", Note(topic=cluster.cause.value, message=cluster.detail, remedy=cluster.remedy)
     for outage, guests in with_guests([one for one in down.values() if one.subject != CLUSTER]):
-        detail = f"Its guests: {names_text(guests)}." if guests else messages[outage.subject]
+        problem = problems[outage.subject]
+        detail = f"Its guests: {names_text(guests)}." if guests else problem.message
         since = f"(since {utc_text(outage.since)})" if outage.since else ""
         message = " ".join(filter(None, (outage.message, detail, since)))
         groups = situation.by_remedy(guests)
@@ -68,4 +69,7 @@ def _outages(situation: Situation) -> Iterator[Entry]:
             for text, names in groups.items()
         )
         remedy = "\n".join(filter(None, (outage.remedy, *remedies)))
-        yield outage.subject, Note(topic=outage.cause.value, message=message, remedy=remedy)
+        yield (
+            outage.subject,
+            Note(topic=outage.cause.value, message=message, remedy=remedy, risk=problem.risk),
+        )
