@@ -12,6 +12,7 @@ from qlop.model.action.action import Action, ObjectAction
 from qlop.model.action.action_id import approval_key
 from qlop.model.ids import ActionId, ClusterName, GuestName, ReplicaId, ServiceName
 from qlop.model.orders import (
+    Accept,
     Adopt,
     BreakGlass,
     Claim,
@@ -124,6 +125,8 @@ def _renamed(order: Order, rename: Rename) -> Order:
         case ReplicaOrder(service=rename.old):
             name = order.name and new_guest(rename, order.name)
             return replace(order, service=rename.new, name=name)
+        case Accept(subject=subject):
+            return replace(order, subject=new_guest(rename, subject))
         case RunLoadTest(service=rename.old):
             return replace(order, service=rename.new)
         case ConfirmMissing(replicas=replicas):

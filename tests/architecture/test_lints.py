@@ -122,6 +122,7 @@ def test_pauses_grow_in_one_place():
 
 
 FOR_PROGRAMS = {
+    "controller/early_warnings/policies.py",
     "model/local_time.py",
     "model/retention.py",
     "journal/run_output.py",

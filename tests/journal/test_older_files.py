@@ -159,6 +159,10 @@ RESTART = Restart(
     reset=True,
 )
 BACK_UP = order_json.decode((OLD_0_2 / "backup_orders.jsonl").read_text("utf-8"))
+ACCEPT = order_json.decode(
+    '{"format":1,"order":"accept","id":"a1","at":"2026-03-01T08:00:00Z","by":"ani","reason":"Veeam",'
+    '"until":"9999-12-31T00:00:00Z","subject":"db (100)","risk":"no-job","other_names":["db"]}'
+)
 RETENTION = record_json.decode((OLD_0_2 / "retention.jsonl").read_text("utf-8"))
 ORDERS: tuple[Order, ...] = (*ALL_ORDERS, APPROVE_LATER, *IDENTITIES, CONFIRM_MISSING)
 
@@ -222,6 +226,6 @@ def test_old_files_have_every_kind_of_record_and_order() -> None:
     assert {
         type(one) for one in (*RECORDS, *NEW_IN_0_2, HOME, PROBED, RETENTION, *restores.RECORDS)
     } == set(JournalRecord.__args__)
-    assert {kind_of(one) for one in (*ORDERS, RESTART, BACK_UP, *DRAINS, *restores.ORDERS)} == set(
-        OrderKind
-    ) - {OrderKind.REFUSE}  # It is stored as an approval.
+    assert {
+        kind_of(one) for one in (*ORDERS, RESTART, BACK_UP, ACCEPT, *DRAINS, *restores.ORDERS)
+    } == set(OrderKind) - {OrderKind.REFUSE}  # It is stored as an approval.

@@ -21,7 +21,7 @@ RULES = {
 USED = {name for rule in RULES.values() for name in re.findall(r"\bup\b|qlop_\w+", rule["expr"])}
 EXPORTER = 'up{guest="db",service="db",instance="db:9100"}'
 
-FIRING = 'ALERTS{alertstate="firing"}'
+FIRING = 'ALERTS{alertstate="firing",alertname!="QlopNeedsYou"}'
 EVER = f"max_over_time({FIRING}[7d])"
 
 

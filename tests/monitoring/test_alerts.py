@@ -25,6 +25,7 @@ from tests.features.gateways.examples import FAILING, WITH_REMOVED_PEER
 from tests.monitoring.promtool import EVER, EXPORTER, RULES, USED, case, check, expect
 from tests.monitoring.small_site import DB, LAB, WEB, Scrape, scrape, small_site
 from tests.render import worlds
+from tests.scenarios.channels import sent
 from tests.virtual_time import BEGAN
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(180)]  # promtool is a large program
@@ -354,6 +355,21 @@ async def test_each_alert_fires_only_for_its_cause(tmp_path: Path) -> None:
     assert unscraped["input_series"].pop()["series"] == EXPORTER
 
     check(tmp_path, *cases, unscraped)
+
+
+async def test_general_alert_fires_whenever_a_notification_is_due(tmp_path: Path) -> None:
+    found, day = await healthy_status(), 24 * 60
+    good = replace(found, risks=None, findings=(), dumps=())
+    statuses = [good, found, *bad_statuses(good).values()]
+    alerts = [["NeedsYou"] if sent(one) else [] for one in statuses]
+    which = 'ALERTS{alertstate="firing",alertname="QlopNeedsYou"}'
+    cases = [
+        case(lasting(exported(status), 1, day), expect(day, fired, which), step=day)
+        for status, fired in zip(statuses, alerts, strict=True)
+    ]
+
+    assert (sent(good), sum(map(len, alerts)) > 10) == ([], True)
+    check(tmp_path, *cases)
 
 
 async def test_steady_growth_fires_alerts_but_not_during_a_backup(tmp_path: Path) -> None:

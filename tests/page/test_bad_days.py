@@ -99,7 +99,9 @@ def test_guest_that_would_stay_down_needs_attention(browser: Browser) -> None:
     daemon = Obedient(seen=replace(VIEW, status=replace(QUIET, survive=(broken,))))
 
     with serving(daemon) as url, visiting(browser, url) as visit:
-        expect(visit.page.get_by_text(said)).to_be_visible()
+        expect(
+            visit.page.get_by_role("region", name="Needs you").get_by_text(said)
+        ).to_be_visible()
         visit.page.locator("table").get_by_role("link", name=guest.name).click()
         card = visit.page.get_by_role("region", name="If its node dies")
         expect(card).to_contain_text("Not ready")

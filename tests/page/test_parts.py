@@ -89,7 +89,7 @@ def test_overview_answers_the_four_questions(browser, tmp_path):
             page.get_by_role("region", name=one, exact=True)
             for one in ("Needs you", "Waits", "Done", "Safe?")
         )
-        expect(needed.get_by_role("heading")).to_have_text("Needs you 2")
+        expect(needed.get_by_role("heading")).to_have_text("Needs you 3")
         expect(needed.get_by_role("listitem")).to_contain_text(["Approve now", "Add the bridge."])
         expect(waits.get_by_role("link")).to_have_text(["lab-db", "lab-2"])
         expect(done.get_by_role("link")).to_have_text(["billing"])

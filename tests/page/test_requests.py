@@ -10,8 +10,7 @@ import requests
 
 from qlop.model.action.action_id import approval_key
 from qlop.model.guest.impact import Impact
-from qlop.model.ids import VmId
-from qlop.model.observed.usage import FileSystem, Load, Usage
+from qlop.model.observed.usage import FileSystem, Load, Usage, VmDetails
 from qlop.ports import ErrorKind, PortError
 from qlop.web.authorization import Right
 from qlop.web.tokens import line_of
@@ -109,6 +108,12 @@ def test_only_files_of_the_page_are_public() -> None:
 def test_full_disk_is_a_problem() -> None:
     disk = FileSystem(mountpoint="/srv", used_bytes=97, total_bytes=100)
     load = Load(cpu=0, memory_used_bytes=1, memory_bytes=2, file_systems=(disk,))
-    view = replace(VIEW, status=replace(QUIET, usage=Usage(guests={VmId(10002): load})))
+    view = replace(
+        VIEW,
+        status=replace(
+            QUIET,
+            usage=Usage(guests={10002: load}, details={10002: VmDetails(file_systems=(disk,))}),
+        ),
+    )
 
     assert '"why":"File system /srv is 97% full."' in ask("/page/overview?problems=1", view).text

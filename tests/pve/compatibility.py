@@ -378,12 +378,18 @@ changes nothing on it.
 
 ### VMIDs
 
-PVE now records which VMIDs have been used (`PVE/GuestID.pm`). According to the project PegaProx, the datacenter option
+PVE now records which VMIDs have been used (`PVE/GuestID.pm`). The datacenter option
 `next-id` has two new switches. With `enforce`, PVE refuses a new guest whose VMID is outside the range of `next-id`.
 With `enforce` and `unique`, PVE also refuses a VMID that was used before.
 
-qlop does not read this option. qlop chooses VMIDs from `vmidRange`, uses a free VMID again, and restores a lost guest
-with its old VMID. So leave `enforce` off. It is not known whether `enforce` also refuses such a restore.
+This also applies to a restore. qlop chooses VMIDs from `vmidRange`, uses a free VMID again, and restores a lost guest
+with its old VMID. So the daemon and `qlop doctor` warn if `enforce` would refuse one of these.
+
+### API tokens
+
+The new datacenter option `token-policy` can require an expiry date for tokens, limit it, or forbid a later one.
+`qlop setup` says what to add to its commands, and qlop [warns](install.md#early-warnings) before its token expires.
+The option also affects a [hot standby](standby.md#a-token-policy).
 
 ## Options that a version does not have
 

@@ -17,7 +17,7 @@ _COMMAND = re.compile(
 )
 _ONLY_SHOW = re.compile(
     r"qlop (access|backups|doctor|dumps|explain|output|plan|status|waf)"
-    r"|ha-manager (status|config)|pvesm path"
+    r"|ha-manager (status|config)|pvesm (path|status)"
 )
 
 

@@ -480,6 +480,7 @@ NOT_HOLDS = (
     "drain/move: qlop revoke",
     "drain/progress: qlop revoke",  # tests/faults/dead_nodes/test_bystanders.py runs it.
     "unmanaged_guests: qlop not-ours",
+    "risks/data_loss: qlop backup",
 )
 """Commands in texts that are not those of a hold."""
 

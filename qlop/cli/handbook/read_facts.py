@@ -37,7 +37,9 @@ def read(settings: Settings) -> Facts:
     Raises:
         CommandError: if the manifests have errors, or the list of guests can't be read.
     """
-    result = read_cluster.read_more(settings, _check, lambda _: Questions(archives=True))
+    result = read_cluster.read_more(
+        settings, _check, lambda _: Questions(archives=True, reused_vmids=True)
+    )
     _check(result)
     source = result.source
     assert source is not None, "the check has found a plan"

@@ -147,7 +147,7 @@ def _newest(facts: Facts, want: DesiredGuest) -> str:
         return cells.UNKNOWN
     unread = facts.unread_storages
     doubt = f"{', '.join(unread)} could not be read" if unread else ""
-    if status.state is BackupState.UNKNOWN:
+    if status.state is BackupState.UNKNOWN or (status.is_unread and not doubt):
         doubt = facts.local(status.message)
     if status.newest_at is None:
         return cells.unknown(doubt) if doubt else "**none found**"

@@ -25,6 +25,7 @@ COMMANDS = {
     "drain": "drain pve1 --no-wait",
     "undrain": "revoke pve1",
     "revoke": "revoke 1234",
+    "accept": "accept web-1",
 }
 
 

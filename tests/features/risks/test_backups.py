@@ -65,7 +65,7 @@ def test_declared_backups_on_the_node_of_the_disks_are_a_risk(tmp_path):
 
     file, (key,) = (
         next(tmp_path.rglob("erp.yaml")),
-        re.findall("`(storage: .+?)`", office.text("--all")),
+        {*re.findall("`(storage: .+?)`", office.text("--all"))},
     )
     file.write_text(file.read_text().replace("storage: local}", f"{key}}}"))
     office.follow("/vzdump")

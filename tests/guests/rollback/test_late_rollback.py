@@ -110,11 +110,13 @@ def test_guest_that_is_still_broken_is_rolled_back_after_a_short_freeze():
 def test_freeze_does_not_hide_the_rollback(until, reason):
     steps = [step for step in WAITS["freeze"] if step[0] < until]
 
-    played, _, held = played_with(steps, until=until)
+    disks = reason is Hold.APPROVAL  # After a freeze, a rollback of disks always asks.
+
+    played, _, held = played_with(steps, disks=disks, until=until)
 
     assert held.reason is reason
     assert "rollback" in held.message
-    assert "would be lost" in held.message
+    assert ("would be lost" in held.message) == disks
     remedy = "Check the guest: `qlop explain web`. To end the freeze now: `qlop revoke freeze`."
     assert [one.remedy for one in outages(played.last.status)] == [remedy] * (
         reason is Hold.FROZEN

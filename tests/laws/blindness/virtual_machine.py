@@ -230,7 +230,7 @@ def _users(_number_of_modules: int) -> list[tuple[types.ModuleType, str]]:
     return [
         (module, name)
         for path, module in [*sys.modules.items()]
-        if path.startswith(("qlop.cli.", "qlop.wiring."))
+        if path.startswith(("qlop.cli.", "qlop.wiring.", "qlop.controller.early_warnings."))
         for name, real in (_EDGES | _CLOCKS).items()
         if vars(module).get(name) is real
     ]

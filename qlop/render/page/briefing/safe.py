@@ -50,12 +50,17 @@ def safety_of(
         text = f"Backups and the failure of a node: not read.{why}"
         return Safety(topic="backups", text=text, tone=Tone.WARN), tested, *_accepted(accepted)
     backups = _backups(report)
-    elsewhere = {
-        one.accepted_as for one in accepted if one.risk == RiskKind.NO_RECENT_BACKUP.value
-    }
-    without = {one.name_and_vmid for one in report.guests_with(RiskKind.NO_RECENT_BACKUP)}
-    if without and without <= elsewhere:
-        backups = replace(backups, tone=Tone.PLAIN)
+    elsewhere = [one for one in accepted if one.risk == RiskKind.NO_RECENT_BACKUP.value]
+    without = report.guests_with(RiskKind.NO_RECENT_BACKUP)
+    if without and {one.name_and_vmid for one in without} <= {
+        one.accepted_as for one in elsewhere
+    }:
+        rest = tuple(one for one in report.risks if one.kind is not RiskKind.NO_RECENT_BACKUP)
+        backups = _backups(replace(report, risks=rest), len(without))
+        text = f"{backups.text} {next(_accepted(elsewhere)).text}"
+        tone = Tone.PLAIN if backups.tone is Tone.GOOD else backups.tone
+        backups = replace(backups, text=text, tone=tone)
+        accepted = [one for one in accepted if one.risk != RiskKind.NO_RECENT_BACKUP.value]
     return backups, tested, *_failure(report), *_others(status, report), *_accepted(accepted)
 
 
@@ -74,7 +79,7 @@ def _fitting(before: str, guests: Sequence[GuestAtRisk], after: str = "") -> str
     return next((text for text in texts if len(text) <= WIDTH - 2), texts[-1])
 
 
-def _backups(report: RiskReport) -> Safety:
+def _backups(report: RiskReport, accepted: int = 0) -> Safety:
     running = sum(report.running.values())
     without = report.guests_with(RiskKind.NO_RECENT_BACKUP)
     unread = report.guests_with(RiskKind.BACKUP_UNKNOWN)
@@ -93,7 +98,9 @@ def _backups(report: RiskReport) -> Safety:
     else:
         has_flaw = any(one.kind in _FLAWS for one in report.risks)
         best = Tone.PLAIN if report.unopened else Tone.GOOD
-        tone = Tone.WARN if has_flaw or unchecked or report.backed_up < running else best
+        tone = (
+            Tone.WARN if has_flaw or unchecked or report.backed_up + accepted < running else best
+        )
     return Safety(topic="backups", text=text, tone=tone)
 
 

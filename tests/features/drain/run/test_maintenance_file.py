@@ -7,12 +7,12 @@ import pytest
 
 from qlop.controller.status.status import blind
 from qlop.features.drain.run.maintenance_file import MaintenanceFile, Progress, Stage
-from qlop.features.drain.show import in_daemon
 from qlop.journal import order_json
 from qlop.model.command_error import CommandError
 from qlop.model.features.drain import MaintenanceStep
 from tests import builders as b
 from tests.features.drain.plan.clusters import DRAIN, cluster
+from tests.scenarios.channels import sent
 
 OWN = replace(DRAIN, is_for_maintenance=True)
 DRAINED, UNDRAINED = cluster(orders=[OWN]), cluster(orders=[])
@@ -98,7 +98,7 @@ def test_node_is_reported_without_the_file_and_people_are_notified(file):
     (found,) = file.findings(DRAINED)
     status = blind(at=b.NOW, cycle="1", leading=True, stalled="", findings=(found,), before=None)
 
-    titles = {one.title: one.details for one, _ in in_daemon.problems(status, timedelta())}
+    titles = {one.title: one.details for one in sent(status)}
 
     assert "`qlop revoke pve1`" in titles["The maintenance of node pve1 was interrupted."][-1]
 

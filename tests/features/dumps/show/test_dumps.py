@@ -2,7 +2,6 @@
 
 import json
 from dataclasses import replace
-from datetime import timedelta
 
 import pytest
 
@@ -65,7 +64,7 @@ def test_small_dump_is_a_problem() -> None:
     newest = replace(worlds.stored_dump(5), small="Database lis has 0 rows.")
     status = replace(worlds.DUMPS[0], dumps=(newest,))
 
-    ((problem, _),) = in_daemon.problems(replace(worlds.STATUS, dumps=(status,)), timedelta())
+    (problem,) = in_daemon.problems(replace(worlds.STATUS, dumps=(status,)), worlds.NOW)
     text = line.plain(dumps.dumps_lines([status], worlds.NOW))
 
     assert problem.title == "The dump lis is small."
