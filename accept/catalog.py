@@ -174,6 +174,8 @@ def trials(cluster: Cluster) -> list[Trial]:
 def _outlook(cluster: Cluster, check: Check, storage: str, kind: Kind) -> tuple[str, str]:
     if cluster.options.only and check.name not in cluster.options.only:
         return LEFT_OUT, "--only names other checks"
+    if cluster.options.guest_type not in {None, kind}:
+        return LEFT_OUT, "--guest-type names the other type of guest"
     if check.boots_image and cluster.options.skip_images:
         return LEFT_OUT, "with --skip-images, no real image boots"
     lacks = _lacks(cluster, storage, kind)

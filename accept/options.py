@@ -37,6 +37,7 @@ class Options:
     test_bridge: str | None
     first_vmid: int
     only: list[str]
+    guest_type: str | None
     skip_images: bool
     image: str
     checksum: str
@@ -151,6 +152,7 @@ def _parser(checks: Sequence[str]) -> argparse.ArgumentParser:
     add("--test-bridge", metavar="NAME", type=name, help="a bridge without ports and address on the first node, for the restore test")
     add = parser.add_argument_group("choice of checks").add_argument
     add("--only", metavar="CHECK", action="extend", nargs="+", choices=checks, default=[], help="run only these checks")
+    add("--guest-type", choices=("vm", "container"), help="check only this type of guest; the guest that reads the data is always a VM")
     add("--skip-images", action="store_true", help="leave out the slow boots of a real cloud image")
     add("--image", metavar="URL", default=f"{_DEBIAN}/debian-13-generic-amd64.qcow2", help="the cloud image; default: Debian 13")
     add("--checksum", metavar="URL", default=f"{_DEBIAN}/SHA512SUMS", help="its checksum, or the file that has it")

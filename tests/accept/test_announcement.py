@@ -10,7 +10,7 @@ STORAGES = {
 }
 
 
-def lines(only: str, *, nodes: int = 3, has_qdevice: bool = False) -> list[str]:
+def trials(only: str, *, nodes: int = 3, has_qdevice: bool = False) -> list[catalog.Trial]:
     words = f"pve1 --bridge vmbr0 --storage ceph --storage tank --disturb-nodes --only {only}"
     names = [f"pve{number + 1}" for number in range(nodes)]
     cluster = Cluster(
@@ -24,7 +24,11 @@ def lines(only: str, *, nodes: int = 3, has_qdevice: bool = False) -> list[str]:
         has_qdevice=has_qdevice,
         may_manage_jobs=True,
     )
-    return not_possible(catalog.trials(cluster))
+    return catalog.trials(cluster)
+
+
+def lines(only: str, *, nodes: int = 3, has_qdevice: bool = False) -> list[str]:
+    return not_possible(trials(only, nodes=nodes, has_qdevice=has_qdevice))
 
 
 def test_check_that_runs_elsewhere_is_named_with_its_storage_and_kind():
@@ -43,3 +47,13 @@ def test_one_of_two_nodes_is_rebooted_only_with_a_qdevice():
 
     assert without.endswith("and a third node or a QDevice: maintain.")
     assert lines("maintain", nodes=2, has_qdevice=True) == []
+
+
+def test_other_type_of_guest_is_left_out_and_not_called_impossible():
+    def due(guest_type: str) -> set[str]:
+        found = trials(f"drift list-edit --guest-type {guest_type}")
+        return {f"{one.check.name} {kind}" for one in found for kind in one.due}
+
+    assert due("container") == {"drift container", "list-edit container"}
+    assert due("vm") == {"drift vm"}
+    assert lines("create --guest-type vm") == []
