@@ -55,6 +55,8 @@ class Proof(Enum):
     """The VPN or WAF has reported that it works."""
     SURVIVE = "survive"
     """The guest is ready for the death of its node."""
+    WATCHED = "watched"
+    """A guest without health checks runs, and its agent answers if it was silent."""
     RISK = "risk"
     """The guest runs, and its backups and jobs were read."""
     SPACE = "space"
@@ -101,6 +103,8 @@ class Problem:
     proof: Proof = Proof.CLUSTER
     is_request: bool = False
     """It asks for an approval, so its notification is useless after the decision."""
+    is_severe: bool = False
+    """It is sent once more if it was not severe when it was sent."""
     is_unknown: bool = False
     """It only says that qlop can't see. It is not sent while an earlier problem of its subject
     waits for the same proof."""

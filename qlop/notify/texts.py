@@ -37,6 +37,7 @@ def told(problem: Problem) -> Told:
         proof=problem.proof,
         is_request=problem.is_request,
         is_news=problem.is_news,
+        is_severe=problem.is_severe,
     )
 
 
@@ -45,7 +46,7 @@ def summary(risks: Sequence[Problem]) -> Told:
     kinds: dict[str, list[str]] = {}
     for one in risks:
         remedy = one.remedy if one.finding or one.topic is Topic.OUTAGES else ""
-        kinds.setdefault(f"{one.message} {remedy}".strip(), []).extend(one.subjects)
+        kinds.setdefault(f"{sentence(one.message)} {remedy}".strip(), []).extend(one.subjects)
     lines = [
         f"{first_names(names, NAMES_MAX)}: {message}" if names else message
         for message, names in kinds.items()

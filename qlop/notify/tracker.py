@@ -47,13 +47,17 @@ class Tracker:
         for one in found:
             if one.accepted is not None and one.key not in self._present:
                 self._forget(one.key, outbox)
-            elif one.key not in outbox.reported and (one.is_alarm or one.is_news):
+            elif (
+                told := outbox.reported.get(one.key)
+            ) and told.problem.is_severe >= one.is_severe:
+                self._begun.pop(one.key, None)
+            elif one.is_alarm or one.is_news:
                 new.setdefault(one.key, one)
         wanted = [one for one in new.values() if one.topic in self._topics]
         if any(one.is_unknown for one in wanted):
-            told = {(one.problem.subject, one.problem.proof) for one in outbox.reported.values()}
+            open_ = {(one.problem.subject, one.problem.proof) for one in outbox.reported.values()}
             wanted = [
-                one for one in wanted if not (one.is_unknown and (one.subject, one.proof) in told)
+                one for one in wanted if not (one.is_unknown and (one.subject, one.proof) in open_)
             ]
         notices: list[Notice] = []
         if not outbox.has_first_risks:

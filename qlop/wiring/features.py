@@ -120,7 +120,8 @@ def _firewall(parts: Components) -> Iterator[Task]:
 def _oversight(parts: Components) -> Iterator[Task]:
     watches = parts.cycle_runner.watching is not None
     path = state_file(parts.settings, "guests.json", watches=watches)
-    file = MemoryFile(path, saves=watches or parts.executor is not None)
+    of_watcher = state_file(parts.settings, "guests.json", watches=True)
+    file = MemoryFile(path, earlier=of_watcher, saves=watches or parts.executor is not None)
     site = SiteWatch(parts.api, parts.clock, file, parts.settings.api.token_id)
     parts.cycle_runner.features.add_watched = site.added_to
     yield site

@@ -95,6 +95,12 @@ async def test_backups_that_stay_unread_for_a_day_are_sent(people):
     assert kinds(people) == ["warning"]
 
 
+async def test_storage_that_fills_up_is_sent_once_more(people):
+    await people.run((CALM, 5), *((site(percent=one), 15) for one in (91, 89, 99, 95, 100, 50)))
+
+    assert kinds(people) == ["warning", "warning", "success"]
+
+
 async def test_accepted_risk_is_silent_until_it_grows(people):
     little = [("pve1/thin", "little-space")]
 

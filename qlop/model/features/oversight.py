@@ -1,6 +1,6 @@
 """Describe what qlop sees of guests without manifests or health checks, and of ZFS pools."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import datetime
 from enum import Enum
 
@@ -19,6 +19,7 @@ class Trouble(Enum):
     IO_ERROR = "io-error"
     HALTED = "halted"
     HUNG = "hung"
+    STOPPED_IN_OUTAGE = "stopped-in-outage"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -63,6 +64,8 @@ class WatchReport:
     """Guests that may be down: the cause of their stop, or their power, is not known yet."""
     pools: tuple[DamagedPool, ...] = ()
     unseen: tuple[Unseen, ...] = ()
+    off: frozenset[VmId] = field(default=frozenset(), repr=False)
+    """The unmanaged guests that do not run, for any reason."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -64,6 +64,8 @@ class Risk:
     """The remedy for all of the guests, to run as root on any node."""
     steps: tuple[Command, ...] = field(default=(), repr=False)
     """The same commands as values."""
+    is_lasting: bool = field(default=False, repr=False)
+    """The backups are unknown because a storage is disabled, so no later read will show them."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -2,7 +2,7 @@
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
-from datetime import datetime
+from datetime import datetime, timedelta
 
 from qlop.model.archives import Archives, DisabledStorage, PruneRequest, Verification
 from qlop.model.backup_job import DefaultsByPlace
@@ -355,6 +355,21 @@ class Observed:
     def disabled(self) -> Mapping[StorageId, DisabledStorage]:
         """Return the storages for backups that are known to be disabled."""
         return self.disabled_storages.value if isinstance(self.disabled_storages, Known) else {}
+
+    def is_off_between_runs(self, storage: StorageId, since: datetime, ahead: timedelta) -> bool:
+        """Return whether a disabled storage may have got its backups after ``since``.
+
+        qlop can't know for how long it was disabled before qlop's start. A failed job shows that.
+        """
+        off, refusal = self.disabled.get(storage), f"storage '{storage}' is disabled"
+        return (
+            off is not None
+            and off.since + ahead > since
+            and not any(
+                task.verb == "vzdump" and task.started_at > since and refusal in task.exit_status
+                for task in self.tasks
+            )
+        )
 
     def deleted_at(self, vmid: VmId) -> datetime | None:
         """Return when an earlier guest with this VMID was deleted, None if none is known."""

@@ -8,6 +8,7 @@ from functools import cached_property
 from typing import Final, assert_never
 
 from qlop.features.backups.show.backups import HARMLESS
+from qlop.features.oversight.show import in_daemon as oversight
 from qlop.features.risks.show import in_daemon as risks
 from qlop.model.features.survive import SurviveState
 from qlop.model.needs import rule_of
@@ -36,7 +37,7 @@ class Evidence:
         return {one.name: one for one in self._status.everything}
 
     @cached_property
-    def _freed(self) -> set[str]:
+    def _freed(self) -> dict[str, str]:
         return space.freed(self._status)
 
     @cached_property
@@ -46,6 +47,8 @@ class Evidence:
     def is_void(self, key: str, name: str, proof: Proof) -> bool:
         """Return whether the subject of a problem is gone. That has resolved nothing."""
         status = self._status
+        if proof is Proof.WATCHED:
+            return status.is_read and oversight.works(status, key) is False
         if proof is Proof.COPY:
             return status.is_read and name not in self._subjects
         if not (status.is_read and all(node.online for node in status.nodes)):
@@ -80,6 +83,8 @@ class Evidence:
             case Proof.DUMP:
                 times = (one.verified_at for one in status.dumps if one.name == name)
                 return all(at is not None and at >= since for at in times)
+            case Proof.WATCHED:
+                return oversight.works(status, key) is True
             case Proof.RISK:
                 return self._risks.is_checked(key)
             case Proof.SPACE:

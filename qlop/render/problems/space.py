@@ -10,10 +10,11 @@ from qlop.model.remedy import Remedy, command
 from qlop.model.status import Status, SubjectStatus
 from qlop.model.text import names_text
 
+NO_SPACE: Final = "no-space"
 FREED_SHARE: Final = 0.88
 """The problem ends only below this, so that a level near the limit sends no flood."""
 LAST_SHARE: Final = 0.975
-"""From here on it is a new risk, also if a person has accepted little space."""
+"""From here on it is sent again, also if a person has accepted little space."""
 
 
 def full(status: Status) -> Problems:
@@ -24,11 +25,12 @@ def full(status: Status) -> Problems:
             yield Problem(
                 key=_storage_key(one),
                 code="space",
-                subjects=(f"{one.node}/{one.storage}" if one.node else one.storage,),
+                subjects=(_name(one),),
                 title=f"Storage {one.storage}{where} is nearly full.",
                 message=f"Storage {one.storage} is {share:.0%} full.",
                 remedy="Free some space, or enlarge it. When it is full, guests and backups fail.",
                 proof=Proof.SPACE,
+                is_severe=share >= LAST_SHARE,
                 risk=_risk(share),
                 other_names=(one.storage,),
             )
@@ -42,20 +44,28 @@ def full(status: Status) -> Problems:
                 message=f"File system {disk.mountpoint} is {disk.used_share:.0%} full.",
                 remedy="Free some space in the guest, or enlarge its disk.",
                 proof=Proof.SPACE,
+                is_severe=disk.used_share >= LAST_SHARE,
                 risk=_risk(disk.used_share),
             )
 
 
-def freed(status: Status) -> set[str]:
-    """Return the keys of all storages and guests that were seen with enough space."""
-    stores = status.usage.storages
-    keys = {_storage_key(one) for one in stores if one.used_bytes < FREED_SHARE * one.total_bytes}
-    disks = _fullest_disks(status)
-    return keys | {_guest_key(guest) for guest, disk in disks if disk.used_share < FREED_SHARE}
+def freed(status: Status) -> dict[str, str]:
+    """Return the storages and guests that were seen with enough space, by the keys of problems."""
+    stores = (
+        one for one in status.usage.storages if one.used_bytes < FREED_SHARE * one.total_bytes
+    )
+    guests = (guest for guest, disk in _fullest_disks(status) if disk.used_share < FREED_SHARE)
+    return {_storage_key(one): _name(one) for one in stores} | {
+        _guest_key(one): one.name for one in guests
+    }
+
+
+def _name(storage: StorageUsage) -> str:
+    return f"{storage.node}/{storage.storage}" if storage.node else storage.storage
 
 
 def _risk(share: float) -> str:
-    return "no-space" if share >= LAST_SHARE else "little-space"
+    return NO_SPACE if share >= LAST_SHARE else "little-space"
 
 
 def _storage_key(storage: StorageUsage) -> str:

@@ -106,9 +106,9 @@ def test_shutdown_of_an_earlier_backup_explains_no_crash(desk: WatchDesk) -> Non
 def test_guest_that_stays_off_after_a_power_cut_is_down(desk: WatchDesk) -> None:
     with desk.daemon():
         desk.do("node pve2 down", 600)
-        assert desk.troubles() == {}
+        assert [*desk.troubles()] == ["erp", "crm"]
         desk.do("node pve2 up", 300)
-        assert [*desk.troubles()] == ["crm"]
+        assert desk.troubles() == {"crm": "after-node"}
 
 
 def test_guest_is_down_even_if_its_tasks_are_unreadable(desk: WatchDesk) -> None:
@@ -143,7 +143,9 @@ def test_failed_reads_begin_and_end_nothing(desk: WatchDesk) -> None:
         for accident in ("node pve2 daemon down", "node pve2 down", "quorum lose"):
             desk.do(accident, 450)
             found = desk.view().status.watched
-            assert (found.guests, found.pools) == (before.guests, before.pools)
+            lost = [] if "daemon" in accident else ["erp"]  # It has run on the dead node.
+            assert [one.name for one in found.guests] == [*lost, "crm"]
+            assert (found.guests[-1:], found.pools) == (before.guests, before.pools)
 
 
 def test_reads_of_many_agents_are_limited(tmp_path: Path) -> None:

@@ -31,6 +31,7 @@ def desk(tmp_path: Path) -> Iterator[WatchDesk]:
     [
         (["guest 103 crash"], "Guest files (103) is not running."),
         (["lock 100 backup", "guest 100 crash"], "Guest erp (100) is not running."),
+        (["lock 100 snapshot", "guest 100 crash"], "Guest erp (100) is not running."),
         (["guest 100 halt internal-error"], "Guest erp (100) is not running."),
         (FULL, "Guest erp (100) is not running."),
         ([IN_HA, "lock 100 backup", "guest 100 crash"], "Guest erp (100) is not running."),
@@ -140,3 +141,74 @@ def test_unmanaged_guest_does_not_fail_the_probe_of_a_daemon_with_manifests(
             assert health.cluster_problems(desk.view(), at_most=5) == []
             assert len(desk.told("crm (101) is not running")) == acts
             assert bool(desk.sent) == acts
+
+
+@pytest.mark.parametrize(
+    ("steps", "is_down"),
+    [
+        (["guest 100 hang", "qm stop 100"], True),
+        (["guest 100 agent hang", "qm stop 100", "guest 100 start; guest 100 agent hang"], True),
+        (["guest 100 halt internal-error", "qm stop 100"], True),
+        (["guest 100 crash", "guest 100 delete"], False),
+    ],
+)
+def test_guest_that_does_not_work_is_never_resolved(desk, steps, is_down):
+    with desk.daemon():
+        for step in steps:
+            for accident in step.split("; "):
+                (desk.root_runs if accident.startswith("qm ") else desk.do)(accident, 0)
+            desk.wait(480)
+
+        assert (len(desk.told("Guest erp")), desk.told("Resolved")) == (1, [])
+        assert bool(health.cluster_problems(desk.view(), at_most=5)) is is_down
+
+
+@pytest.mark.parametrize(
+    ("name", "fault", "repair"),
+    [
+        ("rpool", "zpool pve2 rpool DEGRADED", "zpool pve2 rpool ONLINE"),
+        ("nas", "storage nas fill 99%", "storage nas fill 10%"),
+        ("erp stays-off", "guest 100 crash", "guest 100 start"),
+    ],
+)
+def test_accepted_fault_is_sent_when_it_happens_again(desk, name, fault, repair):
+    with desk.daemon():
+        desk.do(fault, 750)
+        desk.type(f"qlop accept {name} -r tomorrow")
+        desk.sent.clear()
+        desk.do(repair, 400)
+        assert (desk.sent, desk.view().status.orders) == ([], ())
+        desk.do(fault, 750)
+        assert len(desk.sent) == 1
+
+
+def test_guests_of_a_dead_node_stay_down_after_its_removal(desk):
+    with desk.daemon():
+        node = desk.cluster.world.guests[101].node
+        desk.do(f"node {node} down", 300)
+        assert len(desk.told(f"crm (101) is on node {node}")) == 1
+        desk.do(f"node {node} remove", 300)
+        assert "crm (101)" in " ".join(health.cluster_problems(desk.view(), at_most=5))
+
+
+def test_job_that_fails_on_a_disabled_storage_is_in_the_first_message(desk):
+    desk.root_runs("pvesh create /cluster/backup --schedule 01:00 --storage nas --all 1")
+    desk.root_runs("pvesm set nas --disable 1")
+    desk.skip_days(9)
+    with desk.daemon():
+        desk.wait(900)
+        assert len(desk.told("nas is disabled")) == 1, desk.sent
+
+
+def test_managing_daemon_knows_what_the_watcher_has_seen(tmp_path):
+    with watch_desk(
+        tmp_path, spec_of([*GUESTS, managed_vm("web", 10000)]), reads_only=False
+    ) as desk:
+        with desk.daemon():
+            desk.wait(300)
+            desk.do("guest 100 hang", 600)
+        (desk.clone / "all.yaml").write_text(
+            PREAMBLE.replace(": 1s\n", ": 15s\n") + service("web")
+        )
+        with desk.daemon(act=True, watch=False):
+            assert desk.troubles() == {"erp": "hung"}

@@ -101,6 +101,8 @@ def _dump_all(call: Call, task: Task, vmids: list[int], skipped: list[int]) -> W
             f"could not activate storage '{name}': {missing} could not get storage information "
             f"for '{name}': {missing}"
         )
+    if world.storages[name].disabled:
+        raise TaskError(f"could not activate storage '{name}': storage '{name}' is disabled")
     if "backup" not in world.storages[name].content:
         raise TaskError(
             f"could not get storage information for '{name}': can't use storage '{name}' for "

@@ -238,9 +238,9 @@ def _disabled(
 
 
 def _is_off_between_runs(source: PlanInput, policy: BackupPolicy | None) -> bool:
-    if policy is None or (off := source.observed.disabled.get(policy.storage)) is None:
-        return False
-    return off.since + source.cluster_ahead > needed_since(policy, source.cluster_now)
+    return policy is not None and source.observed.is_off_between_runs(
+        policy.storage, needed_since(policy, source.cluster_now), source.cluster_ahead
+    )
 
 
 def _find(

@@ -72,6 +72,19 @@ def trouble_of(source: PlanInput, guest: ObservedGuest, ran_at: datetime | None)
     return Trouble.AFTER_BACKUP if off.cause is Cause.BACKUP else None
 
 
+def after(before: Trouble | None, found: Trouble | None, *, is_silent: bool) -> Trouble | None:
+    """Return the trouble of a guest that had one ``before``. A person's stop ends no outage."""
+    if before is Trouble.AFTER_NODE and found is Trouble.CRASHED:
+        return before
+    was_down = is_silent or before not in {
+        None,
+        Trouble.HUNG,
+        Trouble.AFTER_NODE,
+        Trouble.UNEXPLAINED,
+    }
+    return found or (Trouble.STOPPED_IN_OUTAGE if was_down else None)
+
+
 def _has_run_since(off: Off, ran_at: datetime | None) -> bool:
     """Return whether the guest ran after this stop. A backup starts a VM without a task."""
     task = off.task

@@ -98,6 +98,7 @@ class AgentWatch:
         elif await self._has_booted(guest) and self._agents.get(guest.vmid) is agent:
             agent.silent_since = since or now
             if now - agent.silent_since >= HUNG_AFTER:
+                known.is_silent = True
                 self.memory.note(guest, Trouble.HUNG, agent.silent_since)
 
     async def _error_of(self, guest: ObservedGuest, observed: Observed) -> str:
@@ -117,6 +118,8 @@ class AgentWatch:
         )
 
     def _end_hang(self, guest: ObservedGuest, now: datetime) -> None:
+        if known := self.memory.guests.get(guest.vmid):
+            known.is_silent = False
         if self.memory.trouble_of(guest.vmid) is Trouble.HUNG:
             self.memory.note(guest, None, now)
 

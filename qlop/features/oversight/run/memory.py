@@ -24,6 +24,8 @@ class Remembered:
     ran_at: datetime | None = None
     """When a guest last ran. None while it runs, and after it was stopped on purpose."""
     has_answered: bool = False
+    is_silent: bool = False
+    """It has hung, and its agent has not answered since. A new start does not end that."""
 
 
 @dataclass(slots=True, kw_only=True)
@@ -57,10 +59,13 @@ class Memory:
 
 
 class MemoryFile:
-    """The file of a ``Memory``. Without ``saves`` it is only read."""
+    """The file of a ``Memory``. Without ``saves`` it is only read.
 
-    def __init__(self, path: Path, *, saves: bool) -> None:
-        self.path, self._saves = path, saves
+    Until it exists, ``earlier`` is read: a managing daemon goes on where its watcher has ended.
+    """
+
+    def __init__(self, path: Path, *, saves: bool, earlier: Path | None = None) -> None:
+        self.path, self._saves, self._earlier = path, saves, earlier or path
         self._format = TypeAdapter(Memory)
         self.error = ""
         """Why the last write has failed."""
@@ -68,7 +73,8 @@ class MemoryFile:
     def read(self) -> Memory:
         """Return the stored memory, an empty one if there is none."""
         try:
-            return self._format.validate_json(self.path.read_bytes())
+            path = self.path if self.path.exists() else self._earlier
+            return self._format.validate_json(path.read_bytes())
         except FileNotFoundError:
             pass
         except (OSError, ValidationError):

@@ -15,6 +15,7 @@ from qlop.model.features.oversight import Trouble, Unseen, WatchReport
 from qlop.model.finding import Finding, titled_warning
 from qlop.model.guest.guest import Power
 from qlop.model.observed.state import Observed, ObservedGuest
+from qlop.model.orders import Accept
 from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Known
 from qlop.model.status import Status
@@ -48,18 +49,29 @@ class SiteWatch:
             noted = observed.guests, observed.own_rights, status.subjects, len(observed.storages)
             if noted != self._noted:
                 self._note_guests(source, status)
+            self._forget_removed_agents(status)
             self._stops.note_tasks(observed, source.now)
             self._noted, memory.at = noted, source.cluster_now
         report = WatchReport(
             guests=tuple(one for _, one in sorted(memory.troubled.items())),
             undecided=tuple(sorted(self._stops.open.keys() - memory.troubled.keys())),
             pools=memory.pools,
+            off=self._stops.off,
             unseen=tuple(one for one in Unseen if one in memory.unseen),
         )
         if report != self._report:  # A restart must not end a problem that was sent.
             self._report = report
             self._file.save(memory)
         return replace(status, watched=report)
+
+    def _forget_removed_agents(self, status: Status) -> None:
+        """Expect no answer of an agent whose silence a person has accepted, until it gives one."""
+        for order in status.orders:
+            if isinstance(order, Accept) and order.risk == "silent-agent":
+                for vmid, one in self._memory.troubled.items():
+                    if str(vmid) in order.other_names and one.since <= order.at:
+                        known = self._memory.guests[vmid]
+                        known.has_answered = known.is_silent = False
 
     def _note_guests(self, source: PlanInput, status: Status) -> None:
         memory, others = self._memory, {one.vmid for one in status.unmanaged}

@@ -48,6 +48,11 @@ class StopWatch:
     """The guests that do not run, each with the state for which it was examined."""
     _tasks: frozenset[Upid] = frozenset()
 
+    @property
+    def off(self) -> frozenset[VmId]:
+        """Return the guests that do not run."""
+        return frozenset(self._off)
+
     def note_guests(self, guests: Mapping[VmId, ObservedGuest], now: datetime) -> None:
         """Note the power of all unmanaged guests."""
         before, self._off = self._off, {}
@@ -56,7 +61,7 @@ class StopWatch:
             if guest.power is Power.RUNNING:
                 known.is_running, known.ran_at = True, None
                 if self.memory.trouble_of(vmid) is not Trouble.HUNG:
-                    self.memory.note(guest, None, now)
+                    self.memory.note(guest, Trouble.HUNG if known.is_silent else None, now)
                 continue
             if known.is_running:
                 known.is_running, known.ran_at = False, self.memory.at
@@ -94,6 +99,8 @@ class StopWatch:
         for vmid in sorted(due, key=lambda one: (not known[one].ran_at, self.open[one].due)):
             guest, question = observed.guests[vmid], self.open[vmid]
             question.due = now + RETRY
+            if not observed.is_online(guest.node) and known[vmid].ran_at:
+                self.memory.note(guest, self.memory.trouble_of(vmid) or Trouble.AFTER_NODE, now)
             if not observed.is_online(guest.node) or _may_start_soon(guest, observed):
                 question.since = now
                 continue
@@ -117,6 +124,9 @@ class StopWatch:
             trouble = await self._why_off(source, guest, known.ran_at)
         if self.open.get(guest.vmid) is not question:  # A cycle has seen something newer.
             return
+        trouble = stops.after(
+            self.memory.trouble_of(guest.vmid), trouble, is_silent=known.is_silent
+        )
         if trouble is not Trouble.UNEXPLAINED:
             del self.open[guest.vmid]
             known.ran_at = known.ran_at if trouble else None

@@ -1,13 +1,14 @@
 """Make problems of unmanaged guests that are down, of VMs that hang, and of damaged pools."""
 
 from collections.abc import Collection, Iterator
+from dataclasses import replace
 from typing import Final
 
 from qlop.model.features.oversight import DamagedPool, Trouble, TroubledGuest, Unseen
-from qlop.model.guest.guest import GuestKind
+from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.needs import Need
 from qlop.model.outage import Cause, Outage
-from qlop.model.problem import DOWN, NOTE, Delay, Doubt, Problem, Problems
+from qlop.model.problem import DOWN, NOTE, Delay, Doubt, Problem, Problems, Proof
 from qlop.model.remedy import Remedy, command
 from qlop.model.status import Status
 from qlop.model.topic import Topic
@@ -19,6 +20,7 @@ _DETAILS: Final = {
     Trouble.AFTER_BACKUP: "A backup has shut it down, and has not started it again.",
     Trouble.UNEXPLAINED: "qlop can't tell from the tasks of PVE who has stopped it.",
     Trouble.IO_ERROR: "It is paused by an I/O error. Its storage may be full or unreachable.",
+    Trouble.STOPPED_IN_OUTAGE: "It did not work, and then somebody has stopped it.",
     Trouble.HALTED: "QEMU has halted it after an error.",
     Trouble.HUNG: "Its guest agent no longer answers. The VM hangs, or only the agent has stopped.",
 }
@@ -53,7 +55,7 @@ def problems(status: Status, are_down: Collection[str]) -> Problems:
         for guest in report.guests:
             name = names.get(guest.vmid) or f"{guest.name or 'unnamed'} ({guest.vmid})"
             if name not in are_down:
-                yield _outage(guest, name, fails_probe=status.only_watches)
+                yield _outage(guest, name, status)
         for vmid in report.undecided:
             if vmid in others and names.get(vmid) not in are_down:
                 yield Problem(
@@ -79,6 +81,22 @@ def problems(status: Status, are_down: Collection[str]) -> Problems:
         )
 
 
+def works(status: Status, key: str) -> bool | None:
+    """Return whether the guest of an outage works again, None if that is still open.
+
+    False ends the outage without a word: the guest is gone, or is off for another reason.
+    """
+    vmid, report = int(key.rpartition("/")[2]), status.watched
+    if report is None or vmid in (*report.undecided, *(one.vmid for one in report.guests)):
+        return None
+    if any(one.vmid == vmid for one in status.unmanaged):
+        return vmid not in report.off
+    guest = next((one for one in status.subjects if one.vmid == vmid), None)
+    if guest is None:
+        return None if any(one.vmid == vmid for one in status.unknown) else False
+    return guest.is_working or (False if guest.power is Power.STOPPED else None)
+
+
 def unseen_text(status: Status) -> str:
     """Return what qlop can't see in one sentence, empty if there is nothing."""
     found = "; ".join(_UNSEEN[one][0] for one in _unseen(status))
@@ -91,7 +109,7 @@ def _unseen(status: Status) -> Iterator[Unseen]:
     return (one for one in found if status.only_watches or one is Unseen.POOLS)
 
 
-def _outage(guest: TroubledGuest, name: str, *, fails_probe: bool) -> Problem:
+def _outage(guest: TroubledGuest, name: str, status: Status) -> Problem:
     hangs = guest.trouble is Trouble.HUNG
     outage = Outage(
         subject=name,
@@ -102,6 +120,14 @@ def _outage(guest: TroubledGuest, name: str, *, fails_probe: bool) -> Problem:
         node=guest.node,
         since=guest.since,
     )
+    if not any(node.online and node.name == guest.node for node in status.nodes):
+        outage = replace(
+            outage,
+            cause=Cause.ON_OFFLINE_NODE,
+            message=f"Guest {name} is on node {guest.node}, which is offline.",
+            detail="",
+            remedy=f"Bring node {guest.node} back. If it is dead, restore the guest in PVE.",
+        )
     return Problem(
         key=f"{DOWN}vmid/{guest.vmid}",
         code=outage.cause.value,
@@ -113,7 +139,8 @@ def _outage(guest: TroubledGuest, name: str, *, fails_probe: bool) -> Problem:
         topic=Topic.OUTAGES,
         delay=Delay.SHORT,
         outage=outage,
-        fails_probe=fails_probe,
+        proof=Proof.WATCHED,
+        fails_probe=status.only_watches,
         risk="silent-agent" if hangs else "stays-off",
         other_names=(guest.name, str(guest.vmid)),
     )
@@ -123,7 +150,7 @@ def _remedy(guest: TroubledGuest) -> Remedy:
     tool, kind = ("qm", "vm") if guest.kind is GuestKind.VM else ("pct", "ct")
 
     def run(*verbs: str) -> Remedy:
-        unlock = ("unlock",) if guest.lock == "backup" and "start" in verbs else ()
+        unlock = ("unlock",) if guest.lock and "start" in verbs else ()
         steps = [command(tool, verb, guest.vmid) for verb in (*unlock, *verbs)]
         parts = [part for step in steps[1:] for part in (", then ", step)]
         return Remedy(steps[0], *parts, f" on {guest.node}.")
@@ -142,7 +169,10 @@ def _remedy(guest: TroubledGuest) -> Remedy:
         )
         cause = Remedy("Run ", run("unlock")) if guest.lock == "backup" else "Correct the cause."
         return Remedy(cause, " Then run ", off, ", and a minute later ", on, ".")
-    return Remedy("Run ", run("start"))
+    locked = f"It has the lock {guest.lock}. Check that no task is working on it. " * bool(
+        guest.lock
+    )
+    return Remedy(locked, "Run ", run("start"))
 
 
 def _damaged(pool: DamagedPool) -> Problem:
@@ -156,6 +186,7 @@ def _damaged(pool: DamagedPool) -> Problem:
         remedy=f"In PVE, {pool.node} > Disks > ZFS > Detail shows the disk to replace.",
         topic=Topic.OUTAGES,
         delay=Delay.SHORT,
+        is_severe=pool.health != "DEGRADED",
         risk=f"zfs-{pool.health.lower()}",
         other_names=(pool.name,),
     )

@@ -175,13 +175,17 @@ class DataCheck:
     ) -> None:
         """Add unread backups. A storage that was enabled after ``since`` is off between two runs."""
         remedy = "Run `qlop doctor`. For a storage, also run `pvesm status` on a node."
-        off = {name: one.since for name, one in self._observed.disabled.items() if name in used}
+        off, ahead = (
+            [name for name in self._observed.disabled if name in used],
+            self._source.cluster_ahead,
+        )
         self._found.add(
             case.guest,
             RiskKind.BACKUP_UNKNOWN,
             f"Backups unknown, {doubt}",
             enabling(sorted(off)) if off else remedy,
-            is_expected=max(off.values(), default=_NEVER) > since - self._source.cluster_ahead,
+            is_expected=any(self._observed.is_off_between_runs(one, since, ahead) for one in off),
+            is_lasting=bool(off),
         )
 
     def _add_damage(self, case: _Case) -> None:

@@ -31,9 +31,10 @@ class Findings:
         commands: Commands | None = None,
         detail: str = "",
         is_expected: bool = False,
+        is_lasting: bool = False,
     ) -> None:
         """Add a risk of a guest. Risks with the same remedy must have the same ``commands``."""
-        risk = Risk(kind=kind, message=message, remedy=remedy)
+        risk = Risk(kind=kind, message=message, remedy=remedy, is_lasting=is_lasting)
         self._guests.setdefault(risk, []).append((guest, detail, is_expected))
         if commands is not None:
             self._commands[risk] = commands

@@ -22,7 +22,9 @@ _IN_BACKUP_STATE: Final = frozenset(
     {RiskKind.NO_RECENT_BACKUP, RiskKind.KEY_MISSING, RiskKind.DAMAGED, RiskKind.BACKUP_UNKNOWN}
 )
 """If a manifest declares the backups, their state is the problem."""
-_SEE_COMMANDS: Final = Remedy("For the commands: ", command("qlop", "status", "--all"))
+_SEE_COMMANDS: Final = Remedy(
+    'The commands are under "Are we safe?" in ', command("qlop", "status", "--all"), "."
+)
 
 
 class _Same:
@@ -65,7 +67,7 @@ def _problems(same: _Same, declared: AbstractSet[str], *, is_blind: bool) -> tup
             has_job=guest.vmid not in jobless,
         )
         for risk in report.risks
-        if (need := need_of(risk.kind, is_late=is_blind)) is not Need.INFO
+        if (need := need_of(risk.kind, is_late=is_blind or risk.is_lasting)) is not Need.INFO
         for guest in risk.guests
         if not (guest.is_managed and guest.name in declared and risk.kind in _IN_BACKUP_STATE)
         if not (risk.kind is RiskKind.NO_JOB and guest.vmid in unsaved)
@@ -104,7 +106,9 @@ def is_complete(status: Status) -> bool:
     """Return whether the backups of all guests were read."""
     report = status.risks
     return report is not None and not (
-        report.unread or report.is_reading or any(risk.kind in _UNREAD for risk in report.risks)
+        report.unread
+        or report.is_reading
+        or any(risk.kind in _UNREAD and not risk.is_lasting for risk in report.risks)
     )
 
 

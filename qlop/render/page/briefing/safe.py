@@ -107,7 +107,10 @@ def _backups(report: RiskReport, accepted: int = 0) -> Safety:
 def _restore_tests(status: Status, now: datetime) -> Safety:
     guests = {one.name for one in status.subjects}
     tests = [one for one in status.restore_tests if one.name in guests]
-    text, tone = "not read." if status.deeds is None else "never.", Tone.WARN
+    text, tone = (
+        "not read." if status.deeds is None and not status.only_watches else "never.",
+        Tone.WARN,
+    )
     if tests:
         age = age_text(now - max(one.at for one in tests))
         text, tone = f"{len(tests)} of {status.wanted}, the last one {age} ago.", Tone.PLAIN
