@@ -75,6 +75,8 @@ def main() -> None:  # noqa: C901 - one case for each kind of arguments
             _print_json(rows)
         case ["against", checkout]:
             _print_json(importlib.import_module("bench.against").measure(Path(checkout)))
+        case ["against", checkout, size]:
+            _print_json(importlib.import_module("bench.against").idle(Path(checkout), int(size)))
         case ["idle" | "images" as name, size]:
             _print_json(importlib.import_module(f"bench.{name}").measure(int(size)))
         case ["recovery"]:
@@ -87,7 +89,7 @@ def main() -> None:  # noqa: C901 - one case for each kind of arguments
         case []:
             _all()
         case _:
-            sized = "adoption GUESTS... | makespan GUESTS... | commands GUESTS ROUNDS | first_cycle GUESTS | peers GUESTS... | plan_profile GUESTS ROUNDS | status GUESTS ROUNDS | idle GUESTS | images MIB | against CHECKOUT"
+            sized = "adoption GUESTS... | makespan GUESTS... | commands GUESTS ROUNDS | first_cycle GUESTS | peers GUESTS... | plan_profile GUESTS ROUNDS | status GUESTS ROUNDS | idle GUESTS | images MIB | against CHECKOUT [GUESTS]"
             raise SystemExit(f"usage: scripts/bench [{' | '.join(PARTS)} | {sized}]")
 
 

@@ -8,6 +8,7 @@ import json
 import os
 import subprocess
 import sys
+import time
 from contextlib import ExitStack
 from pathlib import Path
 from statistics import median
@@ -17,6 +18,7 @@ from bench import daemon, serve, turns
 from bench.turns import Job, Programs
 
 GUESTS, ROUNDS, IDLE_ROUNDS = 300, 25, 5
+SETTLE_S, WATCH_S = 60, 180
 
 
 def measure(other: Path) -> list[dict[str, Any]]:
@@ -39,8 +41,38 @@ def measure(other: Path) -> list[dict[str, Any]]:
             daemon.await_ready(programs.served, GUESTS)
         rows.append(_command(sites, "plan beside a daemon", "nothing to do"))
         rows.append(_command(sites, "status", str(GUESTS)))
-    idle = [[_idle_cpu_s(root) for root in roots] for _ in range(IDLE_ROUNDS)]
-    return [*rows, _row("CPU of an idle cycle", *map(median, zip(*idle, strict=True)))]
+    cycles = [[_idle_cpu_s(root) for root in roots] for _ in range(IDLE_ROUNDS)]
+    return [*rows, _row("CPU of an idle cycle", *map(median, zip(*cycles, strict=True)))]
+
+
+def idle(other: Path, guests: int) -> list[dict[str, Any]]:
+    """Return the CPU of an idle cycle, and that of two idle daemons that run at the same time."""
+    roots = (turns.ROOT, other.resolve())
+    # The daemons look for problems in each cycle. With this delay, they send none.
+    notifying = {"QLOP_NOTIFY_URLS": "json://127.0.0.1:1", "QLOP_NOTIFY_DELAY": "1h"}
+    with ExitStack() as stack:
+        pids = []
+        for root in roots:
+            served = stack.enter_context(serve.serving(guests))
+            daemon.write_manifests(served.directory / "desired-state", guests)
+            pids += [
+                stack.enter_context(daemon.running(served, guests, _using(root) | notifying)).pid
+            ]
+            daemon.await_ready(served, guests)
+        time.sleep(SETTLE_S)
+        before = [*map(_cpu_s, pids)]
+        time.sleep(WATCH_S)
+        used = [(_cpu_s(pid) - at) * 60 / WATCH_S for pid, at in zip(pids, before, strict=True)]
+    cycles = [[_idle_cpu_s(root, guests) for root in roots] for _ in range(3)]
+    return [
+        _row("CPU of an idle cycle", *map(median, zip(*cycles, strict=True))),
+        _row("CPU of an idle daemon in a minute", *used),
+    ]
+
+
+def _cpu_s(pid: int) -> float:
+    fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
+    return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
 
 
 def _using(root: Path) -> dict[str, str]:
@@ -59,8 +91,8 @@ def _command(sites: list[tuple[Programs, dict[str, str]]], name: str, text: str)
     return _row(name, ours.seconds, theirs.seconds)
 
 
-def _idle_cpu_s(root: Path) -> float:
-    command, variables = [sys.executable, "-m", "bench", "idle", str(GUESTS)], _using(root)
+def _idle_cpu_s(root: Path, guests: int = GUESTS) -> float:
+    command, variables = [sys.executable, "-m", "bench", "idle", str(guests)], _using(root)
     output = subprocess.check_output(command, env=os.environ | variables)  # noqa: S603 - ours
     return float(json.loads(output.splitlines()[-1])["cycle_cpu_s"])
 

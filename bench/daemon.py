@@ -23,6 +23,7 @@ class Running:
     """A daemon that runs: its log, and the environment in which commands reach it."""
 
     log: Path
+    pid: int
     environment: Mapping[str, str]
 
 
@@ -44,7 +45,7 @@ def running(
         try:
             await_event(log, 0, "revision-loaded")
             time.sleep(1.0)
-            yield Running(log=log, environment=environment)
+            yield Running(log=log, pid=process.pid, environment=environment)
         finally:
             process.terminate()
             process.wait()
