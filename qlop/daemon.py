@@ -217,6 +217,9 @@ class Daemon:
         features.add_tasks(parts)
         kept = watcher.state_file(self._settings, "warnings.json", watches=self._watch)
         parts.warn_early(kept if self._act or self._watch else None)
+        damage = parts.cycle_runner.features.damage
+        damage.file = watcher.state_file(self._settings, "damage.json", watches=self._watch)
+        damage.saves = self._act or self._watch
         parts.cycle_runner.features.lists_backups = True
         parts.cycle_runner.features.report_risks()
         try:

@@ -8,6 +8,7 @@ from typing import Self
 
 from qlop.controller.early_warnings.next_start import NextStartCheck
 from qlop.features.backups.plan import backup_status
+from qlop.features.backups.run.past_damage import PastDamage
 from qlop.features.backups.show.backups import backup_events
 from qlop.features.drain.plan.node_failures import node_failures
 from qlop.features.drain.run.failure_check import FailureCheck
@@ -53,6 +54,7 @@ class CycleFeatures:
     failure_check: FailureCheck = field(default_factory=FailureCheck)
     outlook: OutlookCheck = field(default_factory=OutlookCheck)
     failovers: FailoverWatch = field(default_factory=FailoverWatch)
+    damage: PastDamage = field(default_factory=PastDamage)
     next_start: NextStartCheck = field(default_factory=NextStartCheck)
     maintenance: MaintenanceFile | None = None
     load_tests: LoadTestRunner | None = None
@@ -95,7 +97,7 @@ class CycleFeatures:
 
     def with_risks(self, status: Status, source: PlanInput) -> Status:
         """Return a finished status with the risks of all guests, if they are wanted."""
-        status = self.add_watched(status, source)
+        status, source = self.add_watched(status, source), self.damage.added_to(source)
         status = self.next_start.added_to(status, source) if self.risks else status
         return replace(status, risks=self.risks.current(source, status)) if self.risks else status
 
@@ -161,7 +163,9 @@ class CycleFeatures:
                 and timedelta() <= source.now - at < every
             ):
                 return found
-        found = backup_status.backups(source, plan, is_listing=self.lists_backups)
+        found = backup_status.backups(
+            self.damage.added_to(source), plan, is_listing=self.lists_backups
+        )
         self._backups = plan, listed, source.now, found
         return found
 

@@ -64,6 +64,8 @@ class Archive:
     notes: str = ""
     key: str = field(default="", repr=False)
     """The fingerprint of its encryption key, empty if it is not encrypted."""
+    verified_at: datetime | None = field(default=None, repr=False, compare=False)
+    """When its last verification began, by the clock of the backup server."""
 
     @property
     def lacks_key(self) -> bool:

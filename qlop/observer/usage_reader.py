@@ -84,6 +84,7 @@ class UsageReader:
                     used_bytes=store.used_bytes,
                     total_bytes=store.total_bytes,
                     growth_bytes_per_day=self._growth.get((storage, node)),
+                    has_reserve=store.plugin in {"dir", "nfs", "cifs", "pbs"},
                 )
                 for (storage, node), store in active_storages(observed).items()
             ),

@@ -16,6 +16,7 @@ from qlop.controller.features import CycleFeatures
 from qlop.controller.loop import Triggers
 from qlop.controller.manifests.active import ManifestSource
 from qlop.controller.order_watch import OrderWatch
+from qlop.features.backups.run.past_damage import PastDamage
 from qlop.features.drain.run.maintenance_file import MaintenanceFile
 from qlop.features.survive.run.failover_watch import FailoverWatch
 from qlop.journal import sqlite
@@ -115,6 +116,7 @@ def assemble(
         features=CycleFeatures(
             maintenance=MaintenanceFile(settings.maintenance_file),
             failovers=FailoverWatch(settings.journal.with_name("copies.json")),
+            damage=PastDamage(settings.journal.with_name("damage.json")),
         ),
         has_node_ssh=settings.node_ssh is not None,
         machine=own_machine(settings.own_guest),

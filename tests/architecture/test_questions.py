@@ -116,6 +116,7 @@ async def test_every_question_causes_a_call(name):
 FILLED_IN_OTHER_TESTS = {
     "health": "the cycle adds it",
     "hidden_backups": "only the status reads it",
+    "deleted_damage": "the status adds it",
     "tasks": "it needs a task",
     "edits": "it needs a line in the cluster log",
     "job_defaults": "it needs a backup job",

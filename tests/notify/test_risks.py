@@ -5,6 +5,7 @@ from dataclasses import replace
 
 import pytest
 
+from qlop.model.features.backups import BackupState, BackupStatus
 from qlop.model.features.risks import GuestAtRisk, Risk, RiskKind, RiskReport
 from qlop.model.observed.usage import Load, StorageUsage, Usage
 from qlop.model.orders import NO_END, Accept
@@ -77,6 +78,14 @@ async def test_later_risk_and_its_end_are_sent(people, bad):
         pytest.param(site(RiskKind.NO_JOB), LATE, id="worse"),
         pytest.param(site(percent=98), site(percent=0), id="storage-gone"),
         pytest.param(site(percent=91), site(percent=89), id="near-the-limit"),
+        pytest.param(
+            having(replace(RUNNING, warnings=("The server refuses to delete backups.",))),
+            replace(
+                CALM,
+                backups=(BackupStatus(guest=DB, state=BackupState.UNKNOWN, is_expected=True),),
+            ),
+            id="server-disabled",
+        ),
         pytest.param(BAD, having(replace(RUNNING, has_checks=True)), id="health-unread"),
     ],
 )

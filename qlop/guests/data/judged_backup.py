@@ -10,6 +10,7 @@ from typing import Generic, TypeVar
 from qlop.guests.builder.plan_facts import PlanFacts, once_per_plan
 from qlop.guests.ownership.catalogue import NOT_READ, Owner
 from qlop.model.archives import Archive, Verification, cluster_in, no_key_text
+from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import ClusterName, VmId
 from qlop.model.local_time import utc_text
 from qlop.model.observed.state import BackupContent, ObservedBackup, ObservedGuest, name_in
@@ -18,6 +19,7 @@ from qlop.model.reading import Known, Unknown
 
 DAMAGED = "it failed its verification"
 FUTURE = "its date is in the future, so its age is unknown"
+OTHER_MAC = "it has another MAC address, so it may be of another container"
 OF_ANOTHER_GUEST = "it is of another guest with the same VMID"
 
 Backup = TypeVar("Backup", Archive, ObservedBackup)
@@ -135,7 +137,10 @@ def by_hardware(
 
 
 def _compared(source: PlanInput, guest: ObservedGuest, content: BackupContent) -> tuple[str, str]:
-    """Return the refusal and the doubt. An old VM may have no UUID, and only its name is left."""
+    """Return the refusal and the doubt. An old VM may have no UUID, and only its name is left.
+
+    The id of a container is its MAC address, which an edit of its network can change.
+    """
     known = source.history.last_known.get(guest.vmid)
     have = guest.config.value if isinstance(guest.config, Known) else known
     if have is None:
@@ -143,4 +148,7 @@ def _compared(source: PlanInput, guest: ObservedGuest, content: BackupContent) -
     is_same = content.config.hardware_id == have.hardware_id and (
         have.hardware_id or name_in(content.config.options) in {"", guest.name}
     )
+    is_namesake = name_in(content.config.options) == guest.name
+    if not is_same and is_namesake and guest.kind is GuestKind.CONTAINER:
+        return "", OTHER_MAC
     return "" if is_same else OF_ANOTHER_GUEST, ""

@@ -131,7 +131,8 @@ class Holdings:
 
 VERIFY_AGAIN = (
     "Backups share their data, so others may be damaged too. Check the disks of the backup server,"
-    " make a new backup, and verify all backups again there. Then delete those that still fail."
+    " and verify all backups again there. Then make a new backup, which can repair the old ones, and"
+    " verify all once more. Delete a failed backup only after the new one has passed."
 )
 
 

@@ -4,7 +4,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 
-from qlop.model.archives import Archives, DisabledStorage, PruneRequest, Verification
+from qlop.model.archives import Archive, Archives, DisabledStorage, PruneRequest, Verification
 from qlop.model.backup_job import DefaultsByPlace
 from qlop.model.cluster_object import ObservedObjects
 from qlop.model.evidence import ReadTimes
@@ -342,6 +342,8 @@ class Observed:
     """The last lists that were read, also if no plan needs ``archives``. Only the status uses them."""
     job_defaults: DefaultsByPlace = field(default_factory=dict, repr=False)
     """What backup jobs get from their storages and nodes. ``job_coverage`` applies it."""
+    deleted_damage: Mapping[VmId, tuple[Archive, ...]] = field(default_factory=dict, repr=False)
+    """Deleted backups whose damage the remaining ones may share. Only the status has them."""
     opened_backups: Mapping[str, Reading[BackupContent]] | None = field(
         default=None, compare=False, repr=False
     )

@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Mapping
+from datetime import UTC, datetime
 from urllib.parse import unquote
 
 from qlop.model.archives import Archive, Verification
@@ -63,6 +64,13 @@ def verification_of(row: Row, *, verifies: bool) -> Verification:
     return Verification.GOOD if state == "ok" else Verification.FAILED
 
 
+def _verified_at(row: Row) -> datetime | None:
+    """Return the start of the task. A UPID of the backup server has one field more than PVE's."""
+    task = str(row_of(row.get("verification") or {}).get("upid"))
+    found = re.match(r"UPID:(?:[^:]*:){4}([0-9A-F]{8}):", task)
+    return datetime.fromtimestamp(int(found[1], 16), UTC) if found else None
+
+
 def key_in(row: Row, name: str) -> str:
     """Return the fingerprint of an encryption key, empty if there is none. It may be the number 1."""
     return str(row.get(name) or "").lower()
@@ -84,6 +92,7 @@ def _archive(row: Row, node: NodeName, storage: StorageId, *, verifies: bool) ->
         is_protected=flag(row, "protected"),
         notes=text(row, "notes").partition("\n")[0],
         key=key_in(row, "encrypted"),
+        verified_at=_verified_at(row),
     )
 
 

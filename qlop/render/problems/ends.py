@@ -10,10 +10,12 @@ from typing import Final, assert_never
 from qlop.features.backups.show.backups import HARMLESS
 from qlop.features.oversight.show import in_daemon as oversight
 from qlop.features.risks.show import in_daemon as risks
+from qlop.model.features.backups import BackupState
 from qlop.model.features.survive import SurviveState
 from qlop.model.needs import rule_of
 from qlop.model.problem import Proof
 from qlop.model.status import ObjectStatus, Status, SubjectStatus
+from qlop.model.subject import Subject, SubjectKind
 from qlop.model.verdict import Act, Hold, held_in
 from qlop.model.waits import key_of
 from qlop.render.problems import space
@@ -35,6 +37,14 @@ class Evidence:
     @cached_property
     def _subjects(self) -> dict[str, SubjectStatus | ObjectStatus]:
         return {one.name: one for one in self._status.everything}
+
+    @cached_property
+    def _unread_backups(self) -> set[str]:
+        """Return the guests whose declared backups are unknown, and their jobs."""
+        status = self._status
+        guests = {one.guest for one in status.backups if one.state is BackupState.UNKNOWN}
+        services = {one.service for one in status.subjects if one.name in guests}
+        return {*guests, *(str(Subject(SubjectKind.BACKUP_JOB, name)) for name in services)}
 
     @cached_property
     def _freed(self) -> dict[str, str]:
@@ -72,6 +82,8 @@ class Evidence:
             case Proof.ROUTE:
                 return name not in self._subjects or self._subjects[name].is_ready
             case Proof.VERDICT | Proof.COPY:
+                if name in self._unread_backups and not key.startswith(("approval/", "by-hand/")):
+                    return False  # The planner does not ask a storage that is off.
                 return name not in self._subjects or _is_settled(self._subjects[name], key)
             case Proof.BACKUP:
                 return all(one.state in HARMLESS for one in status.backups if one.guest == name)

@@ -6,6 +6,7 @@ from datetime import datetime
 
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition
+from qlop.model.guest.value_record import checksum
 from qlop.model.needs import Need, need_of
 from qlop.model.outage import HIDES_OTHERS, Cause, outages, unseen_guests
 from qlop.model.problem import DOWN, Delay, Doubt, Problem, Problems, Proof
@@ -102,7 +103,7 @@ def differences(status: Status) -> Problems:
                 title=title_of(f"{name}: {message}"),
                 message=message,
                 part_of=(f"{DOWN}{name}", key_of(guest), *backup_keys(name)),
-                risk="warnings",
+                risk=f"warning-{checksum(message)[:4]}",  # Another warning is another risk.
             )
         if stray:
             title = f"{name} has pending changes that are in no manifest."

@@ -11,16 +11,20 @@ from qlop.model.status import Status, SubjectStatus
 from qlop.model.text import names_text
 
 NO_SPACE: Final = "no-space"
+_LITTLE: Final = "little-space"
 FREED_SHARE: Final = 0.88
 """The problem ends only below this, so that a level near the limit sends no flood."""
 LAST_SHARE: Final = 0.975
 """From here on it is sent again, also if a person has accepted little space."""
+LAST_BEFORE_RESERVE: Final = 0.935
+"""PVE counts the reserve of ext4 as free, so such a file system is full at 94 %."""
 
 
 def full(status: Status) -> Problems:
     """Yield the storages, and the guests with a full file system."""
     for one in status.usage.storages:
         if (share := one.used_bytes / (one.total_bytes or 1)) > FULL_SHARE:
+            is_severe = share >= (LAST_BEFORE_RESERVE if one.has_reserve else LAST_SHARE)
             where = f" on {one.node}" if one.node else ""
             yield Problem(
                 key=_storage_key(one),
@@ -30,12 +34,14 @@ def full(status: Status) -> Problems:
                 message=f"Storage {one.storage} is {share:.0%} full.",
                 remedy="Free some space, or enlarge it. When it is full, guests and backups fail.",
                 proof=Proof.SPACE,
-                is_severe=share >= LAST_SHARE,
-                risk=_risk(share),
+                is_severe=is_severe,
+                risk=NO_SPACE if is_severe else _LITTLE,
                 other_names=(one.storage,),
             )
     for guest, disk in _fullest_disks(status):
         if disk.used_share > FULL_SHARE:
+            has_reserve = guest.kind is GuestKind.CONTAINER
+            is_severe = disk.used_share >= (LAST_BEFORE_RESERVE if has_reserve else LAST_SHARE)
             yield Problem(
                 key=_guest_key(guest),
                 code="space",
@@ -44,8 +50,8 @@ def full(status: Status) -> Problems:
                 message=f"File system {disk.mountpoint} is {disk.used_share:.0%} full.",
                 remedy="Free some space in the guest, or enlarge its disk.",
                 proof=Proof.SPACE,
-                is_severe=disk.used_share >= LAST_SHARE,
-                risk=_risk(disk.used_share),
+                is_severe=is_severe,
+                risk=NO_SPACE if is_severe else _LITTLE,
             )
 
 
@@ -62,10 +68,6 @@ def freed(status: Status) -> dict[str, str]:
 
 def _name(storage: StorageUsage) -> str:
     return f"{storage.node}/{storage.storage}" if storage.node else storage.storage
-
-
-def _risk(share: float) -> str:
-    return NO_SPACE if share >= LAST_SHARE else "little-space"
 
 
 def _storage_key(storage: StorageUsage) -> str:

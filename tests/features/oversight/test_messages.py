@@ -212,3 +212,37 @@ def test_managing_daemon_knows_what_the_watcher_has_seen(tmp_path):
         )
         with desk.daemon(act=True, watch=False):
             assert desk.troubles() == {"erp": "hung"}
+
+
+def test_restart_does_not_resolve_the_damage_of_a_deleted_backup(tmp_path):
+    with watch_desk(tmp_path, spec_of(GUESTS, PBS), reads_only=False) as desk:
+        desk.do("backup 100 pbs")
+        (bad,) = (
+            one.volid for one in desk.cluster.world.volumes.values() if one.content == "backup"
+        )
+        for step in (f"archive {bad} damage", "pbs pbs verify", "backup 100 pbs"):
+            desk.do(step)
+        with desk.daemon():
+            desk.wait(200)
+        desk.root_runs(f"pvesm free {bad}")
+        with desk.daemon():
+            desk.wait(200)
+
+        assert (len(desk.told("failed their verification")), desk.told("Resolved")) == (1, [])
+
+
+def test_storage_that_is_disabled_by_day_repeats_no_note(tmp_path):
+    with watch_desk(tmp_path, spec_of(GUESTS, PBS)) as desk, desk.daemon():
+        for flag in "010":
+            desk.root_runs(f"pvesm set pbs --disable {flag}", 240)
+
+        assert len(desk.told("can't see failed verifications")) == 1
+
+
+def test_file_system_with_a_reserve_is_full_at_94_percent(desk):
+    with desk.daemon():
+        desk.do("storage nas fill 91%")
+        desk.type("qlop accept nas -r usual")
+        desk.do("storage nas fill 94%", 750)
+
+        assert len(desk.told("nas is 94% full")) == 1

@@ -5,6 +5,7 @@ import re
 
 import pytest
 
+from pvesim.cluster_spec import GuestSpec
 from qlop.model.needs import Need
 from qlop.model.remedy import commands_in
 from qlop.model.waits import need_in
@@ -233,3 +234,35 @@ def test_runner_of_restore_tests_adds_no_warning_and_no_risk(tmp_path):
     assert place.world.guests[9950].is_running
     assert "vmidRange" not in str(status["findings"])
     assert "restore-runner" not in str(status["risks"])
+
+
+@pytest.mark.parametrize("declared", [(), (NIGHTLY,)])
+def test_damage_outlasts_the_deletion_of_its_backup_until_a_later_one_passes(tmp_path, declared):
+    office = site(tmp_path, *([] if declared else [job("pbs")]))
+    office.adopt(*declared)
+    office.do("backup 100 pbs")
+    (bad,) = backups(office)
+    office.do(f"archive {bad.volid} damage")
+    office.do("pbs pbs verify")
+    office.do("backup 100 pbs")
+
+    seen = office.watch(f"pvesm free {bad.volid}", "pbs pbs verify")
+
+    assert ["backup-damaged" in risks(one) for one in seen] == [True, True, False]
+    assert [one.backups[0].state.value for one in seen[1:] if declared] == [
+        "at-risk",
+        "good",
+    ] * len(declared)
+
+
+def test_new_mac_of_a_container_makes_its_backups_doubtful_until_the_next_one(tmp_path):
+    config = {"hostname": "wiki", "rootfs": "local-lvm:1", "net0": "name=eth0,bridge=vmbr0"}
+    guest = GuestSpec(vmid=100, kind="lxc", node="pve1", running=True, config=config)
+    office = Office(tmp_path, spec_of([guest], PBS), reads_only=False)
+    office.do("backup 100 pbs")
+    office.root_runs("pct set 100 --net0 name=eth0,bridge=vmbr0,hwaddr=BC:24:11:00:00:99")
+
+    assert (office.names("no-recent-backup"), office.report()["backed_up"]) == ([], 0)
+    assert "another MAC address" in office.text("--all")
+    office.do("backup 100 pbs")
+    assert office.report()["backed_up"] == 1

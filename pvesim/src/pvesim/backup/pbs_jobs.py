@@ -94,11 +94,14 @@ def verify(world: World, storage: Storage, seconds: float) -> None:
     found = [one for group in _groups(world, storage).values() for one in group]
     locked = {one.volid for one in found if not one.unfinished}
 
+    began = world.stamp()
+
     def end() -> None:
         storage.server.verifying -= locked
         for backup in found:
             if backup.volid in locked:
                 pbs.verify(backup, storage)
+                backup.verified_at = began
 
     storage.server.verifying |= locked
     if seconds:

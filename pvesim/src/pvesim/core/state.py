@@ -77,6 +77,7 @@ class Volume:
     """For a backup of a VM: when each node's helper for single files is ready, and was used."""
     data: bytes = b""
     """For a small ISO file or an OCI image: its content."""
+    verified_at: int = field(default=0, kw_only=True)
     verification: str = ""
     """For a backup on a Proxmox Backup Server: ``ok`` or ``failed``. Empty: not verified."""
     snapshots: dict[str, Software] = field(default_factory=dict)

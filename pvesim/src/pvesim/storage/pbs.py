@@ -36,7 +36,7 @@ def row(backup: Volume) -> Row:
     """Return the fields of a listed backup that only this type of storage has."""
     found: Row = {}
     if backup.verification:
-        task = f"UPID:pbs:00000001:00000001:00000000:{backup.ctime:08X}:verify::root@pam:"
+        task = f"UPID:pbs:00000001:00000001:00000000:{backup.verified_at or backup.ctime:08X}:verify::root@pam:"
         found["verification"] = {"state": backup.verification, "upid": task}
     if backup.key:
         found["encrypted"] = backup.key

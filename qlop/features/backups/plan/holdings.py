@@ -56,10 +56,11 @@ def summed_up(observed: Observed, backups: Sequence[Judged[Archive]]) -> Holding
     sound = [one for one in newest.values() if one.is_sound]
     contents = [one.content for one in sound[:1] if one.content is not None]
     locked = locked_out([one.backup for one in backups])
+    deleted = observed.deleted_damage.get(backups[0].vmid, ()) if backups else ()
     return Holdings(
         newest=tuple(one.backup for one in sound),
         unproven=tuple(unproven.values()),
-        damaged=tuple(one.backup for one in backups if one.backup.has_failed),
+        damaged=(*(one.backup for one in backups if one.backup.has_failed), *deleted),
         missing_keys=tuple(
             sorted({MissingKey(storage=one.storage, fingerprint=one.key) for one in locked})
         ),

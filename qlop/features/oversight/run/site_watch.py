@@ -127,7 +127,7 @@ class SiteWatch:
             ),
             Unseen.WITHOUT_AGENT: not all(config.has_agent for _, config in read),
         }
-        if len(read) == len(guests):
+        if len(read) == len(guests) and not observed.disabled:
             self._memory.unseen.difference_update(found)
         self._memory.unseen.update(one for one, is_unseen in found.items() if is_unseen)
 

@@ -5,7 +5,7 @@ from datetime import datetime
 
 from qlop.features.backups.plan import holdings
 from qlop.features.risks.plan.memory import Memory
-from qlop.guests.data.judged_backup import by_hardware
+from qlop.guests.data.judged_backup import OTHER_MAC, by_hardware
 from qlop.guests.ownership.catalogue import NOT_READ
 from qlop.model.archives import OF_THE_SYSTEM, disabled_text
 from qlop.model.evidence import Facts, Word, first_doubt
@@ -16,6 +16,8 @@ from qlop.model.observed.node import ObservedStorage
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Known, Unknown
+
+_DOUBTS = {NOT_READ: "has not been opened yet", OTHER_MAC: "has another MAC address"}
 
 
 class Storages:
@@ -99,7 +101,7 @@ class Storages:
         for backup, why in kept.unproven:
             if backup.storage == name and backup.taken_at >= since:
                 self.is_reading |= why == NOT_READ
-                how = "has not been opened yet" if why == NOT_READ else "can't be opened"
+                how = _DOUBTS.get(why, "can't be opened")
                 return f"the newest one on {name} {how}"
         if not self.is_hidden(guest, name):
             return ""

@@ -46,7 +46,7 @@ def restart(
     if not running:
         raise CommandError(
             f"{name} is not a running guest that qlop manages",
-            "`qlop status --all` lists all guests. qlop starts a stopped guest by itself. If it"
+            "`qlop status --all` lists all guests. qlop starts a managed guest by itself. If it"
             f" stays off, `qlop explain {name}` says why.",
         )
     if stopped := [one for one in named if one not in running]:

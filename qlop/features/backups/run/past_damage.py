@@ -1,0 +1,74 @@
+"""Remember a failed verification after a retention has deleted its backup.
+
+A Proxmox Backup Server uses a damaged chunk again, unless the previous backup is marked as failed.
+So later backups may have the same damage, until one of them passes a verification.
+"""
+
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, field, replace
+from pathlib import Path
+
+from pydantic import TypeAdapter
+
+from qlop.model.archives import Archive, Archives, Verification
+from qlop.model.ids import VmId
+from qlop.model.plan.plan import PlanInput
+from qlop.model.reading import Known
+from qlop.system import atomic_file
+
+
+@dataclass(slots=True)
+class PastDamage:
+    """The last failed backup of each guest on each storage. Only a daemon ``saves`` the file."""
+
+    file: Path | None = None
+    saves: bool = False
+    _failed: list[Archive] | None = None
+    _lists: Archives | None = None
+    _deleted: Mapping[VmId, tuple[Archive, ...]] = field(default_factory=dict)
+
+    def added_to(self, source: PlanInput) -> PlanInput:
+        """Return the input with ``deleted_damage``."""
+        lists = source.observed.listed_backups or source.observed.archives
+        if lists is not None and lists is not self._lists:
+            self._lists = lists
+            self._note(lists)
+        if not self._deleted:
+            return source
+        return replace(source, observed=replace(source.observed, deleted_damage=self._deleted))
+
+    def _note(self, lists: Archives) -> None:
+        before = self._stored() if self._failed is None else self._failed
+        last = {(one.vmid, one.storage): one for one in before}
+        for listed in lists.on_storage.values():
+            for backups in listed.value.values() if isinstance(listed, Known) else ():
+                last |= {(one.vmid, one.storage): one for one in backups if one.has_failed}
+        self._failed, deleted = [], dict[VmId, tuple[Archive, ...]]()
+        for failed in last.values():
+            others = lists.of(failed.vmid, failed.kind, failed.storage)
+            if not isinstance(others, Known) or failed in others.value:
+                self._failed.append(failed)
+            elif _may_share(failed, others.value):
+                self._failed.append(failed)
+                deleted[failed.vmid] = (*deleted.get(failed.vmid, ()), failed)
+        self._deleted = deleted
+        if self.saves and self.file is not None and self._failed != before:
+            with suppress(OSError):  # The warning about qlop's disk names the cause.
+                atomic_file.write(self.file, TypeAdapter(list[Archive]).dump_json(self._failed))
+
+    def _stored(self) -> list[Archive]:
+        with suppress(OSError, ValueError):
+            if self.file is not None and (content := self.file.read_bytes()) != b"[]":
+                return TypeAdapter(list[Archive]).validate_json(content)
+        return []
+
+
+def _may_share(failed: Archive, others: Sequence[Archive]) -> bool:
+    """Return whether no verification has shown since that the later backups are intact."""
+    since = failed.verified_at or failed.taken_at
+    later = [one for one in others if one.taken_at >= failed.taken_at] or others[-1:]
+    return bool(later) and not any(
+        one.verification is Verification.GOOD and (one.verified_at or one.taken_at) >= since
+        for one in later
+    )
