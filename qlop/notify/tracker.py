@@ -5,7 +5,8 @@ from dataclasses import replace
 from datetime import datetime
 
 from qlop.features.risks.show.in_daemon import is_complete
-from qlop.model.problem import Delay, Problem
+from qlop.model.needs import Need
+from qlop.model.problem import Delay, Problem, Proof
 from qlop.model.status import Status
 from qlop.model.topic import Topic
 from qlop.notify import texts
@@ -27,7 +28,7 @@ class Tracker:
         self._begun: dict[str, tuple[Notice, float]] = {}
         self._ended: dict[str, tuple[datetime, float]] = {}
         self._present: set[str] = set()
-        self._parts: set[str] = set()
+        self._parts: set[tuple[str, str]] = set()
         """The present problems that were part of another one. They often end soon after it."""
         self._read_since_s: float | None = None
 
@@ -42,7 +43,10 @@ class Tracker:
         """Add the new notices after a cycle to the outbox, and return them."""
         found = problems_of(status)
         self._present = {one.key for one in found if one.needs_person or one.is_news}
-        self._parts = (self._parts | {one.key for one in found if one.part_of}) & self._present
+        kinds = (
+            {_kind(one) for one in found if one.need is not Need.INFO} if self._parts else set()
+        )
+        self._parts = (self._parts & kinds) | {_kind(one) for one in found if one.part_of}
         new: dict[str, Problem] = {}
         for one in found:
             if one.accepted is not None and one.key not in self._present:
@@ -97,7 +101,7 @@ class Tracker:
         first, seen_s = self._begun[problem.key]
         since, wait = first.since, status.waits.get(problem.key)
         delay = problem.delay
-        if problem.key in self._parts:
+        if _kind(problem) in self._parts:
             delay = max(delay, Delay.SLOW)
         elif wait is not None and wait.is_late:  # The time of its waiting is part of the delay.
             since = wait.since
@@ -129,3 +133,8 @@ class Tracker:
             for key, (at, seen_s) in self._ended.items()
             if now_s - seen_s >= self._delay_s
         ]
+
+
+def _kind(problem: Problem) -> tuple[str, str]:
+    """Return what stays the same while a problem goes from one state to the next."""
+    return (problem.code, problem.subject) if problem.proof is Proof.SURVIVE else (problem.key, "")

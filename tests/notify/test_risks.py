@@ -7,9 +7,11 @@ import pytest
 
 from qlop.model.features.backups import BackupState, BackupStatus
 from qlop.model.features.risks import GuestAtRisk, Risk, RiskKind, RiskReport
+from qlop.model.features.survive import SurviveState, SurviveStatus
 from qlop.model.observed.usage import Load, StorageUsage, Usage
 from qlop.model.orders import NO_END, Accept
 from qlop.model.remedy import commands_in
+from qlop.model.status import NodeStatus, ObjectStatus
 from qlop.model.verdict import Held, Hold
 from qlop.render.problems import accepted
 from tests.laws.recovery.clinic import Clinic, vm
@@ -171,3 +173,36 @@ def test_advised_command_accepts_a_risk_until_it_is_revoked(tmp_path):
     assert ("NEEDS YOU (0)" in calm, 'test-runner (800) "WHY"' in calm) == (True, True)
     clinic.qlop("revoke test-runner")
     assert "NEEDS YOU (1)" in clinic.qlop("status")
+
+
+async def test_restore_test_that_is_given_up_is_not_resolved(people):
+    copy = replace(RUNNING, name=f"{DB}@restore-test", service="", power=None, verdict=DENIED)
+
+    await people.run((having(copy), 15), (GOOD, 15))
+
+    assert kinds(people) == ["warning"]
+
+
+async def test_dead_node_is_one_message_although_copies_are_late_after_its_return(people):
+    def node(state, *, online):
+        size = {"guests": 0, "memory_bytes": 1, "memory_promised_bytes": 0}
+        held = ObjectStatus(
+            name=f"survive/{DB}", verdict=Held(reason=Hold.NO_CAPACITY, message="why")
+        )
+        return replace(
+            having(),
+            nodes=(NodeStatus(name="pve3", online=online, **size),),
+            objects=() if online else (held,),
+            survive=(SurviveStatus(guest=DB, service=DB, node="pve1", state=SurviveState(state)),),
+        )
+
+    await people.run(
+        (node("broken", online=False), 30),
+        (node("late", online=True), 4),
+        (node("ready", online=True), 5),
+    )
+
+    assert people.titles() == [
+        "[rs] Node pve3 is offline.",
+        "[rs] Resolved: Node pve3 is offline.",
+    ]

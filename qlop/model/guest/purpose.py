@@ -48,3 +48,9 @@ def original_service(service: ServiceName) -> ServiceName:
 def name_of_copy(purpose: Purpose, original: GuestName) -> GuestName:
     """Return the name of a copy, such as ``web@restore-test``."""
     return GuestName(f"{original}@{purpose.value}")
+
+
+def copy_in(name: str) -> tuple[GuestName, Purpose | None]:
+    """Return the original and the purpose in the name of a copy. Other names have no purpose."""
+    original, _, word = name.partition("@")
+    return GuestName(original), next((one for one in Purpose if one.value == word), None)

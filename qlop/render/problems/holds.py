@@ -4,13 +4,14 @@ from collections.abc import Collection, Iterable, Mapping
 from datetime import datetime
 from typing import Final
 
-from qlop.model.guest.purpose import Purpose, purpose_of
+from qlop.model.guest.purpose import Purpose, copy_in
 from qlop.model.local_time import utc_text
 from qlop.model.needs import Need, need_of
 from qlop.model.outage import Cause
 from qlop.model.problem import DOWN, Problem, Problems, Proof
 from qlop.model.remedy import Remedy, command
 from qlop.model.status import ObjectStatus, Status, SubjectStatus
+from qlop.model.subject import SubjectKind
 from qlop.model.text import title_of
 from qlop.model.verdict import Act, Held, Hold, held_in
 from qlop.model.waits import backup_keys, key_of, need_in, since_in
@@ -54,9 +55,11 @@ def _hold(
     if since and need is Need.PERSON and need_of(held.reason) is Need.WAITS:
         message = f"{message} (since {utc_text(since)})"
     part_of = _ONE_MESSAGE.get(Hold.APPROVAL if held.repeats_request else held.reason, ())
-    purpose = purpose_of(subject.service) if isinstance(subject, SubjectStatus) else None
+    original, purpose = copy_in(subject.name)
     if purpose is Purpose.RESTORE_TEST:  # Without a good backup, there is nothing to test.
-        part_of += backup_keys(subject.name.partition("@")[0])
+        part_of += backup_keys(original)
+    if subject.name.startswith(f"{SubjectKind.SURVIVE.value}/"):
+        part_of += (Cause.NODE_OFFLINE.value,)
     return Problem(
         key=key_of(subject),
         code="held",
