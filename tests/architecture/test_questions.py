@@ -12,7 +12,7 @@ from qlop.controller.prediction.preview import UnreadError, check_read
 from qlop.model.archives import PruneRequest
 from qlop.model.features.balancer import BalancerQuestion
 from qlop.model.features.firewall import FirewallQuestion
-from qlop.model.guest.guest import FileLocation, GuestKind, Power
+from qlop.model.guest.guest import FileLocation, GuestKind, GuestPlace, Power
 from qlop.model.guest.guest_run import RunPlace
 from qlop.model.observed.migration import MigrationQuestion
 from qlop.model.observed.state import Observed
@@ -33,7 +33,8 @@ RUN = RunPlace(name="web", kind=VM, **PLACE)
 MEMBERS = {
     "missing": VMID,
     "deleted": VMID,
-    "last_runs": (VMID, VM, "pve1"),
+    "last_runs": GuestPlace(kind=VM, **PLACE),
+    "firewalls_of": GuestPlace(kind=VM, **PLACE),
     "vmids": 20000,
     "volumes_of": VMID,
     "target_volumes": VolumePlace(storage="local-lvm", **PLACE),
@@ -144,7 +145,7 @@ async def test_every_field_of_an_observation_is_filled():
 NOT_AWAITED_BY_PREVIEWS = """
     missing deleted vmid_uses vmids past_of archived site files backup_contents configurations
     migrations node_limits ha_rules balancer replication token_rights mappings awaits_images
-    fresh_offers cpus volumes_of target_volumes reused_vmids votes last_runs
+    fresh_offers cpus volumes_of target_volumes reused_vmids votes last_runs firewalls_of
 """
 
 

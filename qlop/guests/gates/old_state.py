@@ -21,7 +21,7 @@ from qlop.model.action.action import EditObject
 from qlop.model.action.traits import Aim, traits_of
 from qlop.model.action.verb import Verb, verb_of
 from qlop.model.action.verb_words import infinitive
-from qlop.model.guest.guest import Power
+from qlop.model.guest.guest import GuestPlace, Power
 from qlop.model.history.absence import Absence
 from qlop.model.history.records import Tombstone
 from qlop.model.history.trial import TrialRole
@@ -224,7 +224,8 @@ def _was_left_off(
     source = builder.source
     if absence.worked_until is None or absence.worked_until <= started_at + _STARTED_WITHIN:
         return False
-    builder.ask(Questions(last_runs=frozenset({(guest.vmid, guest.kind, guest.node)})))
+    place = GuestPlace(vmid=guest.vmid, kind=guest.kind, node=guest.node)
+    builder.ask(Questions(last_runs=frozenset({place})))
     if guest.vmid not in source.observed.off_since:
         return True
     off_since = source.observed.off_since[guest.vmid]

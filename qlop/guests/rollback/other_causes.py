@@ -30,6 +30,8 @@ def doubt(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, trial:
         builder, guest, trial
     ):
         return "somebody has changed the guest in PVE"
+    if during_trial.may_have_other_firewall(builder, guest, trial):
+        return "its firewall may have changed too"
     if during_trial.was_suspended(builder, guest, trial):
         return "the guest was suspended, so somebody may have worked on it"
     if guest.power is not Power.RUNNING:

@@ -259,6 +259,8 @@ class Observed:
     guest_tasks: Mapping[VmId, Reading[tuple[ObservedTask, ...]]] = field(default_factory=dict)
     """Tasks of vanished guests, if they were read. They are from the task lists of the nodes,
     which go back further than ``tasks``."""
+    firewall_checksums: Mapping[VmId, str] = field(default_factory=dict, repr=False)
+    """The checksums of the firewalls of guests whose change is watched."""
     off_since: Mapping[VmId, datetime | None] = field(default_factory=dict, repr=False)
     """Since when stopped guests are off by PVE's statistics, None if these do not show it."""
     vmid_uses: VmidUses | None = None
@@ -343,7 +345,7 @@ class Observed:
     job_defaults: DefaultsByPlace = field(default_factory=dict, repr=False)
     """What backup jobs get from their storages and nodes. ``job_coverage`` applies it."""
     deleted_damage: Mapping[VmId, tuple[Archive, ...]] = field(default_factory=dict, repr=False)
-    """Deleted backups whose damage the remaining ones may share. Only the status has them."""
+    """Failed backups that are unread now, or were deleted before a later one passed. Only the status has them."""
     opened_backups: Mapping[str, Reading[BackupContent]] | None = field(
         default=None, compare=False, repr=False
     )

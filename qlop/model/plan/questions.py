@@ -6,9 +6,9 @@ from operator import attrgetter
 from qlop.model.archives import PruneRequest
 from qlop.model.features.balancer import BalancerQuestion
 from qlop.model.features.firewall import FirewallQuestion
-from qlop.model.guest.guest import FileLocation, GuestKind
+from qlop.model.guest.guest import FileLocation, GuestPlace
 from qlop.model.guest.guest_run import RunPlace
-from qlop.model.ids import NodeName, VmId
+from qlop.model.ids import VmId
 from qlop.model.observed.migration import MigrationQuestion
 from qlop.model.observed.vmid_uses import VolumePlace
 from qlop.model.subject import OBJECT_KINDS, SubjectKind
@@ -25,7 +25,7 @@ class Questions:
     """Vanished guests: read the list of their backups."""
     deleted: frozenset[VmId] = frozenset()
     """Vanished guests, and VMs in their first boot: read their tasks from the lists of the nodes."""
-    last_runs: frozenset[tuple[VmId, GuestKind, NodeName]] = frozenset()
+    last_runs: frozenset[GuestPlace] = frozenset()
     """Read until when these stopped guests have run, because qlop went back in time."""
     reused_vmids: bool = False
     """For the status of backups: read which VMIDs were reused, and open the newest backups."""
@@ -48,6 +48,8 @@ class Questions:
     could be that guest, and PVE's task list does not show every change of a configuration."""
     firewalls: frozenset[FirewallQuestion] = frozenset()
     """Read the firewall rules of these services."""
+    firewalls_of: frozenset[GuestPlace] = frozenset()
+    """Read each time whether the firewalls of these guests have changed, for a rollback."""
     objects: frozenset[SubjectKind] = frozenset()
     """Read the objects of the cluster of these kinds."""
     boots: frozenset[RunPlace] = frozenset()

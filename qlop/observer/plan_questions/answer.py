@@ -1,6 +1,6 @@
 """Read the data that a plan needs, and keep it."""
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from datetime import datetime
 from functools import partial
@@ -9,6 +9,7 @@ from qlop.features.backups.run.read_archives import ArchiveReader
 from qlop.features.backups.run.reused_vmids import ReusedVmidReader
 from qlop.features.balancer.run.haproxy import BalancerReader
 from qlop.features.drain.run.read_node_limits import NodeLimitReader
+from qlop.features.firewall.run.read_checksums import read_checksums
 from qlop.features.firewall.run.read_firewall import FirewallReader
 from qlop.features.images.run.read_images import ImageReader
 from qlop.features.objects.run.read_objects import ObjectReader
@@ -59,6 +60,8 @@ class AnswerReader:
         self._images = ImageReader(api)
         self._guest_tasks = GuestTaskReader(api)
         self._last_runs = LastRunReader(api)
+        self._read_checksums = partial(read_checksums, api)
+        self._checksums: Mapping[VmId, str] = {}
         self._vmid_uses = VmidUseReader(api)
         self._guest_volumes = GuestVolumeReader(api)
         self._target_volumes = TargetVolumeReader(api)
@@ -131,6 +134,8 @@ class AnswerReader:
         online = sorted(overview.online)
         await self._guest_tasks.read_due(asked.deleted, online)
         await self._last_runs.read_due(asked.last_runs)
+        if asked.firewalls_of or self._checksums:
+            self._checksums = await self._read_checksums(asked.firewalls_of)
         await self._vmid_uses.read_due(
             now,
             wanted=asked.vmid_uses,
@@ -241,6 +246,7 @@ class AnswerReader:
             observed,
             guest_tasks=self._guest_tasks.readings,
             off_since=self._last_runs.found,
+            firewall_checksums=self._checksums,
             vmid_uses=self._vmid_uses.found,
             guest_volumes=self._guest_volumes.found,
             target_volumes=self._target_volumes.found,

@@ -6,9 +6,9 @@ A stopped guest has no value for its memory in use (``update_qemu_status`` of pv
 from collections.abc import Mapping
 from datetime import UTC, datetime
 
-from qlop.model.guest.guest import GuestKind
-from qlop.model.ids import NodeName, VmId
-from qlop.model.reading import Known
+from qlop.model.guest.guest import GuestPlace
+from qlop.model.ids import VmId
+from qlop.model.reading import Unknown
 from qlop.ports import PveApi
 from qlop.pve.calls import read_calls
 from qlop.pve.parsers.parse_usage import parse_guest_history
@@ -25,22 +25,23 @@ class LastRunReader:
         self._api = api
         self.found: Mapping[VmId, datetime | None] = {}
 
-    async def read_due(self, wanted: frozenset[tuple[VmId, GuestKind, NodeName]]) -> None:
-        """Read the times of new guests in ``wanted``, and forget those of all others."""
-        if {vmid for vmid, _, _ in wanted} != self.found.keys():
-            self.found = {
-                vmid: self.found[vmid]
-                if vmid in self.found
-                else await self._read(vmid, kind, node)
-                for vmid, kind, node in sorted(wanted, key=lambda guest: guest[0])
-            }
+    async def read_due(self, wanted: frozenset[GuestPlace]) -> None:
+        """Read the missing times of the guests in ``wanted``, and forget those of all others."""
+        if {guest.vmid for guest in wanted} == self.found.keys():
+            return
+        found = {}
+        for guest in sorted(wanted, key=lambda one: one.vmid):
+            at = self.found[guest.vmid] if guest.vmid in self.found else await self._read(guest)
+            if not isinstance(at, Unknown):
+                found[guest.vmid] = at
+        self.found = found
 
-    async def _read(self, vmid: VmId, kind: GuestKind, node: NodeName) -> datetime | None:
+    async def _read(self, guest: GuestPlace) -> datetime | Unknown | None:
         for period in _PERIODS:
-            call = read_calls.guest_history(kind, node, vmid, period)
+            call = read_calls.guest_history(guest.kind, guest.node, guest.vmid, period)
             answer = await ask(self._api, call, parse_guest_history)
-            if not isinstance(answer, Known):
-                return None
+            if isinstance(answer, Unknown):
+                return answer
             times, used = answer.value.times, answer.value.memory_bytes
             if points := [number for number, value in enumerate(used) if value]:
                 after = times[points[-1] + 1 :]

@@ -142,13 +142,16 @@ def test_node_that_does_not_answer_holds_no_change_of_other_guests_after_a_resta
     assert times(play(steps, until=200, db=[], lab=[]), "db", "configure")
 
 
-def test_guest_that_was_switched_off_from_inside_and_retired_stays_off():
+@pytest.mark.parametrize(
+    "faults", [[], [(10450, "sim", "fault 5xx route='GET */rrddata' times=all")]]
+)
+def test_guest_that_was_switched_off_from_inside_and_retired_stays_off(faults):
     retired = [
         (180, "order", "suspend lab 1m"),
         (190, "sim", "guest 10001 crash"),
         add(200, "lab", "power: stopped"),
     ]
 
-    played = play([*retired, *RESTORE, START], until=10700, **SITE)
+    played = play([*retired, *RESTORE, *faults, START], until=10700, **SITE)
 
     assert (runs(played, 10001), hold(played, "lab")) == (False, "fuse")

@@ -160,3 +160,24 @@ def test_container_keeps_its_data_after_an_edit_that_no_log_shows(edits, rollbac
     played = play(steps, until=600, db=[])
 
     assert len(times(played, "files", "rollback")) == rollbacks
+
+
+def test_suspension_right_after_the_verdict_costs_no_data():
+    steps = [(350, "sim", "guest 10000 app wrong"), (375, "order", "suspend web 1m")]
+
+    played = play([*CHANGE, *steps], until=700, web=WEB, wiki=[CHECKED])
+
+    assert (times(played, "web", "rollback"), hold(played, "web")) == ([], "approval")
+
+
+@pytest.mark.parametrize(("edits", "rollbacks"), [([], 1), (["enable=1"], 0)])
+def test_edit_of_the_firewall_of_a_guest_costs_no_data(edits, rollbacks):
+    steps = [
+        (20, "write", {"files.yaml": CONTAINER.replace("vmbr0,", "vmbr0, firewall: true,")}),
+        edit(150, "files", "20.2]", "20.3]"),
+        (200, "order", "approve files 1h"),
+        *((310, "hand", f"PUT /nodes/pve1/lxc/10001/firewall/options {one}") for one in edits),
+        (311, "sim", "guest 10001 app wrong"),
+    ]
+
+    assert len(times(play(steps, until=600, db=[]), "files", "rollback")) == rollbacks
