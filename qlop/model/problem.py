@@ -63,6 +63,8 @@ class Proof(Enum):
     """The storage or the file systems were read, and are clearly below the limit."""
     STORAGE = "storage"
     """All nodes are online, and the storage is active."""
+    POOL = "pool"
+    """The node of the ZFS pool is still in the cluster, and no longer reports its damage."""
     NODES = "nodes"
     """All nodes are online."""
 
@@ -103,8 +105,10 @@ class Problem:
     proof: Proof = Proof.CLUSTER
     is_request: bool = False
     """It asks for an approval, so its notification is useless after the decision."""
-    is_severe: bool = False
-    """It is sent once more if it was not severe when it was sent."""
+    level: int = 0
+    """How bad it is. It is sent again when it reaches a higher level than was sent."""
+    near_level: int = 0
+    """A higher level that it has not clearly left. A return to that one is nothing new."""
     is_unknown: bool = False
     """It only says that qlop can't see. It is not sent while an earlier problem of its subject
     waits for the same proof."""

@@ -72,9 +72,9 @@ class Notifier:
         current = {one.id: one for one in destination.destinations(self._settings)}
         self._outbox.use_destinations(current)
         now_s = asyncio.get_running_loop().time()
-        before = len(self._outbox.reported), self._outbox.has_first_risks
+        before = dict(self._outbox.reported), self._outbox.has_first_risks
         notices = self._tracker.note(status, self._outbox, now_s)
-        after = len(self._outbox.reported), self._outbox.has_first_risks
+        after = self._outbox.reported, self._outbox.has_first_risks
         if notices or before != after or self._save_error:
             self._save()
         for removed in self._deliveries.keys() - current.keys():

@@ -30,7 +30,7 @@ class Told:
     proof: Proof = Proof.CLUSTER
     is_request: bool = False
     is_news: bool = False
-    is_severe: bool = False
+    level: int = 0
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -37,7 +37,7 @@ def told(problem: Problem) -> Told:
         proof=problem.proof,
         is_request=problem.is_request,
         is_news=problem.is_news,
-        is_severe=problem.is_severe,
+        level=problem.level,
     )
 
 

@@ -49,13 +49,7 @@ class Tracker:
         self._parts = (self._parts & kinds) | {_kind(one) for one in found if one.part_of}
         new: dict[str, Problem] = {}
         for one in found:
-            if one.accepted is not None and one.key not in self._present:
-                self._forget(one.key, outbox)
-            elif (
-                told := outbox.reported.get(one.key)
-            ) and told.problem.is_severe >= one.is_severe:
-                self._begun.pop(one.key, None)
-            elif one.is_alarm or one.is_news:
+            if self._is_new(one, outbox):
                 new.setdefault(one.key, one)
         wanted = [one for one in new.values() if one.topic in self._topics]
         if any(one.is_unknown for one in wanted):
@@ -73,6 +67,20 @@ class Tracker:
         for notice in due:
             outbox.add(notice)
         return notices + due
+
+    def _is_new(self, problem: Problem, outbox: Outbox) -> bool:
+        """Return whether a problem has to be sent. Note that a sent one is milder, or accepted."""
+        sent, level = outbox.reported.get(problem.key), max(problem.level, problem.near_level)
+        if problem.accepted and problem.key not in self._present and level == problem.level:
+            self._forget(problem.key, outbox)
+        elif sent is not None and sent.problem.level >= problem.level:
+            self._begun.pop(problem.key, None)
+            if sent.problem.level > level:
+                outbox.reported[problem.key] = replace(
+                    sent, problem=replace(sent.problem, level=level)
+                )
+            return False
+        return problem.is_alarm or problem.is_news
 
     def _forget(self, key: str, outbox: Outbox) -> None:
         """End a problem without a message. If it returns, it is new."""

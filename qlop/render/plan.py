@@ -27,7 +27,7 @@ from qlop.model.ids import ActionId, SubjectId
 from qlop.model.needs import Need, need_of
 from qlop.model.orders import approval_id
 from qlop.model.plan import change_text
-from qlop.model.plan.plan import Change, Plan, Planned, PlannedAction, TrippedFuse
+from qlop.model.plan.plan import Change, Plan, Planned, PlannedAction, PlannedObject, TrippedFuse
 from qlop.model.text import names_text, short, short_pair
 from qlop.model.units import counted
 from qlop.model.verdict import KEEPING, Act, Converged, Held, Hold, SubjectVerdict, held_in
@@ -280,6 +280,11 @@ def approval_document(planned: Planned) -> Document:
         "impact": json_value(planned.impact),
         "changes": json_value(planned.changes),
         **({"hints": [*hints]} if (hints := _hints(planned)) else {}),
+        **(
+            {"guests": len(planned.shortens)}
+            if isinstance(planned, PlannedObject) and planned.shortens
+            else {}
+        ),
     }
 
 

@@ -116,7 +116,10 @@ def assemble(
         features=CycleFeatures(
             maintenance=MaintenanceFile(settings.maintenance_file),
             failovers=FailoverWatch(settings.journal.with_name("copies.json")),
-            damage=PastDamage(settings.journal.with_name("damage.json")),
+            damage=PastDamage(
+                settings.journal.with_name("damage.json"),
+                settings.journal.with_name("watcher-damage.json"),
+            ),
         ),
         has_node_ssh=settings.node_ssh is not None,
         machine=own_machine(settings.own_guest),

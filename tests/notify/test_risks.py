@@ -107,9 +107,11 @@ async def test_backups_that_stay_unread_for_a_day_are_sent(people):
 
 
 async def test_storage_that_fills_up_is_sent_once_more(people):
-    await people.run((CALM, 5), *((site(percent=one), 15) for one in (91, 89, 99, 95, 100, 50)))
+    await people.run(
+        (CALM, 5), *((site(percent=one), 15) for one in (91, 89, 99, 96, 100, 89, 100, 50))
+    )
 
-    assert kinds(people) == ["warning", "warning", "success"]
+    assert kinds(people) == ["warning", "warning", "warning", "success"]
 
 
 async def test_accepted_risk_is_silent_until_it_grows(people):
@@ -206,3 +208,11 @@ async def test_dead_node_is_one_message_although_copies_are_late_after_its_retur
         "[rs] Node pve3 is offline.",
         "[rs] Resolved: Node pve3 is offline.",
     ]
+
+
+async def test_accepted_storage_near_the_next_limit_is_sent_once(people):
+    little = [("pve1/thin", "little-space")]
+
+    await people.run((CALM, 5), *((site(percent=one, accepts=little), 15) for one in (98, 97) * 3))
+
+    assert kinds(people) == ["warning"]

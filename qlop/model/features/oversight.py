@@ -64,6 +64,8 @@ class WatchReport:
     """Guests that may be down: the cause of their stop, or their power, is not known yet."""
     pools: tuple[DamagedPool, ...] = ()
     unseen: tuple[Unseen, ...] = ()
+    unexamined: frozenset[VmId] = field(default=frozenset(), repr=False)
+    """The guests that are off, and may be about to start."""
     off: frozenset[VmId] = field(default=frozenset(), repr=False)
     """The unmanaged guests that do not run, for any reason."""
 

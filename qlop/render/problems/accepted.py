@@ -9,12 +9,13 @@ from qlop.model.orders import Accept, Order
 from qlop.model.outage import CLUSTER
 from qlop.model.problem import Problem
 from qlop.model.remedy import Remedy, command
+from qlop.render.problems import space
 from qlop.text.json_value import Document, json_value
 
 WHY = "WHY"
 _INCLUDED = {
     RiskKind.NO_RECENT_BACKUP.value: tuple(kind.value for kind in RiskKind),
-    "no-space": ("little-space",),
+    **{risk: space.RISKS[:level] for level, risk in enumerate(space.RISKS)},
 }
 """Who accepts a risk also accepts the smaller ones of its kind."""
 

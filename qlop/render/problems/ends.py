@@ -59,6 +59,10 @@ class Evidence:
         status = self._status
         if proof is Proof.WATCHED:
             return status.is_read and oversight.works(status, key) is False
+        if proof is Proof.POOL:
+            return status.is_read and not any(
+                name.endswith(f"@{one.name}") for one in status.nodes
+            )
         if proof is Proof.COPY:
             return status.is_read and name not in self._subjects
         if not (status.is_read and all(node.online for node in status.nodes)):
@@ -73,7 +77,7 @@ class Evidence:
         if not status.is_read:
             return proof is Proof.NONE
         match proof:
-            case Proof.NONE | Proof.CLUSTER:
+            case Proof.NONE | Proof.CLUSTER | Proof.POOL:
                 return True
             case Proof.WORKING:
                 guest = self._subjects.get(name)

@@ -1,58 +1,67 @@
 """Find the storages and file systems that are nearly full, and the storages that do not work."""
 
 from collections.abc import Iterator
+from dataclasses import replace
 from typing import Final
 
 from qlop.model.guest.guest import GuestKind
+from qlop.model.needs import Need
 from qlop.model.observed.usage import FULL_SHARE, FileSystem, StorageUsage
 from qlop.model.problem import Problem, Problems, Proof
 from qlop.model.remedy import Remedy, command
 from qlop.model.status import Status, SubjectStatus
 from qlop.model.text import names_text
 
-NO_SPACE: Final = "no-space"
-_LITTLE: Final = "little-space"
+RISKS: Final = ("little-space", "only-reserve", "no-space")
+"""The name of the risk at each level."""
 FREED_SHARE: Final = 0.88
 """The problem ends only below this, so that a level near the limit sends no flood."""
-LAST_SHARE: Final = 0.975
-"""From here on it is sent again, also if a person has accepted little space."""
-LAST_BEFORE_RESERVE: Final = 0.935
+_RESERVE_SHARE: Final = 0.935
 """PVE counts the reserve of ext4 as free, so such a file system is full at 94 %."""
+_LAST_SHARE: Final = 0.975
+_MARGIN: Final = 0.03
 
 
 def full(status: Status) -> Problems:
     """Yield the storages, and the guests with a full file system."""
     for one in status.usage.storages:
-        if (share := one.used_bytes / (one.total_bytes or 1)) > FULL_SHARE:
-            is_severe = share >= (LAST_BEFORE_RESERVE if one.has_reserve else LAST_SHARE)
+        if (share := one.used_bytes / (one.total_bytes or 1)) >= FREED_SHARE:
             where = f" on {one.node}" if one.node else ""
-            yield Problem(
+            found = Problem(
                 key=_storage_key(one),
                 code="space",
                 subjects=(_name(one),),
                 title=f"Storage {one.storage}{where} is nearly full.",
                 message=f"Storage {one.storage} is {share:.0%} full.",
                 remedy="Free some space, or enlarge it. When it is full, guests and backups fail.",
-                proof=Proof.SPACE,
-                is_severe=is_severe,
-                risk=NO_SPACE if is_severe else _LITTLE,
                 other_names=(one.storage,),
             )
+            yield _rated(found, share, has_reserve=one.has_reserve)
     for guest, disk in _fullest_disks(status):
-        if disk.used_share > FULL_SHARE:
-            has_reserve = guest.kind is GuestKind.CONTAINER
-            is_severe = disk.used_share >= (LAST_BEFORE_RESERVE if has_reserve else LAST_SHARE)
-            yield Problem(
+        if disk.used_share >= FREED_SHARE:
+            found = Problem(
                 key=_guest_key(guest),
                 code="space",
                 subjects=(guest.name,),
                 title=f"A file system of {guest.name} is nearly full.",
                 message=f"File system {disk.mountpoint} is {disk.used_share:.0%} full.",
                 remedy="Free some space in the guest, or enlarge its disk.",
-                proof=Proof.SPACE,
-                is_severe=is_severe,
-                risk=NO_SPACE if is_severe else _LITTLE,
             )
+            yield _rated(found, disk.used_share, has_reserve=guest.kind is GuestKind.CONTAINER)
+
+
+def _rated(found: Problem, share: float, *, has_reserve: bool) -> Problem:
+    def level_at(used: float) -> int:
+        return 2 if used >= _LAST_SHARE else int(has_reserve and used >= _RESERVE_SHARE)
+
+    return replace(
+        found,
+        need=Need.PERSON if share > FULL_SHARE else Need.INFO,
+        proof=Proof.SPACE,
+        level=level_at(share),
+        near_level=level_at(share + _MARGIN),
+        risk=RISKS[level_at(share)],
+    )
 
 
 def freed(status: Status) -> dict[str, str]:

@@ -167,7 +167,7 @@ def test_guest_that_does_not_work_is_never_resolved(desk, steps, is_down):
     ("name", "fault", "repair"),
     [
         ("rpool", "zpool pve2 rpool DEGRADED", "zpool pve2 rpool ONLINE"),
-        ("nas", "storage nas fill 99%", "storage nas fill 10%"),
+        ("nas", "storage nas fill 99%", "storage nas fill 89%"),
         ("erp stays-off", "guest 100 crash", "guest 100 start"),
     ],
 )
@@ -225,8 +225,12 @@ def test_restart_does_not_resolve_the_damage_of_a_deleted_backup(tmp_path):
         with desk.daemon():
             desk.wait(200)
         desk.root_runs(f"pvesm free {bad}")
-        with desk.daemon():
-            desk.wait(200)
+        desk.do("backup 100 nas")
+        for flag in "10":
+            desk.root_runs(f"pvesm set pbs --disable {flag}")
+            with desk.daemon():
+                desk.wait(200)
+        assert "failed their verification" in desk.type("qlop status --all", 1)
 
         assert (len(desk.told("failed their verification")), desk.told("Resolved")) == (1, [])
 
@@ -246,3 +250,46 @@ def test_file_system_with_a_reserve_is_full_at_94_percent(desk):
         desk.do("storage nas fill 94%", 750)
 
         assert len(desk.told("nas is 94% full")) == 1
+        desk.type("qlop accept nas -r usual")
+        desk.do("storage nas fill 99%", 750)
+        assert len(desk.told("nas is 99% full")) == 1
+
+
+def test_guest_that_stays_off_after_the_return_of_its_node_is_sent_again(desk):
+    with desk.daemon():
+        desk.do("node pve2 down", 300)
+        desk.do("node pve2 up", 400)
+
+        assert [len(desk.told(f"qm start {vmid}")) for vmid in (100, 101)] == [0, 1]
+
+
+def test_new_mac_does_not_end_the_outage_of_a_container(desk):
+    with desk.daemon():
+        for number, step in enumerate(("wait 0", "guest 103 crash")):
+            desk.do(step)
+            desk.root_runs(
+                f"pct set 103 --net0 name=eth0,bridge=vmbr0,hwaddr=BC:24:11:00:00:0{number}", 700
+            )
+
+        assert [*desk.troubles()] == ["files"]
+
+
+def test_hung_managed_vm_is_resolved_after_its_stop_and_start(tmp_path):
+    with watch_desk(tmp_path, spec_of(GUESTS), reads_only=False) as desk:
+        desk.type(f"qlop import --all --out {desk.clone}")
+        with desk.daemon(act=True, watch=False):
+            desk.type("qlop adopt --all")
+            desk.wait(300)
+            desk.do("guest 100 hang", 700)
+            desk.root_runs("qm stop 100")
+            desk.root_runs("qm start 100", 400)
+
+            assert len(desk.told("Resolved: Guest erp does not answer")) == 1
+
+
+def test_removal_of_a_node_does_not_resolve_its_pool(desk):
+    with desk.daemon():
+        for step in ("zpool pve2 rpool SUSPENDED", "node pve2 down", "node pve2 remove"):
+            desk.do(step, 450)
+
+        assert (len(desk.told("ZFS pool")), desk.told("Resolved: ZFS")) == (1, [])

@@ -165,7 +165,8 @@ def _ask_for_fuse(state: State, orders: list[Order], *, yes: bool, as_json: bool
         if one["action"] in approved and one["impact"] not in harmless
     ]
     new = {str(one["subject"]) for one in found}
-    count = len(new | state.approved_for_later)
+    earlier = state.approved_for_later - new
+    count = len(new | earlier) + sum(int(str(one.get("guests", 1))) - 1 for one in found)
     if not found or state.fuse_limit is None or count <= state.fuse_limit:
         return orders
     dialog = Dialog(says_yes=yes or as_json)
@@ -173,7 +174,7 @@ def _ask_for_fuse(state: State, orders: list[Order], *, yes: bool, as_json: bool
     later = "qlop will not ask again."
     if loses_data and not (yes or dialog.can_ask):
         later = "Changes that lose data will wait for the fuse. To confirm them now, add --yes."
-    what = "With the earlier approvals, this" if count > len(new) else "This"
+    what = "With the earlier approvals, this" if earlier else "This"
     terminal.show_note(
         f"{what} {'loses data of' if loses_data else 'interrupts'} up to {counted(count, 'guest')},"
         f" and the safety limit (policy.fuse) allows {state.fuse_limit}. {later}"

@@ -23,6 +23,8 @@ class PastDamage:
     """The last failed backup of each guest on each storage. Only a daemon ``saves`` the file."""
 
     file: Path | None = None
+    of_watcher: Path | None = None
+    """It is read until ``file`` exists."""
     saves: bool = False
     _failed: list[Archive] | None = None
     _lists: Archives | None = None
@@ -36,7 +38,18 @@ class PastDamage:
             self._note(lists)
         if not self._deleted:
             return source
-        return replace(source, observed=replace(source.observed, deleted_damage=self._deleted))
+        observed = source.observed
+        existing = {*observed.disabled, *(name for name, _ in observed.storages)}
+        found = {
+            vmid: tuple(
+                one
+                for one in backups
+                if one.storage in existing
+                and one.taken_at >= (observed.deleted_at(vmid) or one.taken_at)
+            )
+            for vmid, backups in self._deleted.items()
+        }
+        return replace(source, observed=replace(observed, deleted_damage=found))
 
     def _note(self, lists: Archives) -> None:
         before = self._stored() if self._failed is None else self._failed
@@ -47,9 +60,9 @@ class PastDamage:
         self._failed, deleted = [], dict[VmId, tuple[Archive, ...]]()
         for failed in last.values():
             others = lists.of(failed.vmid, failed.kind, failed.storage)
-            if not isinstance(others, Known) or failed in others.value:
+            if isinstance(others, Known) and failed in others.value:
                 self._failed.append(failed)
-            elif _may_share(failed, others.value):
+            elif not isinstance(others, Known) or _may_share(failed, others.value):
                 self._failed.append(failed)
                 deleted[failed.vmid] = (*deleted.get(failed.vmid, ()), failed)
         self._deleted = deleted
@@ -59,7 +72,10 @@ class PastDamage:
 
     def _stored(self) -> list[Archive]:
         with suppress(OSError, ValueError):
-            if self.file is not None and (content := self.file.read_bytes()) != b"[]":
+            file = next(
+                (one for one in (self.file, self.of_watcher) if one and one.exists()), None
+            )
+            if file is not None and (content := file.read_bytes()) != b"[]":
                 return TypeAdapter(list[Archive]).validate_json(content)
         return []
 

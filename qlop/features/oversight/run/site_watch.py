@@ -13,7 +13,7 @@ from qlop.features.oversight.run.stops import StopWatch
 from qlop.guests.lasting import is_lasting
 from qlop.model.features.oversight import Trouble, Unseen, WatchReport
 from qlop.model.finding import Finding, titled_warning
-from qlop.model.guest.guest import Power
+from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.orders import Accept
 from qlop.model.plan.plan import PlanInput
@@ -56,6 +56,7 @@ class SiteWatch:
             guests=tuple(one for _, one in sorted(memory.troubled.items())),
             undecided=tuple(sorted(self._stops.open.keys() - memory.troubled.keys())),
             pools=memory.pools,
+            unexamined=frozenset(self._stops.open),
             off=self._stops.off,
             unseen=tuple(one for one in Unseen if one in memory.unseen),
         )
@@ -97,6 +98,8 @@ class SiteWatch:
         unmanaged = {vmid: guest for vmid, guest in guests.items() if vmid not in managed}
         for vmid in guests.keys() - unmanaged.keys():
             memory.guests[vmid].is_running, memory.guests[vmid].ran_at = False, None
+            if memory.guests[vmid].is_silent and guests[vmid].power is Power.RUNNING:
+                memory.note(guests[vmid], Trouble.HUNG, source.now)
         self._stops.note_guests(unmanaged, source.now)
         self._agents.note_guests(guests, source.now)
         self._note_unseen(unmanaged.values(), source.observed)
@@ -105,7 +108,10 @@ class SiteWatch:
         """Return what is known of a guest, and forget an earlier guest with its VMID."""
         known = self._memory.guests.get(guest.vmid) or Remembered()
         if isinstance(guest.config, Known) and (found := guest.config.value.hardware_id):
-            if known.hardware_id not in {"", found}:
+            # The id of a container is its MAC address, which an edit of its network can change.
+            down = self._memory.troubled.get(guest.vmid)
+            is_edited = guest.kind is GuestKind.CONTAINER and down and down.name == guest.name
+            if known.hardware_id not in {"", found} and not is_edited:
                 known = Remembered()
                 self._memory.troubled.pop(guest.vmid, None)
             known.hardware_id = found

@@ -100,7 +100,10 @@ class StopWatch:
             guest, question = observed.guests[vmid], self.open[vmid]
             question.due = now + RETRY
             if not observed.is_online(guest.node) and known[vmid].ran_at:
-                self.memory.note(guest, self.memory.trouble_of(vmid) or Trouble.AFTER_NODE, now)
+                has_run = self.memory.trouble_of(vmid) in {None, Trouble.HUNG}
+                self.memory.note(
+                    guest, Trouble.AFTER_NODE if has_run else self.memory.trouble_of(vmid), now
+                )
             if not observed.is_online(guest.node) or _may_start_soon(guest, observed):
                 question.since = now
                 continue

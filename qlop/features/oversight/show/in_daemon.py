@@ -5,7 +5,7 @@ from dataclasses import replace
 from typing import Final
 
 from qlop.model.features.oversight import DamagedPool, Trouble, TroubledGuest, Unseen
-from qlop.model.guest.guest import GuestKind, Power
+from qlop.model.guest.guest import GuestKind
 from qlop.model.needs import Need
 from qlop.model.outage import Cause, Outage
 from qlop.model.problem import DOWN, NOTE, Delay, Doubt, Problem, Problems, Proof
@@ -94,7 +94,7 @@ def works(status: Status, key: str) -> bool | None:
     guest = next((one for one in status.subjects if one.vmid == vmid), None)
     if guest is None:
         return None if any(one.vmid == vmid for one in status.unknown) else False
-    return guest.is_working or (False if guest.power is Power.STOPPED else None)
+    return guest.is_working or (None if guest.is_in_service or guest.is_left_off else False)
 
 
 def unseen_text(status: Status) -> str:
@@ -128,6 +128,12 @@ def _outage(guest: TroubledGuest, name: str, status: Status) -> Problem:
             detail="",
             remedy=f"Bring node {guest.node} back. If it is dead, restore the guest in PVE.",
         )
+    # A guest that stays off after the return of its node is sent again, with its own remedy.
+    is_with_node = (
+        guest.trouble is Trouble.AFTER_NODE
+        and status.watched
+        and guest.vmid in status.watched.unexamined
+    )
     return Problem(
         key=f"{DOWN}vmid/{guest.vmid}",
         code=outage.cause.value,
@@ -140,6 +146,8 @@ def _outage(guest: TroubledGuest, name: str, status: Status) -> Problem:
         delay=Delay.SHORT,
         outage=outage,
         proof=Proof.WATCHED,
+        level=int(not is_with_node),
+        near_level=1,
         fails_probe=status.only_watches,
         risk="silent-agent" if hangs else "stays-off",
         other_names=(guest.name, str(guest.vmid)),
@@ -186,7 +194,8 @@ def _damaged(pool: DamagedPool) -> Problem:
         remedy=f"In PVE, {pool.node} > Disks > ZFS > Detail shows the disk to replace.",
         topic=Topic.OUTAGES,
         delay=Delay.SHORT,
-        is_severe=pool.health != "DEGRADED",
+        proof=Proof.POOL,
+        level=int(pool.health != "DEGRADED"),
         risk=f"zfs-{pool.health.lower()}",
         other_names=(pool.name,),
     )

@@ -193,9 +193,10 @@ class DataCheck:
         for key in kept.missing_keys:
             seen.storages.add(key.storage)
             self._found.add(guest, RiskKind.KEY_MISSING, f"Backups need {key.text}", key.remedy)
-        for name in sorted({one.storage for one in kept.damaged}):
+        damaged = kept.damaged or self._observed.deleted_damage.get(guest.vmid, ())
+        for name in sorted({one.storage for one in damaged}):
             seen.storages.add(name)
-            detail = counted(sum(one.storage == name for one in kept.damaged), "backup")
+            detail = counted(sum(one.storage == name for one in damaged), "backup")
             message = f"Backups on {name} have failed their verification"
             self._found.add(guest, RiskKind.DAMAGED, message, VERIFY_AGAIN, detail=detail)
         seen.storages.update(case.newest)
