@@ -230,7 +230,8 @@ def test_restart_does_not_resolve_the_damage_of_a_deleted_backup(tmp_path):
             desk.root_runs(f"pvesm set pbs --disable {flag}")
             with desk.daemon():
                 desk.wait(200)
-        assert "failed their verification" in desk.type("qlop status --all", 1)
+        (desk.clone / "all.yaml").write_text(PREAMBLE)
+        assert "erp (100)  Backups on pbs have failed" in desk.type("qlop status")
 
         assert (len(desk.told("failed their verification")), desk.told("Resolved")) == (1, [])
 
