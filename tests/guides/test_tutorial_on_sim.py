@@ -92,6 +92,8 @@ def test_tutorial_needs_no_cluster(guide: Guide, tmp_path: Path) -> None:
                 terminal.type(guide.take("qlop setup").replace("pve1", "$NODES"))
                 commands = "\n".join(printed_commands(terminal, images="y"))
                 terminal.paste(pasted(environment, node, commands))
+                terminal.wait_for("Where should messages go?")
+                terminal.type("\n")
                 assert "The cluster is simulated" in terminal.wait_for("(sim) ")
                 terminal.type(guide.take("qlop new web"))
                 for _ in ("address", "backup"):
