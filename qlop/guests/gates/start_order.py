@@ -15,7 +15,7 @@ from qlop.guests.ownership.marks import config_of
 from qlop.guests.stops import memory, power_tasks
 from qlop.guests.stops.why_off import Cause, why_off
 from qlop.model.action.action import StartGuest
-from qlop.model.action.action_id import action_id
+from qlop.model.action.action_id import action_id, action_name
 from qlop.model.action.verb import Verb, verb_of
 from qlop.model.desired.change_policy import POWER
 from qlop.model.desired.state import DesiredGuest
@@ -80,10 +80,17 @@ def _may_be_one_of_many(builder: PlanBuilder, guest: ObservedGuest) -> bool:
     source, node = builder.source, builder.source.observed.nodes.get(guest.node)
     watched = source.history.watched.get(guest.vmid)
     has_booted = node is not None and node.uptime_s < power_tasks.LAG.total_seconds()
-    if watched is None or not (has_booted or why_off(builder, guest).cause is Cause.PERSON):
+    if watched is None:
         return False
     is_new = memory.recalled(builder, guest, POWER) == Power.RUNNING.value
-    return _lasts(builder, (source.now if is_new else watched.at) + _LIST_AGE)
+    seen_at = source.now if is_new else watched.at
+    # After an attempt to change a guest, qlop reads its power sooner than that of the others.
+    was_read_alone = any(
+        action_name(action).subject == watched.name and abs(seen_at - failure.at) < _LIST_AGE
+        for action, failure in source.history.failures.items()
+    )
+    is_early = has_booted or was_read_alone or why_off(builder, guest).cause is Cause.PERSON
+    return is_early and _lasts(builder, seen_at + _LIST_AGE)
 
 
 def _startup(guest: ObservedGuest, key: str, default: float) -> float:

@@ -14,6 +14,7 @@ PINNED = {
     "refused backup job": "cluster sys-modify images",
     "disarmed HA": "cluster ha; disarm",
     "startup order": "cluster ordered",
+    "crashes beside a refused attempt": "cluster ordered; backup; pool app",
     "UPS script with HA": "cluster ask ha; ups pve2",
     "UPS script": "cluster ask; ups pve1",
     "stop in the watch": "cluster; good db; stop db",
