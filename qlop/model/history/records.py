@@ -42,6 +42,7 @@ from qlop.model.ids import (
 )
 from qlop.model.lifetime import Lifetime
 from qlop.model.observed.last_known import Deletion, KnownGuest, KnownSource, VanishedGuest
+from qlop.model.observed.offline_node import OfflineNode
 from qlop.model.retention import RetentionApproved
 
 # Remember clone and create tasks that did not finish.
@@ -400,6 +401,7 @@ class History:
     tombstones: Mapping[VmId, Tombstone] = field(default_factory=dict)
     interrupted_creations: Mapping[VmId, InterruptedCreation] = field(default_factory=dict)
     """Interrupted creations, until a guest with the same VMID is created."""
+    offline_nodes: Mapping[NodeName, OfflineNode] = field(default_factory=dict)
     last_known: Mapping[VmId, KnownGuest] = field(default_factory=dict)
     vanished: Mapping[ReplicaId, VanishedGuest] = field(default_factory=dict)
     """The last guest of each replica without a guest. Guests that qlop itself destroyed or

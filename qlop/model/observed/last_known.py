@@ -9,7 +9,7 @@ from datetime import datetime
 
 from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.lineage import Lineage
-from qlop.model.ids import NodeName, ReplicaId, VmId
+from qlop.model.ids import NodeName, ReplicaId, StorageId, VmId
 
 AddressClaim = tuple[str, str, str]
 """An address or MAC, with the bridge and the VLAN in which it must be unique."""
@@ -38,6 +38,21 @@ class KnownDisks:
     """The protected backup of each former cut. If it turns out damaged, the cut applies again."""
     volumes: tuple[tuple[str, str], ...] = ()
     """The volume in each slot of ``saved``."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class KnownHardware:
+    """What a guest needs on another node. PVE does not show it while its own node is offline."""
+
+    volumes: tuple[str, ...] = ()
+    """Its disks, without CDs and the cloud-init drive."""
+    unreplicated: tuple[str, ...] = ()
+    storages: tuple[StorageId, ...] = ()
+    files: tuple[str, ...] = ()
+    """ISO files and snippets."""
+    bridges: tuple[str, ...] = ()
+    ties: tuple[str, ...] = ()
+    """The options with a device or a folder of its node."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -1,0 +1,68 @@
+"""Answer what is left of a guest without its node: all its disks, a replica, or only backups."""
+
+from qlop.guests.config import can_start
+from qlop.guests.ownership.marks import config_of
+from qlop.model.guest.device import is_cloud_init_drive
+from qlop.model.ids import NodeName, StorageId, VmId
+from qlop.model.observed.last_known import KnownHardware
+from qlop.model.observed.replication import ReplicationJob
+from qlop.model.observed.state import Observed, ObservedGuest
+from qlop.model.reading import Known
+
+REPLICATES = "zfspool"
+"""The only type of storage with the feature ``replicate``."""
+
+
+def hardware_of(guest: ObservedGuest) -> KnownHardware:
+    """Return what a guest with a known configuration needs on another node."""
+    have, needs = config_of(guest), can_start.needs_of(guest)
+    disks = [
+        disk
+        for disk in (*have.disks.values(), *have.attached.values())
+        if disk.storage and not disk.is_cdrom and not is_cloud_init_drive(disk)
+    ]
+    return KnownHardware(
+        volumes=tuple(sorted({disk.volume for disk in disks})),
+        unreplicated=tuple(
+            sorted({disk.volume for disk in disks if disk.properties.get("replicate") == "0"})
+        ),
+        storages=tuple(needs.storages),
+        files=tuple(sorted(needs.volumes)),
+        bridges=tuple(sorted({nic["bridge"] for nic in needs.nics if nic.get("bridge")})),
+        ties=tuple(needs.ties),
+    )
+
+
+def storage_of(volume: str) -> StorageId:
+    """Return the storage of a volume."""
+    return StorageId(volume.partition(":")[0])
+
+
+def local_volumes(hardware: KnownHardware, observed: Observed) -> tuple[str, ...]:
+    """Return the disks that only the node of the guest has. Without any, it loses no data."""
+    return tuple(one for one in hardware.volumes if not observed.is_shared(storage_of(one)))
+
+
+def jobs_of(vmid: VmId, observed: Observed) -> tuple[ReplicationJob, ...]:
+    """Return the replication jobs of a guest, as far as they were read."""
+    found = observed.replication
+    return found.value.get(vmid, ()) if isinstance(found, Known) else ()
+
+
+def replicas(
+    vmid: VmId, node: NodeName, hardware: KnownHardware, observed: Observed
+) -> dict[NodeName, ReplicationJob]:
+    """Return the nodes to which a job copies all local disks of a guest from ``node``.
+
+    A job may be disabled, or may never have succeeded. After a move, PVE turns it round.
+    """
+    local = local_volumes(hardware, observed)
+    if not local or {*local} & {*hardware.unreplicated}:
+        return {}
+    return {
+        other: job
+        for job in jobs_of(vmid, observed)
+        if (other := job.source if job.target == node else job.target) and other != node
+        if not job.is_being_removed
+        if all(observed.plugin_of(storage_of(one), other) == REPLICATES for one in local)
+    }

@@ -1,0 +1,27 @@
+"""Remember what only a node could tell, from before it went offline."""
+
+from dataclasses import dataclass
+from datetime import datetime
+
+from qlop.model.ids import NodeName, VmId
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class LastCopy:
+    """The last replica of a guest on ``target`` that qlop knows of. A newer one may exist."""
+
+    vmid: VmId
+    target: NodeName
+    synced_at: datetime | None
+    """By the clock of the cluster. None if the job had never succeeded."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class OfflineNode:
+    """A node that has been offline since ``since``. Unless ``is_exact``, it may be for longer."""
+
+    node: NodeName
+    since: datetime
+    is_exact: bool = True
+    copies: tuple[LastCopy, ...] = ()
+    """Jobs whose state qlop had not read are missing."""

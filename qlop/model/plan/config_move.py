@@ -1,0 +1,29 @@
+"""Describe how root gives a guest to another node. PVE has no call for a dead node's guests."""
+
+from dataclasses import dataclass
+
+from qlop.model.guest.guest import GuestKind
+from qlop.model.ids import NodeName, VmId
+from qlop.model.remedy import Command, command
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ConfigMove:
+    """The configuration of a guest goes from ``node`` to ``target``, after ``jobs`` are disabled."""
+
+    vmid: VmId
+    kind: GuestKind
+    node: NodeName
+    target: NodeName
+    jobs: tuple[str, ...] = ()
+
+    @property
+    def folder(self) -> str:
+        """Return the folder of a node that has the configuration."""
+        return "qemu-server" if self.kind is GuestKind.VM else "lxc"
+
+    @property
+    def command(self) -> Command:
+        """Return the bare move, for root on any node with a quorum."""
+        old, new = (f"/etc/pve/nodes/{one}/{self.folder}/" for one in (self.node, self.target))
+        return command("mv", f"{old}{self.vmid}.conf", new)
