@@ -114,6 +114,8 @@ def applies(order: orders.Order, planned: Planned) -> bool:  # noqa: C901 - a ca
             return is_named or planned.service in order.services
         case orders.BreakGlass():
             return order.scope.covers(action.subject, planned.service, nodes_of(action))
+        case orders.Relocate():
+            return order.vmid == action.vmid
         case orders.Drain():
             return order.node == action.node
         case orders.Rename() | orders.RenameCluster():
@@ -131,6 +133,7 @@ def applies(order: orders.Order, planned: Planned) -> bool:  # noqa: C901 - a ca
         case (
             orders.Suspend() | orders.Freeze() | orders.RunLoadTest() | orders.NotOurs()
             | orders.CancelReturn() | orders.Rebalance() | orders.Revoke() | orders.Accept()
+            | orders.NodeOff()
         ):  # fmt: skip
             return False
         case _ as never:

@@ -416,6 +416,7 @@ class CycleRunner:
                 *active.findings,
                 *self.source_findings(),
                 *cycle_warnings.of_pve_and_journal(self.observer.remark, source.history),
+                *plan.old_disks,
                 *plan.left_behind,
                 *self.features.failed_tests(source),
                 *cycle_warnings.unusable_secrets(source),

@@ -99,7 +99,7 @@ def _corrected(order: Order, runs: Sequence[Run], ahead: timedelta) -> Order:
             kind.Recreate() | kind.Restore() | kind.UndoRestore() | kind.MakeCopy()
             | kind.DeleteCopy() | kind.BackUp() | kind.Adopt() | kind.Release() | kind.Claim()
             | kind.NotOurs() | kind.Rename() | kind.RenameCluster() | kind.ConfirmMissing()
-            | kind.Drain() | kind.CancelReturn() | kind.Revoke()
+            | kind.Drain() | kind.CancelReturn() | kind.Revoke() | kind.NodeOff() | kind.Relocate()
         ):  # fmt: skip
             pass
         case _ as never:

@@ -53,6 +53,8 @@ class Orders:
     drains: tuple[kind.Drain, ...] = ()
     cancelled_returns: tuple[kind.CancelReturn, ...] = ()
     accepted: tuple[kind.Accept, ...] = ()
+    nodes_off: tuple[kind.NodeOff, ...] = ()
+    relocations: Mapping[VmId, kind.Relocate] = field(default_factory=dict)
 
     def ignore_unreadable(self, replica: tuple[ServiceName, int]) -> bool:
         """Return whether a person lets a missing guest be created while a storage is silent."""
@@ -104,6 +106,8 @@ class Orders:
             self.rebalances,
             self.cancelled_returns,
             self.accepted,
+            self.nodes_off,
+            self.relocations.values(),
         )
         yield from chain.from_iterable(kinds)
         if self.confirmed is not None:
@@ -192,6 +196,8 @@ def orders_of(orders: Iterable[Order]) -> Orders:
         },
         claims={vmid: order for vmid, order in owners.items() if isinstance(order, kind.Claim)},
         not_ours=not_ours,
+        nodes_off=tuple(order for order in given if isinstance(order, kind.NodeOff)),
+        relocations={order.vmid: order for order in given if isinstance(order, kind.Relocate)},
         accepted=tuple(order for order in given if isinstance(order, kind.Accept)),
         rebalances=tuple(order for order in given if isinstance(order, kind.Rebalance)),
         drains=tuple(order for order in given if isinstance(order, kind.Drain)),

@@ -4,6 +4,7 @@ An order never changes. It has a user, a time, a reason and an end. It ends auto
 when a later order cancels it.
 """
 
+from qlop.model.plan.config_move import Means
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime, timedelta
@@ -60,6 +61,8 @@ class OrderKind(Enum):
     DRAIN = "drain"
     CANCEL_RETURN = "cancel-return"
     REBALANCE = "rebalance"
+    NODE_OFF = "node-off"
+    RELOCATE = "relocate"
     ACCEPT = "accept"
     REVOKE = "revoke"
 
@@ -407,6 +410,30 @@ class Rebalance(_Order):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class NodeOff(_Order):
+    """Confirm that ``node`` has no power. The order ends when the node is seen again."""
+
+    node: NodeName
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Relocate(_Order):
+    """Bring a guest of the dead ``node`` back on ``target``, once root has moved its configuration.
+
+    ``volumes`` are the disks that stay on the node, and ``jobs`` the disabled replication jobs.
+    """
+
+    vmid: VmId
+    name: str
+    hardware_id: str
+    node: NodeName
+    target: NodeName
+    means: Means
+    volumes: tuple[str, ...] = ()
+    jobs: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Accept(_Order):
     """Accept a risk of a guest, a storage or the cluster. It stays visible, and is silent."""
 
@@ -448,6 +475,8 @@ Order = (
     | Drain
     | CancelReturn
     | Rebalance
+    | NodeOff
+    | Relocate
     | Accept
     | Revoke
 )
@@ -477,6 +506,8 @@ KINDS: Mapping[type[Order], OrderKind] = {
     Drain: OrderKind.DRAIN,
     CancelReturn: OrderKind.CANCEL_RETURN,
     Rebalance: OrderKind.REBALANCE,
+    NodeOff: OrderKind.NODE_OFF,
+    Relocate: OrderKind.RELOCATE,
     Accept: OrderKind.ACCEPT,
     Revoke: OrderKind.REVOKE,
 }

@@ -12,6 +12,7 @@ class Hold(Enum):
 
     OBSERVATION_INCOMPLETE = "observation-incomplete"
     NO_QUORUM = "no-quorum"
+    NODE_RETURNED = "node-returned"
     NODE_OFFLINE = "node-offline"
     CONFIG_UNREAD = "config-unread"
     POWER_UNKNOWN = "power-unknown"

@@ -1,5 +1,6 @@
 """Plan the changes of one existing guest."""
 
+from qlop.guests.dead_node import moved_guest
 from dataclasses import replace
 
 from qlop.features.backups.plan import ordered_backups
@@ -88,7 +89,7 @@ def needs(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> Pro
     want = swap.with_ordered_backup(builder, old_tag.with_question(want, guest), guest)
     held = (
         converted_guest.hold(builder, want, guest)
-        or availability.why_unavailable(builder, want.name, guest)
+        or availability.why_unwritable(builder, want.name, guest)
         or interrupted_creation.incomplete_hold(builder, guest)
         or predecessor.missing_disk_hold(builder, want, guest)
     )
@@ -98,6 +99,8 @@ def needs(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> Pro
     step = handover.update_active(builder, want, guest)
     if step is not None:
         return Proposal(steps=(step,))
+    if held := moved_guest.start_hold(builder, guest):
+        return _without_disks(builder, want, guest, held)
     proposal = undo.plan_undo(builder, want, guest, have)
     if proposal is not None:
         return _until_replaced(builder, want, guest, have, proposal)
@@ -120,6 +123,21 @@ def needs(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> Pro
     if held is not None:
         return _with_start(builder, want, guest, Proposal(held=held))
     return _changes(builder, want, guest, have)
+
+
+def _without_disks(
+    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, held: Held
+) -> Proposal:
+    """Return the ordered replacement of a guest from a dead node. The guest itself stays off."""
+    if moved_guest.twin_hold(builder, guest) is not None:
+        return Proposal(held=held)
+    have, new = config_of(guest), moved_guest.successor_of(want, guest)
+    if swapped_guest.is_ordered(want) or moved_guest.is_rebuilt(builder, guest):
+        found = replace_guest.continue_replacement(
+            builder, new, guest, have
+        ) or replace_guest.begin_replacement(builder, new, guest, have)
+        return first_boot.with_cd(builder, new, found) if found else Proposal(held=held)
+    return undo.plan_undo(builder, want, guest, have) or Proposal(held=held)
 
 
 def _with_start(

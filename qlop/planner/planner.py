@@ -9,6 +9,7 @@
 Without a quorum or a complete list of guests, nothing is certain, and all subjects are held.
 """
 
+from qlop.guests.dead_node import moved_guest, old_disks
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
@@ -232,6 +233,7 @@ def _describe(builder: PlanBuilder, proposed: _Proposed, cared: _Cared) -> Plan:
     left_behind.warn_of_access(builder)
     without_backups = left_behind.findings(builder)
     own_backups.ask_for_proofs(builder)
+    moved_guest.watch(builder)
     question.ask(builder)
     builder.seen = detection.noted(builder, journal_gap.noted(builder, last_seen.changes(builder)))
     return replace(
@@ -243,6 +245,7 @@ def _describe(builder: PlanBuilder, proposed: _Proposed, cared: _Cared) -> Plan:
         access=proposed.access,
         built_at=built_at,
         left_behind=without_backups,
+        old_disks=old_disks.findings(builder),
     )
 
 

@@ -5,6 +5,7 @@ it, the guest is shut down, gets a *tombstone*, is kept for a grace period, and 
 destroyed, if it has a backup. Every step except the last one can be undone.
 """
 
+from qlop.guests.dead_node import old_disks
 from dataclasses import dataclass, replace
 from datetime import timedelta
 
@@ -145,6 +146,8 @@ def _plan_orphan(
 
 def _next_step(builder: PlanBuilder, orphan: _Orphan) -> Proposal | _Deletion:
     """Return the next action for an orphaned guest, why there is none, or its deletion."""
+    if kept := old_disks.kept_hold(builder, orphan.guest):
+        return Proposal(held=kept)
     undelete = builder.orders.undeleted.get(orphan.replica)
     if undelete is not None:
         return _undeleted(builder, orphan, undelete)
@@ -288,7 +291,7 @@ def _why_unchangeable(
             remedy="Delete it in PVE if nobody needs the template.",
             is_intended=True,
         )
-    held = availability.why_unavailable(builder, name, guest)
+    held = availability.why_unwritable(builder, name, guest)
     if held is not None:
         return replace(held, message=f"The guest was {why}. {held.message}")
     task = builder.tasks.get(guest.vmid)

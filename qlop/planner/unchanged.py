@@ -31,7 +31,7 @@ _work = _all_but(
     # These only describe the input:
     *("revision", "verdicts", "object_verdicts", "unmanaged", "unknown"),
     *("awaiting_approval", "fuses", "access", "built_at", "stray_changes", "by_hand"),
-    *("left_behind", "left_off", "keeping"),
+    *("left_behind", "old_disks", "left_off", "keeping"),
 )
 _input = _all_but(
     PlanInput,
@@ -61,6 +61,7 @@ def is_unchanged(before: PlanInput, plan: Plan, now: PlanInput) -> bool:
     """Return whether ``plan``, made for ``before``, is also valid for ``now``."""
     return (
         not any(_work(plan))
+        and not now.orders.relocations  # They depend on the boot of a node, and on ended tasks.
         and plan.load_tests.measurement is None
         and (plan.reconsider_at is None or now.now < plan.reconsider_at)
         and now.desired is before.desired

@@ -68,8 +68,10 @@ def subject_of(order: Order) -> str:
             | kind.BackUp()
         ):
             return _guest(order)
-        case kind.Drain() | kind.CancelReturn():
+        case kind.Drain() | kind.CancelReturn() | kind.NodeOff():
             return order.node
+        case kind.Relocate():
+            return order.name
         case kind.RunLoadTest():
             return order.service
         case kind.Rename():
@@ -167,6 +169,10 @@ def what_text(order: Order) -> str:  # noqa: C901, PLR0912 - one case for each o
             return "rebalance the nodes"
         case kind.CancelReturn(node=node):
             return f"do not return guests to node {node}"
+        case kind.NodeOff(node=node):
+            return f"node {node} is off"
+        case kind.Relocate(name=name, node=node, target=target):
+            return f"take {name} from the dead node {node} to {target}"
         case kind.Revoke(order=revoked):
             return f"end order {revoked}"
         case _ as never:

@@ -5,6 +5,7 @@ violates a rule, its guest is not changed. If the plan as a whole is unsafe (wro
 quorum, too many changes), the whole plan is dropped.
 """
 
+from qlop.safety.dead_nodes import check_relocations
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from typing import TypeVar
@@ -104,6 +105,7 @@ def audit(source: PlanInput, plan: Plan) -> tuple[Finding, ...]:
         *check_replacements(source, plan),
         *check_followers(source, plan),
         *check_lines(source, plan),
+        *check_relocations(source, plan),
         *check_addresses(source, plan),
         *check_own_guest(source, plan),
         *check_node_limits(source, plan),

@@ -1,5 +1,7 @@
 """Check restores from backups against the orders and the journal."""
 
+from qlop.model.relocation import relocation_of, valid_orders
+from qlop.model.plan.config_move import Means
 from qlop.model.action.action import MarkForReplacement, RestoreGuest
 from qlop.model.action.verb import Verb
 from qlop.model.active_orders import in_force
@@ -13,7 +15,7 @@ from qlop.safety.managed_guests import known_config, managed_guests
 def is_ordered(source: PlanInput, planned: PlannedAction) -> bool:
     """Return whether a person ordered this restore, of this guest from this backup."""
     action, replica = planned.action, (planned.service, planned.index)
-    order = in_force(source.orders, source.now).restores.get(replica)
+    order = valid_orders(source).restores.get(replica)
     if not isinstance(action, RestoreGuest) or not isinstance(order, Restore):
         return False
     if order.volume != action.volume:
@@ -30,15 +32,21 @@ def is_ordered(source: PlanInput, planned: PlannedAction) -> bool:
 def is_just_restored(source: PlanInput, planned: PlannedAction) -> bool:
     """Return whether an action is for a missing guest that an order in force has brought back."""
     replica = (planned.service, planned.index)
-    order = in_force(source.orders, source.now).restores.get(replica)
+    order = valid_orders(source).restores.get(replica)
     made = source.history.reservations.get(replica)
     is_made = made is not None and (made.vmid, made.by) == (planned.action.vmid, Verb.RESTORE)
     return is_made and isinstance(order, Restore) and order.replaces is None
 
 
 def is_ordered_swap(source: PlanInput, planned: PlannedAction) -> bool:
-    """Return whether a person ordered to replace this guest by its backup, or by the old guest."""
-    order = in_force(source.orders, source.now).restores.get((planned.service, planned.index))
+    """Return whether a person ordered to replace this guest by its backup, or by the old guest.
+
+    A guest of a dead node may also be replaced by a new one from its manifest.
+    """
+    moved = relocation_of(source, planned.action.vmid)
+    if moved is not None and moved.order.means is Means.MANIFEST and moved.may_be_replaced:
+        return True
+    order = valid_orders(source).restores.get((planned.service, planned.index))
     guest = managed_guests(source).get(planned.action.vmid)
     if order is None or guest is None:
         return False

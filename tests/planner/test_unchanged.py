@@ -142,7 +142,7 @@ def test_every_field_of_a_plan_is_work_unless_it_is_named():
     assert _ignored(Plan, of_plan, but=("load_tests", "reconsider_at")) == {
         "revision", "verdicts", "object_verdicts", "unmanaged", "unknown", "awaiting_approval",
         "fuses", "access", "seen", "questions", "reread", "awaits_manifests", "built_at",
-        "stray_changes", "by_hand", "left_behind", "left_off", "keeping",
+        "stray_changes", "by_hand", "left_behind", "old_disks", "left_off", "keeping",
     }  # fmt: skip
 
 

@@ -86,6 +86,8 @@ def _is_used(order: Order, source: PlanInput) -> bool:  # noqa: C901, PLR0912 - 
     match order:
         case kind.Approve():
             return is_used(order, history, source.now)
+        case kind.Restore(dump=dump) if dump:
+            return False
         case kind.Restore(replaces=vmid) | kind.UndoRestore(vmid=vmid) if vmid is not None:
             is_gone = vmid not in source.observed.guests and source.observed.complete
             return is_gone or _is_replaced(order, source.observed)
@@ -99,8 +101,6 @@ def _is_used(order: Order, source: PlanInput) -> bool:  # noqa: C901, PLR0912 - 
             names = (order.service, *former_names(source.orders.renames, order.service))
             copied = (service_of_copy(Purpose.TEST_COPY, name) for name in names)
             return not any(_marks(name, order.index, source.observed) for name in copied)
-        case kind.Restore(dump=dump) if dump:
-            return False
         case kind.Recreate() | kind.Restore():
             missing = history.vanished.get(order.replica)
             return missing is None or missing.since != order.missing_since
@@ -120,7 +120,7 @@ def _is_used(order: Order, source: PlanInput) -> bool:  # noqa: C901, PLR0912 - 
             kind.Suspend() | kind.Freeze() | kind.BreakGlass() | kind.Acknowledge() | kind.Drain()
             | kind.Undelete() | kind.UndoRestore() | kind.MakeCopy() | kind.NotOurs()
             | kind.Rename() | kind.RenameCluster() | kind.Rebalance() | kind.Revoke()
-            | kind.Accept()
+            | kind.Accept() | kind.NodeOff() | kind.Relocate()
         ):  # fmt: skip
             return False
         case _ as never:

@@ -12,7 +12,7 @@ from qlop.guests.ownership.renames import Renames
 from qlop.model.action.action_id import action_name
 from qlop.model.action.traits import TRAITS
 from qlop.model.action.verb import Verb
-from qlop.model.active_orders import in_force
+from qlop.model.relocation import valid_orders
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Power
 from qlop.model.history.action_nodes import silent_node
@@ -45,7 +45,7 @@ class PlanFacts:
 
     def __init__(self, source: PlanInput) -> None:
         self.source = source
-        self.orders = in_force(source.orders, source.now)
+        self.orders = valid_orders(source)
         """The orders that are in force."""
         self.ownership = ownership.identify(
             source.desired.cluster.name, source.observed, source.history, self.renames

@@ -47,6 +47,6 @@ def of_start(builder: PlanBuilder, guest: ObservedGuest) -> ObservedTask | None:
         return None
     is_with_node = task.user == ROOT and (
         power_tasks.bulk_of(builder, task)
-        or power_tasks.has_booted_since(builder, task.node, task.started_at)
+        or builder.source.has_booted_since(task.node, task.started_at)
     )
     return task if is_person(builder, task.user) and not is_with_node else None

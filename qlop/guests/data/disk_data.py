@@ -4,6 +4,7 @@ The manifest says which disks hold data. The journal and the owner marks remembe
 guest had. Every rule that could put an empty disk in the place of data asks ``DiskData``.
 """
 
+from qlop.guests.dead_node import moved_guest
 from collections.abc import Mapping
 from dataclasses import replace
 
@@ -83,10 +84,14 @@ class DiskData:
     def fallback(self) -> ObservedGuest | None:
         """Return the earlier guest that can take the place of a missing one: it has its disks."""
         previous = ownership.previous(self._builder.ownership, self._want.replica)
-        return previous if previous is not None and not self.lost(previous) else None
+        if previous is None or moved_guest.start_hold(self._builder, previous):
+            return None
+        return None if self.lost(previous) else previous
 
     def undo_hold(self, previous: ObservedGuest) -> Held | None:
         """Return why an earlier guest can't take the place of the one in use, None if it can."""
+        if held := moved_guest.start_hold(self._builder, previous):
+            return held
         slots = ", ".join(sorted(self._declared - config_of(previous).disks.keys()))
         if not slots:
             return None

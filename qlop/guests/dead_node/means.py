@@ -16,16 +16,10 @@ REPLICATES = "zfspool"
 def hardware_of(guest: ObservedGuest) -> KnownHardware:
     """Return what a guest with a known configuration needs on another node."""
     have, needs = config_of(guest), can_start.needs_of(guest)
-    disks = [
-        disk
-        for disk in (*have.disks.values(), *have.attached.values())
-        if disk.storage and not disk.is_cdrom and not is_cloud_init_drive(disk)
-    ]
+    skipped = {one.volume for one in have.disks.values() if one.properties.get("replicate") == "0"}
     return KnownHardware(
-        volumes=tuple(sorted({disk.volume for disk in disks})),
-        unreplicated=tuple(
-            sorted({disk.volume for disk in disks if disk.properties.get("replicate") == "0"})
-        ),
+        volumes=have.disk_volumes,
+        unreplicated=tuple(sorted(skipped)),
         storages=tuple(needs.storages),
         files=tuple(sorted(needs.volumes)),
         bridges=tuple(sorted({nic["bridge"] for nic in needs.nics if nic.get("bridge")})),
@@ -40,7 +34,7 @@ def storage_of(volume: str) -> StorageId:
 
 def local_volumes(hardware: KnownHardware, observed: Observed) -> tuple[str, ...]:
     """Return the disks that only the node of the guest has. Without any, it loses no data."""
-    return tuple(one for one in hardware.volumes if not observed.is_shared(storage_of(one)))
+    return observed.local_among(hardware.volumes)
 
 
 def jobs_of(vmid: VmId, observed: Observed) -> tuple[ReplicationJob, ...]:

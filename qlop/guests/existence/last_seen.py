@@ -4,6 +4,8 @@ A replica that once had a guest never counts as new. Its last guest stays in the
 is found again, or until qlop creates another one because a person ordered it.
 """
 
+from qlop.model.relocation import relocation_of
+from qlop.guests.dead_node import means
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
 
@@ -190,6 +192,7 @@ def _known(
     if replica is not None:
         want, disks = builder.wanted.get(replica), before.disks if before else disks
         disks = DiskData(builder, want).known(guest) if want and has_run else disks
+    moved = relocation_of(builder.source, guest.vmid)
     root = guest.config.value.disks.get("rootfs")
     return KnownGuest(
         vmid=guest.vmid,
@@ -213,6 +216,8 @@ def _known(
         disks=disks,
         is_template=guest.template,
         marked_as="" if replica else _marked_service(guest.config.value),
+        hardware=means.hardware_of(guest),
+        ran_after=moved.order.id if moved is not None and moved.has_run else "",
     )
 
 

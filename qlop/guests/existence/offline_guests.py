@@ -5,6 +5,7 @@ or that it is a template. But its API can't change such a guest either. So the j
 says what the guest is.
 """
 
+from qlop.model.relocation import is_retired
 from collections.abc import Collection
 from dataclasses import replace
 
@@ -67,6 +68,8 @@ def _may_be(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> b
         return not (guest.template and want.replica in builder.wanted)
     if _may_be_outdated(builder, guest, known):
         return True
+    if known.replica == want.replica and is_retired(builder.source, guest):
+        return False
     if guest.vmid == want.vmid or (line is not None and line.lineage[-1].vmid == guest.vmid):
         return True
     replica = builder.renames.known(known, source.desired.services).replica

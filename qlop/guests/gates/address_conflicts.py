@@ -6,6 +6,7 @@ addresses block only first starts and new addresses: after a power failure, the 
 stay down otherwise.
 """
 
+from qlop.model.relocation import is_retired
 from dataclasses import dataclass
 
 from qlop.guests.builder.plan_builder import PlanBuilder
@@ -195,7 +196,7 @@ def _state_text(builder: PlanBuilder, guest: ObservedGuest, replica: ReplicaId |
     in_flight = builder.in_flight.get(replica) if replica is not None else None
     if in_flight is not None and TRAITS[in_flight.intended.verb].brings_up:
         return "is being started"
-    if guest.power in _DOWN or guest.lock in CREATION_LOCKS:
+    if guest.power in _DOWN or guest.lock in CREATION_LOCKS or is_retired(builder.source, guest):
         return ""
     texts = {Power.UNKNOWN: "may be running", Power.PAUSED: "is paused"}
     return texts.get(guest.power, "is running")

@@ -1,6 +1,7 @@
 """Hold the whole plan if it affects too many guests, until a person acknowledges it."""
 
 import hashlib
+from qlop.guests.dead_node import moved_guest
 from collections.abc import Iterable, Mapping, Sequence
 from collections.abc import Set as AbstractSet
 
@@ -151,6 +152,7 @@ def _brings_back(builder: PlanBuilder, chain: Sequence[PlannedAction]) -> bool:
     return guest.power is Power.STOPPED and (
         any(builder.since_last_start(name, verb) for verb in (Verb.RESTORE, Verb.REPLACE))
         or (replica in builder.orders.restores and builder.was_stopped(name))
+        or moved_guest.start_hold(builder, guest) is not None  # Only orders replace such a guest.
     )
 
 

@@ -4,6 +4,7 @@ A freeze or a full storage can delay such an order for hours. Meanwhile people r
 users write data that the other guest lacks.
 """
 
+from qlop.guests.dead_node import moved_guest
 from dataclasses import replace
 from datetime import timedelta
 
@@ -41,7 +42,7 @@ def checked(
     order = builder.orders.restores.get(want.replica)
     if order is None or stop.held is not None or _waited(builder, order) < WAIT_MAX:
         return stop
-    if not stop.steps and builder.was_stopped(want.name):
+    if not stop.steps and (builder.was_stopped(want.name) or moved_guest.start_hold(builder, guest)):
         return stop
     shutdown = power.shutdown(want.name, guest, want.shutdown_timeout, force_stop=want.may_stop)
     if has_failed_since(builder, guest, order.at):

@@ -5,6 +5,7 @@ The same holds for the moment after a start, until ``existence.lost_time`` has r
 If only the tasks of some nodes are missing, only deletions and the guests of these nodes wait.
 """
 
+from qlop.model.relocation import relocation_of
 from collections import Counter
 from collections.abc import Sequence
 from datetime import datetime, timedelta
@@ -148,11 +149,14 @@ def _is_brought_back(builder: PlanBuilder, absence: Absence, replica: ReplicaId)
     confirmed = (
         orders.confirmed if orders.confirmed and replica in orders.confirmed.replicas else None
     )
+    guest = builder.ownership.owned.get(replica)
+    moved = relocation_of(builder.source, guest.vmid) if guest is not None else None
+    relocated = moved.order if moved is not None and moved.is_moved and not moved.has_run else None
     return want is not None and any(
         order is not None
         and order.at >= builder.last_starts.get(want.name, order.at)
         and order.at >= absence.orders_since
-        for order in (orders.restores.get(replica), orders.recreations.get(replica), confirmed)
+        for order in (orders.restores.get(replica), orders.recreations.get(replica), confirmed, relocated)
     )
 
 
@@ -191,8 +195,7 @@ def _has_crashed(builder: PlanBuilder, absence: Absence, guest: ObservedGuest) -
         is_for_node = (
             off.cause is Cause.NODE
             and off.at + NODE_FOLLOWS_WITHIN >= absence.orders_since
-            and power_tasks.has_booted_since(
-                builder, guest.node, absence.orders_since + builder.source.cluster_ahead
+            and builder.source.has_booted_since(guest.node, absence.orders_since + builder.source.cluster_ahead
             )
             is True
         )

@@ -64,12 +64,13 @@ def hold_later(builder: PlanBuilder) -> None:
 
 
 def _ordered(builder: PlanBuilder) -> list[tuple[DesiredGuest, Restore]]:
-    """Return the guests whose restore was ordered while they were missing, by priority."""
+    """Return the guests whose restore was ordered while they were missing or on a dead node, by priority."""
     orders = builder.orders.restores
     return [
         (want, order)
         for want in (by_priority(builder.source.desired) if orders else ())
-        if isinstance(order := orders.get(want.replica), Restore) and order.missing_since
+        if isinstance(order := orders.get(want.replica), Restore)
+        if order.missing_since or order.lost_with
     ]
 
 

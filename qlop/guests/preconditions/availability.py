@@ -1,5 +1,6 @@
 """Check whether a guest can be changed now: its node, its lock, the tasks of PVE, and PVE HA."""
 
+from qlop.guests.dead_node import moved_guest
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.changes import leftovers, power
 from qlop.guests.ownership.marks import config_of
@@ -14,6 +15,11 @@ from qlop.model.verdict import Held, Hold
 
 def why_unavailable(builder: PlanBuilder, name: GuestName, guest: ObservedGuest) -> Held | None:
     """Return why a managed guest can't be changed now, None if it can."""
+    return why_unwritable(builder, name, guest) or moved_guest.start_hold(builder, guest)
+
+
+def why_unwritable(builder: PlanBuilder, name: GuestName, guest: ObservedGuest) -> Held | None:
+    """Return why not even the configuration of a guest can be changed now, None if it can."""
     node = guest.node
     if builder.source.observed.is_online(node):
         return (

@@ -1,5 +1,6 @@
 """Return why a replacement can't begin or continue."""
 
+from qlop.guests.dead_node import moved_guest
 from dataclasses import replace
 
 from qlop.guests.builder.capacity import storage_on
@@ -54,7 +55,8 @@ def begin_hold(
         )
     # A person has confirmed a swap. It takes only existing volumes from the old guest.
     is_swap = isinstance(want.source, BackupSource) and want.source.replaces is not None
-    stays_whole = is_swap and not any(one.existing_volume for one in want.disks)
+    is_ordered = is_swap or moved_guest.is_rebuilt(builder, guest)
+    stays_whole = is_ordered and not any(one.existing_volume for one in want.disks)
     if have.options.get("protection") == "1" and not stays_whole:
         return Held(
             reason=Hold.PROTECTED,

@@ -11,6 +11,7 @@ Each disk always belongs to exactly one guest. The old guest is not destroyed he
 for removed guests apply to it later.
 """
 
+from qlop.guests.dead_node import moved_guest
 from collections.abc import Sequence
 from dataclasses import replace
 
@@ -503,4 +504,6 @@ def _start(
 def _order(builder: PlanBuilder, want: DesiredGuest) -> ReplacementOrder:
     if isinstance(want.source, BackupSource) or want.power is not Power.RUNNING:
         return ReplacementOrder.STOP_FIRST  # Both have the same addresses, or none should run.
+    if moved_guest.is_rebuilt(builder, builder.ownership.owned[want.replica]):
+        return ReplacementOrder.STOP_FIRST
     return builder.source.desired.services[want.service].update.order

@@ -1,5 +1,6 @@
 """Return why a guest must be replaced, which disks move, and which data stays behind."""
 
+from qlop.guests.dead_node import moved_guest
 from collections.abc import Iterable
 from dataclasses import dataclass
 
@@ -30,6 +31,7 @@ SOURCE, KIND = "source", "type"
 """Fields of a change: the source of the guest, and whether it is a VM or a container."""
 
 _UNKNOWN = "an unknown source"
+_LOST = "disks on a dead node"
 
 _FIRMWARE = frozenset({"efidisk0"})
 """Disks without data: the new guest gets its own boot entries. The state of a TPM counts as data,
@@ -62,6 +64,9 @@ def reason_for(
         return _restore_reason(want.source, guest, have.mark)
     build = source_name(want.source)
     build = build if following.follows(want) else without_version(build)
+    if moved_guest.is_rebuilt(builder, guest):
+        lost = Change(field=SOURCE, old=_LOST, new=source_text(build), impact=Impact.DATA_LOSS)
+        return ReplacementReason(changes=(lost,), options=frozenset())
     is_ignored = want.change_policy.of_field(REPLACE) is ChangeMode.IGNORE
     old = known_sources.build_of(builder, want, have.mark)
     must_follow = following.follows(want) and want.replica not in builder.orders.restores

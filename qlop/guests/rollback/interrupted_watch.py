@@ -66,6 +66,6 @@ def resumed_at(
         for task in power_tasks.recent(builder, guest)
         if task.verb in _INTERRUPTIONS and task.started_at - ahead > applied_at
     ]
-    if ends or power_tasks.has_booted_since(builder, guest.node, applied_at + ahead):
+    if ends or builder.source.has_booted_since(guest.node, applied_at + ahead):
         ends += filter(None, [started_after(builder, guest, applied_at)])
     return max(ends, default=None)

@@ -101,7 +101,7 @@ def _following_node(
         found[BEFORE_NODE] = where if may_be_script(change.by) else ""
     if node := NodeName(found[BEFORE_NODE] or found[IN_BULK]):
         source, until = builder.source, change.at + NODE_FOLLOWS_WITHIN
-        has_booted = power_tasks.has_booted_since(builder, node, change.at + source.cluster_ahead)
+        has_booted = builder.source.has_booted_since(node, change.at + source.cluster_ahead)
         if has_booted is not False and source.observed.is_online(node):
             builder.replan_at(source.now)
         elif source.now < until:

@@ -152,14 +152,6 @@ def bulk_of(facts: PlanFacts, task: ObservedTask) -> ObservedTask | None:
     return next(found, None)
 
 
-def has_booted_since(facts: PlanFacts, node: NodeName, at: datetime) -> bool | None:
-    """Return whether a node has booted after a time, None if it does not report."""
-    found = facts.source.observed.nodes.get(node)
-    if found is None or not found.online or found.uptime_s <= 0:
-        return None
-    return at < facts.source.cluster_now - timedelta(seconds=found.uptime_s)
-
-
 @once_per_plan
 def _by_guest(facts: PlanFacts) -> dict[VmId, list[ObservedTask]]:
     found: dict[VmId, list[ObservedTask]] = {}

@@ -100,7 +100,7 @@ def _from_journal(builder: PlanBuilder, guest: ObservedGuest) -> Off | None:
         memory.recalled(builder, guest, name) for name in (memory.BEFORE_NODE, memory.IN_BULK)
     )
     at = change.at + builder.source.cluster_ahead
-    has_followed = any(power_tasks.has_booted_since(builder, NodeName(node), at) for node in nodes)
+    has_followed = any(builder.source.has_booted_since(NodeName(node), at) for node in nodes)
     return Off(Cause.NODE if has_followed else Cause.PERSON, change.by, change.at)
 
 
@@ -121,7 +121,7 @@ def _from_tasks(builder: PlanBuilder, guest: ObservedGuest, *, must_know: bool) 
         or power_tasks.POWER_AFTER[task.verb] is not guest.power
         or task.upid == memory.recalled(builder, guest, memory.OUTLIVED)
     ):
-        was_cut = task and power_tasks.has_booted_since(builder, task.node, task.started_at)
+        was_cut = task and builder.source.has_booted_since(task.node, task.started_at)
         if task is not None and was_cut is None and task.node == guest.node:
             builder.replan_at(builder.source.now)  # The node may just have booted.
             return Off(Cause.UNKNOWN)
@@ -183,7 +183,7 @@ def _stopped_by(builder: PlanBuilder, guest: ObservedGuest, task: ObservedTask) 
         )
     if (
         task.user == ROOT or bulk or _is_before_node(builder, task)
-    ) and power_tasks.has_booted_since(builder, task.node, task.started_at):
+    ) and builder.source.has_booted_since(task.node, task.started_at):
         return replace(off, cause=Cause.NODE)
     if task.user != ROOT:
         return off

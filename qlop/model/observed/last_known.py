@@ -95,6 +95,10 @@ class KnownGuest:
     is_template: bool = field(default=False, repr=False)
     marked_as: str = field(default="", repr=False)
     """The service in the owner mark of a guest without ``replica``, such as a copy by hand."""
+    hardware: KnownHardware | None = field(default=None, repr=False)
+    """None in records of older versions."""
+    ran_after: str = field(default="", repr=False)
+    """The ``Relocate`` order after which the guest has run on another node."""
 
     @property
     def is_only_named(self) -> bool:

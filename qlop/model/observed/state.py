@@ -1,6 +1,7 @@
 """Describe the observed state of the cluster, including what could not be read."""
 
-from collections.abc import Mapping
+from qlop.model.guest.device import is_cloud_init_drive
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 
@@ -83,6 +84,13 @@ class GuestConfig:
     def volumes(self) -> tuple[str, ...]:
         """Return the volumes of all drives, and the detached ones."""
         return (*(disk.volume for disk in self.disks.values()), *self.unused.values())
+
+    @property
+    def disk_volumes(self) -> tuple[str, ...]:
+        """Return the volumes with the data of the guest: no CDs, and no cloud-init drive."""
+        disks = (*self.disks.values(), *self.attached.values())
+        stored = (one for one in disks if one.storage and not one.is_cdrom)
+        return tuple(sorted({one.volume for one in stored if not is_cloud_init_drive(one)}))
 
     @property
     def has_agent(self) -> bool:
@@ -421,6 +429,10 @@ class Observed:
         """Return whether all nodes see the same volumes on a storage."""
         found = (self.storages.get((storage, node)) for node in self.nodes)
         return any(one is not None and one.shared for one in found)
+
+    def local_among(self, volumes: Iterable[str]) -> tuple[str, ...]:
+        """Return the volumes that only one node sees."""
+        return tuple(one for one in volumes if not self.is_shared(StorageId(one.partition(":")[0])))
 
     def plugin_of(self, storage: StorageId, node: NodeName) -> str:
         """Return the type of a storage, empty if the node does not have it."""

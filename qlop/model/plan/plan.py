@@ -111,6 +111,13 @@ class PlanInput:
         """Return the time by the cluster's clock, which maintenance windows follow."""
         return self.now + self.cluster_ahead
 
+    def has_booted_since(self, node: NodeName, at: datetime) -> bool | None:
+        """Return whether a node has booted after a time of the cluster, None if it does not report."""
+        found = self.observed.nodes.get(node)
+        if found is None or not found.online or found.uptime_s <= 0:
+            return None
+        return at < self.cluster_now - timedelta(seconds=found.uptime_s)
+
     def is_future(self, at: datetime) -> bool:
         """Return whether a date is from a wrong clock. A long cycle can see a new backup."""
         return at > max(self.now, self.cluster_now) + timedelta(minutes=15)
@@ -327,6 +334,8 @@ class Plan:
     unknown: tuple[Unmanaged, ...] = ()
     """Guests with an unknown owner, by VMID."""
     findings: tuple[Finding, ...] = ()
+    old_disks: tuple[Finding, ...] = field(default=(), repr=False)
+    """What is open after the return of a dead node."""
     left_behind: tuple[Finding, ...] = field(default=(), repr=False)
     """The guests whose backups have not followed them to another VMID. Nothing is held for it."""
     trial_results: tuple[TrialJudged, ...] = ()

@@ -31,7 +31,7 @@ Suspension = Annotated[
     typer.Argument(help="The id of the order, or what it applies to.", show_default=False),
 ]
 
-_ONLY_BY_ID = kind.Rename | kind.Adopt | kind.Claim | kind.CancelReturn
+_ONLY_BY_ID = kind.Rename | kind.Adopt | kind.Claim | kind.CancelReturn | kind.Relocate
 """Orders that stay in force after their work is done. Nobody means them by a name."""
 
 

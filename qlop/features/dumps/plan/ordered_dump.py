@@ -30,7 +30,7 @@ def is_ready(source: PlanInput, order: Restore) -> bool:
     """Return whether the restored guest runs, and its health checks have passed."""
     owners = ownership.identify(source.desired.cluster.name, source.observed, source.history)
     guest = owners.owned.get(order.replica)
-    if guest is None or guest.power is not Power.RUNNING:
+    if guest is None or guest.power is not Power.RUNNING or guest.vmid == order.replaces:
         return False
     health = source.observed.health.get(guest.vmid)
     return health is None or health.condition is Condition.HEALTHY

@@ -3,6 +3,7 @@
 The subject ``survive/GUEST`` has the verdict. The objects have one only while they are changed.
 """
 
+from qlop.guests.dead_node import old_disks
 from collections.abc import Mapping
 
 from qlop.features.survive.plan import (
@@ -126,6 +127,8 @@ def _plan_guest(
             " the HA settings of the guest.",
             remedy=f"Start {guest.node}.",
         )
+    if held := old_disks.replication_hold(builder, guest.vmid):
+        return held
     chain = builder.actions.get(want.name, ())
     is_new = not have.objects and (
         marks.is_pending(config_of(guest))
@@ -162,7 +165,7 @@ def _plan_unless_in_use(
     is_in_use = replica is not None and ownership.owned.get(replica) is guest
     if replica is not None and is_in_use and replica in builder.wanted:
         return builder.wanted[replica]
-    if builder.orders.freezes or vmid in builder.vmids:
+    if builder.orders.freezes or vmid in builder.vmids or old_disks.replication_hold(builder, vmid):
         return None
     if guest is None:
         held = removal.retire(builder, have, None, f"guest {vmid} no longer exists")

@@ -1,0 +1,145 @@
+"""Keep the disks that a dead node has of relocated guests, and name them when it returns."""
+
+from collections.abc import Iterable, Iterator
+from typing import Final
+
+from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.dead_node import moved_guest
+from qlop.model.finding import Finding, titled_warning
+from qlop.model.guest.guest import GuestKind
+from qlop.model.ids import NodeName, VmId
+from qlop.model.observed.state import ObservedGuest
+from qlop.model.reading import Known
+from qlop.model.relocation import Relocation, relocation_of, relocations
+from qlop.model.remedy import Command, Remedy, command
+from qlop.model.verdict import Held, Hold
+
+OLD_DISKS: Final = "old-disks"
+NEVER_OFF: Final = "node-was-not-off"
+REPLICATION_OFF: Final = "replication-left-off"
+_RESCUE: Final = "docs/emergencies.md#when-the-node-returns"
+
+
+def kept_hold(builder: PlanBuilder, guest: ObservedGuest) -> Held | None:
+    """Return the hold of a guest out of use that has the newest data, whatever the policy says."""
+    found = relocation_of(builder.source, guest.vmid)
+    if found is None or found.has_run or not found.local_volumes:
+        return None
+    if not (found.is_moved or found.is_replaced):
+        return None
+    node, disks = found.order.node, ", ".join(found.local_volumes)
+    remedy = f"Leave it until {node} is back. qlop then shows how to rescue or to free the disks."
+    if found.is_node_back:
+        remedy = _choices(found, guest)
+    elif node not in builder.source.observed.nodes:
+        remedy = Remedy(f"{node} has left the cluster. Run on {guest.node}: ", _free(guest), ".")
+    message = f"The guest stays off, and is kept for its old disks on {node}: {disks}."
+    return Held(reason=Hold.ORPHANED, message=message, remedy=remedy, is_intended=True)
+
+
+def replication_hold(builder: PlanBuilder, vmid: VmId) -> Held | None:
+    """Return why qlop changes no replication job of a guest: it could overwrite or delete data."""
+    found = relocation_of(builder.source, vmid)
+    if found is None or not found.order.volumes:
+        return None
+    if not (found.is_moved or found.is_replaced or found.is_confirmed):
+        return None
+    node = found.order.node
+    return Held(
+        reason=Hold.NODE_RETURNED if found.is_node_back else Hold.NODE_OFFLINE,
+        message=f"The replication of guest {vmid} stays as it is, because {node} has data that no"
+        " other node has.",
+        remedy=f"When {node} is back, `qlop status` shows how to rescue or to give up that data.",
+        is_intended=True,
+    )
+
+
+def move_refusal(builder: PlanBuilder, guest: ObservedGuest, node: NodeName) -> str:
+    """Return why a guest must not migrate to its old node, as a text after the node's name."""
+    found = relocation_of(builder.source, guest.vmid)
+    if found is None or not found.is_moved or node != found.order.node:
+        return ""
+    return "has an old copy of the guest, which the move would overwrite (see `qlop status`)"
+
+
+def findings(builder: PlanBuilder) -> tuple[Finding, ...]:
+    """Return what a person has to decide after the return of a node."""
+    back = [one for one in relocations(builder.source) if one.is_node_back]
+    twins = [one for one in back if one.is_moved and one.has_node_booted is False]
+    others = (one for one in back if not (one.is_moved and one.has_node_booted is False))
+    return (*_never_off(twins), *filter(None, map(_finding, others)))
+
+
+def _never_off(twins: list[Relocation]) -> Iterator[Finding]:
+    for node in sorted({one.order.node for one in twins}):
+        own = [one for one in twins if one.order.node == node]
+        yield titled_warning(
+            NEVER_OFF,
+            title=f"Guests of {node} may run twice",
+            detail=f"the node has not booted since {own[0].order.by} confirmed that it is off. It"
+            f" may still run {', '.join(one.order.name for one in own)}",
+            hint=f"{moved_guest.reboot_remedy(own[0])} Then check the data of these guests.",
+        )
+
+
+def _finding(found: Relocation) -> Finding | None:
+    order, guest = found.order, found.guest
+    enable = _listed(command("pvesr", "enable", one) for one in found.disabled_jobs)
+    if guest is None:
+        if not found.source.observed.target_volumes.keys() & found.places.values():
+            return None
+        free = _listed(command("pvesm", "free", one) for one in found.old_volumes)
+        hint = Remedy(f"To free them, run on {order.node}: ", free, ". ", _keep(found))
+    elif found.has_run and enable:
+        hint = Remedy("To overwrite them, and to replicate again, run on a node: ", enable, ".")
+    elif found.is_replaced and not found.has_run and found.local_volumes:
+        hint = _choices(found, guest)
+    elif enable and not found.is_moved:
+        return titled_warning(
+            REPLICATION_OFF,
+            title=f"The replication of {order.name} is still disabled",
+            detail=f"the guest is on {order.node} again, with its own disks",
+            hint=Remedy("Run on a node: ", enable, "."),
+        )
+    else:
+        return None
+    disks = found.old_volumes or found.local_volumes
+    return titled_warning(
+        OLD_DISKS,
+        title=f"Node {order.node} has the old disks of {order.name}",
+        detail=f"{', '.join(disks)}, with the last data from before the node failed",
+        hint=Remedy(hint, f" To rescue their data first, see {_RESCUE}."),
+    )
+
+
+def _choices(found: Relocation, guest: ObservedGuest) -> Remedy:
+    """Return what a person can do with a replaced guest. It needs its disks for each choice."""
+    order = found.order
+    first = Remedy("First run as root on a node: ", found.way_back(guest).command, ". ")
+    return Remedy(
+        first if found.is_moved else "",
+        f"To free the disks, run on {order.node}: ",
+        _free(guest),
+        ". To use them again, and give up the data since the restore: ",
+        command("qlop", "restore", order.name, "--undo"),
+        ".",
+    )
+
+
+def _free(guest: ObservedGuest) -> Remedy:
+    tool = "qm" if guest.kind is GuestKind.VM else "pct"
+    options = guest.config.value.options if isinstance(guest.config, Known) else {}
+    allow = [command(tool, "set", guest.vmid, "--protection", 0)]
+    destroy = command(tool, "destroy", guest.vmid, "--purge")
+    return _listed([*(allow if options.get("protection") == "1" else ()), destroy])
+
+
+def _keep(found: Relocation) -> Remedy:
+    return Remedy("To keep them: ", command("qlop", "revoke", found.order.id), ".")
+
+
+def _listed(commands: Iterable[Command]) -> Remedy:
+    parts: list[str | Command] = []
+    for one in commands:
+        parts += (" and ", one)
+    return Remedy(*parts[1:])
