@@ -2,9 +2,10 @@
 
 from pvesim.core import task_workers
 from pvesim.core.engine import World
-from pvesim.core.state import Kind, Volume
+from pvesim.core.state import Guest, Kind, Volume
 from pvesim.guests import power, transfer
 from pvesim.nodes import startall
+from pvesim.replication import copies
 from pvesim.storage import volumes
 
 
@@ -49,6 +50,16 @@ def forget(world: World, name: str) -> None:
     """Delete the folder of a node in ``/etc/pve/nodes``, with the files of its guests."""
     for guest in [guest for guest in world.guests.values() if guest.node == name]:
         world.forget(guest)
+
+
+def move_config(world: World, guest: Guest, target: str) -> None:
+    """Move a guest's file as root does. Its process, its lock mark and its local disks stay."""
+    if target != guest.node:
+        copies.stolen(world, guest, target)
+    world.changed(guest)
+    world.leave_running(guest)
+    guest.node = target
+    world.wrote(guest)
 
 
 def restore_quorum(world: World) -> None:

@@ -4,7 +4,7 @@ There are two kinds. Changes by hand edit configuration files and processes on t
 neither a task nor a line in the log. Commands with ``by USER`` make API calls.
 """
 
-from pvesim.accidents import colleague, file_commands, software_commands
+from pvesim.accidents import colleague, failures, file_commands, software_commands
 from pvesim.accidents.colleague import Step
 from pvesim.cluster import Cluster
 from pvesim.core.engine import World
@@ -189,10 +189,7 @@ def _copy_disk(world: World, guest: Guest, copy: Guest, key: str) -> None:
 def _move(world: World, guest: Guest, node: str) -> str:
     if node not in world.nodes:
         raise ScriptError(f"unknown node '{node}'. Nodes: {', '.join(world.nodes)}")
-    world.changed(guest)
-    world.leave_running(guest)
-    guest.node = node
-    world.wrote(guest)
+    failures.move_config(world, guest, node)
     return f"guest {guest.vmid}: its configuration is on {node} now"
 
 

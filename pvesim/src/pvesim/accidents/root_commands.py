@@ -3,7 +3,7 @@
 import re
 from itertools import groupby
 
-from pvesim.accidents import colleague
+from pvesim.accidents import colleague, failures
 from pvesim.accidents.colleague import Step
 from pvesim.cluster import Cluster
 from pvesim.core import conffile
@@ -13,12 +13,18 @@ from pvesim.messages import ApiError, ScriptError
 HELP = """\
 root NODE COMMAND [&& COMMAND]                   as root: qmrestore, qm create | set, pct restore | set,
                                                  ha-manager add | set | remove | rules set,
-                                                 pvesr create-local-job | delete,
+                                                 pvesr create-local-job | enable | disable | delete,
+                                                 mv CONFIG_FILE FOLDER_OF_A_NODE (as the last one),
                                                  flock LOCK sed -i ... CONFIG_FILE (as the last one)
 """
 
 _RAW_LINES = re.escape(r"/^lxc\.environment\.runtime/!{/^lxc\./d}")
 _DELETION = re.compile(rf"1,/\^\\\[/\{{(?:/\^(\w+):/d|{_RAW_LINES})\}}")
+
+_MOVE = re.compile(
+    r"mv /etc/pve/(?P<file>nodes/[^/]+/(?P<folder>lxc|qemu-server)/(?P<vmid>\d+)\.conf) "
+    r"/etc/pve/nodes/(?P<target>[^/]+)/(?P=folder)(?:/|/(?P=vmid)\.conf)?"
+)
 
 _Call = tuple[str, str, dict[str, str], list[str]]
 """The method, the path, the arguments of the command, and its options."""
@@ -34,15 +40,27 @@ def root(cluster: Cluster, words: list[str]) -> str:
     commands = [[*command] for is_joint, command in groups if not is_joint]
     if not commands:
         raise ScriptError("root NODE COMMAND [&& COMMAND]")
-    edit = commands.pop() if commands[-1][0] == "flock" else None
+    edit = commands.pop() if commands[-1][0] in {"flock", "mv"} else None
     steps = [_step(words[0], command) for command in commands]
     try:
         colleague.act(cluster, colleague.ROOT, steps)
     except ApiError as error:
         raise ScriptError(f"PVE refuses: {error}") from error
     if edit is not None:
-        _edit_file(cluster, words[0], edit)
+        (_move_file if edit[0] == "mv" else _edit_file)(cluster, words[0], edit)
     return f"root runs the command on {words[0]}"
+
+
+def _move_file(cluster: Cluster, node: str, words: list[str]) -> None:
+    world, move = cluster.world, _MOVE.fullmatch(" ".join(words))
+    if move is None:
+        raise ScriptError(f"'{' '.join(words)}' is unknown. See 'help'.")
+    guest = world.guests.get(int(move["vmid"]))
+    if guest is None or guest.conf_path != move["file"] or move["target"] not in world.nodes:
+        raise ScriptError(f"mv: cannot move '{words[1]}': No such file or directory")
+    if node in world.isolated_at or not world.is_quorate():
+        raise ScriptError(f"mv: cannot move '{words[1]}': Permission denied")
+    failures.move_config(world, guest, move["target"])
 
 
 def _edit_file(cluster: Cluster, node: str, words: list[str]) -> None:
@@ -109,6 +127,10 @@ def _on_cluster(words: list[str]) -> _Call | None:
                 {"id": job, "target": target, "type": "local"},
                 rest,
             )
+        case ["pvesr", "enable" | "disable" as verb, job]:
+            return "PUT", f"/cluster/replication/{job}", {"disable": f"{verb == 'disable':d}"}, []
+        case ["pvesr", "delete", job, "--force" | "--keep" as flag]:
+            return "DELETE", f"/cluster/replication/{job}", {}, [flag, "1"]
         case ["pvesr", "delete", job, *rest]:
             return "DELETE", f"/cluster/replication/{job}", {}, rest
         case _:

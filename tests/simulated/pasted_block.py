@@ -1,0 +1,120 @@
+"""Paste the block of ``qlop restore --node`` into a real bash, as root on a simulated node.
+
+A temporary folder mirrors ``/etc/pve``. At each ``mv`` and ``pvesr``, bash waits for pvesim.
+"""
+
+import re
+import subprocess
+import tempfile
+from collections.abc import Callable
+from dataclasses import dataclass
+from pathlib import Path
+
+from pvesim.cluster import Cluster
+from pvesim.core.engine import World
+from pvesim.messages import ScriptError
+from tests.simulated import node_commands
+
+_ASKS = "pvesim? "
+_PROGRAMS = f"""
+pvesim() {{ echo "{_ASKS}$*"; read -r status; return "$status"; }}
+pvesr() {{ pvesim pvesr "$@"; }}
+mv() {{ pvesim mv "$@" && command mv "$@"; }}
+date() {{ command date -d "@$(<now)" "$@"; }}
+"""
+
+
+@dataclass(frozen=True)
+class Pasted:
+    """The exit status, the output, the changes that succeeded, and the files in /root by name."""
+
+    status: int
+    output: str
+    commands: list[str]
+    saved: dict[str, str]
+
+
+def block_in(output: str) -> str:
+    """Return the last block in the output of a command."""
+    blocks: list[str] = re.findall(r"^ *\( node=.*?^ *\)$", output, re.DOTALL | re.MULTILINE)
+    assert blocks, f"no block in:\n{output}"
+    return blocks[-1]
+
+
+def paste(
+    cluster: Cluster,
+    text: str,
+    node: str = "pve1",
+    *,
+    after: Callable[[str], object] = lambda _: None,
+) -> Pasted:
+    """Run ``text`` on ``node``. The block waits for ``after`` at each change that it has made."""
+    assert cluster.world.nodes[node].up, f"{node} has no power"
+    output, commands = [], []
+    with tempfile.TemporaryDirectory() as name:
+        folder = Path(name)
+        mirror(cluster.world, node, folder)
+        with subprocess.Popen(
+            ["bash", "--norc", "-c", _PROGRAMS + relative(text)],
+            cwd=folder,
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            text=True,
+        ) as bash:
+            assert bash.stdout is not None
+            for line in (re.sub(r"\.(?=/etc/pve|/root)", "", one) for one in bash.stdout):
+                if not line.startswith(_ASKS):
+                    output.append(line)
+                    continue
+                command, status = line.removeprefix(_ASKS).strip(), 0
+                try:
+                    node_commands.run(cluster, command, node)
+                except ScriptError as error:
+                    output.append(f"{error}\n")
+                    status = 1
+                else:
+                    commands.append(command)
+                    after(command)
+                _publish(cluster.world, node, folder)
+                print(status, file=bash.stdin, flush=True)
+        saved = {file.name: file.read_text() for file in folder.glob("root/*/*")}
+    return Pasted(bash.returncode, "".join(output), commands, saved)
+
+
+def relative(text: str) -> str:
+    """Return a block that works on the mirror in the current folder."""
+    return re.sub(r"(?=/etc/pve|/root)", ".", text)
+
+
+def mirror(world: World, node: str, folder: Path) -> None:
+    """Write the files that root sees on ``node`` into ``folder``."""
+    pve = folder / "etc/pve"
+    (folder / "root").mkdir()
+    for name in (*world.nodes, *world.nodes.removed):
+        for kind in ("qemu-server", "lxc"):
+            (pve / "nodes" / name / kind).mkdir(parents=True)
+    for guest in world.guests.values():
+        (pve / guest.conf_path).write_text(guest.text())
+    sections = [
+        f"local: {job.id}\n" + "".join(f"\t{key} {value}\n" for key, value in job.options.items())
+        for job in world.replications.values()
+    ]
+    if sections:
+        (pve / "replication.cfg").write_text("\n".join(sections))
+    _publish(world, node, folder)
+
+
+def _publish(world: World, node: str, folder: Path) -> None:
+    with world.seen_from(node):
+        rows = ",\n".join(
+            f'  "{name}": {{ "id": {one.node_id}, "online": {world.is_online(name):d}, '
+            f'"ip": "{one.ip}"}}'
+            for name, one in world.nodes.items()
+        )
+        (folder / "etc/pve/.members").write_text(
+            f'{{\n"nodename": "{node}",\n"version": 7,\n"cluster": {{ "name": "site", '
+            f'"version": 3, "nodes": {len(world.nodes)}, "quorate": {world.is_quorate():d} }},\n'
+            f'"nodelist": {{\n{rows}\n  }}\n}}\n'
+        )
+    (folder / "now").write_text(str(world.stamp()))
