@@ -68,6 +68,11 @@ def open_api(
         yield api
 
 
+def network_prober(settings: Settings) -> NetworkProber:
+    """Return the prober for the network of the guests, which may be simulated."""
+    return NetworkProber(settings.simulated_network)
+
+
 def assemble(
     settings: Settings,
     api: ProxmoxerApi,
@@ -88,7 +93,7 @@ def assemble(
 
     agents = BootingAgents(watched(api), clock, ledger.history, read_again)
     observer = Observer(agents, clock, shell=shell, logins=_logins(api, settings))
-    prober = NetworkProber(settings.simulated_network)
+    prober = network_prober(settings)
     secrets = SecretStore(settings.secrets)
     health_monitor = HealthMonitor(
         api,

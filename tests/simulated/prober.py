@@ -1,6 +1,7 @@
 """Run health checks against the guests of a simulated cluster, in virtual time."""
 
 import asyncio
+import errno
 from datetime import timedelta
 
 from typing_extensions import override
@@ -8,6 +9,7 @@ from typing_extensions import override
 from pvesim.cluster import Cluster
 from pvesim.firewall import incoming
 from pvesim.guests.applications import guest_at, is_unplugged, serves
+from pvesim.serve.guest_network import node_accepts
 from qlop.features.firewall.run.path_prober import SiteProber
 from qlop.model.guest.health import GOOD, Answer, HttpCheck, NetworkCheck, Reply
 from qlop.ports import Clock, Prober, PveCall
@@ -38,8 +40,14 @@ class SimProber(Prober):
         node_is_up = guest is not None and world.nodes[guest.node].up
         served = serves(world, guest, check.port) if guest is not None and node_is_up else None
         await self._clock.sleep(timedelta(seconds=_CONNECT_S))
+        if guest is None and node_accepts(world, (address, check.port)):
+            return GOOD
         if served is None:
-            return Answer(reply=Reply.SILENT, text=f"{address}:{check.port}: connection refused")
+            return Answer(
+                reply=Reply.SILENT,
+                text=f"{address}:{check.port}: connection refused",
+                errno=errno.ECONNREFUSED if node_is_up else errno.EHOSTUNREACH,
+            )
         if not served.connects or (
             guest and not incoming.connect(world, guest, OWN_ADDRESS, address, check.port)
         ):

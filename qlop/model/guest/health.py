@@ -121,6 +121,8 @@ class Answer:
 
     reply: Reply
     text: str = ""
+    errno: int | None = field(default=None, repr=False, compare=False)
+    """Why a TCP check got no connection, if the system says so."""
 
 
 GOOD = Answer(reply=Reply.GOOD)

@@ -7,6 +7,8 @@ headers, and qlop would then restart a guest that works.
 
 import asyncio
 import contextlib
+import errno
+import os
 import re
 import ssl
 from urllib.parse import quote
@@ -64,7 +66,8 @@ class NetworkProber(Prober):
         try:
             _, writer = await self._open(address, port)
         except OSError as error:
-            return Answer(reply=Reply.SILENT, text=f"{address}:{port}: {error.strerror or error}")
+            text = f"{address}:{port}: {error.strerror or error}"
+            return Answer(reply=Reply.SILENT, text=text, errno=error.errno)
         writer.close()
         with contextlib.suppress(
             OSError
@@ -83,7 +86,9 @@ class NetworkProber(Prober):
             on_failure.callback(writer.transport.abort)
             writer.write(f"{address} {port}\n".encode())
             if (answer := await reader.readline()) != b"OK\n":
-                raise OSError(0, answer.decode(errors="replace").strip())
+                text = answer.decode(errors="replace").strip()
+                is_refused = text == os.strerror(errno.ECONNREFUSED)
+                raise OSError(errno.ECONNREFUSED if is_refused else 0, text)
             if tls:
                 await writer.start_tls(tls, server_hostname=host)
             on_failure.pop_all()

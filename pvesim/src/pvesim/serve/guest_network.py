@@ -38,7 +38,8 @@ def unix_socket(path: Path, connect: Connect) -> contextlib.AbstractContextManag
             _join(client, guest)
 
     path.unlink(missing_ok=True)
-    return _serving(socket.create_server(str(path), family=socket.AF_UNIX), answer)
+    listener = socket.create_server(str(path), family=socket.AF_UNIX, backlog=socket.SOMAXCONN)
+    return _serving(listener, answer)
 
 
 @contextlib.contextmanager
@@ -54,8 +55,24 @@ def forwarded_port(target: Target, connect: Connect) -> Iterator[int]:
         yield listener.getsockname()[1]
 
 
+def node_accepts(world: World, target: Target) -> bool:
+    """Return whether SSH or pveproxy of a node listens there. They need no quorum."""
+    address, port = target
+    return any(
+        node.ip == address and node.up and (port == 22 or (port == 8006 and node.proxy_up))
+        for node in world.nodes.values()
+    )
+
+
 def connect_simulated(world: World, source: str, target: Target) -> socket.socket:
-    """Connect to the simulated application of a guest. A slow application never answers."""
+    """Connect to the simulated application of a guest. A slow application never answers.
+
+    A node only accepts the connection.
+    """
+    if node_accepts(world, target):
+        ours, theirs = socket.socketpair()
+        ours.close()
+        return theirs
     guest = applications.guest_at(world, target[0])
     if guest is None or not world.nodes[guest.node].up:
         raise OSError(errno.EHOSTUNREACH, os.strerror(errno.EHOSTUNREACH))

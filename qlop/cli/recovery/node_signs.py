@@ -1,0 +1,75 @@
+"""Ask an offline node and its guests whether they still run."""
+
+import asyncio
+from collections.abc import Collection, Sequence
+from datetime import timedelta
+from typing import Final
+
+from qlop.controller.site_restore import life_signs, open_ports
+from qlop.controller.site_restore.life_signs import Signs
+from qlop.controller.site_restore.open_ports import Answers, Target
+from qlop.model.guest.health import Answer, Reply
+from qlop.model.ids import NodeName, VmId
+from qlop.model.plan.plan import PlanInput
+from qlop.model.reading import Known
+from qlop.ports import PortError
+from qlop.pve.calls import read_calls
+from qlop.pve.parsers.parse_members import Members, parse_members
+from qlop.settings.settings import Settings
+from qlop.settings.values import Address
+from qlop.wiring import reading
+
+__all__ = ["Signs", "ask"]
+
+STATUS_S: Final = 3.0
+CONNECT_S: Final = 2.0
+"""Linux repeats a lost first packet after one second."""
+
+
+def ask(
+    settings: Settings,
+    source: PlanInput,
+    node: NodeName,
+    moved: Collection[VmId] = (),
+    *,
+    reused: Collection[str] = (),
+) -> Signs:
+    """Return the signs of life of a node and of its guests.
+
+    ``moved`` are the guests whose configurations have left the node. ``reused`` are the addresses
+    that other machines have now, as a person says.
+    """
+    guests = life_signs.guest_targets(source, node, moved, reused)
+    return asyncio.run(_ask(settings, node, guests, reused))
+
+
+async def _ask(
+    settings: Settings, node: NodeName, guests: Sequence[Target], reused: Collection[str]
+) -> Signs:
+    of_guests = asyncio.create_task(_connect(settings, guests))
+    endpoints = settings.api.endpoints
+    found = await asyncio.gather(*(_status(settings, one) for one in endpoints))
+    statuses = dict(zip(endpoints, found, strict=True))
+    target = life_signs.node_target(node, statuses, reused)
+    answers = {**await _connect(settings, [target]), **await of_guests}
+    return life_signs.judge(target, statuses, guests, answers)
+
+
+async def _status(settings: Settings, endpoint: Address) -> Members | None:
+    """Return the status from one endpoint. Its certificate is verified before it gets the token."""
+    only = {"endpoints": (endpoint,), "timeout": timedelta(seconds=STATUS_S)}
+    single = settings.model_copy(update={"api": settings.api.model_copy(update=only)})
+    with reading.open_api(single, None) as api:
+        try:
+            async with asyncio.timeout(STATUS_S):
+                found = parse_members(await api.call(read_calls.cluster_status()))
+        except (PortError, TimeoutError):
+            return None
+    return found.value if isinstance(found, Known) else None
+
+
+async def _connect(settings: Settings, targets: Sequence[Target]) -> Answers:
+    if settings.simulated_mirror and not settings.simulated_network:
+        # Real machines may have the addresses of a simulated cluster.
+        return {place: Answer(reply=Reply.NOT_SENT) for one in targets for place in one.places}
+    return await open_ports.connect(reading.network_prober(settings), targets, CONNECT_S)
