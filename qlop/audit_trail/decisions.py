@@ -1,6 +1,6 @@
 """Record why each action is taken: its reason, its commit, and the orders of people."""
 
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Sequence
 from dataclasses import replace
 from itertools import groupby
 from typing import assert_never
@@ -52,6 +52,10 @@ class DecisionTrail:
         for _, (first, *others) in groupby(begun, lambda planned: planned.action.subject):
             step = write_group.as_one(first, others)
             self._trail.write("action-started", manifests | self._decision(source, step))
+
+    def note_orders(self, given: Sequence[orders.Order]) -> None:
+        """Record orders that qlop has given itself."""
+        self._trail.write_orders(given)
 
     def note_end(self, intended: AnyIntended, finished: Finished) -> None:
         """Record the result of an action."""

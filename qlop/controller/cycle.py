@@ -25,6 +25,7 @@ from qlop.controller.waiting_marks import WaitingMarks
 from qlop.guests import dead_nodes
 from qlop.guests.existence import lost_time
 from qlop.guests.removal import backup_check
+from qlop.model import relocation
 from qlop.model.desired.state import Desired
 from qlop.model.event import Event
 from qlop.model.finding import Finding
@@ -312,6 +313,8 @@ class CycleRunner:
     ) -> PlanInput:
         """Return all data for a plan, also for ``questions``. Settle lost answers with it."""
         self.observer.note_named(self.order_watch.newly_named())
+        for vmid in relocation.unproven(self.order_watch.known, self.history()):
+            self.observer.touch(vmid)
         asked = questions.joined(self.also_read).joined(self.for_previews)
         if executor is not None and (absence := self.history().absence) and not absence.signs:
             asked = asked.joined(lost_time.questions(self.history(), self.caller))

@@ -3,6 +3,9 @@
 The next such fault is then reported, and a later node with the same name gets guests.
 """
 
+from collections.abc import Mapping
+from datetime import datetime
+
 from qlop.model.ids import OrderId
 from qlop.model.orders import REVOKED_FOR, Drain, Revoke
 from qlop.model.status import Status
@@ -17,13 +20,18 @@ def revocations(status: Status) -> list[Revoke]:
     for one in status.orders:
         if isinstance(one, Drain) and one.node in gone:
             ended[one.id] = "the node has left the cluster"
+    return ends_of(ended, status.at)
+
+
+def ends_of(ended: Mapping[OrderId, str], now: datetime) -> list[Revoke]:
+    """Return qlop's own revocations of these orders, each with its reason."""
     return [
         Revoke(
             id=OrderId(f"{order}-end"),
-            at=status.at,
+            at=now,
             by="qlop",
             reason=reason,
-            until=status.at + REVOKED_FOR,
+            until=now + REVOKED_FOR,
             order=order,
         )
         for order, reason in ended.items()

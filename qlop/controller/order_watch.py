@@ -35,7 +35,7 @@ class OrderWatch:
         """
         self.read_orders = read_orders
         self._follow = follow
-        self._known = Orders()
+        self.known = Orders()
         self._named: set[tuple[OrderId, VmId]] = set()
         self.error = ""
         """Why the orders can't be read, empty if they can."""
@@ -45,10 +45,10 @@ class OrderWatch:
         try:
             orders = self.read_orders()
             self._follow(orders.renames)
-            self._known, self.error = orders, ""
+            self.known, self.error = orders, ""
         except PortError as error:
             self.error = str(error)
-        return self._known
+        return self.known
 
     def newly_named(self) -> set[VmId]:
         """Return the guests whose owner was named since the last call. Their notes may be new."""
@@ -64,7 +64,7 @@ class OrderWatch:
         """Request a cycle whenever the orders change, or can no longer be read. Never returns."""
         while True:
             await clock.sleep(POLL)
-            before = self._known, self.error
+            before = self.known, self.error
             if (self.read(), self.error) != before:
                 request_cycle()
 

@@ -4,7 +4,6 @@ An order never changes. It has a user, a time, a reason and an end. It ends auto
 when a later order cancels it.
 """
 
-from qlop.model.plan.config_move import Means
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime, timedelta
@@ -13,6 +12,7 @@ from typing import TypedDict
 
 from qlop.model.action.action_id import action_name
 from qlop.model.desired.state import TriedCommit
+from qlop.model.guest.means import Means
 from qlop.model.guest.purpose import Purpose, Recovery
 from qlop.model.ids import (
     ActionId,

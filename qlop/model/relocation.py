@@ -7,23 +7,26 @@ data of it.
 
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
-from datetime import timedelta
+from datetime import datetime, timedelta
 from typing import Final
 
 from qlop.model.active_orders import Orders, in_force
 from qlop.model.guest import start_needs
 from qlop.model.guest.guest import Power
-from qlop.model.ids import OrderId, StorageId, VmId
+from qlop.model.guest.lineage import Lineage
+from qlop.model.guest.means import Means
+from qlop.model.history.records import History
+from qlop.model.ids import NodeName, OrderId, StorageId, VmId
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.observed.vmid_uses import VolumePlace
-from qlop.model.orders import NodeOff, Order, Relocate, Restore
-from qlop.model.plan.config_move import ConfigMove, Means
+from qlop.model.orders import NO_END, NodeOff, Order, Relocate, Restore
+from qlop.model.plan.config_move import ConfigMove
 from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Known
 
 BLOCK_LASTS: Final = timedelta(hours=1)
 """For so long, root can paste the commands. Later, the confirmation may no longer be true."""
-_MIGRATIONS: Final = frozenset({"qmigrate", "vzmigrate"})
+MIGRATIONS: Final = frozenset({"qmigrate", "vzmigrate"})
 
 
 def was_seen(source: PlanInput, order: NodeOff) -> bool:
@@ -34,13 +37,31 @@ def was_seen(source: PlanInput, order: NodeOff) -> bool:
     )
 
 
+def is_off(source: PlanInput, node: NodeName, since: datetime = NO_END) -> bool:
+    """Return whether a confirmation for a node counts, and has counted since this time."""
+    return any(
+        one.node == node and one.at <= since and not was_seen(source, one)
+        for one in source.orders.nodes_off
+    )
+
+
+def unproven(orders: Orders, history: History) -> Iterator[VmId]:
+    """Yield the guests whose nodes must be asked. After a move, PVE lists them as still running."""
+    for vmid, order in orders.relocations.items():
+        known = history.last_known.get(vmid)
+        if known is None or not (known.ran_after == order.id or _is_out_of_use(vmid, known.line)):
+            yield vmid
+
+
+def _is_out_of_use(vmid: VmId, line: Lineage) -> bool:
+    return any(turn.vmid != vmid for turn in line[-1:])
+
+
 def is_retired(source: PlanInput, guest: ObservedGuest) -> bool:
     """Return whether a guest on a dead node was replaced earlier, so that it never starts again."""
     known = source.history.last_known.get(guest.vmid)
     return (
-        any(one.node == guest.node and not was_seen(source, one) for one in source.orders.nodes_off)
-        and known is not None
-        and any(turn.vmid != guest.vmid for turn in known.line[-1:])
+        is_off(source, guest.node) and known is not None and _is_out_of_use(guest.vmid, known.line)
     )
 
 
@@ -62,13 +83,7 @@ class Relocation:
     @property
     def is_confirmed(self) -> bool:
         """Return whether the confirmation with which the order was given still counts."""
-        return any(
-            one.node == self.order.node
-            and one.at <= self.order.at
-            and self.source.now < one.until
-            and not was_seen(self.source, one)
-            for one in self.source.orders.nodes_off
-        )
+        return is_off(self.source, self.order.node, self.order.at)
 
     @property
     def is_moved(self) -> bool:
@@ -81,7 +96,7 @@ class Relocation:
         order = self.order
         return any(
             (task.vmid, task.node) == (order.vmid, order.node)
-            and task.verb in _MIGRATIONS
+            and task.verb in MIGRATIONS
             and task.started_at > order.at + self.source.cluster_ahead
             for task in (self.source.observed.tasks if self.is_moved else ())
         )
@@ -98,7 +113,7 @@ class Relocation:
         guest, known = self.guest, self.source.history.last_known.get(self.order.vmid)
         mark = guest.config.value.mark if guest and isinstance(guest.config, Known) else None
         line = mark.line if mark is not None else known.line if known is not None else ()
-        return guest is None or any(turn.vmid != guest.vmid for turn in line[-1:])
+        return guest is None or _is_out_of_use(guest.vmid, line)
 
     @property
     def has_run(self) -> bool:

@@ -1,6 +1,5 @@
 """Plan the changes of one existing guest."""
 
-from qlop.guests.dead_node import moved_guest
 from dataclasses import replace
 
 from qlop.features.backups.plan import ordered_backups
@@ -34,6 +33,7 @@ from qlop.guests.config import (
 )
 from qlop.guests.creation import choose_vmid, first_boot, swapped_guest
 from qlop.guests.data.disk_data import DiskData
+from qlop.guests.dead_node import moved_guest
 from qlop.guests.existence import converted_guest, interrupted_creation
 from qlop.guests.ownership.marks import config_of, is_pending, mark_of
 from qlop.guests.ownership.ownership import generations, previous

@@ -9,7 +9,6 @@
 Without a quorum or a complete list of guests, nothing is certain, and all subjects are held.
 """
 
-from qlop.guests.dead_node import moved_guest, old_disks
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
@@ -41,6 +40,7 @@ from qlop.guests.builder.decisions import Phase
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.by_hand import detection, left_off, question
 from qlop.guests.creation import create_guest
+from qlop.guests.dead_node import moved_guest, old_disks
 from qlop.guests.existence import (
     journal_gap,
     last_seen,

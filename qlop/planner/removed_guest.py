@@ -5,7 +5,6 @@ it, the guest is shut down, gets a *tombstone*, is kept for a grace period, and 
 destroyed, if it has a backup. Every step except the last one can be undone.
 """
 
-from qlop.guests.dead_node import old_disks
 from dataclasses import dataclass, replace
 from datetime import timedelta
 
@@ -15,6 +14,7 @@ from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal, on_guest, precondition_of
 from qlop.guests.changes import power, replication_targets
 from qlop.guests.config import existing_volumes
+from qlop.guests.dead_node import old_disks
 from qlop.guests.ownership import ownership
 from qlop.guests.ownership.marks import config_of
 from qlop.guests.ownership.ownership import needs_hardware_id

@@ -58,10 +58,7 @@ def subject_of(order: Order) -> str:
             | kind.Recreate()
             | kind.Restart()
             | kind.Claim()
-        ):
-            return _guest(order)
-        case (
-            kind.Restore()
+            | kind.Restore()
             | kind.UndoRestore()
             | kind.MakeCopy()
             | kind.DeleteCopy()

@@ -15,6 +15,7 @@ from qlop.model.ids import GuestName
 from qlop.model.needs import Need, need_of
 from qlop.model.orders import Restore
 from qlop.model.plan.plan import PlanInput
+from qlop.model.relocation import relocation_of
 from qlop.model.status import ObjectStatus, Status, SubjectStatus
 from qlop.model.subject import IN_GUEST_KINDS, parse_subject
 from qlop.model.verdict import TEMPORARY_HOLDS, Act, Hold, held_in
@@ -24,7 +25,12 @@ PATIENCE: Final = timedelta(minutes=3)
 """How long a guest may wait for something that often ends by itself, while nothing happens."""
 SETTLED: Final = timedelta(seconds=5)
 _RUNNING: Final = frozenset({Hold.AMBIGUOUS, Hold.IN_FLIGHT, Hold.TASK_RUNNING, Hold.VERIFYING})
-_WAITING: Final = TEMPORARY_HOLDS | {Hold.JOURNAL_INCOMPLETE, Hold.MISSING, Hold.NO_TEMPLATE}
+_WAITING: Final = TEMPORARY_HOLDS | {
+    Hold.JOURNAL_INCOMPLETE,
+    Hold.MISSING,
+    Hold.NO_TEMPLATE,
+    Hold.NODE_OFFLINE,
+}
 
 
 @dataclass(frozen=True, slots=True)
@@ -128,6 +134,9 @@ def _dumps(
 def _guest(
     want: DesiredGuest, guest: SubjectStatus, source: PlanInput, status: Status
 ) -> tuple[Stage, str]:
+    moved = relocation_of(source, guest.vmid) if guest.vmid is not None else None
+    if moved is not None and moved.awaits_root:
+        return Stage.WORKING, "It waits until root has pasted the commands."
     if work := _work(guest):
         return Stage.WORKING, work
     held = held_in(guest.verdict)

@@ -44,18 +44,19 @@ def plan_lines(guests: Sequence[Comeback], now: datetime) -> list[Line]:
                 Span(row.name, Tone.STRONG),
                 Span(f"{way}, {held}", Tone.BAD) if row.hold else _WAYS[row.way],
                 Span(utc_text(row.taken_at) if row.taken_at else "-"),
-                Span(age_text(_minutes(now - row.taken_at)) if row.taken_at else "-"),
+                Span(age_text(whole_minutes(now - row.taken_at)) if row.taken_at else "-"),
                 Span(rounded_size(row.size_bytes) if row.size_bytes else "-"),
                 Span(row.node or "-"),
                 Span(", ".join(row.storages) or "-"),
             )
         )
+    return [*table(rows), line(), *note_lines(guests)]
+
+
+def note_lines(guests: Sequence[Comeback]) -> list[Line]:
+    """Return what a person has to know about each guest."""
     notes = [(row.name, text) for row in guests for text in (row.note, *dump_texts(row)) if text]
-    return [
-        *table(rows),
-        line(),
-        *(line(Span(name, Tone.WARN), f": {text}") for name, text in notes),
-    ]
+    return [line(Span(name, Tone.WARN), f": {text}") for name, text in notes]
 
 
 def dump_texts(row: Comeback) -> list[str]:
@@ -89,12 +90,13 @@ def time_line(total: timedelta, rate: float, *, is_measured: bool) -> Line:
     basis = "measured" if is_measured else "assumed until the first restore has ended"
     return line(
         "Predicted time in all: ",
-        Span(age_text(_minutes(total + timedelta(seconds=59))), Tone.STRONG),
+        Span(age_text(whole_minutes(total + timedelta(seconds=59))), Tone.STRONG),
         f", at {rounded_size(int(rate))} of backup a second ({basis}).",
     )
 
 
-def _minutes(span: timedelta) -> timedelta:
+def whole_minutes(span: timedelta) -> timedelta:
+    """Return a span without its seconds."""
     return span - span % timedelta(minutes=1)
 
 
@@ -105,7 +107,7 @@ def with_shown_holds(guests: Sequence[Comeback], found: SiteProgress) -> SitePro
     for name, row in held.items():
         if name in ends and ends[name].stage is Stage.UNSURE and not ends[name].exists:
             ends[name] = GuestProgress(Stage.HELD, row.note)
-    awaited = (row.name for row in guests if row.way not in {Way.LOST, Way.LEFT})
+    awaited = (row.name for row in guests if not row.stays)
     may_move = any(
         name not in ends or ends[name].stage is not (Stage.HELD if name in held else Stage.DONE)
         for name in awaited
@@ -118,7 +120,7 @@ def results(guests: Sequence[Comeback], found: SiteProgress) -> dict[GuestName, 
     ends = {}
     for row in guests:
         end = found.guests.get(row.name) or GuestProgress(Stage.HELD, "Its state is unknown.")
-        if row.way is Way.LOST and not end.exists:
+        if row.stays and (end.stage is not Stage.DONE if row.vmid else not end.exists):
             end = GuestProgress(Stage.HELD, row.note)
         if row.newer_rows and end.stage is Stage.DONE:
             message = " ".join([end.message, *row.newer_rows])

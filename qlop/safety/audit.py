@@ -5,7 +5,6 @@ violates a rule, its guest is not changed. If the plan as a whole is unsafe (wro
 quorum, too many changes), the whole plan is dropped.
 """
 
-from qlop.safety.dead_nodes import check_relocations
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from typing import TypeVar
@@ -31,6 +30,7 @@ from qlop.safety.backups import check_deleted_copies, check_retentions
 from qlop.safety.balancer import check_balancers
 from qlop.safety.budgets import check_budgets, check_rollbacks
 from qlop.safety.creations import check_creations
+from qlop.safety.dead_nodes import check_relocations
 from qlop.safety.disk_data import check_disk_data, is_approved_loss
 from qlop.safety.drain import check_drains, moves_included_guest
 from qlop.safety.files import check_files

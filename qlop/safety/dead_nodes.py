@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 from qlop.model.action import action as act
 from qlop.model.finding import Finding
-from qlop.model.plan.config_move import Means
+from qlop.model.guest.means import Means
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.relocation import Relocation, relocation_of
 from qlop.safety.finding import refused

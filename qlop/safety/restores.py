@@ -1,14 +1,13 @@
 """Check restores from backups against the orders and the journal."""
 
-from qlop.model.relocation import relocation_of, valid_orders
-from qlop.model.plan.config_move import Means
 from qlop.model.action.action import MarkForReplacement, RestoreGuest
 from qlop.model.action.verb import Verb
-from qlop.model.active_orders import in_force
 from qlop.model.desired.source_name import guest_name
 from qlop.model.guest.guest import GuestKind, Power
+from qlop.model.guest.means import Means
 from qlop.model.orders import Restore, UndoRestore
 from qlop.model.plan.plan import PlanInput, PlannedAction
+from qlop.model.relocation import relocation_of, valid_orders
 from qlop.safety.managed_guests import known_config, managed_guests
 
 

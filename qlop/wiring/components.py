@@ -1,16 +1,19 @@
 """Run the components of qlop together, until they are stopped."""
 
 import asyncio
+import contextlib
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from datetime import timedelta
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from qlop.controller import ended_acceptance
 from qlop.controller.background import Silent, Tasks
 from qlop.controller.cycle import CycleResult, CycleRunner
 from qlop.controller.loop import Loop, Triggers
 from qlop.journal.orderbook import SqliteOrderBook
+from qlop.model import relocation
 from qlop.model.desired.state import Desired
 from qlop.model.features.dumps import DumpWork
 from qlop.model.finding import Finding
@@ -22,7 +25,7 @@ from qlop.observer.cluster.crash_watch import CrashWatch
 from qlop.observer.health.monitor import HealthMonitor
 from qlop.observer.health.network import NetworkProber
 from qlop.observer.observer import Observer
-from qlop.ports import PathProber
+from qlop.ports import PathProber, PortError
 from qlop.pve.http.client import ProxmoxerApi
 from qlop.pve.reads.booting_agents import BootingAgents
 from qlop.secrets.store import SecretStore
@@ -85,12 +88,17 @@ class Components:
         on_error: Callable[[Exception], None],
     ) -> None:
         """Run cycles until ``stop`` is called. Then wait for answers to calls that were sent."""
+
+        def after_cycle(result: CycleResult, seconds: float) -> None:
+            self._end_orders(result.source)
+            on_cycle(result, seconds)
+
         self.loop = Loop(
             cycle_runner=self.cycle_runner,
             triggers=self.triggers,
             clock=self.clock,
             ids=self.ids,
-            on_cycle=on_cycle,
+            on_cycle=after_cycle,
             on_error=on_error,
             act=self.executor is not None,
             interval=self.settings.interval,
@@ -113,6 +121,17 @@ class Components:
             pass
         finally:
             await self.close()
+
+    def _end_orders(self, source: PlanInput | None) -> None:
+        """End the orders about a dead node, so that they do not count at its next failure."""
+        runner = self.cycle_runner
+        if source is None or self.executor is None or not runner.is_leading():
+            return
+        if ends := ended_acceptance.ends_of(relocation.ended(source), source.now):
+            with contextlib.suppress(PortError):  # The next cycle tries again.
+                self.book.extend(ends)
+                if runner.trail is not None:
+                    runner.trail.note_orders(ends)
 
     def watch_crashes(self) -> None:
         """Add the task that requests a cycle when a guest has stopped. Only a daemon needs it."""

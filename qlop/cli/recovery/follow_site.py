@@ -22,7 +22,6 @@ from qlop.model.history.records import History
 from qlop.model.ids import GuestName
 from qlop.model.orders import NO_END, Head
 from qlop.model.plan.plan import Plan
-from qlop.model.plan.site_restore import Way
 from qlop.render import site_progress, site_restore
 from qlop.render.order_progress import Stage
 from qlop.render.site_progress import EndWatch, GuestProgress, SiteProgress
@@ -49,11 +48,13 @@ def signer(given: OrderOptions) -> Callable[[], Head]:
 class _Follower:
     """Gives the orders when the journal allows it, and then shows the progress."""
 
-    def __init__(self, plan: SitePlan, given: OrderOptions) -> None:
-        self.is_given = not site_orders.orders(plan, signer(given))
+    def __init__(self, plan: SitePlan, given: OrderOptions, on_given: Callable[[], None]) -> None:
+        self.is_given, self._on_given = not site_orders.orders(plan, signer(given)), on_given
+        if self.is_given:
+            on_given()
         self.last = SiteProgress(at=datetime.now(UTC), guests={})
         self._plan, self._given, self._began_s = plan, given, time.monotonic()
-        coming = [row.name for row in plan.guests if row.way not in {Way.LOST, Way.LEFT}]
+        coming = [row.name for row in plan.guests if not row.stays]
         self._end, self._meter = EndWatch(coming), duration.RateMeter(plan.guests)
         self._shown: dict[GuestName, str] = {}
         self._unsure_since: dict[GuestName, datetime] = {}
@@ -68,6 +69,7 @@ class _Follower:
             orders = site_orders.orders(self._plan, signer(self._given), history)
             order_options.deliver(orders, self._given)
             self.is_given = True
+            self._on_given()
         elif time.monotonic() - self._began_s > site_progress.PATIENCE.total_seconds():
             raise CommandError(
                 "The restore has not begun, because qlop has not recorded in time that the guests"
@@ -106,9 +108,11 @@ class _Follower:
             self._unsure_since[name] = NO_END
 
 
-def follow(plan: SitePlan, given: OrderOptions, *, wait: bool) -> SiteProgress:
+def follow(
+    plan: SitePlan, given: OrderOptions, *, wait: bool, on_given: Callable[[], None] = lambda: None
+) -> SiteProgress:
     """Give the orders of a plan. With ``wait``, return only when no guest makes progress."""
-    follower = _Follower(plan, given)
+    follower = _Follower(plan, given, on_given)
     socket = options.socket_of(given.config, given.overrides)
     if daemon_client.ask(socket, "time-zone") is None:
         asyncio.run(_carry_out(follower, plan, given, wait=wait))

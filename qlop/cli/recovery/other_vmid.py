@@ -19,10 +19,10 @@ def show_for_new_guest(source: PlanInput, want: DesiredGuest) -> None:
     show(source, want, older.vmid if older else None if is_taken else want.vmid)
 
 
-def show(source: PlanInput, want: DesiredGuest, new: VmId | None) -> None:
+def show(source: PlanInput, want: DesiredGuest, new: VmId | None, old: VmId | None = None) -> None:
     """Show the references. ``source`` was read with ``references.QUESTIONS``."""
     builder = PlanBuilder(source)
-    old = announce.last_vmid(builder, want)
+    old = old or announce.last_vmid(builder, want)
     texts = References(builder, want, old, new).before() if old is not None and old != new else ()
     if texts:
         title = line(

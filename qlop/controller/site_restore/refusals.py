@@ -6,16 +6,17 @@ from dataclasses import replace
 from datetime import timedelta
 from typing import Final
 
+from qlop.controller.site_restore.node_plan import NodePlan
 from qlop.controller.site_restore.site_plan import SitePlan
 from qlop.guests.existence import deleted_guests
 from qlop.model.command_error import CommandError
 from qlop.model.desired.contact_address import static_address
 from qlop.model.guest.health import HttpCheck, NetworkCheck, Reply, TcpCheck, check_text
-from qlop.model.ids import NodeName
 from qlop.model.local_time import utc_text
 from qlop.model.plan.plan import PlanInput
 from qlop.model.plan.site_restore import Way
 from qlop.model.reading import Known
+from qlop.model.relocation import relocations
 from qlop.ports import Prober
 
 SILENCE: Final = timedelta(minutes=15)
@@ -30,11 +31,17 @@ def check(plan: SitePlan) -> None:
         CommandError: if they don't.
     """
     source, node = plan.source, plan.wishes.node
-    if node is not None:
-        _check_removed(source, node)
-    else:
+    if node is None:
         _check_nodes(source)
-    _check_lists(plan)
+    elif source.observed.is_online(node):
+        was_dead = any(one.order.node == node for one in relocations(source))
+        remedy = "to move its guests away: `qlop drain`"
+        raise CommandError(
+            f"Node {node} is online.",
+            "`qlop status` shows what is left to do" if was_dead else remedy,
+        )
+    if not isinstance(plan, NodePlan) or plan.has_missing:  # Some guests of a node need no backup.
+        _check_lists(plan)
     if node is not None:
         return
     if not plan.vanished and all(row.way is not Way.EXISTS for row in plan.guests):
@@ -93,36 +100,6 @@ def _check_nodes(source: PlanInput) -> None:
         )
 
 
-def _check_removed(source: PlanInput, node: NodeName) -> None:
-    """Refuse while PVE has guests on the node. If it returned, it would start them."""
-    observed = source.observed
-    if observed.is_online(node):
-        raise CommandError(f"Node {node} is online.", "to move its guests away: `qlop drain`")
-    guests = [guest for _, guest in sorted(observed.guests.items()) if guest.node == node]
-    if not guests:
-        return
-    known = source.history.last_known
-    names = (
-        f"{guest.vmid} ({known[guest.vmid].name if guest.vmid in known else guest.name or 'unknown'})"
-        for guest in guests
-    )
-    in_ha = [str(guest.vmid) for guest in guests if guest.ha_state]
-    steps = [
-        *([f"PVE HA recovers {', '.join(in_ha)} by itself. Wait for that."] if in_ha else []),
-        f"If {node} does not come back, pull its power and network cables.",
-        "Then, as root on a working node (docs/emergencies.md#a-dead-node):",
-        f"  cp -r /etc/pve/nodes/{node} /root/{node}-saved",
-        "  move the configurations of guests on shared storage, or with replication, to another node",
-        f"  pvecm delnode {node}",
-        f"  rm -r /etc/pve/nodes/{node}",
-        "Then run this command again.",
-    ]
-    raise CommandError(
-        f"Node {node} still has guests, and would start them if it returned: {', '.join(names)}.",
-        "\n".join(steps),
-    )
-
-
 def _check_journal(plan: SitePlan) -> None:
     """Refuse if the journal takes a guest with a backup for a new one."""
     builder = plan.builder
@@ -154,7 +131,9 @@ async def signs_of_life(plan: SitePlan, prober: Prober) -> list[str]:
         )
 
     coming = {Way.RESTORE, Way.BUILD, Way.EMPTY}
-    wanted = [desired.guests[row.name] for row in plan.guests if row.way in coming]
+    wanted = [
+        desired.guests[row.name] for row in plan.guests if row.way in coming and not row.vmid
+    ]
     answers = await asyncio.gather(
         *(
             ask(want.name, static_address(want), check)

@@ -23,6 +23,7 @@ from qlop.render.order_progress import ROUTINE
 
 _NEW: Final = frozenset({Way.BUILD, Way.EMPTY})
 _COMING: Final = _NEW | {Way.RESTORE}
+_AS_IT_IS: Final = frozenset({Way.EXISTS, Way.SHARED, Way.REPLICA, Way.MOVE})
 
 
 class ShownWork:
@@ -93,7 +94,7 @@ class ShownWork:
             return image is not None and (
                 self._needs_cds if image.name == CD_NAME else image.origin in self._origins
             )
-        if self._ways.get(planned.action.subject) is Way.EXISTS:  # An earlier run may have begun.
+        if self._ways.get(planned.action.subject) in _AS_IT_IS:  # An earlier run may have begun.
             is_ordered = (planned.service, planned.index) in self._plan.builder.orders.restores
             return is_ordered or planned.disruption is None
         is_coming = self._ways.get(planned.action.subject) in _COMING

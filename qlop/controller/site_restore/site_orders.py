@@ -3,6 +3,8 @@
 from collections.abc import Callable, Iterator
 from dataclasses import replace
 
+from qlop.controller.site_restore import node_orders
+from qlop.controller.site_restore.node_plan import NodePlan
 from qlop.controller.site_restore.site_plan import SitePlan
 from qlop.guests.data.disk_data import DiskData
 from qlop.guests.existence import journal_gap
@@ -20,7 +22,7 @@ from qlop.model.orders import (
     ScopeKind,
     Suspend,
 )
-from qlop.model.plan.site_restore import Comeback, Way
+from qlop.model.plan.site_restore import Comeback, Way, with_dumps
 
 Sign = Callable[[], Head]
 """Returns the fields of an order: a new id, and always the same time."""
@@ -31,6 +33,8 @@ _MISSING = frozenset({Way.LOST, Way.LEFT})
 
 def is_recorded(plan: SitePlan, history: History) -> bool:
     """Return whether the journal knows the missing guests. Orders refer to its records."""
+    if isinstance(plan, NodePlan) and not plan.has_missing:
+        return True
     is_gap_known = not plan.has_gap or bool(history.gap) or history.is_gap_confirmed
     return is_gap_known and all(
         replica in history.vanished and history.vanished[replica].guest.vmid == gone.guest.vmid
@@ -41,7 +45,9 @@ def is_recorded(plan: SitePlan, history: History) -> bool:
 def orders(plan: SitePlan, sign: Sign, history: History | None = None) -> list[Order]:
     """Return the orders that an earlier run has not given. They are valid only with ``history``."""
     wanted = plan.source.desired.guests
-    found = [one for row in plan.guests for one in _of(plan, wanted[row.name], row, sign, history)]
+    found = node_orders.orders(plan, sign) if isinstance(plan, NodePlan) else []
+    for row in (row for row in plan.guests if row.vmid is None):
+        found += _of(plan, wanted[row.name], row, sign, history)
     unborn = [
         wanted[row.name]
         for row in plan.guests
@@ -62,14 +68,6 @@ def orders(plan: SitePlan, sign: Sign, history: History | None = None) -> list[O
             ConfirmMissing(**sign(), replicas=replicas, names=names, ignores_unreadable=ignores)
         )
     return found
-
-
-def with_dumps(order: Restore, row: Comeback) -> Restore:
-    """Return the order with the dumps that follow its backup. It then lasts until it is revoked."""
-    if not (row.restores_dump and row.dumps):
-        return order
-    (name, at), *more = ((one.name, one.at) for one in row.dumps)
-    return replace(order, dump=name, dump_at=at, more_dumps=tuple(more) or None, until=NO_END)
 
 
 def _of(

@@ -26,7 +26,7 @@ from qlop.guests.restore import missing
 from qlop.model.action.action import RestoreGuest
 from qlop.model.desired.contact_address import static_address
 from qlop.model.desired.state import CloneSource, DesiredGuest, ExistingSource
-from qlop.model.guest.guest import GuestKind
+from qlop.model.guest.guest import Disk, GuestKind
 from qlop.model.ids import GuestName, NodeName, OrderId, ReplicaId, StorageId
 from qlop.model.local_time import utc_text
 from qlop.model.observed.last_known import KnownGuest, VanishedGuest
@@ -53,6 +53,7 @@ class Wishes:
     """The storage from which all backups are taken. Empty: any."""
     empty: frozenset[GuestName] = frozenset()
     skip: frozenset[GuestName] = frozenset()
+    from_backup: frozenset[GuestName] = frozenset()
     with_dumps: bool = False
     ignores_unreadable: bool = False
     ignores_disk_size: bool = False
@@ -84,6 +85,7 @@ class SitePlan:
         builder.ask(Questions(vmid_uses=True, archived=True))
         self.without_manifest = deleted_guests.without_manifest(builder)
         """The newest backups of lost guests that this plan can't bring back."""
+        self._prepare()
         wanted = [want for want in by_priority(self.source.desired) if self._is_meant(want)]
         rows = {want.name: self._comeback(want) for want in wanted}
         for want in wanted:  # As in a cycle, restores get their room first.
@@ -94,6 +96,9 @@ class SitePlan:
             map(self._is_in_doubt, wanted)
         )
         self.questions = builder.questions.joined(builder.capacity.questions())
+
+    def _prepare(self) -> None:
+        """Adjust the builder before the first guest is planned. Missing guests need nothing."""
 
     def ordered(self, want: DesiredGuest) -> Restore | None:
         """Return the order of an earlier run that still waits to restore a guest."""
@@ -148,13 +153,20 @@ class SitePlan:
             return replace(row, node=guest.node if guest is not None else None)
         if note := self._why_left(want, gone):
             return replace(row, way=Way.LEFT, note=note)
-        service = self.source.desired.services[want.service]
-        if not want.has_data or service.balancer or service.vpn:
+        if self._has_no_data(want):
             return replace(row, way=Way.BUILD)
         can_be_built = not isinstance(want.source, ExistingSource)
         is_agreed = want.name in self.wishes.empty or self.is_confirmed(want)
         if can_be_built and is_agreed and not self.ordered(want):
             return replace(row, way=Way.EMPTY)
+        return self._from_backup(want, gone)
+
+    def _has_no_data(self, want: DesiredGuest) -> bool:
+        service = self.source.desired.services[want.service]
+        return not want.has_data or bool(service.balancer or service.vpn)
+
+    def _from_backup(self, want: DesiredGuest, gone: VanishedGuest | None) -> Comeback:
+        builder, row = self.builder, Comeback(name=want.name, way=Way.LOST)
         own, given = own_backups.OwnBackups(builder, want, self.wishes.only), self.ordered(want)
         choice = own.choice(self.wishes.at)
         listed = own.restorable() if given is not None and self.wishes.at is None else []
@@ -165,9 +177,9 @@ class SitePlan:
             return self._restore(want, gone, same[0].backup, (), given)
         if choice.unseen and (choice.found is None or not self.wishes.ignores_unreadable):
             note = _unseen_text(want, choice, choice.repair(builder.catalogue.repair(want)))
-            return replace(row, way=Way.LOST, hold=Hold.MISSING, note=note)
+            return replace(row, hold=Hold.MISSING, note=note)
         if choice.found is None or gone is None:
-            return replace(row, way=Way.LOST, note=self._none_text(want, choice))
+            return replace(row, note=self._none_text(want, choice))
         ignored = [f"Ignored: {summary(choice.unseen)}."] if choice.unseen else []
         return self._restore(want, gone, choice.found.backup, (*ignored, *choice.notes), None)
 
@@ -198,8 +210,10 @@ class SitePlan:
         if gone is not None:
             is_own |= gone.guest.vmid == machine.vmid
             is_own |= any(claim[0] in machine.macs for claim in gone.guest.claims)
-        if not is_own or self.ordered(want) or want.name in self.wishes.empty:
-            return ""
+        is_named = want.name in self.wishes.empty | self.wishes.from_backup
+        return "" if not is_own or is_named or self.ordered(want) else self._own_text(want)
+
+    def _own_text(self, want: DesiredGuest) -> str:
         return (
             "It seems to be the old machine of qlop, which must not run beside this one."
             f" If that is wrong: `qlop restore {want.name}`."
@@ -235,34 +249,46 @@ class SitePlan:
             row = self._with_content(want, row, content.value, gone.guest)
         return self._with_place(want, row, gone) if row.way is Way.RESTORE else row
 
-    def _with_content(
-        self, want: DesiredGuest, row: Comeback, content: BackupContent, known: KnownGuest
-    ) -> Comeback:
-        is_shared = self.source.observed.is_shared
-        disks = [one for one in content.config.disks.values() if one.storage and not one.is_cdrom]
-        shared = [one.slot for one in disks if one.storage and is_shared(one.storage)]
+    def _shared_slots(
+        self, want: DesiredGuest, content: BackupContent, known: KnownGuest
+    ) -> list[str]:
         if replicas.has_cut_restore(self.builder, want, known):
-            shared = []  # The volumes there may be those of the restore.
-        folder = "qemu-server" if known.kind is GuestKind.VM else "lxc"
+            return []  # The volumes there may be those of the restore.
+        is_shared = self.source.observed.is_shared
+        return [one.slot for one in _disks(content) if one.storage and is_shared(one.storage)]
+
+    def _why_not_restored(
+        self, want: DesiredGuest, content: BackupContent, known: KnownGuest
+    ) -> str:
+        """Return the better way for a guest of a removed node, empty if it has only its backup."""
+        if not self.wishes.node or self.ordered(want) or want.name in self.wishes.from_backup:
+            return ""
         remains = replicas.find(self.builder, want, known, content)
+        if remains.may_be_usable:
+            return f"{remains.text} To restore the backup instead: `qlop restore {want.name}`."
         # The guest may have got a disk after its last backup.
         later = {
             *known.disks.used,
             *(one.slot for one in want.disks if one.storage and not one.is_cd_drive),
         }
         later -= content.config.disks.keys()
+        is_shared = self.source.observed.is_shared
         later -= {one.slot for one in want.disks if one.storage and is_shared(one.storage)}
-        may_move = self.wishes.node and not self.ordered(want)
-        if remains.may_be_usable and may_move:
-            note = f"{remains.text} To restore the backup instead: `qlop restore {want.name}`."
+        if later or not 0 < len(_disks(content)) == len(self._shared_slots(want, content, known)):
+            return ""
+        folder = "qemu-server" if known.kind is GuestKind.VM else "lxc"
+        return (
+            "All its disks are on shared storage, so it has lost nothing. Copy its saved"
+            f" {known.vmid}.conf to /etc/pve/nodes/NODE/{folder}/ of a working node."
+        )
+
+    def _with_content(
+        self, want: DesiredGuest, row: Comeback, content: BackupContent, known: KnownGuest
+    ) -> Comeback:
+        if note := self._why_not_restored(want, content, known):
             return Comeback(name=want.name, way=Way.LEFT, note=note)
-        if may_move and disks and len(shared) == len(disks) and not later:
-            return Comeback(
-                name=want.name,
-                way=Way.LEFT,
-                note="All its disks are on shared storage, so it has lost nothing. Copy its saved"
-                f" {known.vmid}.conf to /etc/pve/nodes/NODE/{folder}/ of a working node.",
-            )
+        disks, shared = _disks(content), self._shared_slots(want, content, known)
+        remains = replicas.find(self.builder, want, known, content)
         storage = StorageId(row.storage) if row.storage else None
         targets = restored_disks.layout(content, storage, want.disks).targets
         lacking = DiskData(self.builder, want).missing_in(row.backup)
@@ -309,7 +335,7 @@ class SitePlan:
             row = replace(
                 row, note=f"{missing.after_failure(builder, want, given)} {row.note}".strip()
             )
-        return _with_hold(row, held)
+        return with_hold(row, held)
 
     def _placed(self, want: DesiredGuest, row: Comeback) -> Comeback:
         """Return a new guest with a node that has room. Its template may not exist yet."""
@@ -323,7 +349,7 @@ class SitePlan:
             memory_bytes=memory,
         )
         if isinstance(node, Held):
-            return _with_hold(row, node)
+            return with_hold(row, node)
         capacity.add_guest(node, want.service, memory)
         named = (getattr(want.source, "storage", None), *(disk.storage for disk in want.disks))
         return replace(row, node=node, storages=_sorted(named))
@@ -349,11 +375,16 @@ def _unseen_text(want: DesiredGuest, choice: own_backups.Choice, repair: str) ->
     return f"{why} {repair} To restore the readable backup from {at}, add `--ignore-unreadable`."
 
 
+def _disks(content: BackupContent) -> list[Disk]:
+    return [one for one in content.config.disks.values() if one.storage and not one.is_cdrom]
+
+
 def _sorted(storages: Iterable[StorageId | None]) -> tuple[StorageId, ...]:
     return tuple(sorted({name for name in storages if name}))
 
 
-def _with_hold(row: Comeback, held: Held | None) -> Comeback:
+def with_hold(row: Comeback, held: Held | None) -> Comeback:
+    """Return a row with the reason why its guest can't come back now."""
     if held is None:
         return row
     return replace(row, hold=held.reason, note=f"{held.message} {held.remedy} {row.note}".strip())

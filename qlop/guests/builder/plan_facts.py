@@ -12,7 +12,6 @@ from qlop.guests.ownership.renames import Renames
 from qlop.model.action.action_id import action_name
 from qlop.model.action.traits import TRAITS
 from qlop.model.action.verb import Verb
-from qlop.model.relocation import valid_orders
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Power
 from qlop.model.history.action_nodes import silent_node
@@ -29,6 +28,7 @@ from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import (
     PlanInput,
 )
+from qlop.model.relocation import valid_orders
 from qlop.model.renames import cluster_names
 
 CONSOLES = frozenset({"vncproxy", "vncshell", "termproxy", "spiceproxy", "spiceshell"})

@@ -13,6 +13,7 @@ from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal, in_sequence, on_guest
 from qlop.guests.changes import ha_move, leftovers, pending_changes, power, replication_targets
 from qlop.guests.config import allowed_changes, can_start, device_check
+from qlop.guests.dead_node import old_disks
 from qlop.guests.ownership import ha, ownership
 from qlop.guests.ownership.marks import config_of
 from qlop.guests.placement import choose_node
@@ -176,6 +177,8 @@ def _refusal(
     observed, capacity = builder.source.observed, builder.capacity
     if node == guest.node:
         return Hold.NO_NODE, "is its present node"
+    if why := old_disks.move_refusal(builder, guest, node):
+        return Hold.NO_NODE, why
     needs = can_start.needs_of(guest, want)
     later = replace(can_start.declared(want), home=guest.node)
     if found := can_start.refusal(later, node, capacity) or can_start.refusal(

@@ -4,13 +4,13 @@ The manifest says which disks hold data. The journal and the owner marks remembe
 guest had. Every rule that could put an empty disk in the place of data asks ``DiskData``.
 """
 
-from qlop.guests.dead_node import moved_guest
 from collections.abc import Mapping
 from dataclasses import replace
 
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.data import disk_places
 from qlop.guests.data.disk_backups import DiskBackups, LastBackups
+from qlop.guests.dead_node import moved_guest
 from qlop.guests.ownership import ownership
 from qlop.guests.ownership.marks import config_of, mark_of
 from qlop.guests.reverts import removed_keys

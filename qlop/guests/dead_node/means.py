@@ -1,8 +1,7 @@
 """Answer what is left of a guest without its node: all its disks, a replica, or only backups."""
 
-from qlop.guests.config import can_start
 from qlop.guests.ownership.marks import config_of
-from qlop.model.guest.device import is_cloud_init_drive
+from qlop.model.guest import node_device, start_needs
 from qlop.model.ids import NodeName, StorageId, VmId
 from qlop.model.observed.last_known import KnownHardware
 from qlop.model.observed.replication import ReplicationJob
@@ -15,15 +14,20 @@ REPLICATES = "zfspool"
 
 def hardware_of(guest: ObservedGuest) -> KnownHardware:
     """Return what a guest with a known configuration needs on another node."""
-    have, needs = config_of(guest), can_start.needs_of(guest)
+    have = config_of(guest)
+    needs = start_needs.of_hardware(guest.kind, have.options, [*have.disks.values()])
+    paths = {slot: (disk.volume, disk.properties) for slot, disk in have.disks.items()}
+    ties = node_device.ties_of_options(have.options) | node_device.ties_of_disks(paths)
     skipped = {one.volume for one in have.disks.values() if one.properties.get("replicate") == "0"}
     return KnownHardware(
         volumes=have.disk_volumes,
         unreplicated=tuple(sorted(skipped)),
         storages=tuple(needs.storages),
         files=tuple(sorted(needs.volumes)),
-        bridges=tuple(sorted({nic["bridge"] for nic in needs.nics if nic.get("bridge")})),
-        ties=tuple(needs.ties),
+        bridges=tuple(
+            sorted({nic.properties.get("bridge", "") for nic in have.nics.values()} - {""})
+        ),
+        ties=tuple(sorted(ties)),
     )
 
 

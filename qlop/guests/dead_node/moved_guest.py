@@ -6,8 +6,8 @@ from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.model.desired.change_policy import REPLACE, ChangeMode
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Power
+from qlop.model.guest.means import Means
 from qlop.model.observed.state import ObservedGuest
-from qlop.model.plan.config_move import Means
 from qlop.model.plan.questions import Questions
 from qlop.model.relocation import Relocation, relocation_of, relocations
 from qlop.model.remedy import Remedy, command
@@ -31,7 +31,9 @@ def start_hold(builder: PlanBuilder, guest: ObservedGuest) -> Held | None:
         return None
     found = relocation_of(builder.source, guest.vmid)
     is_waiting = found is not None and found.is_moved and not found.has_run
-    return twin_hold(builder, guest) or (_disk_hold(found, guest) if found and is_waiting else None)
+    return twin_hold(builder, guest) or (
+        _disk_hold(found, guest) if found and is_waiting else None
+    )
 
 
 def twin_hold(builder: PlanBuilder, guest: ObservedGuest) -> Held | None:

@@ -4,8 +4,6 @@ A replica that once had a guest never counts as new. Its last guest stays in the
 is found again, or until qlop creates another one because a person ordered it.
 """
 
-from qlop.model.relocation import relocation_of
-from qlop.guests.dead_node import means
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
 
@@ -13,6 +11,7 @@ from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import removed_guest_name
 from qlop.guests.changes.power import ha_id
 from qlop.guests.data.disk_data import DiskData
+from qlop.guests.dead_node import means
 from qlop.guests.existence import known_sources, passed_checks
 from qlop.guests.ownership import ha, ownership
 from qlop.guests.ownership.lineage import Generations
@@ -33,6 +32,7 @@ from qlop.model.observed.last_known import (
 )
 from qlop.model.observed.state import GuestConfig, ObservedGuest, ObservedTask
 from qlop.model.reading import Known
+from qlop.model.relocation import relocation_of
 
 _DESTROY_TASKS = frozenset({"qmdestroy", "vzdestroy"})
 _TASKS_ON_EXISTING_GUESTS = frozenset(

@@ -5,7 +5,6 @@ or that it is a template. But its API can't change such a guest either. So the j
 says what the guest is.
 """
 
-from qlop.model.relocation import is_retired
 from collections.abc import Collection
 from dataclasses import replace
 
@@ -16,6 +15,7 @@ from qlop.model.desired.state import DesiredGuest
 from qlop.model.ids import ServiceName
 from qlop.model.observed.last_known import ANY_SERVICE, KnownGuest
 from qlop.model.observed.state import ObservedGuest, name_in
+from qlop.model.relocation import is_retired
 from qlop.model.verdict import Held
 
 _EXCHANGES = frozenset({"qmdestroy", "vzdestroy", "qmrestore", "vzrestore"})
@@ -28,7 +28,7 @@ def why_it_may_exist(builder: PlanBuilder, want: DesiredGuest, name: str = "") -
     suspects = tuple(
         guest
         for guest in owners.unread
-        if guest.node not in owners.offline or _may_be(builder, want, guest)
+        if guest.node not in owners.offline or may_be(builder, want, guest)
     )
     return ownership.unread_hold(
         replace(owners, unread=suspects), f"One of them may be {name or want.name}."
@@ -61,7 +61,8 @@ def exposed(builder: PlanBuilder, disrupted: Collection[str]) -> list[ObservedGu
     ]
 
 
-def _may_be(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> bool:
+def may_be(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> bool:
+    """Return whether a guest of an offline node may be ``want``."""
     source, line = builder.source, builder.ownership.generations.get(want.replica)
     known = source.history.last_known.get(guest.vmid)
     if known is None:  # Without a record, it may be a template that qlop has built.

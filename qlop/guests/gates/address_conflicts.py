@@ -6,7 +6,6 @@ addresses block only first starts and new addresses: after a power failure, the 
 stay down otherwise.
 """
 
-from qlop.model.relocation import is_retired
 from dataclasses import dataclass
 
 from qlop.guests.builder.plan_builder import PlanBuilder
@@ -23,6 +22,7 @@ from qlop.model.observed.last_known import AddressClaim
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import PlannedAction
 from qlop.model.reading import Known
+from qlop.model.relocation import is_retired
 from qlop.model.text import first_names
 from qlop.model.verdict import Held, Hold
 

@@ -1,13 +1,13 @@
 """Hold the whole plan if it affects too many guests, until a person acknowledges it."""
 
 import hashlib
-from qlop.guests.dead_node import moved_guest
 from collections.abc import Iterable, Mapping, Sequence
 from collections.abc import Set as AbstractSet
 
 from qlop.guests.builder import approvals
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.config import waiting_changes
+from qlop.guests.dead_node import moved_guest
 from qlop.guests.existence import offline_guests
 from qlop.guests.ownership.marks import config_of
 from qlop.guests.preconditions.readiness import is_uncertain

@@ -4,7 +4,6 @@ A freeze or a full storage can delay such an order for hours. Meanwhile people r
 users write data that the other guest lacks.
 """
 
-from qlop.guests.dead_node import moved_guest
 from dataclasses import replace
 from datetime import timedelta
 
@@ -12,6 +11,7 @@ from qlop.guests.builder import approvals
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal, in_sequence, precondition_of
 from qlop.guests.changes import power
+from qlop.guests.dead_node import moved_guest
 from qlop.guests.ownership.marks import config_of, mark_of
 from qlop.guests.preconditions.readiness import has_failed_since
 from qlop.model.action.action_id import approval_key
@@ -42,7 +42,9 @@ def checked(
     order = builder.orders.restores.get(want.replica)
     if order is None or stop.held is not None or _waited(builder, order) < WAIT_MAX:
         return stop
-    if not stop.steps and (builder.was_stopped(want.name) or moved_guest.start_hold(builder, guest)):
+    if not stop.steps and (
+        builder.was_stopped(want.name) or moved_guest.start_hold(builder, guest)
+    ):
         return stop
     shutdown = power.shutdown(want.name, guest, want.shutdown_timeout, force_stop=want.may_stop)
     if has_failed_since(builder, guest, order.at):

@@ -5,7 +5,6 @@ The same holds for the moment after a start, until ``existence.lost_time`` has r
 If only the tasks of some nodes are missing, only deletions and the guests of these nodes wait.
 """
 
-from qlop.model.relocation import relocation_of
 from collections import Counter
 from collections.abc import Sequence
 from datetime import datetime, timedelta
@@ -32,6 +31,7 @@ from qlop.model.observed.state import GUEST_TASKS_MAX, ObservedGuest
 from qlop.model.plan import change_text
 from qlop.model.plan.plan import Planned, PlannedAction, PlannedObject, TrippedFuse
 from qlop.model.plan.questions import Questions
+from qlop.model.relocation import relocation_of
 from qlop.model.retention import RetentionApproved
 from qlop.model.subject import SubjectKind
 from qlop.model.text import first_names, sentence
@@ -156,7 +156,12 @@ def _is_brought_back(builder: PlanBuilder, absence: Absence, replica: ReplicaId)
         order is not None
         and order.at >= builder.last_starts.get(want.name, order.at)
         and order.at >= absence.orders_since
-        for order in (orders.restores.get(replica), orders.recreations.get(replica), confirmed, relocated)
+        for order in (
+            orders.restores.get(replica),
+            orders.recreations.get(replica),
+            confirmed,
+            relocated,
+        )
     )
 
 
@@ -195,7 +200,8 @@ def _has_crashed(builder: PlanBuilder, absence: Absence, guest: ObservedGuest) -
         is_for_node = (
             off.cause is Cause.NODE
             and off.at + NODE_FOLLOWS_WITHIN >= absence.orders_since
-            and builder.source.has_booted_since(guest.node, absence.orders_since + builder.source.cluster_ahead
+            and builder.source.has_booted_since(
+                guest.node, absence.orders_since + builder.source.cluster_ahead
             )
             is True
         )

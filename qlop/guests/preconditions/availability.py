@@ -1,8 +1,8 @@
 """Check whether a guest can be changed now: its node, its lock, the tasks of PVE, and PVE HA."""
 
-from qlop.guests.dead_node import moved_guest
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.changes import leftovers, power
+from qlop.guests.dead_node import moved_guest
 from qlop.guests.ownership.marks import config_of
 from qlop.guests.ownership.ownership import needs_hardware_id
 from qlop.guests.preconditions import locked, node_tasks, rebooting

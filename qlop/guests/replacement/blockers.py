@@ -1,6 +1,5 @@
 """Return why a replacement can't begin or continue."""
 
-from qlop.guests.dead_node import moved_guest
 from dataclasses import replace
 
 from qlop.guests.builder.capacity import storage_on
@@ -8,6 +7,7 @@ from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.changes import power
 from qlop.guests.config import slot_check
 from qlop.guests.data.disk_data import DiskData
+from qlop.guests.dead_node import moved_guest
 from qlop.guests.existence import interrupted_creation
 from qlop.guests.existence.missing_guest import RESTORES
 from qlop.guests.ownership.marks import config_of, disks_to_move, mark_of

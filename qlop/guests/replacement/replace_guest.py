@@ -11,7 +11,6 @@ Each disk always belongs to exactly one guest. The old guest is not destroyed he
 for removed guests apply to it later.
 """
 
-from qlop.guests.dead_node import moved_guest
 from collections.abc import Sequence
 from dataclasses import replace
 
@@ -36,6 +35,7 @@ from qlop.guests.config import (
 )
 from qlop.guests.creation import create_guest, swapped_guest
 from qlop.guests.data.disk_data import DiskData
+from qlop.guests.dead_node import moved_guest
 from qlop.guests.gates import address_conflicts, late_order
 from qlop.guests.ownership.marks import config_of, disks_to_move, mark_of
 from qlop.guests.ownership.ownership import generations, needs_hardware_id

@@ -1,11 +1,11 @@
 """Return why a guest must be replaced, which disks move, and which data stays behind."""
 
-from qlop.guests.dead_node import moved_guest
 from collections.abc import Iterable
 from dataclasses import dataclass
 
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.config import config_diff, existing_volumes
+from qlop.guests.dead_node import moved_guest
 from qlop.guests.existence import known_sources
 from qlop.guests.ownership.ownership import needs_hardware_id
 from qlop.guests.replacement import following

@@ -1,14 +1,14 @@
 """Read from PVE's task lists who has started and stopped a guest. Times are those of the cluster."""
 
 from collections.abc import Collection, Iterable, Sequence
-from datetime import datetime, timedelta
+from datetime import timedelta
 
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.plan_facts import PlanFacts, once_per_plan
 from qlop.model.action.traits import kept_running
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition
-from qlop.model.ids import NodeName, VmId
+from qlop.model.ids import VmId
 from qlop.model.observed.state import ObservedGuest, ObservedTask
 from qlop.model.observed.users import is_qlop
 from qlop.model.reading import Known

@@ -1,6 +1,5 @@
 """Describe the observed state of the cluster, including what could not be read."""
 
-from qlop.model.guest.device import is_cloud_init_drive
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
@@ -15,6 +14,7 @@ from qlop.model.features.firewall import FirewallReading, ServiceFirewall
 from qlop.model.features.images import ObservedImages
 from qlop.model.features.risks import HiddenBackups
 from qlop.model.features.templates import BootReport
+from qlop.model.guest.device import is_cloud_init_drive
 from qlop.model.guest.guest import Disk, FileLocation, GuestKind, Nic, OptionValue, Power
 from qlop.model.guest.guest_run import GuestRuns
 from qlop.model.guest.health import Health
@@ -432,7 +432,9 @@ class Observed:
 
     def local_among(self, volumes: Iterable[str]) -> tuple[str, ...]:
         """Return the volumes that only one node sees."""
-        return tuple(one for one in volumes if not self.is_shared(StorageId(one.partition(":")[0])))
+        return tuple(
+            one for one in volumes if not self.is_shared(StorageId(one.partition(":")[0]))
+        )
 
     def plugin_of(self, storage: StorageId, node: NodeName) -> str:
         """Return the type of a storage, empty if the node does not have it."""

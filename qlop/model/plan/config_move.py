@@ -1,22 +1,10 @@
 """Describe how root gives a guest to another node. PVE has no call for a dead node's guests."""
 
 from dataclasses import dataclass
-from enum import Enum
 
 from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import NodeName, VmId
 from qlop.model.remedy import Command, command
-
-
-class Means(Enum):
-    """From what a guest of a dead node comes back. Orders store these names."""
-
-    SHARED = "shared-storage"
-    REPLICA = "replica"
-    BACKUP = "backup"
-    MANIFEST = "manifest"
-    UNKNOWN = "unknown"
-    """The journal lacks its disks. It starts if they turn out to be on shared storage."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

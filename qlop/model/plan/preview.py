@@ -138,7 +138,11 @@ def refuses(held: Held) -> bool:
         case Hold.UNHEALTHY | Hold.ACCESS_WRONG:
             return False  # A check has failed before the commit, which may be the repair.
         case (  # The plan can't tell whether the change is possible.
-            Hold.OBSERVATION_INCOMPLETE | Hold.NO_QUORUM | Hold.NODE_OFFLINE | Hold.CONFIG_UNREAD
+            Hold.OBSERVATION_INCOMPLETE
+            | Hold.NO_QUORUM
+            | Hold.NODE_OFFLINE
+            | Hold.CONFIG_UNREAD
+            | Hold.NODE_RETURNED
         ):
             return True
         case (

@@ -1,11 +1,12 @@
 """Describe how the guests of a lost site or node come back."""
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import datetime
 from enum import Enum
 
-from qlop.model.ids import GuestName, NodeName, StorageId
+from qlop.model.ids import GuestName, NodeName, StorageId, VmId
+from qlop.model.orders import NO_END, Restore
 from qlop.model.verdict import Hold
 
 
@@ -19,6 +20,10 @@ class Way(Enum):
     """It has no data, and is built from its manifest."""
     EMPTY = "empty"
     """A person has agreed to a new guest without the old data."""
+    SHARED = "shared-storage"
+    REPLICA = "replica"
+    MOVE = "move"
+    """Its configuration leaves a dead node, and then shows where its disks are."""
     LOST = "no-backup"
     LEFT = "left-out"
 
@@ -64,6 +69,23 @@ class Comeback:
     """The other DatabaseDumps of the guest, if dumps were asked for."""
     newer_rows: tuple[str, ...] = ()
     """The newer data that stays out although dumps were asked for, each with its remedy."""
+    vmid: VmId | None = None
+    """Its VMID on a dead node. None for a missing guest."""
+
+    @property
+    def stays(self) -> bool:
+        """Return whether the guest gets no order. That of a missing guest waits for its hold."""
+        return self.way in {Way.LOST, Way.LEFT} or (
+            self.vmid is not None and self.hold is not None
+        )
+
+
+def with_dumps(order: Restore, row: Comeback) -> Restore:
+    """Return the order with the dumps that follow its backup. It then lasts until it is revoked."""
+    if not (row.restores_dump and row.dumps):
+        return order
+    (name, at), *more = ((one.name, one.at) for one in row.dumps)
+    return replace(order, dump=name, dump_at=at, more_dumps=tuple(more) or None, until=NO_END)
 
 
 Restorable = Mapping[str, Sequence[OfferedDump]]

@@ -16,7 +16,6 @@ from qlop.cli.terminal import CommandError
 from qlop.controller import guest_in_use, restore_orders
 from qlop.controller.cycle import CycleResult
 from qlop.controller.restore_orders import Ignored
-from qlop.controller.site_restore.site_orders import with_dumps
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.new_vmid import references
 from qlop.guests.preconditions import suspend
@@ -26,6 +25,7 @@ from qlop.model.ids import GuestName, VmId
 from qlop.model.local_time import utc_text
 from qlop.model.observed.state import ObservedBackup
 from qlop.model.orders import Head, MakeCopy, Restore
+from qlop.model.plan.site_restore import with_dumps
 from qlop.render.order_progress import Followed
 from qlop.text.duration import age_text
 from qlop.text.line import Span, Tone, line
@@ -85,9 +85,12 @@ def restore(
     test network. The copy is kept for a day. To replace the guest by its backup, add `--swap`. To
     get back only one file or folder, use `--file`.
 
-    `--all` and `--node` restore many missing guests. The command shows one plan for all of them,
-    asks once, and waits for the result. After an interruption, run the same command again.
+    `--all` restores all missing guests. `--node` brings the guests of a dead node back on the other
+    nodes, and the node may return later. Both show one plan, ask once, and wait for the result.
+    After an interruption, run the same command again.
     """
+    if site.node is None and (site.is_node_off or site.from_backup or site.reused):
+        raise typer.BadParameter("--node-is-off, --from-backup and --reused-address need --node")
     if files != FileOptions():
         has_others = any((storage, swap, undo, confirmed, wait is not None, given.reason))
         name = guest_for_files(name, site, has_others=has_others)

@@ -9,18 +9,20 @@ import typer
 
 from qlop.cli import arguments, options, read_cluster, terminal
 from qlop.cli.order_options import OrderOptions
-from qlop.cli.recovery import chosen_backup, follow_site, other_uuid, other_vmid
+from qlop.cli.recovery import chosen_backup, dead_node, follow_site, other_uuid, other_vmid
 from qlop.cli.recovery.dumps import verified_dumps
 from qlop.cli.recovery.follow_order import INTERRUPTED
 from qlop.cli.terminal import CommandError
 from qlop.controller.cycle import CycleResult
 from qlop.controller.prediction.preview import problem_of
-from qlop.controller.site_restore import duration, refusals, site_orders
+from qlop.controller.site_restore import duration, other_guests, refusals, site_orders
+from qlop.controller.site_restore.node_plan import NodePlan, plan_for
 from qlop.controller.site_restore.shown_work import ShownWork
 from qlop.controller.site_restore.site_plan import SitePlan, Wishes
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.new_vmid import references
 from qlop.model.ids import GuestName, NodeName
+from qlop.model.plan.questions import Questions
 from qlop.model.plan.site_restore import Way
 from qlop.observer.health.network import NetworkProber
 from qlop.render import site_restore
@@ -43,7 +45,7 @@ class SiteOptions:
     ] = False
     node: Annotated[
         str | None,
-        typer.Option("--node", metavar="NODE", help="Restore the guests of this dead node."),
+        typer.Option("--node", metavar="NODE", help="Bring back the guests of this dead node."),
     ] = None
     empty: Annotated[
         list[str] | None,
@@ -113,6 +115,32 @@ class SiteOptions:
             " again. Otherwise a guest could run twice, with the same address.",
         ),
     ] = False
+    is_node_off: Annotated[
+        bool,
+        typer.Option(
+            dead_node.FLAG,
+            help="With --node, in a script: confirm the plan, and that the node has no power. If it"
+            " still runs, two copies of a guest destroy data.",
+        ),
+    ] = False
+    from_backup: Annotated[
+        list[str] | None,
+        typer.Option(
+            "--from-backup",
+            metavar="NAME",
+            help="With --node: restore the backup of this guest or service, although it has a"
+            " replica, or was shut down. May be given several times.",
+        ),
+    ] = None
+    reused: Annotated[
+        list[str] | None,
+        typer.Option(
+            "--reused-address",
+            metavar="ADDRESS",
+            help="With --node: another machine has this address now, so its answer is no sign of"
+            " life. May be given several times.",
+        ),
+    ] = None
 
 
 def restore_site(
@@ -145,8 +173,12 @@ def restore_site(
             for (service, index), backup in plan.without_manifest.items()
         ],
     }
-    left = _without_manifest(plan)
-    lines = [*site_restore.plan_lines(plan.guests, plan.source.cluster_now), *left]
+    left = [] if isinstance(plan, NodePlan) else _without_manifest(plan)
+    if isinstance(plan, NodePlan):
+        lines = dead_node.plan_lines(plan, settings, site.reused or ())
+        document["other_guests"] = dead_node.others_document(plan)
+    else:
+        lines = [*site_restore.plan_lines(plan.guests, plan.source.cluster_now), *left]
     lines += (
         [site_restore.time_line(total, duration.ASSUMED_RATE, is_measured=False)] if total else []
     )
@@ -162,11 +194,34 @@ def restore_site(
             terminal.show_json(document)
         if any(row.hold or row.way is Way.LOST for row in plan.guests):
             return options.HELD
-        return options.CHANGES if total else options.CONVERGED
+        return (
+            options.CHANGES
+            if total or any(row.vmid and not row.stays for row in plan.guests)
+            else options.CONVERGED
+        )
     if has_orders:
-        _confirm(site)
+        _confirm(plan, site, settings)
+    return _carry_out(plan, given, document, left, wait=wait, as_json=as_json)
+
+
+def _carry_out(
+    plan: SitePlan,
+    given: OrderOptions,
+    document: dict[str, Plain],
+    left: list[Line],
+    *,
+    wait: bool,
+    as_json: bool,
+) -> int:
+    """Give the orders, and report. Root gets its commands only when the orders are stored."""
+
+    def show_commands() -> None:
+        if isinstance(plan, NodePlan):
+            document["block"] = block = dead_node.block_of(plan)
+            dead_node.show_commands(plan, block, wait=wait, as_json=as_json)
+
     try:
-        found = follow_site.follow(plan, given, wait=wait)
+        found = follow_site.follow(plan, given, wait=wait, on_given=show_commands)
     except KeyboardInterrupt:
         terminal.show_note("Stopped waiting. To continue, run the same command again.")
         return INTERRUPTED
@@ -191,16 +246,21 @@ def restore_site(
 
 
 def _show_other_vmids(plan: SitePlan) -> None:
-    """Show what stays with the old VMIDs of new guests. A restored guest keeps its VMID."""
+    """Show what stays with the old VMIDs of new guests. A missing guest keeps its VMID."""
     for row in plan.guests:
-        if row.way in {Way.BUILD, Way.EMPTY}:
+        if row.vmid is not None:
+            if row.way in {Way.RESTORE, Way.BUILD, Way.EMPTY} and not row.stays:
+                other_vmid.show(plan.source, plan.source.desired.guests[row.name], None, row.vmid)
+        elif row.way in {Way.BUILD, Way.EMPTY}:
             other_vmid.show_for_new_guest(plan.source, plan.source.desired.guests[row.name])
 
 
 def _show_other_uuids(plan: SitePlan) -> None:
     builder = PlanBuilder(plan.source)
     for row in plan.guests:
-        if row.way is Way.RESTORE:
+        if row.way is Way.RESTORE and row.vmid is not None:
+            other_uuid.show_for_swap(plan.builder, plan.source.desired.guests[row.name], None)
+        elif row.way is Way.RESTORE:
             other_uuid.show_for_missing(builder, plan.source.desired.guests[row.name], row.backup)
 
 
@@ -227,16 +287,21 @@ def _read_plan(
             raise CommandError(f"Nothing can be restored now: {problem}", "see `qlop plan`")
 
     def named(seen: CycleResult) -> Wishes:
-        return replace(wishes, empty=_guests(seen, site.empty), skip=_guests(seen, site.skip))
+        return replace(
+            wishes,
+            empty=_guests(seen, site.empty),
+            skip=_guests(seen, site.skip),
+            from_backup=_guests(seen, site.from_backup),
+        )
 
     seen = read_cluster.read_more(
         settings,
         check,
-        lambda seen: SitePlan(seen, named(seen)).questions.joined(references.QUESTIONS),
+        lambda seen: _questions(plan_for(seen, named(seen))),
     )
-    plan = SitePlan(seen, named(seen))
+    plan = plan_for(seen, named(seen))
     refusals.check(plan)
-    if not plan.guests and wishes.node is not None:
+    if not plan.guests and wishes.node is not None and not isinstance(plan, NodePlan):
         raise CommandError(
             f"The journal knows no missing guest of node {wishes.node}.",
             "check the name. To restore all missing guests: `qlop restore --all`",
@@ -245,7 +310,12 @@ def _read_plan(
         return plan
     socket = options.socket_of(given.config, given.overrides)
     dumps = verified_dumps.read(settings, socket, plan.source, are_needed=site.dumps)
-    return SitePlan(seen, replace(plan.wishes, dumps=dumps))
+    return plan_for(seen, replace(plan.wishes, dumps=dumps))
+
+
+def _questions(plan: SitePlan) -> Questions:
+    more = other_guests.questions(plan) if isinstance(plan, NodePlan) else Questions()
+    return plan.questions.joined(more).joined(references.QUESTIONS)
 
 
 def _guests(seen: CycleResult, typed: Iterable[str] | None) -> frozenset[GuestName]:
@@ -264,7 +334,13 @@ def _check_silence(plan: SitePlan, settings: Settings) -> None:
         )
 
 
-def _confirm(site: SiteOptions) -> None:
+def _confirm(plan: SitePlan, site: SiteOptions, settings: Settings) -> None:
+    if site.is_node_off:
+        return
+    if isinstance(plan, NodePlan) and (plan.stranded or not plan.has_missing):
+        dead_node.confirm(plan)
+        dead_node.check_silence(plan, settings, site.reused or ())  # The answer may take long.
+        return
     warning = (
         "qlop can't see the old servers. If a guest still runs there, or starts there later, both"
         " have the same addresses, and their data differs."

@@ -8,6 +8,7 @@ from qlop.guests.builder.capacity import promised_bytes, storage_on
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.changes import ha_move, migration, replication_targets
 from qlop.guests.config import can_start
+from qlop.guests.dead_node import old_disks
 from qlop.guests.ownership import ha
 from qlop.guests.ownership.marks import config_of
 from qlop.guests.placement import choose_node
@@ -184,7 +185,9 @@ def job_refusal(builder: PlanBuilder, move: Move, node: NodeName) -> str:
     """Return why the replication of a guest excludes a node, as a text after its name."""
     guest, is_own = move.guest, ha.is_own(builder, move.guest)
     is_bound = move.is_recovery or is_own or move.mode is MigrationMode.ONLINE
-    why = replication_targets.refusal(guest, builder.source.observed, node, is_bound=is_bound)
+    why = old_disks.move_refusal(builder, guest, node) or replication_targets.refusal(
+        guest, builder.source.observed, node, is_bound=is_bound
+    )
     return why or (
         ha_move.copy_refusal(builder, guest, node) if is_own and not move.is_recovery else ""
     )

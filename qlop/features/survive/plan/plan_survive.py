@@ -3,7 +3,6 @@
 The subject ``survive/GUEST`` has the verdict. The objects have one only while they are changed.
 """
 
-from qlop.guests.dead_node import old_disks
 from collections.abc import Mapping
 
 from qlop.features.survive.plan import (
@@ -16,6 +15,7 @@ from qlop.features.survive.plan import (
     writes,
 )
 from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.dead_node import old_disks
 from qlop.guests.ownership import marks
 from qlop.guests.ownership.marks import config_of
 from qlop.guests.preconditions import suspend
@@ -165,7 +165,11 @@ def _plan_unless_in_use(
     is_in_use = replica is not None and ownership.owned.get(replica) is guest
     if replica is not None and is_in_use and replica in builder.wanted:
         return builder.wanted[replica]
-    if builder.orders.freezes or vmid in builder.vmids or old_disks.replication_hold(builder, vmid):
+    if (
+        builder.orders.freezes
+        or vmid in builder.vmids
+        or old_disks.replication_hold(builder, vmid)
+    ):
         return None
     if guest is None:
         held = removal.retire(builder, have, None, f"guest {vmid} no longer exists")

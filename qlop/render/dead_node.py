@@ -1,0 +1,70 @@
+"""Show the plan for the guests of a dead node: where each one goes, and what it loses."""
+
+from collections.abc import Sequence
+from datetime import datetime
+
+from qlop.model.ids import NodeName
+from qlop.model.local_time import utc_text
+from qlop.model.plan.plan import PlanInput
+from qlop.model.plan.site_restore import Comeback, Way
+from qlop.model.text import first_names
+from qlop.render.site_restore import note_lines, whole_minutes
+from qlop.text.duration import age_text
+from qlop.text.line import Line, Span, Tone, line, table
+
+
+def silence_line(
+    source: PlanInput, node: NodeName, unasked: Sequence[str], refusing: Sequence[str]
+) -> Line:
+    """Return since when a node is offline, and that nothing answers."""
+    lost, state = source.history.offline_nodes.get(node), "is offline"
+    if node not in source.observed.nodes:
+        state = "has left the cluster"
+    elif lost is not None and (span := whole_minutes(source.now - lost.since)):
+        state = f"has been offline for {'' if lost.is_exact else 'at least '}{age_text(span)}"
+    doubts = [f"qlop could not ask {first_names([*unasked], 8)}."] if unasked else []
+    if refusing:
+        names = first_names([*refusing], 8)
+        doubts.append(
+            f"Connections to {names} are refused, by a firewall or by a running machine."
+        )
+    if not doubts:
+        return line(f"{node} {state}. Neither it nor its guests answer.")
+    return line(f"{node} {state}. No service answers. ", Span(" ".join(doubts), Tone.WARN))
+
+
+def plan_lines(guests: Sequence[Comeback], source: PlanInput, node: NodeName) -> list[Line]:
+    """Return a row for each guest in the order of the work, then what a person has to know."""
+    lost = source.history.offline_nodes.get(node)
+    died_at = lost.since + source.cluster_ahead if lost is not None else source.cluster_now
+    rows = [(Span(row.name, Tone.STRONG), *_cells(row, node, died_at)) for row in guests]
+    return [*table(rows, indent="  "), *note_lines(guests)]
+
+
+def _cells(row: Comeback, node: NodeName, died_at: datetime) -> tuple[Span, Span, Span]:
+    if row.way is Way.EXISTS:
+        return Span(f"on {row.node or 'its way'}"), Span("is back", Tone.DIM), Span("")
+    if row.way is Way.LEFT:
+        return Span("stays"), Span("left out", Tone.WARN), Span("")
+    if row.stays or row.node is None:
+        why = "no backup" if row.way is Way.LOST and not row.hold else "needs you"
+        return Span("stays"), Span(why, Tone.BAD), Span("")
+    means, loss = _loss(row, died_at)
+    is_new = row.vmid is not None and row.way in {Way.RESTORE, Way.BUILD, Way.EMPTY}
+    loss += f"; its disks stay on {node}" if is_new else ""
+    is_whole = row.way in {Way.SHARED, Way.BUILD, Way.MOVE}
+    return Span(f"to {row.node}"), Span(means), Span(loss, Tone.PLAIN if is_whole else Tone.WARN)
+
+
+def _loss(row: Comeback, died_at: datetime) -> tuple[str, str]:
+    at = utc_text(row.taken_at) if row.taken_at else "its last replication"
+    if row.way is Way.RESTORE and row.taken_at is not None:
+        span = max(died_at, row.taken_at) - row.taken_at
+        return f"from the backup of {at}", f"loses {age_text(whole_minutes(span) or span)}"
+    return {
+        Way.SHARED: ("from shared storage", "loses no more than a power cut"),
+        Way.REPLICA: ("from its replica", f"loses the data since {at}"),
+        Way.MOVE: ("with unknown disks", "starts only if they are on shared storage"),
+        Way.BUILD: ("from its manifest", "has no data"),
+        Way.EMPTY: ("from its manifest", "comes back EMPTY"),
+    }[row.way]
