@@ -9,6 +9,7 @@ only the state of the cluster shows whether PVE made the change.
 A node without quorum still answers, but with old data. So with several endpoints, the client asks
 for the status before its first read. If a node reports no quorum, the other endpoints are asked, and
 the reads that this node has answered meanwhile are repeated on a node with a quorum.
+If the first endpoint is silent, this first question soon goes to the others too.
 """
 
 import asyncio
@@ -16,7 +17,7 @@ import random
 import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing, contextmanager
+from contextlib import closing, contextmanager, suppress
 from datetime import datetime
 from typing import TYPE_CHECKING
 
@@ -48,6 +49,8 @@ NODE_NAME_S = 10.0
 """How long an upload waits for an endpoint to name its node."""
 OTHER_STATUS_S = 5.0
 """How long each other endpoint gets for its status, after one has reported no quorum."""
+HEAD_START_S = 1.0
+"""How long a new client asks only its first endpoint, which may be a dead node."""
 _STATUS_ROUTE = read_calls.cluster_status().route
 
 CallHook = Callable[[str, Method, int, float], None]
@@ -100,6 +103,9 @@ class ProxmoxerApi(PveApi):
         """Whether the last search found an endpoint with a quorum."""
         self._searches: set[asyncio.Event] = set()
         """One event for each search that is running. It is set at the end."""
+        self._first_search: asyncio.Event | None = None
+        self._late: set[asyncio.Task[tuple[str, Json | PortError]]] = set()
+        """Questions that another endpoint has overtaken. They go on, so that a failure is noted."""
 
     def close(self) -> None:
         """End all calls and threads."""
@@ -166,6 +172,8 @@ class ProxmoxerApi(PveApi):
 
     async def _attempt(self, call: PveCall, timeout_s: float) -> Json:
         """Send the call, to an endpoint with a quorum if there is one."""
+        if self._first_search is not None:
+            await self._first_search.wait()
         if not self._has_choice:
             _, result = await self._first_answer(call, timeout_s)
         elif call.route == _STATUS_ROUTE:
@@ -190,7 +198,11 @@ class ProxmoxerApi(PveApi):
         self._searches.add(ended)
         was_answered, self._was_status_asked = self._was_status_asked, True
         try:
-            first, status = await self._first_answer(call, self._timeout_s)
+            if self._first_search is None:
+                self._first_search = ended
+                first, status = await self._first_status(call)
+            else:
+                first, status = await self._first_answer(call, self._timeout_s)
             was_answered = True
             if not isinstance(status, PortError):
                 self._has_quorum = not self.endpoints.lacks_quorum(first)
@@ -205,6 +217,35 @@ class ProxmoxerApi(PveApi):
             self._was_status_asked = was_answered
             self._searches.remove(ended)
             ended.set()
+
+    async def _first_status(self, call: PveCall) -> tuple[str, Json | PortError]:
+        """Return the first answer. If it is late, an endpoint with a quorum may overtake it."""
+
+        async def ask(authority: str) -> tuple[str, Json | PortError]:
+            return authority, await self._try(authority, call, self._timeout_s)
+
+        others = self.endpoints.candidates(self._monotonic())[1:]
+        in_turn = asyncio.create_task(self._first_answer(call, self._timeout_s))
+        asked = {in_turn}
+        try:
+            _, waiting = await asyncio.wait(asked, timeout=HEAD_START_S)
+            if waiting:
+                waiting = asked = asked | {asyncio.create_task(ask(one)) for one in others}
+            while not in_turn.done():
+                done, waiting = await asyncio.wait(waiting, return_when=asyncio.FIRST_COMPLETED)
+                for task in done:
+                    if _is_quorate(task.result()[1]):
+                        return task.result()
+            return in_turn.result()
+        finally:
+            self._late |= asked
+            for task in asked:
+                task.add_done_callback(self._forget)
+
+    def _forget(self, task: asyncio.Task[tuple[str, Json | PortError]]) -> None:
+        self._late.discard(task)
+        with suppress(PortError, asyncio.CancelledError):
+            task.result()
 
     async def _end_of_searches(self) -> None:
         for ended in [*self._searches]:
@@ -294,12 +335,13 @@ class ProxmoxerApi(PveApi):
                 errors = self.endpoints.errors()
                 log.warning("PVE API does not answer; pausing calls", error=errors)
             return
-        if self.endpoints.answered(authority, is_preferred=call.upload is None):
-            log.info("PVE API answers again", endpoint=authority)
         if call.route == _STATUS_ROUTE and not isinstance(result, PortError):
             status = parse_resources.parse_cluster_status(result)
             if isinstance(status, Known):
                 self.endpoints.note_quorum(authority, now, quorate=status.value.quorate)
+        is_preferred = call.upload is None and not self.endpoints.lacks_quorum(authority)
+        if self.endpoints.answered(authority, is_preferred=is_preferred):
+            log.info("PVE API answers again", endpoint=authority)
 
     async def _send(self, authority: str, call: PveCall, timeout_s: float) -> Json | PortError:
         """Send one request, and return its answer.
