@@ -9,11 +9,14 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import Final
 
+from qlop.model.desired.contact_address import static_address
+from qlop.model.desired.state import Desired, DesiredGuest
 from qlop.model.guest.health import Answer, Check, NetworkCheck, Reply, TcpCheck, check_text
 from qlop.ports import Prober
 
 CONNECTIONS_MAX: Final = 512
 """Half of the usual limit of open files."""
+OTHER_SITE_S: Final = 5.0
 
 Answers = Mapping[tuple[str, int], Answer]
 """The result for each address and port."""
@@ -61,3 +64,20 @@ def accepted(target: Target, answers: Answers) -> dict[str, str]:
             check = check_text(TcpCheck(port=port))
             found.setdefault(address, f"{address}, the address of {target.name}, answers {check}.")
     return found
+
+
+async def of_missing_guests(
+    desired: Desired, missing: Iterable[DesiredGuest], prober: Prober
+) -> list[str]:
+    """Return a sentence for each missing guest whose address answers on a port of its checks."""
+    targets = [
+        Target(
+            name=want.name,
+            addresses=(address,),
+            ports=ports_of(desired.services[want.service].checks),
+        )
+        for want in missing
+        if (address := static_address(want))
+    ]
+    answers = await connect(prober, targets, OTHER_SITE_S)
+    return [sentence for one in targets for sentence in accepted(one, answers).values()]
