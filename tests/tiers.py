@@ -35,7 +35,9 @@ _ALL_REAL = re.compile(r"^pytestmark = \[?\s*pytest\.mark\.real\b", re.MULTILINE
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
-    parser.addoption("--tier", choices=(UNIT, QUICK), help="run a part, see docs/testing.md")
+    parser.addoption(
+        "--tier", choices=(UNIT, QUICK), help="run a part, see docs/development/testing.md"
+    )
 
 
 def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:

@@ -72,7 +72,9 @@ def test_every_safety_claim_has_a_test_and_a_story() -> None:
 
 def test_architecture_page_lists_every_feature() -> None:
     table = (
-        (ROOT / "docs" / "architecture.md").read_text().partition("| feature | in manifests")[2]
+        (ROOT / "docs/development/architecture.md")
+        .read_text()
+        .partition("| feature | in manifests")[2]
     )
     folders = (ROOT / "qlop" / "features").glob("*/__init__.py")
 
@@ -88,9 +90,10 @@ def test_readme_is_short() -> None:
 def test_readme_and_contents_link_every_page() -> None:
     readme = (ROOT / "README.md").read_text()
     listed = re.findall(r"\n- \[.+?\]\((.+?)\)", (ROOT / "docs" / "index.md").read_text())
+    names = sorted(str(page.relative_to(ROOT / "docs")) for page in PAGES)
 
-    assert [page.name for page in PAGES if f"(docs/{page.name})" not in readme] == []
-    assert sorted(["index.md", *listed]) == sorted(page.name for page in PAGES)
+    assert [name for name in names if f"(docs/{name})" not in readme] == []
+    assert sorted(["index.md", *listed]) == names
 
 
 @functools.cache
@@ -130,7 +133,7 @@ def test_pages_that_the_product_names_exist() -> None:
     assert sorted(one for one in named if not is_valid(one[0], ROOT / "README.md")) == []
 
 
-@pytest.mark.parametrize("page", ["docs/architecture.md", "CONTRIBUTING.md"])
+@pytest.mark.parametrize("page", ["docs/development/architecture.md", "CONTRIBUTING.md"])
 def test_files_named_in_the_guides_exist(page: str) -> None:
     top = "|".join(folder.name for folder in (ROOT / "qlop").iterdir() if folder.is_dir())
     named = re.findall(rf"`((?:qlop|tests|{top})/[\w./]+)`", (ROOT / page).read_text())

@@ -8,7 +8,7 @@ import pytest
 from qlop.cli.help.command_table import COMMANDS
 
 QLOP = Path(__file__).parents[2] / "qlop"
-PAGE = (QLOP.parent / "docs" / "architecture.md").read_text()
+PAGE = (QLOP.parent / "docs/development/architecture.md").read_text()
 FEATURES = sorted(path.parent.name for path in QLOP.glob("features/*/__init__.py"))
 MODULES = sorted(
     path.relative_to(QLOP).with_suffix("").as_posix()

@@ -194,7 +194,7 @@ def test_names_are_translated_only_as_whole_words() -> None:
     assert names.in_lab(where).startswith("UPID%3Apve1%3A0A%3Aroot%40pam%21test%3A pve1")
 
 
-@pytest.mark.guide("testing.md#compare-the-simulator-with-pve")
+@pytest.mark.guide("development/testing.md#compare-the-simulator-with-pve")
 def test_documented_commands_work_with_one_short_recording(guide: Guide, tmp_path: Path) -> None:
     with simulated(tmp_path) as where:
         examples = {

@@ -1,11 +1,13 @@
-"""Read the commands that tests can't run from their table in ``docs/testing.md``."""
+"""Read the commands that tests can't run from their table in ``docs/development/testing.md``."""
 
 import re
 
 from tests.guides.blocks import DOCS
 
 _SECTION = (
-    (DOCS / "testing.md").read_text(encoding="utf-8").partition("### Commands that are not run")[2]
+    (DOCS / "development/testing.md")
+    .read_text(encoding="utf-8")
+    .partition("### Commands that are not run")[2]
 )
 BEGINNINGS = tuple(
     beginning

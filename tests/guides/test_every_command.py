@@ -58,7 +58,9 @@ def test_command_that_is_not_run_is_in_use_and_valid_shell(beginning: str) -> No
     lines = [line for block in all_blocks() for line in block.script.splitlines()]
     found = [line for line in lines if not_run.begins_with(line, beginning)]
 
-    assert found, "No page has this command. Remove it from the table in docs/testing.md."
+    assert found, (
+        "No page has this command. Remove it from the table in docs/development/testing.md."
+    )
     subprocess.run(["bash", "-n"], input="\n".join(found), text=True, check=True)
 
 

@@ -12,7 +12,7 @@ from tests.guides.shell import Shell
 pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.timeout(300)]  # runs Sphinx
 
 
-@pytest.mark.guide("testing.md", "The documentation site")
+@pytest.mark.guide("development/testing.md", "The documentation site")
 def test_site_has_every_page_and_loads_nothing_from_elsewhere(
     guide: Guide, tmp_path: Path
 ) -> None:

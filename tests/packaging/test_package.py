@@ -87,7 +87,7 @@ def test_package_is_complete_and_leaves_nothing(
     assert completed(machine, "qlop setup pve1 --fi") == ["--fingerprint"]
     assert "do" in completed(machine, "qlop sim ''")
     machine.run("qlop validate /usr/share/qlop/desired-state")
-    guides = "".join(page.read_text() for page in (ROOT / "docs").glob("*.md"))
+    guides = "".join(page.read_text() for page in (ROOT / "docs").rglob("*.md"))
     machine.run(" ".join(["ls", *re.findall(r"/usr/share/qlop[\w./-]*\w", guides)]))
     assert machine.run("dpkg --verify qlop") == ""
 

@@ -1,1 +1,1 @@
-"""Start processes of qlop without the second that its imports take. See ``docs/testing.md``."""
+"""Start processes of qlop without the second that its imports take. See ``docs/development/testing.md``."""
