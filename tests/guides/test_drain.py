@@ -39,11 +39,11 @@ def test_node_is_drained_and_filled_again(guide: Guide, tmp_path: Path) -> None:
             assert "db (10000): to pve" in guide.run(shell, "pve1 --dry-run")
             assert (site.cluster.changes, node.commands) == ([], [])
 
-            assert "Node pve1 is drained" in guide.run(shell, "--reason")
+            assert "Node pve1 is drained" in shell.run("qlop drain pve1 --reason kernel")
             assert "pve1" not in {guests[10000].node, guests[10001].node}
             assert daemon.metric('qlop_drain_state{node="pve1",state="drained"}') == 1
 
-            guide.run(shell, "qlop revoke")
+            shell.run("qlop revoke pve1")
             assert {guests[10000].node, guests[10001].node} == {"pve1"}
             assert node.commands == ["node pve1 maintenance on", "node pve1 maintenance off"]
 
