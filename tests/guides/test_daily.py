@@ -187,7 +187,7 @@ def test_daily_jobs(guide: Guide, desk: Desk) -> None:  # noqa: PLR0915 - one fo
 def test_commit_in_the_readme(desk: Desk) -> None:
     reader = Reader(desk, ROOT / "README.md")
 
-    reader.follow("one-commit")
+    reader.follow("3-let-qlop-act")
 
     assert reader.remaining == []
     assert not reader.differences, "\n\n".join(reader.differences)
