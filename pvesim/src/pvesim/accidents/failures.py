@@ -3,6 +3,7 @@
 from pvesim.core import task_workers
 from pvesim.core.engine import World
 from pvesim.core.state import Guest, Kind, Volume
+from pvesim.datacenter import resources
 from pvesim.guests import power, transfer
 from pvesim.nodes import startall
 from pvesim.replication import copies
@@ -33,6 +34,7 @@ def power_on(world: World, name: str) -> None:
     if node.up:
         return
     node.up = True
+    node.earlier_uptime_s = resources.listed_uptime(world, name)
     node.boot_at = world.now
     node.proxy_up = node.daemon_up = True
     for guest in world.guests.values():
@@ -56,6 +58,8 @@ def move_config(world: World, guest: Guest, target: str) -> None:
     """Move a guest's file as root does. Its process, its lock mark and its local disks stay."""
     if target != guest.node:
         copies.stolen(world, guest, target)
+    if world.now - world.pushed_at[guest.node] > resources.STALE_S:
+        guest.seen = None
     world.changed(guest)
     world.leave_running(guest)
     guest.node = target

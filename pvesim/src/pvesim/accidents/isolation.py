@@ -47,9 +47,8 @@ def rejoin(world: World, name: str) -> None:
         return
     theirs: dict[int, Guest] = world.copies.pop(name)["guests"]
     del world.isolated_at[name]
-    for key in [key for key in world.left_running if key[0] == name and key[2] in theirs]:
-        del world.left_running[key]
     for guest in [guest for guest in theirs.values() if guest.node == name]:
+        world.left_running.pop((name, guest.kind, guest.vmid), None)
         known = world.guests.get(guest.vmid)
         if known is not None and (known.node, known.kind) == (name, guest.kind):
             guest.config, guest.pending, guest.deletes = known.config, known.pending, known.deletes

@@ -8,11 +8,13 @@ afterwards. It follows ``enforce_vm_running_for_backup`` and ``restore_vm_power_
 
 from collections.abc import Generator
 
+from pvesim.backup import archives
 from pvesim.core.engine import World
 from pvesim.core.state import Guest, Kind, Task, Worker
 from pvesim.guests import drives, power, status
 from pvesim.messages import TaskError
 from pvesim.qemu.options import agent_is_on
+from pvesim.storage import volumes
 
 _WAITS = "prelaunch"
 
@@ -49,9 +51,11 @@ def begin(world: World, task: Task, guest: Guest, *, was_running: bool) -> Worke
     A VM that ran before the backup (``was_running``) is resumed at once.
 
     Raises:
-        TaskError: the VM can't start.
+        TaskError: the VM can't start, or a stopped container lacks a volume.
     """
     if guest.kind is not Kind.QEMU:
+        if not was_running:
+            _check_mounts(world, guest)
         return
     was_paused = was_running and guest.run is not None and guest.run.paused != ""
     is_frozen = False
@@ -70,6 +74,14 @@ def begin(world: World, task: Task, guest: Guest, *, was_running: bool) -> Worke
         task.say("INFO: resuming VM again")
         if waits(guest):
             start(world, guest)
+
+
+def _check_mounts(world: World, guest: Guest) -> None:
+    for key in filter(drives.is_mount, guest.config):
+        mount = drives.parse(guest.config[key])
+        is_saved, _ = archives.is_saved(guest, key, mount)
+        if is_saved and volumes.find(world, mount["file"], guest.node) is None:
+            raise TaskError(f"volume '{mount['file']}' does not exist")
 
 
 def _freeze(world: World, task: Task, guest: Guest) -> Generator[float, None, bool]:

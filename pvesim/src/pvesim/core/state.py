@@ -412,6 +412,8 @@ class Node:
     """The virtual networks at the last reload of this node."""
     zfs_health: dict[str, str] = field(default_factory=dict)
     """The health of ZFS pools, also of those without a storage. The default is ``ONLINE``."""
+    earlier_uptime_s: int = 0
+    """The last uptime that it published before this boot. It is listed until the next push."""
 
     @property
     def release(self) -> tuple[int, ...]:

@@ -5,7 +5,7 @@ from dataclasses import dataclass, field
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Failover:
-    """The HA manager has moved a guest away from a fenced node."""
+    """The HA manager or root has moved a guest's configuration, without a migration."""
 
     vmid: int
     source: str

@@ -157,8 +157,16 @@ def node_row(world: World, name: str, *, full: bool) -> Row:
         row["cpu"] = cpu
         row["mem"] = mem
         row["disk"] = node.rootfs_bytes // 20
-        row["uptime"] = max(0, int(world.pushed_at[name] - node.boot_at))
+        row["uptime"] = listed_uptime(world, name)
     return row
+
+
+def listed_uptime(world: World, name: str) -> int:
+    """Return the uptime that a node published last (``extract_node_stats``). 0: it is too old."""
+    node, pushed_at = world.nodes[name], world.pushed_at[name]
+    if world.now - pushed_at > STALE_S:
+        return 0
+    return int(pushed_at - node.boot_at) if pushed_at >= node.boot_at else node.earlier_uptime_s
 
 
 def node_load(world: World, name: str) -> tuple[float, int]:

@@ -144,7 +144,7 @@ def is_replicated(world: World, guest: Guest, key: str, volume: Volume, target: 
 
 
 def stolen(world: World, guest: Guest, target: str) -> None:
-    """Record what a guest loses when HA moves it to ``target``. Its jobs lose their state.
+    """Record what a guest loses when HA or root moves it to ``target``. Its jobs lose their state.
 
     The state is a file of the old node. The jobs are reversed later (``follow_guest``).
     """
