@@ -1,0 +1,1 @@
+"""The law of the way back from a dead node."""

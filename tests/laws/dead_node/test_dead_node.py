@@ -1,0 +1,158 @@
+"""With a true confirmation, a guest of a dead node comes back, never runs twice, and loses no disk.
+
+The witness checks the last two at each call of the API. The person follows only what qlop prints.
+"""
+
+import errno
+import re
+
+import pytest
+
+from qlop.model.guest.health import Answer, Reply
+from tests.laws.dead_node.site import DAY_S, DISKS, KINDS, RESTORE, Site
+from tests.simulated.prober import SimProber
+
+pytestmark = [pytest.mark.parametrize("kind", KINDS), pytest.mark.parametrize("disks", DISKS)]
+
+HARMLESS = r"mv |(?:qm|pct) unlock "
+FREEING = r"(?:qm|pct) (?:set|destroy) |pvesm free |pvesr enable "
+
+
+@pytest.fixture
+def failed(tmp_path_factory, kind, disks):
+    """Return a function that builds a site, ten minutes after these accidents."""
+
+    def build(*accidents):
+        site = Site(tmp_path_factory.mktemp("site"), kind, disks)
+        for one in accidents or ["node pve3 down"]:
+            site.do(one)
+        site.wait(600)
+        return site
+
+    return build
+
+
+def follow(site, pattern):
+    """Run the commands for root that the status names, if they begin with ``pattern``."""
+    status = " ".join(site.qlop("status").split())
+    for command in dict.fromkeys(re.findall(f"`((?:{pattern})[^`]*)`", status)):
+        site.as_root(command, "pve3" if site.world.nodes["pve3"].up else "pve1")
+    site.qlop("apply")
+
+
+def bring_back(site):
+    site.qlop("apply")
+    if not site.cluster.serving():
+        follow(site, HARMLESS)
+    if not site.cluster.serving() and not site.world.nodes["pve3"].up:
+        site.qlop(RESTORE, pastes=True)
+    assert site.cluster.serves(site.disks.data), site.story
+
+
+def live_on(site):
+    """Let the node return, and reboot it after the grace period. Users keep their new data."""
+    site.cluster.write("since")
+    site.boot()
+    for seconds in (60, 2 * DAY_S):
+        site.wait(seconds)
+        site.qlop("apply")
+    follow(site, HARMLESS)
+    site.do("node pve3 down"), site.boot(), site.wait(2 * DAY_S)
+    site.qlop("apply")
+    assert site.cluster.serves("since"), site.story
+
+
+def steps_of(site, sample, turn=0):
+    site.qlop(RESTORE, pastes=True)
+    assert len(site.steps) >= 4, site.story
+    return sample.part(range(len(site.steps)), one_in=6, turn=turn)
+
+
+def test_one_command_keeps_its_promise_and_the_old_disks_stay_until_they_are_freed(failed, disks):
+    site = failed()
+    said = site.qlop(RESTORE, pastes=True)
+    assert re.search(rf"db .*{site.disks.promise}", said), site.story
+    assert (site.code, site.cluster.serves(site.disks.data)) == (0, True), site.story
+    site.paste(said)
+    for _ in range(2):
+        site.wait(2 * DAY_S), site.qlop("apply")
+    live_on(site)
+    assert ("old disks" in site.qlop("status")) == (disks != "shared"), site.story
+
+    site.cluster.written = {one for one in site.cluster.written if one.endswith(":since")}
+    follow(site, FREEING)
+    site.wait(3600), site.qlop("apply")
+    assert ("old disks" in site.qlop("status"), site.code) == (False, 0), site.story
+    assert site.cluster.serves("since"), site.story
+
+
+def kill_and_boot(site):
+    site.kill(), site.boot()
+
+
+EVENTS = [Site.kill, Site.boot, kill_and_boot]
+
+
+@pytest.mark.parametrize("event", EVENTS)
+def test_at_each_step(failed, sample, event):
+    for step in steps_of(failed(), sample, EVENTS.index(event)):
+        site = failed()
+        site.at[step] = event
+        site.qlop(RESTORE, pastes=True)
+        assert not site.at, site.story
+        site.wait(120)
+        bring_back(site)
+        live_on(site)
+
+
+@pytest.mark.parametrize("is_moved", [False, True])
+def test_a_short_return_ends_the_confirmation(failed, is_moved):
+    site = failed()
+    said = site.qlop(f"{RESTORE} --no-wait")
+    if is_moved:
+        site.paste(said)
+    site.boot(), site.wait(120), site.do("node pve3 down"), site.wait(120)
+    site.paste(said)
+    site.qlop("apply")
+    assert not site.cluster.running(), site.story
+    bring_back(site)
+    live_on(site)
+
+
+def test_the_node_dies_during_a_backup(failed):
+    site = failed("lock 10000 backup", "node pve3 down")
+    site.qlop(RESTORE, pastes=True)
+    bring_back(site)
+    live_on(site)
+
+
+def test_a_lost_journal_loses_no_disk(failed):
+    site = failed()
+    site.qlop(RESTORE, pastes=True)
+    site.lose_journal()
+    site.wait(600), site.qlop("apply")
+    live_on(site)
+
+
+def test_nothing_changes_while_a_cut_off_node_answers(failed):
+    site = failed("node pve3 isolate")
+    said = site.qlop(RESTORE, pastes=True)
+    assert (site.code != 0, "( node=" in said) == (True, False), site.story
+    site.qlop("apply")
+    assert site.steps == [], site.story
+    site.do("node pve3 rejoin"), site.wait(60), site.qlop("apply")
+    assert (site.code, site.cluster.serves("last")) == (0, True), site.story
+
+
+def test_no_copy_starts_when_a_confirmation_has_proved_false(failed, monkeypatch):
+    async def silence(*_):
+        return Answer(reply=Reply.SILENT, errno=errno.EHOSTUNREACH)
+
+    site = failed("node pve3 isolate")
+    monkeypatch.setattr(SimProber, "probe", silence)
+    site.paste(site.qlop(f"{RESTORE} --no-wait"))
+    site.do("node pve3 rejoin"), site.qlop("apply")
+    assert "Reboot pve3" in " ".join(site.qlop("status").split()), site.story
+    site.do("node pve3 down"), site.boot(), site.wait(60)
+    bring_back(site)
+    assert site.cluster.serves("last"), site.story
