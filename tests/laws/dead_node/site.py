@@ -17,7 +17,6 @@ from tests.simulated import node_commands
 from tests.simulated.pasted_block import block_in, paste
 from tests.virtual_time import BEGAN
 
-RESTORE = "restore --node pve3 --node-is-off"
 DAY_S = 86400
 PASTING_S = 5
 
@@ -32,15 +31,18 @@ class Disks:
     data: str
     keys: str = ""
     by_hand: str = ""
+    options: str = ""
 
 
+_REPLICATED = "replication: {every: 15m, nodes: [pve2, pve3]}"
 DISKS = {
     "shared": Disks("san", "san", "shared storage", "last"),
-    "replica": Disks(
-        "zfs", "zfs", "replica", "copied", keys="replication: {every: 15m, nodes: [pve2, pve3]}"
-    ),
+    "replica": Disks("zfs", "zfs", "replica", "copied", _REPLICATED),
     "hand-made-replica": Disks(
         "zfs", "zfs", "replica", "copied", by_hand=f"pvesr create-local-job {FIRST_VMID}-0 pve2"
+    ),
+    "unused-replica": Disks(
+        "zfs", "zfs", "backup", "saved", _REPLICATED, options="--from-backup db"
     ),
     "local": Disks("local-lvm", "local-lvm", "backup", "saved"),
     "mixed": Disks("local-lvm", "san", "backup", "saved"),
@@ -130,6 +132,10 @@ class Site(Machine):
             self.cluster.is_deaf = False
         self.wait(15)
         return _plain(ended.output)
+
+    def restore(self, *, waits: bool = True) -> str:
+        command = f"restore --node pve3 --node-is-off {self.disks.options}"
+        return self.qlop(command if waits else f"{command} --no-wait", pastes=waits)
 
     def let_pass(self, seconds: float) -> None:
         super().let_pass(seconds)

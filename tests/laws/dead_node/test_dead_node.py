@@ -9,7 +9,7 @@ import re
 import pytest
 
 from qlop.model.guest.health import Answer, Reply
-from tests.laws.dead_node.site import DAY_S, DISKS, KINDS, RESTORE, Site
+from tests.laws.dead_node.site import DAY_S, DISKS, KINDS, Site
 from tests.simulated.prober import SimProber
 
 pytestmark = [pytest.mark.parametrize("kind", KINDS), pytest.mark.parametrize("disks", DISKS)]
@@ -45,7 +45,7 @@ def bring_back(site):
     if not site.cluster.serving():
         follow(site, HARMLESS)
     if not site.cluster.serving() and not site.world.nodes["pve3"].up:
-        site.qlop(RESTORE, pastes=True)
+        site.restore()
     assert site.cluster.serves(site.disks.data), site.story
 
 
@@ -63,14 +63,14 @@ def live_on(site):
 
 
 def steps_of(site, sample, turn=0):
-    site.qlop(RESTORE, pastes=True)
+    site.restore()
     assert len(site.steps) >= 4, site.story
     return sample.part(range(len(site.steps)), one_in=6, turn=turn)
 
 
 def test_one_command_keeps_its_promise_and_the_old_disks_stay_until_they_are_freed(failed, disks):
     site = failed()
-    said = site.qlop(RESTORE, pastes=True)
+    said = site.restore()
     assert re.search(rf"db .*{site.disks.promise}", said), site.story
     assert (site.code, site.cluster.serves(site.disks.data)) == (0, True), site.story
     site.paste(said)
@@ -98,7 +98,7 @@ def test_at_each_step(failed, sample, event):
     for step in steps_of(failed(), sample, EVENTS.index(event)):
         site = failed()
         site.at[step] = event
-        site.qlop(RESTORE, pastes=True)
+        site.restore()
         assert not site.at, site.story
         site.wait(120)
         bring_back(site)
@@ -108,7 +108,7 @@ def test_at_each_step(failed, sample, event):
 @pytest.mark.parametrize("is_moved", [False, True])
 def test_a_short_return_ends_the_confirmation(failed, is_moved):
     site = failed()
-    said = site.qlop(f"{RESTORE} --no-wait")
+    said = site.restore(waits=False)
     if is_moved:
         site.paste(said)
     site.boot(), site.wait(120), site.do("node pve3 down"), site.wait(120)
@@ -121,14 +121,14 @@ def test_a_short_return_ends_the_confirmation(failed, is_moved):
 
 def test_the_node_dies_during_a_backup(failed):
     site = failed("lock 10000 backup", "node pve3 down")
-    site.qlop(RESTORE, pastes=True)
+    site.restore()
     bring_back(site)
     live_on(site)
 
 
 def test_a_lost_journal_loses_no_disk(failed):
     site = failed()
-    site.qlop(RESTORE, pastes=True)
+    site.restore()
     site.lose_journal()
     site.wait(600), site.qlop("apply")
     live_on(site)
@@ -136,7 +136,7 @@ def test_a_lost_journal_loses_no_disk(failed):
 
 def test_nothing_changes_while_a_cut_off_node_answers(failed):
     site = failed("node pve3 isolate")
-    said = site.qlop(RESTORE, pastes=True)
+    said = site.restore()
     assert (site.code != 0, "( node=" in said) == (True, False), site.story
     site.qlop("apply")
     assert site.steps == [], site.story
@@ -150,7 +150,7 @@ def test_no_copy_starts_when_a_confirmation_has_proved_false(failed, monkeypatch
 
     site = failed("node pve3 isolate")
     monkeypatch.setattr(SimProber, "probe", silence)
-    site.paste(site.qlop(f"{RESTORE} --no-wait"))
+    site.paste(site.restore(waits=False))
     site.do("node pve3 rejoin"), site.qlop("apply")
     assert "Reboot pve3" in " ".join(site.qlop("status").split()), site.story
     site.do("node pve3 down"), site.boot(), site.wait(60)
