@@ -149,7 +149,6 @@ def test_served_first_endpoint_with_a_hundred_unmanaged_guests(tmp_path, monkeyp
         source = asyncio.run(_source(settings))
         cut_off = ask(settings, source, "pve1")
         site.do("node pve1 down")
-        site.do("wait 60")
         dead = ask(settings, source, "pve1")
         monkeypatch.delattr(NetworkProber, "_open")
         blind = ask(settings.model_copy(update={"simulated_network": None}), source, "pve1")

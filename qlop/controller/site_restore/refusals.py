@@ -1,17 +1,14 @@
 """Refuse to restore a site whose guests may still run, or whose backups are unknown."""
 
-import asyncio
 from collections.abc import Iterator
-from dataclasses import replace
 from datetime import timedelta
 from typing import Final
 
+from qlop.controller.site_restore import open_ports
 from qlop.controller.site_restore.node_plan import NodePlan
 from qlop.controller.site_restore.site_plan import SitePlan
 from qlop.guests.existence import deleted_guests
 from qlop.model.command_error import CommandError
-from qlop.model.desired.contact_address import static_address
-from qlop.model.guest.health import HttpCheck, NetworkCheck, Reply, TcpCheck, check_text
 from qlop.model.local_time import utc_text
 from qlop.model.plan.plan import PlanInput
 from qlop.model.plan.site_restore import Way
@@ -21,7 +18,6 @@ from qlop.ports import Prober
 
 SILENCE: Final = timedelta(minutes=15)
 """A guest whose backup has begun in this time may still be running."""
-PROBES_MAX: Final = 64
 
 
 def check(plan: SitePlan) -> None:
@@ -115,34 +111,11 @@ def _check_journal(plan: SitePlan) -> None:
 
 async def signs_of_life(plan: SitePlan, prober: Prober) -> list[str]:
     """Return the evidence that missing guests still run elsewhere."""
-    desired, limit = plan.source.desired, asyncio.Semaphore(PROBES_MAX)
-
-    async def ask(name: str, address: str, check: NetworkCheck) -> str:
-        # The machine that answers is unknown, so it gets no secret.
-        harmless = replace(check, headers=()) if isinstance(check, HttpCheck) else check
-        try:
-            async with limit, asyncio.timeout(check.timeout.total_seconds()):
-                answer = await prober.probe(address, harmless)
-        except TimeoutError:
-            return ""
-        is_alive = answer.reply in {Reply.GOOD, Reply.WRONG}
-        return (
-            f"{address}, the address of {name}, answers {check_text(check)}." if is_alive else ""
-        )
-
-    coming = {Way.RESTORE, Way.BUILD, Way.EMPTY}
+    desired, coming = plan.source.desired, {Way.RESTORE, Way.BUILD, Way.EMPTY}
     wanted = [
         desired.guests[row.name] for row in plan.guests if row.way in coming and not row.vmid
     ]
-    answers = await asyncio.gather(
-        *(
-            ask(want.name, static_address(want), check)
-            for want in wanted
-            for check in desired.services[want.service].checks
-            if static_address(want) and isinstance(check, TcpCheck | HttpCheck)
-        )
-    )
-    return [*filter(None, answers), *_new_backups(plan)]
+    return [*await open_ports.of_missing_guests(desired, wanted, prober), *_new_backups(plan)]
 
 
 def _new_backups(plan: SitePlan) -> Iterator[str]:

@@ -239,7 +239,7 @@ class World:
         """Return whether the current viewer counts ``node`` as a member of the cluster."""
         host = self.nodes[node]
         if not host.up:
-            gone_at = host.down_at
+            gone_at = min(host.down_at, self.isolated_at.get(node, host.down_at))
         elif not self.is_linked(node):
             gone_at = self.isolated_at[self.viewer or node]
         else:
