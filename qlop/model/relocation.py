@@ -10,6 +10,7 @@ from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from typing import Final
 
+from qlop.model.action.action import MarkForReplacement
 from qlop.model.active_orders import Orders, in_force
 from qlop.model.guest import start_needs
 from qlop.model.guest.guest import Power
@@ -21,11 +22,12 @@ from qlop.model.observed.state import ObservedGuest
 from qlop.model.observed.vmid_uses import VolumePlace
 from qlop.model.orders import NO_END, NodeOff, Order, Relocate, Restore
 from qlop.model.plan.config_move import ConfigMove
-from qlop.model.plan.plan import PlanInput
+from qlop.model.plan.plan import PlanInput, PlannedAction
 from qlop.model.reading import Known
 
 BLOCK_LASTS: Final = timedelta(hours=1)
 """For so long, root can paste the commands. Later, the confirmation may no longer be true."""
+_FIRST_REPORT: Final = timedelta(minutes=1)
 MIGRATIONS: Final = frozenset({"qmigrate", "vzmigrate"})
 
 
@@ -150,8 +152,14 @@ class Relocation:
     @property
     def has_node_booted(self) -> bool | None:
         """Return whether no old process can be left on the node, None if the node does not say."""
-        at = self.order.at + self.source.cluster_ahead
-        return self.source.has_booted_since(self.order.node, at)
+        source, node = self.source, self.order.node
+        found = source.has_booted_since(node, self.order.at + source.cluster_ahead)
+        is_booting = any(  # Until its first report, PVE may list the uptime from before.
+            (task.node, task.verb) == (node, "startall")
+            and source.cluster_now - task.started_at < _FIRST_REPORT
+            for task in source.observed.tasks
+        )
+        return found or (None if is_booting else found)
 
     @property
     def disabled_jobs(self) -> tuple[str, ...]:
@@ -210,6 +218,13 @@ def relocation_of(source: PlanInput, vmid: VmId) -> Relocation | None:
     order = source.orders.relocations.get(vmid)
     found = Relocation(source, order) if order is not None else None
     return found if found is not None and not found.is_over else None
+
+
+def is_agreed_replacement(source: PlanInput, planned: PlannedAction) -> bool:
+    """Return whether an action only begins a confirmed replacement. It stops and deletes nothing."""
+    is_marking = isinstance(planned.action, MarkForReplacement)
+    found = relocation_of(source, planned.action.vmid) if is_marking else None
+    return found is not None and found.may_be_replaced
 
 
 def relocations(source: PlanInput) -> Iterator[Relocation]:

@@ -44,6 +44,7 @@ from qlop.model.history.by_hand import Watched
 from qlop.model.history.trial import TrialRole
 from qlop.model.ids import GuestName, ServiceName, VmId
 from qlop.model.plan.plan import Plan, PlanInput, Planned, PlannedAction
+from qlop.model.relocation import is_agreed_replacement
 from qlop.model.retention import RetentionApproved, is_scheduled
 from qlop.model.schedule import pve_calendar_event
 from qlop.model.windows import is_open
@@ -112,7 +113,7 @@ def check_fuse(source: PlanInput, plan: Plan) -> Iterator[Finding]:
     )
     timed = [one for one in plan.on_guests if later.approvals and is_approved(source, later, one)]
     for planned in plan.on_guests:
-        disruption = planned.disruption
+        disruption = None if is_agreed_replacement(source, planned) else planned.disruption
         if any(
             one is planned or (planned.prepares and one.action.vmid == planned.action.vmid)
             for one in timed

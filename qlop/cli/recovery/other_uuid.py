@@ -1,5 +1,7 @@
 """Say before a restore that the VM will have another SMBIOS UUID."""
 
+from collections.abc import Mapping
+
 from qlop.cli import terminal
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.existence import last_seen
@@ -24,6 +26,13 @@ def show_for_missing(builder: PlanBuilder, want: DesiredGuest, volume: str) -> N
     content = builder.source.observed.backup_contents.get(volume)
     if isinstance(content, Known):
         _show(builder, want, content.value.config.hardware_id)
+
+
+def show_for_many(hardware_ids: Mapping[str, str]) -> None:
+    """Show the change for these guests, by name, in one sentence."""
+    if names := [name for name, one in hardware_ids.items() if one.startswith(_UUID)]:
+        text = f"{', '.join(names)} will have a new SMBIOS UUID. {_LICENCES}"
+        terminal.show_on_stderr([line(Span(text, Tone.WARN))])
 
 
 def _show(builder: PlanBuilder, want: DesiredGuest, new: str) -> None:

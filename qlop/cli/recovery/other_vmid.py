@@ -1,5 +1,7 @@
 """Show what refers to the VMID of a guest, before a command gives the guest another one."""
 
+from collections.abc import Sequence
+
 from qlop.cli import terminal
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.data.disk_data import DiskData
@@ -19,11 +21,16 @@ def show_for_new_guest(source: PlanInput, want: DesiredGuest) -> None:
     show(source, want, older.vmid if older else None if is_taken else want.vmid)
 
 
-def show(source: PlanInput, want: DesiredGuest, new: VmId | None, old: VmId | None = None) -> None:
+def show(source: PlanInput, want: DesiredGuest, new: VmId | None) -> None:
     """Show the references. ``source`` was read with ``references.QUESTIONS``."""
     builder = PlanBuilder(source)
-    old = old or announce.last_vmid(builder, want)
-    texts = References(builder, want, old, new).before() if old is not None and old != new else ()
+    old = announce.last_vmid(builder, want)
+    if old is not None and old != new:
+        show_texts(want, old, References(builder, want, old, new).before())
+
+
+def show_texts(want: DesiredGuest, old: VmId, texts: Sequence[str]) -> None:
+    """Show the references to the VMID ``old``, if it has any."""
     if texts:
         title = line(
             Span(

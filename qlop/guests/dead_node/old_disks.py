@@ -77,7 +77,7 @@ def _never_off(twins: list[Relocation]) -> Iterator[Finding]:
             NEVER_OFF,
             title=f"Guests of {node} may run twice",
             detail=f"the node has not booted since {own[0].order.by} confirmed that it is off. It"
-            f" may still run {', '.join(one.order.name for one in own)}",
+            f" may still run {', '.join(one.order.name for one in own)}.",
             hint=f"{moved_guest.reboot_remedy(own[0])} Then check the data of these guests.",
         )
 
@@ -98,7 +98,7 @@ def _finding(found: Relocation) -> Finding | None:
         return titled_warning(
             REPLICATION_OFF,
             title=f"The replication of {order.name} is still disabled",
-            detail=f"the guest is on {order.node} again, with its own disks",
+            detail=f"the guest is on {order.node} again, with its own disks.",
             hint=Remedy("Run on a node: ", enable, "."),
         )
     else:
@@ -107,7 +107,7 @@ def _finding(found: Relocation) -> Finding | None:
     return titled_warning(
         OLD_DISKS,
         title=f"Node {order.node} has the old disks of {order.name}",
-        detail=f"{', '.join(disks)}, with the last data from before the node failed",
+        detail=f"{', '.join(disks)}, with the last data from before the node failed.",
         hint=Remedy(hint, f" To rescue their data first, see {_RESCUE}."),
     )
 

@@ -24,6 +24,7 @@ from qlop.model.history.records import Tombstone
 from qlop.model.ids import ActionId, GuestName, ServiceName, VmId
 from qlop.model.orders import ScopeKind
 from qlop.model.plan.plan import PlannedAction, PlannedObject, TrippedFuse
+from qlop.model.relocation import is_agreed_replacement
 from qlop.model.retention import RetentionApproved
 from qlop.model.verdict import Held, Hold, held_in
 
@@ -143,6 +144,8 @@ def _brings_back(builder: PlanBuilder, chain: Sequence[PlannedAction]) -> bool:
     """Return whether the actions only end an outage: a start, or the rest of a restore or a swap."""
     name, replica = chain[0].action.subject, (chain[0].service, chain[0].index)
     guest, steps = builder.ownership.owned.get(replica), builder.plain_starts.get(name)
+    if is_agreed_replacement(builder.source, chain[0]):
+        return True
     if name not in builder.source.desired.guests or any(planned.disruption for planned in chain):
         return False
     if steps and chain[0].action == steps[-1].action:
@@ -168,7 +171,9 @@ def _disruption_fuse(
 ) -> TrippedFuse | None:
     """Return the fuse that trips because the plan disrupts too many guests."""
     chains = (chain for chain in builder.actions.values() if not _is_for_later(builder, chain))
-    actions = [planned for chain in chains for planned in chain]
+    actions = [
+        one for chain in chains for one in chain if not is_agreed_replacement(builder.source, one)
+    ]
     disrupted = _disrupted_guests(builder, losses, actions)
     in_plan = {planned.action.subject for planned in actions if planned.disruption is not None}
     later = (_removed_later(builder) | builder.possibly_disrupted) - in_plan

@@ -184,6 +184,8 @@ def restore_site(
     )
     lines += map(line, ShownWork(plan).notes())
     (terminal.show if site.dry_run and not as_json else terminal.show_on_stderr)(lines)
+    if isinstance(plan, NodePlan):
+        dead_node.show_new_ids(plan)
     _show_other_vmids(plan)
     _show_other_uuids(plan)
     has_orders = bool(site_orders.orders(plan, follow_site.signer(given)))
@@ -248,19 +250,14 @@ def _carry_out(
 def _show_other_vmids(plan: SitePlan) -> None:
     """Show what stays with the old VMIDs of new guests. A missing guest keeps its VMID."""
     for row in plan.guests:
-        if row.vmid is not None:
-            if row.way in {Way.RESTORE, Way.BUILD, Way.EMPTY} and not row.stays:
-                other_vmid.show(plan.source, plan.source.desired.guests[row.name], None, row.vmid)
-        elif row.way in {Way.BUILD, Way.EMPTY}:
+        if row.way in {Way.BUILD, Way.EMPTY} and row.vmid is None:
             other_vmid.show_for_new_guest(plan.source, plan.source.desired.guests[row.name])
 
 
 def _show_other_uuids(plan: SitePlan) -> None:
     builder = PlanBuilder(plan.source)
     for row in plan.guests:
-        if row.way is Way.RESTORE and row.vmid is not None:
-            other_uuid.show_for_swap(plan.builder, plan.source.desired.guests[row.name], None)
-        elif row.way is Way.RESTORE:
+        if row.way is Way.RESTORE and row.vmid is None:
             other_uuid.show_for_missing(builder, plan.source.desired.guests[row.name], row.backup)
 
 
