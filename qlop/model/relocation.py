@@ -189,6 +189,12 @@ class Relocation:
             or start_needs.is_among(volume, [one.volume for one in listed.value])
         )
 
+    @property
+    def has_lost_disks(self) -> bool:
+        """Return whether the old disks are gone: the node was removed, or installed anew."""
+        has_left = self.order.node not in self.source.observed.nodes
+        return has_left or (bool(self.order.volumes) and not self.old_volumes)
+
     def way_back(self, guest: ObservedGuest) -> ConfigMove:
         """Return the move that joins the configuration with its old disks again."""
         return ConfigMove(

@@ -7,6 +7,7 @@ from qlop.model.action.verb import Verb, verb_of
 from qlop.model.active_orders import in_force, orders_of
 from qlop.model.finding import Finding
 from qlop.model.plan.plan import Plan, PlanInput
+from qlop.model.relocation import is_agreed_replacement
 from qlop.safety.finding import refused
 from qlop.safety.orders import is_approved
 
@@ -25,7 +26,7 @@ def check_old_state(source: PlanInput, plan: Plan) -> Iterator[Finding]:
         is_swap = (
             verb_of(planned.action) is Verb.REPLACE
             and (planned.service, planned.index) in new.restores
-        )
+        ) or (planned.action.vmid in new.relocations and is_agreed_replacement(source, planned))
         if traits_of(planned.action).may_lose_data and not (
             is_swap or is_approved(source, new, planned)
         ):

@@ -132,7 +132,7 @@ def _follow(site: Site, words: list[str], name: str) -> served.CommandResult:
         return site.qlop(*words, "--yes", "--wait")
     result = site.qlop(*words)
     if "--node" in words:
-        assert "pvecm delnode pve3" in result.stderr
+        assert "--node-is-off" in result.stderr
         for guest in list(site.cluster.world.guests.values()):
             if guest.node == "pve3":
                 site.do(f"guest {guest.vmid} forget")

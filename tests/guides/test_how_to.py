@@ -1,5 +1,6 @@
 """The how-to guides reach their goals on a simulated cluster with a running daemon."""
 
+import re
 import time
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, replace
@@ -20,6 +21,7 @@ from tests.e2e.served import (
 )
 from tests.guides.guide import Guide
 from tests.guides.shell import Shell
+from tests.simulated.pasted_block import block_in
 
 pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.timeout(400)]  # starts processes
 
@@ -106,31 +108,26 @@ def test_guests_of_a_dead_node_run_again(guide: Guide, hospital: Hospital) -> No
     shell = hospital.shell
     hospital.site.do("node pve3 down")
     hospital.wait_for("node-offline")
-    assert "offline" in guide.run(shell, "qlop status")
     refused = hospital.site.qlop("restore", "--node", "pve3", "--yes", "--old-servers-off")
     assert refused.returncode == 1
-    assert "10000 (app), 10001 (web)" in refused.stderr
+    assert "--node-is-off" in refused.stderr
 
-    # The simulated cluster has no /etc/pve. Its guests become files, and then follow these files.
-    nodes = shell.path("/etc/pve/nodes")
+    command = guide.take("qlop restore").strip()
+    assert "Nothing was changed" in shell.run(command, typed="off\n", code=1)
+    block = block_in(shell.run(f"{command} --no-wait", typed="pve3 is off\n").replace("\r", ""))
+    for vmid, target in re.findall(r"^move qemu-server (\d+) (\w+)$", block, re.MULTILINE):
+        hospital.site.do(f"guest {vmid} move {target}")
+    assert "2 of 2 services are back" in shell.run(command)
+    assert hospital.running().keys() == {800, 10001, 10002, 10003}
+
+    shell.path("/etc/pve/nodes/pve3").mkdir(parents=True)
     shell.path("/root").mkdir()
-    for vmid, (node, text, _) in hospital.site.cluster.files().items():
-        (nodes / node / "qemu-server").mkdir(parents=True, exist_ok=True)
-        (nodes / node / "qemu-server" / f"{vmid}.conf").write_text(text)
-    assert "10001.conf:scsi0: nas:" in guide.run(shell, "cp -r")
-    guide.run(shell, "mv ")
     guide.run(shell, "pvecm delnode")
-    places = {int(file.stem): file.parts[-3] for file in nodes.rglob("*.conf")}
-    for vmid, (node, _, _) in hospital.site.cluster.files().items():
-        if vmid not in places:
-            hospital.site.do(f"guest {vmid} forget")
-        elif places[vmid] != node:
-            hospital.site.do(f"guest {vmid} move {places[vmid]}")
+    hospital.site.do("node pve3 remove")
+    hospital.site.do("node pve3 forget")
     hospital.edit(", pve3", "")
-    hospital.wait_for("qlop restore app")
-
-    assert "1 of 1 services are back" in guide.run(shell, "qlop restore", typed="off\n")
-    hospital.wait(lambda: {10000, 10001} <= hospital.running().keys())
+    hospital.wait_for("rm /etc/pve/nodes/")
+    hospital.site.do("guest 10000 forget")
     hospital.wait(hospital.daemon.is_converged)
 
     assert "nothing to do. 3/3 guests match" in guide.run(shell, "qlop plan")

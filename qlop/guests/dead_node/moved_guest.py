@@ -19,7 +19,7 @@ def watch(builder: PlanBuilder) -> None:
     for found in relocations(builder.source):
         if found.awaits_root:
             builder.replan_at(builder.source.now)
-        places = found.places.values() if found.is_node_back and found.guest is None else ()
+        places = found.places.values() if found.is_node_back else ()
         builder.ask(
             Questions(replication=bool(found.order.jobs), target_volumes=frozenset(places))
         )
@@ -88,6 +88,13 @@ def _disk_hold(found: Relocation, guest: ObservedGuest) -> Held | None:
 
 def _returned_hold(found: Relocation, guest: ObservedGuest) -> Held:
     node = found.order.node
+    if found.has_lost_disks:
+        swap = command("qlop", "restore", found.order.name, "--swap")
+        return Held(
+            reason=Hold.NODE_RETURNED,
+            message=f"Node {node} is back, but it no longer has the disks of guest {guest.vmid}.",
+            remedy=Remedy("Restore its backup: ", swap, "."),
+        )
     then = "" if found.is_replaced else " The guest then starts there, and has lost nothing."
     return Held(
         reason=Hold.NODE_RETURNED,

@@ -29,11 +29,13 @@ def kept_hold(builder: PlanBuilder, guest: ObservedGuest) -> Held | None:
         return None
     node, disks = found.order.node, ", ".join(found.local_volumes)
     remedy = f"Leave it until {node} is back. qlop then shows how to rescue or to free the disks."
-    if found.is_node_back:
-        remedy = _choices(found, guest)
-    elif node not in builder.source.observed.nodes:
-        remedy = Remedy(f"{node} has left the cluster. Run on {guest.node}: ", _free(guest), ".")
     message = f"The guest stays off, and is kept for its old disks on {node}: {disks}."
+    if found.has_lost_disks:  # PVE can't destroy a container whose volume is missing.
+        message = f"The guest stays off. Its disks were on {node}, and are gone."
+        remove = command("rm", found.way_back(guest).file)
+        remedy = Remedy("To remove it, run as root on a node: ", remove, ".")
+    elif found.is_node_back:
+        remedy = _choices(found, guest)
     return Held(reason=Hold.ORPHANED, message=message, remedy=remedy, is_intended=True)
 
 
@@ -85,30 +87,31 @@ def _never_off(twins: list[Relocation]) -> Iterator[Finding]:
 def _finding(found: Relocation) -> Finding | None:
     order, guest = found.order, found.guest
     enable = _listed(command("pvesr", "enable", one) for one in found.disabled_jobs)
-    if guest is None:
-        if not found.source.observed.target_volumes.keys() & found.places.values():
-            return None
-        free = _listed(command("pvesm", "free", one) for one in found.old_volumes)
-        hint = Remedy(f"To free them, run on {order.node}: ", free, ". ", _keep(found))
-    elif found.has_run and enable:
-        hint = Remedy("To overwrite them, and to replicate again, run on a node: ", enable, ".")
-    elif found.is_replaced and not found.has_run and found.local_volumes:
-        hint = _choices(found, guest)
-    elif enable and not found.is_moved:
+    is_in_use = found.has_run or not found.is_replaced
+    if enable and is_in_use and (found.has_lost_disks or not found.is_moved):
         return titled_warning(
             REPLICATION_OFF,
             title=f"The replication of {order.name} is still disabled",
-            detail=f"the guest is on {order.node} again, with its own disks.",
+            detail=f"{order.node} is back, and the job would overwrite no newer data.",
             hint=Remedy("Run on a node: ", enable, "."),
         )
-    else:
+    disks = found.old_volumes
+    if not disks or (is_in_use and not (found.has_run and enable)):
         return None
-    disks = found.old_volumes or found.local_volumes
+    if guest is None:
+        free = _listed(command("pvesm", "free", one) for one in disks)
+        hint = Remedy(f"To free them, run on {order.node}: ", free, ". ", _keep(found))
+    elif is_in_use:
+        hint = Remedy("To overwrite them, and to replicate again, run on a node: ", enable, ".")
+    else:
+        hint = Remedy(_choices(found, guest), *(() if found.is_moved else (" ", _keep(found))))
+        # Its disks on a shared storage are newer than the backup too, and go with the guest.
+        disks = guest.config.value.disk_volumes if isinstance(guest.config, Known) else disks
     return titled_warning(
         OLD_DISKS,
         title=f"Node {order.node} has the old disks of {order.name}",
         detail=f"{', '.join(disks)}, with the last data from before the node failed.",
-        hint=Remedy(hint, f" To rescue their data first, see {_RESCUE}."),
+        hint=Remedy(f"To rescue this data, see {_RESCUE}. ", hint),
     )
 
 
@@ -135,7 +138,8 @@ def _free(guest: ObservedGuest) -> Remedy:
 
 
 def _keep(found: Relocation) -> Remedy:
-    return Remedy("To keep them: ", command("qlop", "revoke", found.order.id), ".")
+    how = "keep them" if found.guest is None else "leave the guest to policy.prune"
+    return Remedy(f"To {how}: ", command("qlop", "revoke", found.order.id), ".")
 
 
 def _listed(commands: Iterable[Command]) -> Remedy:

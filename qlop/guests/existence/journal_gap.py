@@ -14,6 +14,7 @@ from dataclasses import replace
 from datetime import timedelta
 
 from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.dead_node import moved_guest
 from qlop.guests.existence import deleted_guests, last_seen, missing_guest, unrecorded_creation
 from qlop.guests.ownership.catalogue import ADD_STORAGE, summary
 from qlop.model.action.action import Creation, MarkForReplacement, RestoreGuest
@@ -205,7 +206,9 @@ def _unsearched(builder: PlanBuilder, first: PlannedAction) -> Held | None:
 
 
 def _is_ordered(builder: PlanBuilder, planned: PlannedAction) -> bool:
-    action = planned.action
+    action, old = planned.action, builder.ownership.owned.get((planned.service, planned.index))
+    if old is not None and moved_guest.is_rebuilt(builder, old):
+        return True
     is_swap = isinstance(action, MarkForReplacement) and is_restored(action.build)
     is_restore = is_swap or isinstance(action, RestoreGuest)
     return is_restore and (planned.service, planned.index) in builder.orders.restores

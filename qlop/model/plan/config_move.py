@@ -23,7 +23,11 @@ class ConfigMove:
         return "qemu-server" if self.kind is GuestKind.VM else "lxc"
 
     @property
+    def file(self) -> str:
+        """Return the configuration before the move."""
+        return f"/etc/pve/nodes/{self.node}/{self.folder}/{self.vmid}.conf"
+
+    @property
     def command(self) -> Command:
         """Return the bare move, for root on any node with a quorum."""
-        old, new = (f"/etc/pve/nodes/{one}/{self.folder}/" for one in (self.node, self.target))
-        return command("mv", f"{old}{self.vmid}.conf", new)
+        return command("mv", self.file, f"/etc/pve/nodes/{self.target}/{self.folder}/")

@@ -5,6 +5,7 @@ from dataclasses import replace
 from typing import Final
 
 from qlop.features.gateways.show.gateways import FAILING, UNWANTED_PEER
+from qlop.guests.dead_node.old_disks import NEVER_OFF, OLD_DISKS, REPLICATION_OFF
 from qlop.model.features.drain import MAINTENANCE_INTERRUPTED
 from qlop.model.features.load_tests import LOAD_TEST_FAILED
 from qlop.model.features.restore_tests import RESTORE_TEST_FAILED
@@ -32,9 +33,14 @@ _FAILURES: Final = {
 _FAILED_WORK: Final[Mapping[str, Topic]] = {
     BACKUPS_LEFT_BEHIND: Topic.BACKUPS,
     RESTORE_TEST_FAILED: Topic.BACKUPS,
+    NEVER_OFF: Topic.OUTAGES,
+    OLD_DISKS: Topic.HOLDS,
+    REPLICATION_OFF: Topic.BACKUPS,
     LOAD_TEST_FAILED: Topic.HOLDS,
     MAINTENANCE_INTERRUPTED: Topic.HOLDS,
 }
+_OF_NODES: Final = frozenset({NEVER_OFF, OLD_DISKS, REPLICATION_OFF})
+"""These are only known while their node is online."""
 _OF_GATEWAYS: Final = frozenset({FAILING, UNWANTED_PEER})
 """Their feature makes these problems, because it has the proof of their end."""
 _HIDING: Final = (Cause.CLUSTER_UNREADABLE.value, Cause.NO_QUORUM.value, Cause.NODE_OFFLINE.value)
@@ -69,7 +75,7 @@ def _warning(found: Problem, finding: Finding) -> Problem:
         found,
         key=finding.title or f"warning/{finding.code}/{finding.service}",
         title=sentence(title),
-        proof=Proof.CLUSTER if finding.code in _FAILED_WORK else Proof.NODES,
+        proof=Proof.CLUSTER if finding.code in _FAILED_WORK.keys() - _OF_NODES else Proof.NODES,
         risk="" if finding.code in _FAILED_WORK else finding.code,
     )
 

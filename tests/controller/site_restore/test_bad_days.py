@@ -196,9 +196,6 @@ def test_guest_of_a_dead_node_is_restored_unless_its_disks_are_shared():
             site.do(f"backup {guest.vmid} nas")
         site.do("node pve3 down")
         await site.run_until(lambda result: not result.source.observed.is_online("pve3"))
-        with pytest.raises(CommandError, match="still has guests") as error:
-            await site.plan(Wishes(node="pve3"))
-        assert "pvecm delnode pve3" in error.value.remedy
         with pytest.raises(CommandError, match="pve3 is offline"):
             await site.plan(Wishes())
         for guest in list(site.cluster.world.guests.values()):

@@ -1,0 +1,191 @@
+"""`qlop restore --node` for a node with several guests, and its options."""
+
+import json
+import re
+import shlex
+
+import pytest
+
+from tests.laws.recovery.clinic import BACKUP, SWAP, UNDO, Clinic, vm
+from tests.simulated import node_commands
+from tests.simulated.pasted_block import block_in, paste
+
+ON_PVE3 = "placement: {preferred: [pve3]}, onBoot: true,"
+SAVED = ON_PVE3 + BACKUP
+REPLICATED = SAVED + "replication: {every: 15m, nodes: [pve2, pve3]},"
+NODE = "restore --node pve3"
+
+
+def living(root, *manifests):
+    site = Clinic(root, "".join(manifests))
+    site.days("saved")
+    site.write("copied"), site.wait(1000), site.qlop("apply"), site.write("last")
+    return site
+
+
+def dead(root, *manifests):
+    site = living(root, *manifests)
+    site.do("node pve3 down")
+    return site
+
+
+def ordered(site, more=""):
+    ended = site.machine.run(shlex.split(f"{NODE} --node-is-off --no-wait {more}"))
+    assert ended.code == 0, ended.output
+    return re.sub(r"\x1b\[[\d;]*m", "", ended.output)
+
+
+def brought_back(site, more="", code=0):
+    assert paste(site.cluster, block_in(ordered(site, more))).status == 0
+    return site.qlop(f"{NODE} {more}", code)
+
+
+def as_root(site, text, beginning, node="pve1"):
+    for command in re.findall(f"`({beginning}[^`]*)`", text):
+        node_commands.run(site.cluster, command, node)
+        site.wait(30)
+
+
+def test_more_guests_than_the_fuse_allows_come_back_after_one_question(tmp_path):
+    cache = vm("cache", f"{ON_PVE3} whenMissing: recreate,").replace(", persistent: true", "")
+    site = dead(tmp_path, *(vm(name, SAVED) for name in "abcd"), cache, vm("new", ON_PVE3))
+
+    assert "6 of 6 services are back" in brought_back(site, "--empty new")
+
+    assert site.in_use().count("saved") == 4
+    assert len(site.in_use()) == 6
+
+
+@pytest.mark.parametrize(("flags", "code"), [("--dry-run", 2), ("--yes --old-servers-off", 1)])
+def test_only_the_new_flag_confirms(tmp_path, flags, code):
+    site = dead(tmp_path, vm("web", SAVED, "nas"))
+
+    said = site.qlop(f"{NODE} {flags}", code)
+
+    assert "from shared storage loses no more than a power cut" in said
+    assert "/etc/pve" not in said
+    assert "pve3 is off," not in site.qlop("history")
+
+
+def test_nothing_is_planned_without_a_quorum(tmp_path):
+    site = dead(tmp_path, vm("web", SAVED, "nas"))
+    site.do("node pve2 down")
+
+    assert "quorum" in site.qlop(f"{NODE} --node-is-off", 1)
+
+
+def test_skipped_guests_and_those_without_a_backup_return_with_the_node(tmp_path):
+    site = dead(tmp_path, vm("a", SAVED), vm("b", SAVED), vm("c", ON_PVE3))
+
+    assert "`--empty c`" in brought_back(site, "--skip b", 3)
+    site.do("node pve3 up")
+
+    assert site.in_use() == ["last", "last", "saved"]
+
+
+@pytest.mark.parametrize(("more", "data"), [("", "copied"), ("--from-backup db", "saved")])
+def test_a_person_chooses_between_replica_and_backup(tmp_path, more, data):
+    site = dead(tmp_path, vm("db", REPLICATED, "zfs"))
+
+    brought_back(site, more)
+
+    assert site.in_use() == [data]
+
+
+def test_a_disk_that_the_journal_lacks_stops_the_start_and_gets_a_new_plan(tmp_path):
+    site = living(tmp_path, vm("db", SAVED, "nas"))
+    site.configure(10000, scsi2="local-lvm:1")
+    site.do("node pve3 down")
+    paste(site.cluster, block_in(ordered(site)))
+
+    assert f"run `qlop {NODE}` again" in site.qlop("apply", 3)
+    assert "from the backup" in site.qlop(NODE, 1)
+    site.qlop(f"{NODE} --node-is-off")
+
+    assert site.in_use() == ["saved"]
+
+
+def test_the_old_guest_of_an_earlier_swap_is_no_obstacle(tmp_path):
+    site = living(tmp_path, vm("db", SAVED))
+    site.qlop(SWAP), site.qlop("apply", None), site.days("swapped"), site.qlop("apply", None)
+    site.do("node pve3 down")
+
+    brought_back(site)
+
+    assert site.in_use() == ["swapped"]
+
+
+def test_unmanaged_guests_get_commands_that_work(tmp_path):
+    site = living(tmp_path, vm("web", SAVED, "nas"))
+    site.call("POST", "/nodes/pve3/qemu", vmid="300", name="old", scsi0="nas:1")
+    site.qlop("apply"), site.do("node pve3 down")
+
+    said = ordered(site, "--json")
+    document = json.loads(said[said.index('{\n  "') :])
+    (old,) = (one for one in document["other_guests"] if one["vmid"] == 300)
+    node_commands.run(site.cluster, "\n".join(old["commands"]), old["node"])
+    site.wait(30)
+
+    assert site.world.guests[300].is_running
+    assert " 300 " not in document["block"]
+
+
+def test_without_a_journal_the_printed_move_leads_to_a_plan(tmp_path):
+    site = dead(tmp_path, vm("db", SAVED))
+    site.lose_journal(), site.wait(600)
+
+    for command in re.findall(r"^  (mv .*)$", ordered(site), re.MULTILINE):
+        node_commands.run(site.cluster, command)
+    site.qlop(f"{NODE} --node-is-off")
+
+    assert site.in_use() == ["saved"]
+
+
+def test_the_old_guest_returns_only_together_with_its_disks(tmp_path):
+    site = dead(tmp_path, vm("db", SAVED))
+    brought_back(site)
+    assert "is on the offline node pve3" in site.qlop(UNDO, 1)
+    site.do("node pve3 up")
+
+    as_root(site, site.qlop(UNDO, 1), "mv ")
+    site.qlop(UNDO)
+
+    assert (site.in_use(), site.most_running) == (["last"], 1)
+    assert "old disks" not in site.qlop("status")
+
+
+@pytest.mark.parametrize("way", ["pvesm free", "qlop revoke"])
+def test_old_disks_are_named_although_somebody_has_deleted_their_guest(tmp_path, way):
+    site = dead(tmp_path, vm("db", SAVED))
+    brought_back(site)
+    site.do("guest 10000 forget"), site.qlop("apply", None), site.do("node pve3 up")
+
+    said = site.qlop("status")
+    assert "Node pve3 has the old disks of db" in said
+    if way == "pvesm free":
+        as_root(site, said, way, "pve3")
+    else:
+        site.follow(said, "revoke", "")
+
+    assert "old disks" not in site.qlop("status")
+
+
+def test_a_guest_whose_disks_have_not_returned_is_restored(tmp_path):
+    site = dead(tmp_path, vm("db", SAVED))
+    paste(site.cluster, block_in(ordered(site)))
+    site.do("node pve3 up")
+    for disk in "01":
+        node_commands.run(site.cluster, f"pvesm free local-lvm:vm-10000-disk-{disk}", "pve3")
+    site.wait(30)
+
+    site.follow(site.qlop("apply", 3), "restore db")
+
+    assert site.in_use() == ["saved"]
+
+
+def test_no_drain_moves_a_guest_onto_its_old_disks(tmp_path):
+    site = dead(tmp_path, vm("db", REPLICATED, "zfs"))
+    brought_back(site)
+    site.do("node pve3 up")
+
+    assert "which the move would overwrite" in site.qlop("drain pve2 --dry-run", None)
