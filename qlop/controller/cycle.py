@@ -17,6 +17,7 @@ from qlop.controller.cycle_records import (
 from qlop.controller.features import CycleFeatures, site_without_manifests
 from qlop.controller.git import commit_progress
 from qlop.controller.manifests.active import ActiveManifests, ManifestSource
+from qlop.controller.offline_nodes import OfflineNodeWatch
 from qlop.controller.order_watch import OrderWatch, with_true_ends
 from qlop.controller.status import cycle_warnings, status, status_events, working
 from qlop.controller.status.cycle_status import StatusBuilder
@@ -152,6 +153,7 @@ class CycleRunner:
     waiting_marks: WaitingMarks | None = None
     """The rest of the last plan, if it only writes owner marks."""
     _uptime: Uptime = field(default_factory=Uptime)
+    _offline: OfflineNodeWatch = field(default_factory=OfflineNodeWatch)
     _statuses: StatusBuilder = field(default_factory=StatusBuilder)
     _wanted: tuple[Desired, WantedReads] | None = None
     """The wanted reads of the last manifests."""
@@ -289,8 +291,8 @@ class CycleRunner:
         plan: Plan,
         found: Status,
     ) -> None:
-        """Record which commit is in force, and what the features saw. A standby only follows."""
-        seen = self.features.records(source, plan, found)
+        """Record which commit is in force, and what the cycle saw. A standby only follows."""
+        seen = (*self.features.records(source, plan, found), *self._offline.records(source))
         if self.is_leading():
             last = self.last.source if self.last is not None else None
             commits = commit_progress.new_records(

@@ -32,7 +32,7 @@ from qlop.model.history.records import (
     Outcome,
 )
 from qlop.model.history.trial import TrialRole, is_visible
-from qlop.model.ids import ActionId, ServiceName, VmId
+from qlop.model.ids import ActionId, NodeName, ServiceName, VmId
 from qlop.model.lifetime import Lifetime
 from qlop.model.subject import service_of_access
 
@@ -123,7 +123,7 @@ def _outdated_guests_seen(
     records: Sequence[JournalRecord], keep_after: datetime
 ) -> frozenset[int]:
     """Return the indexes of old ``GuestsSeen`` with newer ones for each of their guests."""
-    newest: dict[VmId | tuple[ServiceName | str, int] | None, int] = {}
+    newest: dict[VmId | NodeName | tuple[ServiceName | str, int] | None, int] = {}
     seen = [
         (index, record) for index, record in enumerate(records) if isinstance(record, GuestsSeen)
     ]
@@ -140,6 +140,8 @@ def _outdated_guests_seen(
         newest |= {(f"passed {check}", vmid): index for vmid, check in record.passed_checks}
         watched = (*(one.vmid for one in record.watched), *record.unwatched)
         newest |= dict.fromkeys((("values of", vmid) for vmid in watched), index)
+        if node := record.offline.node if record.offline else record.no_longer_offline:
+            newest[node] = index
     gaps = [index for index, record in seen if record.gap or record.gap_confirmed_by]
     needed = {*newest.values(), *gaps[-1:]}
     return frozenset(

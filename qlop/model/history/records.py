@@ -280,6 +280,8 @@ class GuestsSeen:
     watched: tuple[Watched, ...] = field(default=(), repr=False)
     unwatched: tuple[VmId, ...] = field(default=(), repr=False)
     """Guests of ``History.watched`` that are gone, or no longer managed."""
+    offline: OfflineNode | None = field(default=None, repr=False)
+    no_longer_offline: NodeName | None = field(default=None, repr=False)
 
 
 CommitRecord = CommitActive | CommitDone

@@ -1,7 +1,7 @@
 """Describe the jobs with which PVE copies the disks of guests to other nodes."""
 
 from collections.abc import Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 
 from qlop.model.ids import NodeName, VmId
@@ -33,6 +33,8 @@ class ReplicationJob:
     failures: int = 0
     """How many runs have failed since the last successful one."""
     error: str = ""
+    has_state: bool = field(default=False, compare=False, repr=False)
+    """The node of the guest has answered, so the times and the failures are known."""
 
     @property
     def awaits_first_copy(self) -> bool:

@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from datetime import datetime, timedelta
 
 from qlop.model.evidence import Fact, ReadTimes
@@ -82,7 +83,12 @@ class ReplicationReader:
             sources = {nodes_of.get(job.vmid) for job in listed.value}
             nodes = [node for node in nodes if node in sources]
         answers = await asyncio.gather(*map(self._ask, map(read_calls.replication_states, nodes)))
-        states = {job.id: job for one in answers if isinstance(one, Known) for job in one.value}
+        states = {
+            job.id: replace(job, has_state=True)
+            for one in answers
+            if isinstance(one, Known)
+            for job in one.value
+        }
         self._awaits_first_copy = all(isinstance(one, Known) for one in answers) and any(
             job.awaits_first_copy for job in states.values()
         )

@@ -52,7 +52,7 @@ from qlop.model.history.records import (
 )
 from qlop.model.history.trial import TrialJudged
 from qlop.model.history.uptime import Heartbeat, Run, with_beat
-from qlop.model.ids import ActionId, GuestName, ReplicaId, Upid, VmId
+from qlop.model.ids import ActionId, GuestName, NodeName, ReplicaId, Upid, VmId
 from qlop.model.observed.last_known import (
     ALL_DISKS,
     KnownDisks,
@@ -60,6 +60,7 @@ from qlop.model.observed.last_known import (
     KnownSource,
     VanishedGuest,
 )
+from qlop.model.observed.offline_node import OfflineNode
 from qlop.model.retention import RetentionApproved
 
 _MAY_HAVE_EFFECT = "ambiguous"
@@ -109,6 +110,7 @@ class HistoryFold:
         self._replacements: dict[ReplicaId, str] = {}
         self._sources: dict[VmId, KnownSource] = {}
         self._watched: dict[VmId, Watched] = {}
+        self._offline: dict[NodeName, OfflineNode] = {}
         self._cuts: set[tuple[VmId, str]] = set()
         self._passed_checks: set[tuple[VmId, str]] = set()
         self._vanished: dict[ReplicaId, VanishedGuest] = {}
@@ -162,6 +164,7 @@ class HistoryFold:
                 self._tombstones.pop(record.vmid, None)
             case GuestsSeen():
                 self._see(record)
+                self._see_nodes(record)
             case CommitActive() | CommitDone():
                 self._commits.note(record)
             case Heartbeat():
@@ -204,6 +207,7 @@ class HistoryFold:
                 last_known=dict(self._last_known),
                 sources=dict(self._sources),
                 watched=dict(self._watched),
+                offline_nodes=dict(self._offline),
                 cuts=frozenset(self._cuts),
                 passed_checks=frozenset(self._passed_checks),
                 vanished=dict(self._vanished),
@@ -277,6 +281,12 @@ class HistoryFold:
             for replica, vanished in self._vanished.items()
             if vanished.guest.vmid in deletions
         }
+
+    def _see_nodes(self, record: GuestsSeen) -> None:
+        if record.offline is not None:
+            self._offline[record.offline.node] = record.offline
+        if record.no_longer_offline is not None:
+            self._offline.pop(record.no_longer_offline, None)
 
     def _intend(self, record: Intended) -> None:
         self._healing.begin(record)
