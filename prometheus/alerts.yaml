@@ -243,7 +243,9 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: Node {{ $labels.node }} is offline.
-          description: Check the power and the network of the node. `qlop status` shows its guests.
+          description: >-
+            Check the power and the network of the node. `qlop status` shows its guests. If the node is dead, and
+            qlop manages guests on it, run `qlop restore --node {{ $labels.node }}`.
 
       - alert: QlopGuestDown
         # A backup can make health checks fail. It prevents a new alert, but does not end one.

@@ -1,7 +1,7 @@
 """Decide what is down, and why. Each outage is an entry in the list of problems."""
 
 from collections.abc import Collection
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime
 from enum import Enum
 
@@ -12,6 +12,7 @@ from qlop.model.fleet_report import COMMIT_WAITING
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition
 from qlop.model.ids import NodeName
+from qlop.model.remedy import Command, Remedy, command
 from qlop.model.status import ObjectStatus, Status, SubjectStatus
 from qlop.model.subject import Subject, SubjectKind
 from qlop.model.verdict import Act, Held, Hold, held_in
@@ -69,7 +70,7 @@ def outages(status: Status) -> tuple[Outage, ...]:
     drained = {
         one.node for one in status.drains if one.state is DrainState.DRAINED or one.has_left
     }
-    found += [_of_node(name) for name in offline if name not in drained]
+    found += [_of_node(name, status) for name in offline if name not in drained]
     online = {node.name for node in status.nodes if node.online}
     guests = (_of_guest(guest, status, online) for guest in status.subjects)
     return (*found, *filter(None, guests), *filter(None, map(_of_route, status.objects)))
@@ -123,19 +124,31 @@ def _no_answers() -> Outage:
     )
 
 
-def offline_remedy(node: NodeName) -> str:
+def restore_command(node: NodeName) -> Command:
+    """Return the command that brings the managed guests of a dead node back."""
+    return command("qlop", "restore", "--node", node)
+
+
+def _if_dead(node: NodeName) -> Remedy:
+    return Remedy(" If it is dead, ", restore_command(node), " starts its guests on other nodes.")
+
+
+def offline_remedy(node: NodeName) -> Remedy:
     """Return what a person can do for the guests of an offline node."""
-    return f"Bring node {node} back. If it is dead, `qlop restore --node {node}` shows the steps."
+    return Remedy(f"Bring node {node} back.", _if_dead(node))
 
 
-def _of_node(name: NodeName) -> Outage:
-    return Outage(
+def _of_node(name: NodeName, status: Status) -> Outage:
+    found = Outage(
         subject=str(Subject(SubjectKind.NODE, name)),
         cause=Cause.NODE_OFFLINE,
         message=f"Node {name} is offline.",
         remedy="Check the power and the network of the node.",
         node=name,
     )
+    if any(one.node == name and not (one.orphan or one.is_kept) for one in status.subjects):
+        return replace(found, remedy=Remedy(found.remedy, _if_dead(name)))
+    return found
 
 
 def _of_route(route: ObjectStatus) -> Outage | None:

@@ -82,8 +82,11 @@ def test_guests_of_a_dead_node_stand_above_their_own_remedy(browser: Browser) ->
     view = replace(GOOD, status=replace(QUIET, nodes=nodes, subjects=guests))
     with serving(Obedient(seen=view)) as url, visiting(browser, url) as visit:
         expect(visit.page.locator(".summary")).to_contain_text(
-            re.compile(r"app\s*What to do: No action needed.*db\s*What to do: Bring the node back")
+            re.compile(
+                r"qlop restore --node pve1.*app\s*No action needed.*db\s*Bring the node back"
+            )
         )
+        expect(visit.page.locator(".summary").get_by_text("What to do:")).to_have_count(len(nodes))
 
 
 def test_guest_that_would_stay_down_needs_attention(browser: Browser) -> None:

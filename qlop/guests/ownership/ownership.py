@@ -22,6 +22,7 @@ from qlop.model.history.records import History
 from qlop.model.ids import ClusterName, ReplicaId, ServiceName, VmId
 from qlop.model.observed.last_known import KnownGuest
 from qlop.model.observed.state import GuestConfig, Observed, ObservedGuest
+from qlop.model.outage import offline_remedy
 from qlop.model.reading import CHANGED, NOT_READ, Known
 from qlop.model.text import first_names
 from qlop.model.verdict import Held, Hold
@@ -201,7 +202,7 @@ def unread_hold(found: Ownership, consequence: str) -> Held | None:
     return Held(
         reason=Hold.CONFIG_UNREAD,
         message=f"The configuration of {listed} could not be read. {consequence}",
-        remedy=f"Bring node {node} back. If it is dead, `qlop restore --node {node}` shows how to remove it."
+        remedy=offline_remedy(node)
         if node in found.offline
         else f"qlop tries again. If this lasts, check that {node} answers, and that the API token"
         " has VM.Audit on these guests. A container with variables also needs VM.Config.Options.",

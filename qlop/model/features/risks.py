@@ -68,6 +68,33 @@ class Risk:
     """The backups are unknown because a storage is disabled, so no later read will show them."""
 
 
+class Loss(Enum):
+    """What a guest loses if its node dies, the worst first. The values are in the JSON output."""
+
+    EVERYTHING = "everything"
+    UNKNOWN = "unknown"
+    SINCE_BACKUP = "since-backup"
+    SINCE_REPLICA = "since-replica"
+    POWER_CUT = "power-cut"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class GuestLoss:
+    """What a guest would lose with its node. This is information, and never a problem."""
+
+    name: str
+    vmid: VmId
+    node: NodeName
+    loses: Loss
+    since: datetime | None = None
+    """The time of the replica or the backup, by the clock of the cluster."""
+    detail: str = ""
+    is_restorable: bool = False
+    """``qlop restore --node`` would bring the guest back, if another node has room."""
+    is_running: bool = field(default=True, repr=False)
+    age: timedelta | None = field(default=None, repr=False)
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RiskReport:
     """The risks of all guests. Templates and qlop's temporary guests are left out."""
@@ -87,6 +114,8 @@ class RiskReport:
     """The storages whose backups were accepted by VMID and date: the token may not open them."""
     is_reading: bool = field(default=False, repr=False)
     """Backups are still being listed or opened, so more risks may appear in a moment."""
+    losses: tuple[GuestLoss, ...] = ()
+    """Of all guests that could be read."""
 
     def guests_with(self, kind: RiskKind) -> list[GuestAtRisk]:
         """Return the guests that have a kind of risk."""

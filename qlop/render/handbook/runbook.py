@@ -5,6 +5,7 @@ from collections.abc import Iterator
 from qlop.model.desired.state import DesiredService
 from qlop.model.guest.health import check_text
 from qlop.model.ids import GuestName
+from qlop.model.outage import restore_command
 from qlop.render.change_policy import window_text
 from qlop.render.handbook import cells, dependencies, inventory, network, recovery
 from qlop.render.handbook.facts import Facts
@@ -34,6 +35,7 @@ def page(facts: Facts, service: DesiredService) -> Iterator[str]:
         yield "## Instructions of the site"
         yield "\n".join(f"> {line}".rstrip() for line in own.splitlines())
     yield from _repair(service)
+    yield from _dead_node(facts, service)
     yield from recovery.failovers(facts, [service.name])
     yield from _restore(facts, service)
 
@@ -59,6 +61,18 @@ def _repair(service: DesiredService) -> Iterator[str]:
     which = " Use the name of the guest that has the problem." if len(service.guests) > 1 else ""
     yield f"If a guest hangs, restart it. This interrupts its users.{which}"
     yield _commands(f"qlop restart {service.guests[0]}")
+
+
+def _dead_node(facts: Facts, service: DesiredService) -> Iterator[str]:
+    nodes = {facts.managed[name].node for name in service.guests if name in facts.managed}
+    if nodes and len(facts.observed.nodes) > 1:
+        yield "## Its node is offline"
+        yield (
+            "Check the power and the network of the node. If it is dead, start its guests on other"
+            " nodes. The command first shows what each guest loses, and asks. Use the name of the"
+            " node that `qlop status` calls offline."
+        )
+        yield _commands(restore_command(min(nodes)).text)
 
 
 def _restore(facts: Facts, service: DesiredService) -> Iterator[str]:

@@ -6,8 +6,9 @@ from dataclasses import replace
 from datetime import timedelta
 from typing import Final
 
+from qlop.features.risks.show import node_loss
 from qlop.features.risks.show.report import COMMAND_LENGTH_MAX
-from qlop.model.features.risks import Risk
+from qlop.model.features.risks import GuestLoss, Risk
 from qlop.model.orders import Accept
 from qlop.model.outage import CLUSTER, Cause
 from qlop.model.problem import Problem
@@ -40,6 +41,7 @@ def four_parts(situation: Situation, briefing: Briefing) -> Fields:
         return {**shown, "count": _count(rows)}
 
     risks = status.risks.risks if status.risks is not None else ()
+    losses = node_loss.by_loss(status.risks.losses if status.risks is not None else ())
     return {
         "approvals": approval_rows(situation, waiting),
         "needs_you": {**listed(needed), "count": _count(needed) + len(asked)},
@@ -47,6 +49,7 @@ def four_parts(situation: Situation, briefing: Briefing) -> Fields:
         "done": None if briefing.done is None else listed(briefing.done),
         "safe": briefing.safe,
         "risks": listed([*map(_of_risk, risks)]),
+        "losses": listed([*map(_of_loss, losses.values())]),
         "accepted": listed(
             [_accepted(one, one.accepted) for one in situation.problems if one.accepted]
         ),
@@ -109,6 +112,16 @@ def _accepted(problem: Problem, order: Accept) -> Row:
     return Row(
         names=problem.subjects, notes=(Note(topic="accepted", message=message, order=order.id),)
     )
+
+
+def _of_loss(guests: Sequence[GuestLoss]) -> Row:
+    details = ((one.name, node_loss.detail_of(one)) for one in guests[:NAMES_SHOWN])
+    message = f"Would lose {node_loss.WORDS[guests[0].loses]}."
+    message += "".join(f" {name}: {text}." for name, text in details if text)
+    rest = "`qlop status --all` lists each guest." if len(guests) > NAMES_SHOWN else ""
+    remedy = "\n".join(filter(None, (node_loss.way_back(guests), rest)))
+    note = Note(topic="loss", message=message, remedy=remedy)
+    return Row(names=tuple(one.name for one in guests), notes=(note,))
 
 
 def _of_risk(risk: Risk) -> Row:

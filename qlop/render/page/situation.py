@@ -13,7 +13,7 @@ from qlop.model.ids import GuestName
 from qlop.model.needs import Need
 from qlop.model.observed.usage import Load
 from qlop.model.orders import Restore
-from qlop.model.outage import CLUSTER, Cause, Outage
+from qlop.model.outage import CLUSTER, Cause, Outage, offline_remedy
 from qlop.model.plan.plan import PlanInput
 from qlop.model.problem import Doubt, Problem, Proof
 from qlop.model.status import BEFORE_FIRST_CYCLE, Status, SubjectStatus
@@ -59,10 +59,12 @@ class Situation:
     source: PlanInput | None
 
     def by_remedy(self, guests: Sequence[str]) -> dict[str, list[str]]:
-        """Return guests that are down, grouped by what a person can do for them."""
+        """Return the guests of an offline node, grouped by what they add to its remedy."""
         groups: dict[str, list[str]] = {}
         for name in guests:
-            groups.setdefault(self.outages[name].remedy, []).append(name)
+            outage = self.outages[name]
+            of_node = offline_remedy(outage.node) if outage.node else ""
+            groups.setdefault(outage.remedy.removesuffix(of_node).rstrip(), []).append(name)
         return groups
 
     def state_of(self, guest: SubjectStatus) -> GuestState:

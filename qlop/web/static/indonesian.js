@@ -64,11 +64,13 @@ export default {
   "Run `qlop doctor`.": "Jalankan `qlop doctor`.",
   "Check that qlop can reach the networks of the guests.": "Pastikan qlop dapat menjangkau jaringan guest.",
   "Check the power and the network of the node.": "Periksa listrik dan jaringan node tersebut.",
+  "Check the power and the network of the node. If it is dead, `qlop restore --node {node}` starts its guests on other nodes.": "Periksa listrik dan jaringan node tersebut. Jika node rusak, `qlop restore --node {node}` menjalankan guest-nya di node lain.",
 
   // The four parts
   "Needs you": "Perlu tindakan",
   "Waits": "Menunggu",
   "Done": "Selesai",
+  "What guests lose if their node dies": "Yang hilang dari guest jika node-nya mati",
   "Safe?": "Aman?",
   "Nothing needs you.": "Tidak ada yang perlu tindakan Anda.",
   "Nothing else needs you.": "Tidak ada hal lain yang perlu tindakan Anda.",

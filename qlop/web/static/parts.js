@@ -8,7 +8,7 @@ import { filter, isCurrent, state } from "./state.js";
 
 const SHOW_ALL = "qlop status --all";
 
-export function Parts({ approvals, needs_you: needsYou, waits, done, safe, risks, accepted, isCalm }) {
+export function Parts({ approvals, needs_you: needsYou, waits, done, safe, risks, losses, accepted, isCalm }) {
   const since = state.route.query.get("since") ?? "";
   return html`<div class="card parts">
     <${Part} title=${t("Needs you")} count=${needsYou.count} tone="warn" none=${isCalm ? t("Nothing needs you.") : t("Nothing else needs you.")}>
@@ -25,6 +25,7 @@ export function Parts({ approvals, needs_you: needsYou, waits, done, safe, risks
       <li><div>
         ${safe.map(safety)}
         ${risks.total > 0 && html`<details><summary>${t("Reasons, and what to do")}</summary><ul class="rows">${rows(risks, { isUrgent: true })}</ul></details>`}
+        ${losses.total > 0 && html`<details><summary>${t("What guests lose if their node dies")}</summary><ul class="rows">${rows(losses)}</ul></details>`}
         ${accepted.total > 0 && html`<details><summary>${t("Accepted risks")}</summary><ul class="rows">${rows(accepted)}</ul></details>`}
       </div></li>
     <//>
@@ -85,6 +86,7 @@ function topicOf(topic) {
     changing: t("Changing"),
     backups: t("Backups"),
     restore: t("Restore tests"),
+    loss: t("If a node fails"),
     failure: t("If a node fails"),
   }[topic];
   return word && state.language !== "en" && html`<span class="minor">${word}: </span>`;

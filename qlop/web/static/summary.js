@@ -93,13 +93,17 @@ function unknownRow(guests) {
   </span></li>`;
 }
 
-// The guests of an offline node that have the same remedy.
+// The guests of an offline node that have the same remedy. It adds to that of the node.
 function guestGroup({ guests, remedy }, node) {
   return html`<div class="chips">
       ${t("Guests on this node:")} ${guests.rows.map((name) => html`<${Chip} name=${name} of="down" />`)}
       ${guests.total > guests.rows.length && html`<button class="chip" onClick=${() => showGuests({ node })}>${moreText(guests)}</button>`}
     </div>
-    <${Remedy} text=${remedy} lang="en" />`;
+    ${remedy && html`<p><${Message} text=${remedy} /></p>`}`;
+}
+
+function translatedRemedy({ remedy, node }) {
+  return t(remedy.replace(`--node ${node}`, "--node {node}"), { node });
 }
 
 function outageRow(outage) {
@@ -109,7 +113,7 @@ function outageRow(outage) {
     <div>
       ${title !== headline().title && html`<h2>${isGuest ? html`<a href=${guestLink(outage.subject)}>${title}</a>` : title}</h2>`}
       ${outage.detail && html`<p><${Message} text=${outage.detail} /></p>`}
-      <${Remedy} text=${isGuest ? outage.remedy : t(outage.remedy)} lang=${isGuest ? "en" : state.language} />
+      <${Remedy} text=${isGuest ? outage.remedy : translatedRemedy(outage)} lang=${isGuest ? "en" : state.language} />
       ${outage.notes.map((one) => note(one, outage.subject))}
       ${groups.rows.map((group) => guestGroup(group, outage.node))}
       ${groups.total > groups.rows.length && html`<button class="chip" onClick=${() => showGuests({ node: outage.node })}>${moreText(groups)}</button>`}

@@ -39,7 +39,7 @@ def status(*guests):
     [
         ({}, "db starts on pve1 and loses up to 3m of data."),
         ({"copied_at": None}, "db starts on pve1 and loses no data."),
-        ({"has_ha": False}, "db stays down. A start by hand on pve1 loses up to 3m of data."),
+        ({"has_ha": False}, "db stays down until you run `qlop restore --node pve2`."),
         ({"state": SurviveState.BROKEN, "reason": "No room."}, "db may stay down. No room."),
         (
             {"state": SurviveState.LATE, "copied_at": None},

@@ -59,7 +59,8 @@ def test_removed_guest_on_an_offline_node_is_identified_by_the_journal(
         message="The configuration of guest 10000 could not be read (node pve2 is offline)."
         " According to qlop's records it belongs to a service that was removed from the"
         " manifests.",
-        remedy="Bring node pve2 back. If it is dead, `qlop restore --node pve2` shows the steps.",
+        remedy="Bring node pve2 back. If it is dead, `qlop restore --node pve2` "
+        "starts its guests on other nodes.",
     )
     assert plan.unknown == plan.unmanaged == ()
 

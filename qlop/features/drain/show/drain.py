@@ -112,7 +112,7 @@ def failure_lines(failures: Iterable[NodeFailure]) -> list[Line]:
     lines: list[Line] = []
     for failure in failures:
         tone = Tone.WARN if failure.lacking else Tone.DIM
-        lines.append(line(f"  {failure.node}: ", Span(_text(failure), tone)))
+        lines.append(line(f"  {failure.node}: ", Span(_room_text(failure), tone)))
         lines += [
             line(f"    {one.name}: {one.message} {one.remedy}") for one in failure.lacking[:1]
         ]
@@ -131,13 +131,6 @@ def failure_warnings(failures: Iterable[NodeFailure]) -> list[Line]:
 def failure_text(failure: NodeFailure) -> str:
     """Return the result for one node as a sentence."""
     return f"If {failure.node} fails: {_room_text(failure)}"
-
-
-def _text(failure: NodeFailure) -> str:
-    if not failure.with_local_disks:
-        return _room_text(failure)
-    names = names_text(failure.with_local_disks)
-    return f"{_room_text(failure)} Local disks need a replica or a restore: {names}."
 
 
 def _room_text(failure: NodeFailure) -> str:

@@ -70,6 +70,7 @@ class DataCheck:
         self._observed, self._now = source.observed, source.cluster_now
         self._duties, self.storages = Duties(source, memory), Storages(source, facts, memory)
         self._unjudged: dict[VmId, list[RiskKind]] = {}
+        self._cases: dict[VmId, _Case] = {}
 
     def add(self, guest: ObservedGuest) -> bool:
         """Add the risks of a running guest, and return whether it has a recent backup."""
@@ -110,6 +111,32 @@ class DataCheck:
             self._found.keep(self._memory.findings, self._unjudged)
         self._memory.findings = self._found
 
+    def has_checked(self, guest: ObservedGuest) -> bool:
+        """Return whether a guest was added, and could be read."""
+        is_read = isinstance(guest.config, Known) and self._observed.is_online(guest.node)
+        return is_read and guest.vmid in self._cases
+
+    def backup_without_node(self, guest: ObservedGuest) -> tuple[datetime | None, list[str]]:
+        """Return the time of the newest backup outside a guest's node, and the disks it lacks."""
+        case = self._cases[guest.vmid]
+        elsewhere = {one.storage for one in case.kept.newest if one.node != guest.node}
+        times = [
+            at
+            for name, at in case.newest.items()
+            if name in elsewhere or self._observed.is_shared(name)
+        ]
+        if not times or self.storages.outdated:
+            return None, []
+        disks = [one for one in _disks(guest) if one.storage and one.slot not in _FIRMWARE]
+        lacks = [
+            one.slot for one in disks if case.kept.lacks(one) or not is_in_backups(guest.kind, one)
+        ]
+        return (None, []) if disks and len(lacks) == len(disks) else (max(times), lacks)
+
+    def doubt_about_backups(self, guest: ObservedGuest) -> str:
+        """Return why a guest may have a backup of any age that qlop does not know."""
+        return self._doubt(self._cases[guest.vmid], _NEVER)
+
     def _leave(self, case: _Case, *kinds: RiskKind) -> None:
         """Leave these risks of a guest as they were in the last report."""
         self._unjudged.setdefault(case.guest.vmid, []).extend(kinds)
@@ -119,7 +146,7 @@ class DataCheck:
         want = desired.guests.get(status.guest) if status else None
         kept = status.holdings if status else self.storages.of_unmanaged(guest)
         duties = self._duties.of(guest, desired.services[want.service] if want else None)
-        return _Case(
+        case = self._cases[guest.vmid] = _Case(
             guest=guest,
             state=status.state if status else BackupState.UNDECLARED,
             kept=kept,
@@ -128,6 +155,7 @@ class DataCheck:
             since=max((one.since for one in duties), default=self._now - RECENT),
             places={one.storage for one in duties},
         )
+        return case
 
     def _used(self, case: _Case) -> set[StorageId | None]:
         """Return the storages that should have backups of a guest, or have had some."""

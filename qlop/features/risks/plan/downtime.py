@@ -10,7 +10,7 @@ from qlop.model.evidence import Fact, Facts, Word, first_doubt
 from qlop.model.features.drain import NodeFailure, UnplacedGuest
 from qlop.model.features.risks import RiskKind
 from qlop.model.features.survive import SurviveState, SurviveStatus
-from qlop.model.ids import GuestName, ServiceName
+from qlop.model.ids import GuestName, NodeName, ServiceName
 from qlop.model.observed.ha_services import Votes
 from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.plan.plan import PlanInput
@@ -89,14 +89,19 @@ def _for_missing_copy(
     return "Add a job for each other node under Datacenter > Replication."
 
 
+def has_quorum_without(node: NodeName, observed: Observed) -> bool:
+    """Return whether other nodes could go on if this one died."""
+    votes = observed.votes.value if isinstance(observed.votes, Known) else Votes()
+    others = [name for name in observed.nodes if name != node]
+    return bool(others) and votes.are_enough(others, observed.nodes)
+
+
 def _add_without_ha(
     found: Findings, guest: ObservedGuest, observed: Observed, unplaced: UnplacedGuest | None
 ) -> None:
     """Add the first thing to do. PVE HA is offered last, because it fences nodes without quorum."""
-    votes = observed.votes.value if isinstance(observed.votes, Known) else Votes()
-    others = [name for name in observed.nodes if name != guest.node]
     commands, detail = None, ""
-    if not others or not votes.are_enough(others, observed.nodes):
+    if not has_quorum_without(guest.node, observed):
         message = "Too few nodes for PVE HA"
         remedy = "It needs three nodes, or two and a QDevice. Keep backups on another machine."
     elif not isinstance(guest.config, Known):

@@ -6,7 +6,7 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 
 from qlop.features.drain.plan.node_failures import node_failures
-from qlop.features.risks.plan import downtime
+from qlop.features.risks.plan import downtime, node_loss
 from qlop.features.risks.plan.data_loss import DataCheck
 from qlop.features.risks.plan.findings import Findings
 from qlop.features.risks.plan.memory import Memory
@@ -152,6 +152,7 @@ def _report(
         risks=found.grouped(),
         unopened=tuple(sorted(data.storages.unopened)),
         is_reading=data.storages.is_reading,
+        losses=tuple(node_loss.losses(guests, source, data, memory, managed)),
     )
 
 

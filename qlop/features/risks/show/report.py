@@ -3,7 +3,8 @@
 from collections import Counter
 from collections.abc import Iterator, Sequence
 
-from qlop.model.features.risks import GuestAtRisk, Risk, RiskKind, RiskReport
+from qlop.features.risks.show import node_loss
+from qlop.model.features.risks import GuestAtRisk, GuestLoss, Risk, RiskKind, RiskReport
 from qlop.model.text import first_names, names_text, sentence
 from qlop.model.units import counted
 from qlop.text.line import Line, Span, Tone, line
@@ -37,7 +38,18 @@ def report_lines(report: RiskReport, *, is_whole: bool) -> list[Line]:
         *_risk_lines([one for one in risks if one.kind not in _OF_FAILURES], is_whole=is_whole),
         *_node_lines(report, is_whole=is_whole),
         *_risk_lines([one for one in risks if one.kind in _OF_FAILURES], is_whole=is_whole),
+        *_loss_lines(report.losses, is_whole=is_whole),
     ]
+
+
+def _loss_lines(losses: Sequence[GuestLoss], *, is_whole: bool) -> Iterator[Line]:
+    if losses:
+        yield line(Span("  If its node dies, a guest loses", Tone.STRONG))
+    for kind, guests in node_loss.by_loss(losses).items():
+        names = _names(guests, is_whole=is_whole, has_details=is_whole)
+        yield line(f"    {node_loss.WORDS[kind]}: ", names)
+    if way := node_loss.way_back(losses):
+        yield line("    ", way)
 
 
 def _backup_lines(report: RiskReport) -> Iterator[Line]:
@@ -111,10 +123,13 @@ def _command_lines(commands: Sequence[str], *, is_whole: bool) -> Iterator[Line]
         yield line(Span(f"    {text}: {_ALL}", Tone.DIM))
 
 
-def _names(guests: Sequence[GuestAtRisk], *, is_whole: bool, has_details: bool = False) -> str:
+def _names(
+    guests: Sequence[GuestAtRisk | GuestLoss], *, is_whole: bool, has_details: bool = False
+) -> str:
     """Return the names. The whole list has the VMIDs too, because names need not be unique."""
     names = []
     for one in guests:
-        more = ", ".join(filter(None, (str(one.vmid) * is_whole, one.detail * has_details)))
+        detail = node_loss.detail_of(one) if isinstance(one, GuestLoss) else one.detail
+        more = ", ".join(filter(None, (str(one.vmid) * is_whole, detail * has_details)))
         names.append(f"{one.name} ({more})" if more else one.name)
     return first_names(names, len(names) if is_whole else NAMES_SHOWN - (len(names) > NAMES_SHOWN))

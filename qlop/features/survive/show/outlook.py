@@ -4,6 +4,7 @@ from collections.abc import Iterable
 from datetime import datetime, timedelta
 
 from qlop.model.features.survive import Failover, SurviveState, SurviveStatus
+from qlop.model.outage import restore_command
 from qlop.model.units import counted, format_span
 from qlop.text.duration import age_text
 from qlop.text.json_value import Document, json_value
@@ -49,7 +50,7 @@ def _result(one: SurviveStatus, now: datetime) -> str:
         return f"{one.guest} moves to {nodes}, stays stopped, and loses {loss}"
     if one.has_ha:
         return f"{one.guest} starts on {nodes} and loses {loss}"
-    return f"{one.guest} stays down. A start by hand on {nodes} loses {loss}"
+    return f"{one.guest} stays down until you run `{restore_command(one.node).text}`"
 
 
 def worst_first(found: Iterable[SurviveStatus]) -> list[SurviveStatus]:

@@ -4,7 +4,8 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
 
-from qlop.model.features.risks import GuestAtRisk, RiskKind, RiskReport
+from qlop.features.risks.show import node_loss
+from qlop.model.features.risks import GuestAtRisk, GuestLoss, Loss, RiskKind, RiskReport
 from qlop.model.outage import CLUSTER
 from qlop.model.problem import Problem
 from qlop.model.status import Status
@@ -32,7 +33,10 @@ _NAMES_MAX = 12
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Safety:
-    """A line of the answer. ``topic`` is ``backups``, ``restore``, ``failure``, ``other`` or ``accepted``."""
+    """A line of the answer.
+
+    ``topic`` is ``backups``, ``restore``, ``failure``, ``loss``, ``other`` or ``accepted``.
+    """
 
     topic: str
     text: str
@@ -42,7 +46,7 @@ class Safety:
 def safety_of(
     status: Status, now: datetime, problems: Sequence[Problem] = ()
 ) -> tuple[Safety, ...]:
-    """Return two to five lines. ``qlop status --all`` has the details and the remedies."""
+    """Return two to seven lines. ``qlop status --all`` has the details and the remedies."""
     accepted = [one for one in problems if one.accepted]
     report, tested = status.risks, _restore_tests(status, now)
     if report is None or report.unread:
@@ -61,7 +65,8 @@ def safety_of(
         tone = Tone.PLAIN if backups.tone is Tone.GOOD else backups.tone
         backups = replace(backups, text=text, tone=tone)
         accepted = [one for one in accepted if one.risk != RiskKind.NO_RECENT_BACKUP.value]
-    return backups, tested, *_failure(report), *_others(status, report), *_accepted(accepted)
+    failure = (*_failure(report), *_loss(report))
+    return backups, tested, *failure, *_others(status, report), *_accepted(accepted)
 
 
 def _accepted(problems: Sequence[Problem]) -> Iterator[Safety]:
@@ -71,7 +76,7 @@ def _accepted(problems: Sequence[Problem]) -> Iterator[Safety]:
         yield Safety(topic="accepted", text=text, tone=Tone.PLAIN)
 
 
-def _fitting(before: str, guests: Sequence[GuestAtRisk], after: str = "") -> str:
+def _fitting(before: str, guests: Sequence[GuestAtRisk | GuestLoss], after: str = "") -> str:
     """Return a sentence with as many names as fit into a line, and at least one."""
     names = [one.name for one in guests]
     counts = range(min(len(names), _NAMES_MAX), 0, -1)
@@ -136,6 +141,21 @@ def _failure(report: RiskReport) -> Iterator[Safety]:
         text, tone = "If a node fails, PVE HA restarts all of its guests.", Tone.GOOD
     if any(report.running.values()):
         yield Safety(topic="failure", text=text, tone=tone)
+
+
+def _loss(report: RiskReport) -> Iterator[Safety]:
+    """Yield the worst loss of a running guest, and the command for those that stay down."""
+    running = [one for one in report.losses if one.is_running]
+    down = {one.vmid for one in report.guests_with(RiskKind.STAYS_DOWN)}
+    if way := node_loss.way_back([one for one in running if one.vmid in down]):
+        yield Safety(topic="loss", text=way, tone=Tone.PLAIN)
+    groups = node_loss.by_loss(running)
+    worst = next(iter(groups), Loss.POWER_CUT)
+    if worst is not Loss.POWER_CUT:
+        text = _fitting(f"The worst loss is {node_loss.WORDS[worst]}:", groups[worst])
+        yield Safety(topic="loss", text=text, tone=Tone.PLAIN)
+    elif down and groups and not report.guests_with(RiskKind.UNREAD):
+        yield Safety(topic="loss", text=f"Guests lose {node_loss.WORDS[worst]}.", tone=Tone.PLAIN)
 
 
 def _others(status: Status, report: RiskReport) -> Iterator[Safety]:

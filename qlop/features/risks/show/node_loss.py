@@ -1,0 +1,43 @@
+"""Say what guests would lose with their node, and which command brings them back."""
+
+from collections.abc import Sequence
+from typing import Final
+
+from qlop.model.features.risks import GuestLoss, Loss
+from qlop.model.ids import NodeName
+from qlop.model.outage import restore_command
+from qlop.model.remedy import Remedy
+from qlop.text.duration import age_text
+
+WORDS: Final = {
+    Loss.EVERYTHING: "everything until the node is repaired",
+    Loss.UNKNOWN: "an unknown amount of data",
+    Loss.SINCE_BACKUP: "the data since the last backup",
+    Loss.SINCE_REPLICA: "the data since the last replica",
+    Loss.POWER_CUT: "no more than in a power cut",
+}
+"""Each text follows "loses"."""
+
+
+def by_loss(losses: Sequence[GuestLoss]) -> dict[Loss, list[GuestLoss]]:
+    """Return the guests with each kind of loss, the worst first."""
+    groups = {kind: [one for one in losses if one.loses is kind] for kind in Loss}
+    return {kind: guests for kind, guests in groups.items() if guests}
+
+
+def detail_of(guest: GuestLoss) -> str:
+    """Return the age of the replica or backup, and what else differs from other guests."""
+    age = "" if guest.age is None else f"{age_text(guest.age)} ago"
+    return ", ".join(filter(None, (age, guest.detail)))
+
+
+def way_back(losses: Sequence[GuestLoss]) -> str:
+    """Return the sentence with the command, empty if it would bring none of these guests back."""
+    nodes = [one.node for one in losses if one.is_restorable]
+    if not nodes:
+        return ""
+    node = nodes[0] if len({*nodes}) == 1 else NodeName("NODE")
+    which = f"{len(nodes)} of {len(losses)} guests"
+    if len(nodes) == len(losses):
+        which = "the guests" if len(nodes) > 1 else "the guest"
+    return Remedy(restore_command(node), f" brings {which} back.")
