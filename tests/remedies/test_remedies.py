@@ -430,7 +430,6 @@ IN_THE_LAW_OF_DATA = (
     "existence/journal_gap: qlop restore",
     "existence/own_backups: qlop restore",
     "ownership/catalogue: qlop claim",
-    "ownership/ownership: qlop restore",
     "preconditions/suspend: qlop restore",
     "replacement/blockers: qlop restore",
     "restore/missing: qlop revoke",

@@ -339,6 +339,7 @@ export default {
   // The holds of docs/holds.md
   "observation-incomplete": "Klaster belum terbaca seluruhnya",
   "no-quorum": "Tidak ada kuorum",
+  "node-returned": "Node sudah kembali",
   "node-offline": "Node sedang offline",
   "config-unread": "Konfigurasi belum terbaca",
   "power-unknown": "Status daya tidak diketahui",

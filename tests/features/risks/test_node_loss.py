@@ -6,10 +6,12 @@ from dataclasses import replace
 import pytest
 
 from qlop.features.risks.show.report import report_lines
+from qlop.model.remedy import commands_in
 from qlop.render.page.briefing.safe import safety_of
 from qlop.render.page.overview import Filter, overview
 from qlop.render.page.situation import situation_of
 from tests.features.risks.office import ZFS, Office, spec_of, vm
+from tests.laws.blindness.blind_api import Fault, Mode
 
 pytestmark = pytest.mark.slow  # runs commands on a simulated cluster
 
@@ -56,7 +58,7 @@ def test_each_kind_of_storage_has_its_loss_and_only_managed_guests_the_command(o
 
     text = office.text()
     assert "`qlop restore --node pve3` brings 3 of 4 guests back." in text
-    assert "The worst loss is everything until the node is repaired: crm." in text
+    assert "At worst, crm loses everything until the node is repaired." in text
 
 
 def test_backup_that_is_newer_than_the_replica_decides(office):
@@ -77,7 +79,7 @@ def test_backup_that_is_newer_than_the_replica_decides(office):
     ],
 )
 def test_unread_copy_is_not_called_missing(office, path, name):
-    read = next(one for one in office.run("status").reads if path in one.text)
+    read = next(one for one in office.run("status").api.reads if path in one.text)
 
     assert losses(office, Fault(read, Mode.WHOLE_KIND))[name] == "unknown"
 
@@ -109,3 +111,18 @@ def test_offline_node_names_the_command_once_if_it_has_managed_guests(office, no
 
     assert remedy_of_node(office).count(f"`qlop restore --node {node}`") == count
     assert office.text().count(f"`qlop restore --node {node}`") == count
+
+
+def test_problem_of_a_node_has_the_command_until_its_managed_guests_have_left(office):
+    office.adopt()
+    _, dead = office.watch("node pve3 down")
+    moved = replace(dead, subjects=tuple(replace(one, node="pve1") for one in dead.subjects))
+    watcher = replace(dead, subjects=(), only_watches=True)
+
+    def commands(status):
+        found = situation_of(status, now=status.at, is_old=False).problems
+        (node,) = (one for one in found if one.subject == "node/pve3")
+        return [one.text for one in commands_in(node.remedy)]
+
+    assert commands(dead) == ["qlop restore --node pve3"]
+    assert commands(moved) == commands(watcher) == []

@@ -7,6 +7,7 @@ from qlop.model.features.risks import GuestLoss, Loss
 from qlop.model.ids import NodeName
 from qlop.model.outage import restore_command
 from qlop.model.remedy import Remedy
+from qlop.model.text import first_names
 from qlop.text.duration import age_text
 
 WORDS: Final = {
@@ -23,6 +24,16 @@ def by_loss(losses: Sequence[GuestLoss]) -> dict[Loss, list[GuestLoss]]:
     """Return the guests with each kind of loss, the worst first."""
     groups = {kind: [one for one in losses if one.loses is kind] for kind in Loss}
     return {kind: guests for kind, guests in groups.items() if guests}
+
+
+def worst_text(losses: Sequence[GuestLoss]) -> str:
+    """Return a short sentence about the worst loss of the running guests, empty if none runs."""
+    groups = by_loss([one for one in losses if one.is_running])
+    if not groups:
+        return ""
+    kind, guests = next(iter(groups.items()))
+    names = first_names([one.name for one in guests], 2 if len(guests) == 2 else 1)
+    return f"At worst, {names} {'loses' if len(guests) == 1 else 'lose'} {WORDS[kind]}."
 
 
 def detail_of(guest: GuestLoss) -> str:

@@ -37,16 +37,21 @@ def report_lines(report: RiskReport, *, is_whole: bool) -> list[Line]:
         *_backup_lines(report),
         *_risk_lines([one for one in risks if one.kind not in _OF_FAILURES], is_whole=is_whole),
         *_node_lines(report, is_whole=is_whole),
-        *_risk_lines([one for one in risks if one.kind in _OF_FAILURES], is_whole=is_whole),
         *_loss_lines(report.losses, is_whole=is_whole),
+        *_risk_lines([one for one in risks if one.kind in _OF_FAILURES], is_whole=is_whole),
     ]
 
 
 def _loss_lines(losses: Sequence[GuestLoss], *, is_whole: bool) -> Iterator[Line]:
+    """Yield the loss of each guest, or only the worst one of the running guests."""
+    if not is_whole:
+        if text := node_loss.worst_text(losses):
+            yield line("  ", text)
+        return
     if losses:
         yield line(Span("  If its node dies, a guest loses", Tone.STRONG))
     for kind, guests in node_loss.by_loss(losses).items():
-        names = _names(guests, is_whole=is_whole, has_details=is_whole)
+        names = _names(guests, is_whole=True, has_details=True)
         yield line(f"    {node_loss.WORDS[kind]}: ", names)
     if way := node_loss.way_back(losses):
         yield line("    ", way)

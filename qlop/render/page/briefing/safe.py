@@ -5,7 +5,7 @@ from dataclasses import dataclass, replace
 from datetime import datetime
 
 from qlop.features.risks.show import node_loss
-from qlop.model.features.risks import GuestAtRisk, GuestLoss, Loss, RiskKind, RiskReport
+from qlop.model.features.risks import GuestAtRisk, Loss, RiskKind, RiskReport
 from qlop.model.outage import CLUSTER
 from qlop.model.problem import Problem
 from qlop.model.status import Status
@@ -76,7 +76,7 @@ def _accepted(problems: Sequence[Problem]) -> Iterator[Safety]:
         yield Safety(topic="accepted", text=text, tone=Tone.PLAIN)
 
 
-def _fitting(before: str, guests: Sequence[GuestAtRisk | GuestLoss], after: str = "") -> str:
+def _fitting(before: str, guests: Sequence[GuestAtRisk], after: str = "") -> str:
     """Return a sentence with as many names as fit into a line, and at least one."""
     names = [one.name for one in guests]
     counts = range(min(len(names), _NAMES_MAX), 0, -1)
@@ -145,17 +145,14 @@ def _failure(report: RiskReport) -> Iterator[Safety]:
 
 def _loss(report: RiskReport) -> Iterator[Safety]:
     """Yield the worst loss of a running guest, and the command for those that stay down."""
-    running = [one for one in report.losses if one.is_running]
     down = {one.vmid for one in report.guests_with(RiskKind.STAYS_DOWN)}
-    if way := node_loss.way_back([one for one in running if one.vmid in down]):
+    if way := node_loss.way_back([one for one in report.losses if one.vmid in down]):
         yield Safety(topic="loss", text=way, tone=Tone.PLAIN)
-    groups = node_loss.by_loss(running)
-    worst = next(iter(groups), Loss.POWER_CUT)
-    if worst is not Loss.POWER_CUT:
-        text = _fitting(f"The worst loss is {node_loss.WORDS[worst]}:", groups[worst])
+    matters = down or any(
+        one.is_running and one.loses is not Loss.POWER_CUT for one in report.losses
+    )
+    if matters and (text := node_loss.worst_text(report.losses)):
         yield Safety(topic="loss", text=text, tone=Tone.PLAIN)
-    elif down and groups and not report.guests_with(RiskKind.UNREAD):
-        yield Safety(topic="loss", text=f"Guests lose {node_loss.WORDS[worst]}.", tone=Tone.PLAIN)
 
 
 def _others(status: Status, report: RiskReport) -> Iterator[Safety]:
