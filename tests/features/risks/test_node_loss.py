@@ -6,12 +6,14 @@ from dataclasses import replace
 import pytest
 
 from qlop.features.risks.show.report import report_lines
+from qlop.model.guest.guest import Power
 from qlop.model.remedy import commands_in
 from qlop.render.page.briefing.safe import safety_of
 from qlop.render.page.overview import Filter, overview
 from qlop.render.page.situation import situation_of
 from tests.features.risks.office import ZFS, Office, spec_of, vm
 from tests.laws.blindness.blind_api import Fault, Mode
+from tests.simulated.pasted_block import block_in, paste
 
 pytestmark = pytest.mark.slow  # runs commands on a simulated cluster
 
@@ -126,3 +128,17 @@ def test_problem_of_a_node_has_the_command_until_its_managed_guests_have_left(of
 
     assert commands(dead) == ["qlop restore --node pve3"]
     assert commands(moved) == commands(watcher) == []
+
+
+def test_command_of_the_outage_brings_back_the_guests_that_were_promised(office):
+    office.adopt()
+    calm, dead = office.watch("node pve3 down")
+    outage = situation_of(dead, now=dead.at, is_old=False).outages["node/pve3"]
+    (step,) = commands_in(outage.remedy)
+
+    shown = office.run(*step.words[1:], "--node-is-off", "--no-wait").output
+    assert paste(office.cluster, block_in(shown)).status == 0
+    (after,) = office.watch()
+
+    back = {one.name for one in after.subjects if one.power is Power.RUNNING}
+    assert back == {one.name for one in calm.risks.losses if one.is_restorable}, shown
