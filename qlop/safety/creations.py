@@ -7,6 +7,7 @@ from qlop.model.active_orders import in_force
 from qlop.model.finding import Finding
 from qlop.model.ids import ReplicaId
 from qlop.model.plan.plan import Plan, PlanInput, PlannedAction
+from qlop.model.relocation import is_retired
 from qlop.safety.finding import broken, refused
 from qlop.safety.managed_guests import is_data, known_config
 from qlop.safety.restores import is_ordered
@@ -56,7 +57,7 @@ def _second_copies(source: PlanInput, plan: Plan) -> Iterator[Finding]:
         known = source.history.last_known.get(guest.vmid)
         if known is None or known_config(guest) or source.observed.is_online(guest.node):
             continue
-        for planned in created:
+        for planned in () if is_retired(source, guest) else created:
             if (planned.service, planned.index) == known.replica:
                 yield refused(planned, "second-copy", "would duplicate a guest on an offline node")
 

@@ -49,6 +49,10 @@ def copies(
     for node in sorted(means.replicas(guest.vmid, dead, hardware, observed)):
         if fault := _fault(builder, guest, dead, node, means.local_volumes(hardware, observed)):
             faults.append(f"Its replica on {node} is not used, because {fault}.")
+        elif node in last and last[node].synced_at is None:
+            faults.append(
+                f"Its replica on {node} is not used, because its job had never succeeded."
+            )
         else:
             times[node] = last[node].synced_at if node in last else None
     newest = sorted(times.items(), key=lambda one: -one[1].timestamp() if one[1] else 0)
