@@ -4,7 +4,8 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
 
-from qlop.model.features.risks import GuestAtRisk, RiskKind, RiskReport
+from qlop.features.risks.show import node_loss
+from qlop.model.features.risks import GuestAtRisk, Loss, RiskKind, RiskReport
 from qlop.model.outage import CLUSTER
 from qlop.model.problem import Problem
 from qlop.model.status import Status
@@ -32,7 +33,10 @@ _NAMES_MAX = 12
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Safety:
-    """A line of the answer. ``topic`` is ``backups``, ``restore``, ``failure``, ``other`` or ``accepted``."""
+    """A line of the answer.
+
+    ``topic`` is ``backups``, ``restore``, ``failure``, ``loss``, ``other`` or ``accepted``.
+    """
 
     topic: str
     text: str
@@ -42,7 +46,7 @@ class Safety:
 def safety_of(
     status: Status, now: datetime, problems: Sequence[Problem] = ()
 ) -> tuple[Safety, ...]:
-    """Return two to five lines. ``qlop status --all`` has the details and the remedies."""
+    """Return two to seven lines. ``qlop status --all`` has the details and the remedies."""
     accepted = [one for one in problems if one.accepted]
     report, tested = status.risks, _restore_tests(status, now)
     if report is None or report.unread:
@@ -61,7 +65,8 @@ def safety_of(
         tone = Tone.PLAIN if backups.tone is Tone.GOOD else backups.tone
         backups = replace(backups, text=text, tone=tone)
         accepted = [one for one in accepted if one.risk != RiskKind.NO_RECENT_BACKUP.value]
-    return backups, tested, *_failure(report), *_others(status, report), *_accepted(accepted)
+    failure = (*_failure(report), *_loss(report))
+    return backups, tested, *failure, *_others(status, report), *_accepted(accepted)
 
 
 def _accepted(problems: Sequence[Problem]) -> Iterator[Safety]:
@@ -136,6 +141,18 @@ def _failure(report: RiskReport) -> Iterator[Safety]:
         text, tone = "If a node fails, PVE HA restarts all of its guests.", Tone.GOOD
     if any(report.running.values()):
         yield Safety(topic="failure", text=text, tone=tone)
+
+
+def _loss(report: RiskReport) -> Iterator[Safety]:
+    """Yield the worst loss of a running guest, and the command for those that stay down."""
+    down = {one.vmid for one in report.guests_with(RiskKind.STAYS_DOWN)}
+    if way := node_loss.way_back([one for one in report.losses if one.vmid in down]):
+        yield Safety(topic="loss", text=way, tone=Tone.PLAIN)
+    matters = down or any(
+        one.is_running and one.loses is not Loss.POWER_CUT for one in report.losses
+    )
+    if matters and (text := node_loss.worst_text(report.losses)):
+        yield Safety(topic="loss", text=text, tone=Tone.PLAIN)
 
 
 def _others(status: Status, report: RiskReport) -> Iterator[Safety]:
