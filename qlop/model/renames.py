@@ -18,6 +18,7 @@ from qlop.model.orders import (
     Claim,
     ConfirmMissing,
     Order,
+    Relocate,
     Rename,
     RenameCluster,
     ReplicaOrder,
@@ -127,6 +128,8 @@ def _renamed(order: Order, rename: Rename) -> Order:
             return replace(order, service=rename.new, name=name)
         case Accept(subject=subject):
             return replace(order, subject=new_guest(rename, subject))
+        case Relocate():
+            return replace(order, name=new_guest(rename, order.name))
         case RunLoadTest(service=rename.old):
             return replace(order, service=rename.new)
         case ConfirmMissing(replicas=replicas):

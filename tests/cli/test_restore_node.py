@@ -92,6 +92,16 @@ def test_a_person_chooses_between_replica_and_backup(tmp_path, more, data):
     assert site.in_use() == [data]
 
 
+def test_the_replica_of_a_disabled_job_may_be_of_any_age(tmp_path):
+    site = dead(tmp_path, vm("db", REPLICATED, "zfs"))
+    node_commands.run(site.cluster, "pvesr disable 10000-0")
+
+    said = site.qlop(f"{NODE} --dry-run", 2)
+
+    assert "from the backup of" in said
+    assert "its job is disabled" in said
+
+
 def test_a_disk_that_the_journal_lacks_stops_the_start_and_gets_a_new_plan(tmp_path):
     site = living(tmp_path, vm("db", SAVED, "nas"))
     site.configure(10000, scsi2="local-lvm:1")

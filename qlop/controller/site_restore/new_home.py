@@ -11,6 +11,7 @@ from qlop.guests.dead_node import means
 from qlop.guests.placement import choose_node
 from qlop.model.desired.state import BackupSource, DesiredGuest
 from qlop.model.guest import start_needs
+from qlop.model.guest.means import Means
 from qlop.model.guest.start_needs import StartNeeds
 from qlop.model.ids import NodeName
 from qlop.model.observed.last_known import KnownHardware
@@ -46,13 +47,17 @@ def copies(
     observed, lost = builder.source.observed, builder.source.history.offline_nodes.get(dead)
     last = {one.target: one for one in (lost.copies if lost else ()) if one.vmid == guest.vmid}
     times, faults = dict[NodeName, datetime | None](), list[str]()
-    for node in sorted(means.replicas(guest.vmid, dead, hardware, observed)):
+    earlier = relocation_of(builder.source, guest.vmid)
+    is_own = earlier and (earlier.order.node, earlier.order.means) == (dead, Means.REPLICA)
+    for node, job in sorted(means.replicas(guest.vmid, dead, hardware, observed).items()):
         if fault := _fault(builder, guest, dead, node, means.local_volumes(hardware, observed)):
             faults.append(f"Its replica on {node} is not used, because {fault}.")
         elif node in last and last[node].synced_at is None:
             faults.append(
                 f"Its replica on {node} is not used, because its job had never succeeded."
             )
+        elif not (job.is_enabled or is_own or node in last):
+            faults.append(f"Its replica on {node} is not used, because its job is disabled.")
         else:
             times[node] = last[node].synced_at if node in last else None
     newest = sorted(times.items(), key=lambda one: -one[1].timestamp() if one[1] else 0)

@@ -5,7 +5,7 @@ from typing import Final
 
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.dead_node import moved_guest
-from qlop.model.finding import Finding, titled_warning
+from qlop.model.finding import NEVER_OFF, OLD_DISKS, REPLICATION_OFF, Finding, titled_warning
 from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import NodeName, VmId
 from qlop.model.observed.state import ObservedGuest
@@ -14,9 +14,6 @@ from qlop.model.relocation import Relocation, relocation_of, relocations
 from qlop.model.remedy import Command, Remedy, command
 from qlop.model.verdict import Held, Hold
 
-OLD_DISKS: Final = "old-disks"
-NEVER_OFF: Final = "node-was-not-off"
-REPLICATION_OFF: Final = "replication-left-off"
 _RESCUE: Final = "docs/emergencies.md#when-the-node-returns"
 
 

@@ -5,11 +5,17 @@ from dataclasses import replace
 from typing import Final
 
 from qlop.features.gateways.show.gateways import FAILING, UNWANTED_PEER
-from qlop.guests.dead_node.old_disks import NEVER_OFF, OLD_DISKS, REPLICATION_OFF
 from qlop.model.features.drain import MAINTENANCE_INTERRUPTED
 from qlop.model.features.load_tests import LOAD_TEST_FAILED
 from qlop.model.features.restore_tests import RESTORE_TEST_FAILED
-from qlop.model.finding import BACKUPS_LEFT_BEHIND, Finding, Severity
+from qlop.model.finding import (
+    BACKUPS_LEFT_BEHIND,
+    NEVER_OFF,
+    OLD_DISKS,
+    REPLICATION_OFF,
+    Finding,
+    Severity,
+)
 from qlop.model.fleet_report import REPORTS_FAILED
 from qlop.model.needs import Need
 from qlop.model.outage import Cause
