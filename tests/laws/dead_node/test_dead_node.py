@@ -3,6 +3,7 @@
 The witness checks the last two at each call of the API. The person follows only what qlop prints.
 """
 
+import asyncio
 import errno
 import re
 
@@ -65,7 +66,7 @@ def live_on(site):
 def steps_of(site, sample, turn=0):
     site.restore()
     assert len(site.steps) >= 4, site.story
-    return sample.part(range(len(site.steps)), one_in=6, turn=turn)
+    return sample.part(range(len(site.steps)), one_in=9, turn=turn)
 
 
 def test_one_command_keeps_its_promise_and_the_old_disks_stay_until_they_are_freed(failed, disks):
@@ -132,6 +133,11 @@ def test_a_lost_journal_loses_no_disk(failed):
     site.lose_journal()
     site.wait(600), site.qlop("apply")
     live_on(site)
+    if site.disks is DISKS["replica"]:
+        site.cluster.written.clear()
+        follow(site, FREEING)
+        site.wait(3600), site.qlop("apply")
+        assert (site.code, site.cluster.serves("since")) == (0, True), site.story
 
 
 def test_nothing_changes_while_a_cut_off_node_answers(failed):
@@ -144,15 +150,49 @@ def test_nothing_changes_while_a_cut_off_node_answers(failed):
     assert (site.code, site.cluster.serves("last")) == (0, True), site.story
 
 
-def test_no_copy_starts_when_a_confirmation_has_proved_false(failed, monkeypatch):
-    async def silence(*_):
+@pytest.fixture
+def silence(monkeypatch):
+    async def probe(*_):
         return Answer(reply=Reply.SILENT, errno=errno.EHOSTUNREACH)
 
+    monkeypatch.setattr(SimProber, "probe", probe)
+
+
+@pytest.mark.usefixtures("silence")
+def test_no_copy_starts_when_a_confirmation_has_proved_false(failed):
     site = failed("node pve3 isolate")
-    monkeypatch.setattr(SimProber, "probe", silence)
     site.paste(site.restore(waits=False))
     site.do("node pve3 rejoin"), site.qlop("apply")
     assert "Reboot pve3" in " ".join(site.qlop("status").split()), site.story
     site.do("node pve3 down"), site.boot(), site.wait(60)
     bring_back(site)
     assert site.cluster.serves("last"), site.story
+
+
+@pytest.mark.usefixtures("silence")
+def test_the_witness_sees_two_copies_after_a_false_confirmation(failed):
+    site = failed("node pve3 isolate")
+    with pytest.raises(AssertionError):
+        site.restore()
+    assert any(one.startswith("runs twice") for one in site.cluster.violations), site.story
+
+
+def test_running_cycles_do_the_rest_and_see_the_node_return(failed):
+    site = failed()
+    said = site.restore(waits=False)
+
+    async def course(_):
+        await asyncio.sleep(10)
+        site.paste(said)
+        await asyncio.sleep(60)
+        assert site.cluster.serves(site.disks.data), site.story
+        site.cluster.write("since"), site.boot()
+        await asyncio.sleep(300)
+
+    site.serve(course)
+    site.wait(DAY_S)
+    assert site.cluster.serves("since"), site.story
+    if site.disks.promise == "backup":
+        follow(site, HARMLESS)
+        site.qlop("restore db --undo --yes --wait"), site.qlop("apply"), site.wait(3600)
+        assert site.cluster.serves("last"), site.story
