@@ -163,6 +163,17 @@ ACCEPT = order_json.decode(
     '{"format":1,"order":"accept","id":"a1","at":"2026-03-01T08:00:00Z","by":"ani","reason":"Veeam",'
     '"until":"9999-12-31T00:00:00Z","subject":"db (100)","risk":"no-job","other_names":["db"]}'
 )
+DEAD_NODE = [
+    order_json.decode(
+        '{"format":1,"id":"n1","at":"2026-03-01T08:00:00Z","by":"ani","reason":"",'
+        f'"until":"9999-12-31T00:00:00Z","node":"pve3",{rest}}}'
+    )
+    for rest in (
+        '"order":"node-off"',
+        '"order":"relocate","vmid":100,"name":"db","hardware_id":"mac:1","target":"pve1",'
+        '"means":"replica","volumes":["zfs:vm-100-disk-0"],"jobs":["100-0"]',
+    )
+]
 RETENTION = record_json.decode((OLD_0_2 / "retention.jsonl").read_text("utf-8"))
 ORDERS: tuple[Order, ...] = (*ALL_ORDERS, APPROVE_LATER, *IDENTITIES, CONFIRM_MISSING)
 
@@ -227,5 +238,6 @@ def test_old_files_have_every_kind_of_record_and_order() -> None:
         type(one) for one in (*RECORDS, *NEW_IN_0_2, HOME, PROBED, RETENTION, *restores.RECORDS)
     } == set(JournalRecord.__args__)
     assert {
-        kind_of(one) for one in (*ORDERS, RESTART, BACK_UP, ACCEPT, *DRAINS, *restores.ORDERS)
+        kind_of(one)
+        for one in (*ORDERS, RESTART, BACK_UP, ACCEPT, *DEAD_NODE, *DRAINS, *restores.ORDERS)
     } == set(OrderKind) - {OrderKind.REFUSE}  # It is stored as an approval.

@@ -48,7 +48,7 @@ def replication_hold(builder: PlanBuilder, vmid: VmId) -> Held | None:
         reason=Hold.NODE_RETURNED if found.is_node_back else Hold.NODE_OFFLINE,
         message=f"The replication of guest {vmid} stays as it is, because {node} has data that no"
         " other node has.",
-        remedy=f"When {node} is back, `qlop status` shows how to rescue or to give up that data.",
+        remedy=f"While {node} is online, `qlop status` shows how to rescue or to give up that data.",
         is_intended=True,
     )
 

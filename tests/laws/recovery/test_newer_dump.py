@@ -14,6 +14,7 @@ from qlop.model.verdict import held_in
 from tests.features.dumps.site import RECIPIENTS
 from tests.features.dumps.test_archive import BAD, dump
 from tests.laws.recovery.clinic import RESTORE, Clinic, vm
+from tests.simulated.pasted_block import block_in, paste
 
 DUMP = f"""---
 apiVersion: qlop/v1
@@ -173,3 +174,21 @@ def test_unreadable_dumps_stop_only_a_restore_that_wants_them(folder):
 
     assert "go on without --dumps" in folder.clinic.qlop(f"{RESTORE} --dumps", 1)
     assert folder.problem in folder.clinic.qlop(RESTORE)
+
+
+@pytest.mark.parametrize("returns", [False, True])
+def test_dump_for_a_dead_node_is_loaded_only_into_the_restored_guest(folder, returns):
+    clinic, node = folder.clinic, folder.clinic.world.guests[10000].node
+    folder.add()
+    clinic.do(f"node {node} down")
+    words = f"restore --node {node} --node-is-off --dumps"
+    block = block_in(clinic.machine.run([*words.split(), "--no-wait"]).output)
+
+    if returns:
+        clinic.do(f"node {node} up", "guest 10000 start")
+        clinic.machine.serve(lambda _: clinic.machine.sleep(timedelta(minutes=3)))
+    else:
+        paste(clinic.cluster, block, min(clinic.world.nodes.keys() - {node}))
+        clinic.qlop(words)
+
+    assert folder.loaded == ([] if returns else [folder.dumps[-1].began_at])
