@@ -170,8 +170,10 @@ DEAD_NODE = [
     )
     for rest in (
         '"order":"node-off"',
-        '"order":"relocate","vmid":100,"name":"db","hardware_id":"mac:1","target":"pve1",'
-        '"means":"replica","volumes":["zfs:vm-100-disk-0"],"jobs":["100-0"]',
+        (
+            '"order":"relocate","vmid":100,"name":"db","hardware_id":"mac:1","target":"pve1",'
+            '"means":"replica","volumes":["zfs:vm-100-disk-0"],"jobs":["100-0"]'
+        ),
     )
 ]
 RETENTION = record_json.decode((OLD_0_2 / "retention.jsonl").read_text("utf-8"))
