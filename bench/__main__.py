@@ -5,6 +5,7 @@ import json
 import logging
 import subprocess
 import sys
+from itertools import groupby
 from pathlib import Path
 from typing import Any
 
@@ -83,7 +84,10 @@ def main() -> None:  # noqa: C901 - one case for each kind of arguments
             recovery = importlib.import_module("bench.recovery")
             rows = recovery.measure()
             Console(width=WIDTH).print(_rows(PARTS["recovery"], rows), recovery.ASSUMPTIONS)
-            _print_json(rows)
+            dead_node = importlib.import_module("bench.dead_node")
+            more = dead_node.measure()
+            Console(width=WIDTH).print(_rows(dead_node.TITLE, more), dead_node.ASSUMPTIONS)
+            _print_json([*rows, *more])
         case [name] if name in PARTS:
             _print_json(importlib.import_module(f"bench.{name}").measure())
         case []:
@@ -100,7 +104,8 @@ def _all() -> None:
     console.print(_rows("an idle cycle, against the same reads done bare", results["idle"]))
     for name, title in PARTS.items():
         results[name] = figures = _part(name)
-        console.print(_rows(title, figures if isinstance(figures, list) else [figures]))
+        for _, alike in groupby(figures if isinstance(figures, list) else [figures], key=list):
+            console.print(_rows(title, [*alike]))
     console.print_json(data=results)
 
 
