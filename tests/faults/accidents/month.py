@@ -1,8 +1,10 @@
 """Simulate a month in a hospital with many faults, with qlop and without it.
 
-    python -m tests.faults.accidents.month [--days 30] [--seed 1] [--site zfs]
+    python -m tests.faults.accidents.month [--days 30] [--seed 1] [--site zfs] [--variants person]
 
-It prints the availability of each service, the causes of outages, and what happened to the backups.
+In the variant ``person``, somebody also runs ``qlop restore --node`` for each dead node.
+It prints the availability of each service, the causes of outages, the lost data, and what
+happened to the backups.
 """
 
 import argparse
@@ -10,9 +12,10 @@ import random
 import sys
 import time
 from collections import Counter
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from concurrent.futures import ProcessPoolExecutor
-from dataclasses import dataclass, replace
+from dataclasses import replace
+from functools import partial
 from typing import Any
 
 from typing_extensions import override
@@ -27,9 +30,11 @@ from qlop.model.verdict import held_in
 from tests.faults.accidents import hospital
 from tests.faults.accidents.harm import HarmDetector
 from tests.faults.accidents.hospital import Site
-from tests.faults.accidents.month_causes import FOR_A_PERSON, Cause
+from tests.faults.accidents.month_causes import Cause
 from tests.faults.accidents.month_messages import Fault, Messages
-from tests.faults.accidents.month_record import LateBackup, MonthRecord, Repair
+from tests.faults.accidents.month_person import RunWithPerson
+from tests.faults.accidents.month_record import MonthRecord
+from tests.faults.accidents.month_report import HA_SERVICE, Month, Variant, report
 from tests.faults.accidents.soak import DAY, HOUR, Incident, steps_at
 from tests.scenarios import setup_token, stage, story
 from tests.scenarios.converged_start import BEGIN, converged_cluster
@@ -42,9 +47,6 @@ _QLOP_ENDS_AT = 600.0
 """Without qlop: when it stops. It has created the backup jobs in PVE by then."""
 
 _FAILOVER_MAX_S = 300
-
-_HA_SERVICE = "apm-registration"
-"""If its disks are shared or replicated, an administrator has put it into PVE HA."""
 
 _OFFLINE = "times=all text='storage {backups} is not online'"
 _OUTAGE = f"fault task-fails task=vzdump seconds=1 {_OFFLINE}"
@@ -134,32 +136,9 @@ FAULTS: tuple[tuple[int, Incident], ...] = (
 """The faults, with their number in a month."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Month:
-    """The result of one run.
-
-    ``availability`` is the share of time in which each service answered, in percent. ``down_h`` are
-    the hours in which a service did not answer, for all services together. ``cause_h`` are the same
-    hours by cause. ``wrong`` lists restore tests with a wrong result.
-    """
-
-    site: Site
-    availability: Mapping[str, float]
-    node_outage_s: Mapping[str, float]
-    down_h: float
-    cause_h: Mapping[Cause, float]
-    repairs: tuple[Repair, ...]
-    late: tuple[LateBackup, ...]
-    heals: Counter[str]
-    tests: Counter[TestResult]
-    wrong: tuple[str, ...]
-    harm: tuple[str, ...]
-    transcript: str
-    messages: Messages
-
-
-def simulate(*, days: float, seed: int, with_qlop: bool, site: Site = hospital.DEFAULT) -> Month:
+def simulate(*, days: float, seed: int, variant: Variant, site: Site = hospital.DEFAULT) -> Month:
     """Simulate the hospital. The faults depend only on ``days``, ``seed`` and the site."""
+    with_qlop = variant is not Variant.WITHOUT
     scenario, services, planned = _story(site, days=days, seed=seed, survive=with_qlop)
     if not with_qlop:
         others = [step for step in scenario.script if step.verb != "qlop"]
@@ -173,11 +152,12 @@ def simulate(*, days: float, seed: int, with_qlop: bool, site: Site = hospital.D
             super().__init__(*args, services=services, switches=switches)
             seen.append(self)
 
-    played = stage.play(scenario, Watch)
+    played = stage.play(scenario, Watch, RunWithPerson if variant is Variant.PERSON else None)
     watch, record = seen[0], seen[0].month
     watch.messages.faults = planned
     return Month(
         messages=watch.messages,
+        variant=variant,
         site=site,
         availability={
             service: 100 - 100 * record.down[service] / record.minutes for service in services
@@ -185,6 +165,7 @@ def simulate(*, days: float, seed: int, with_qlop: bool, site: Site = hospital.D
         node_outage_s=record.node_outage_s,
         down_h=sum(record.down.values()) / 60,
         cause_h={cause: record.causes[cause] / 60 for cause in Cause},
+        losses=tuple(record.losses),
         repairs=tuple(record.repairs),
         late=tuple(record.late),
         heals=watch.heals,
@@ -193,16 +174,6 @@ def simulate(*, days: float, seed: int, with_qlop: bool, site: Site = hospital.D
         harm=played.broken,
         transcript=played.transcript,
     )
-
-
-def both(*, days: float, seed: int, site: Site = hospital.DEFAULT) -> tuple[Month, Month]:
-    """Simulate the same faults with qlop and without it, at the same time."""
-    with ProcessPoolExecutor(2) as pool:
-        with_qlop, without = (
-            pool.submit(simulate, days=days, seed=seed, with_qlop=one, site=site)
-            for one in (True, False)
-        )
-        return with_qlop.result(), without.result()
 
 
 class _Watch(HarmDetector):
@@ -284,7 +255,7 @@ def _story(
     ]
     # The simulated time must reach the end, also if nobody asks the cluster any more.
     end = Step(at=days * DAY - 1, verb="sim", what="wait 0")
-    ha = _into_ha(next(one for one in guests if one.vmid in services[_HA_SERVICE]), site)
+    ha = _into_ha(next(one for one in guests if one.vmid in services[HA_SERVICE]), site)
     return (
         replace(
             story.read("node-down-and-back"),
@@ -378,50 +349,6 @@ def _count(in_a_month: int, days: float) -> int:
     return max(1, round(in_a_month * days / MONTH_DAYS))
 
 
-def report(with_qlop: Month, without: Month) -> str:
-    """Return both results as tables in Markdown."""
-    return "\n".join((*_rows(with_qlop, without), "", *_causes(with_qlop, without)))
-
-
-def _rows(ours: Month, without: Month) -> Iterator[str]:
-    yield "| | with qlop | without qlop |"
-    yield "|---|---|---|"
-    for service in sorted(ours.availability):
-        note = " (PVE HA)" if service == _HA_SERVICE and ours.site.can_fail_over else ""
-        shares = (f"{one.availability[service]:.2f} %" for one in (ours, without))
-        yield _row(f"availability of {service}{note}", *shares)
-    for service in ours.site.survivors:
-        longest = (one.node_outage_s.get(service) for one in (ours, without))
-        texts = (_NONE if one is None else f"{one / 60:.1f} minutes" for one in longest)
-        yield _row(f"longest outage of {service} after the death of its node", *texts)
-    yield _row("hours without a service", f"{ours.down_h:.1f}", f"{without.down_h:.1f}")
-    yield _row("guests that the colleague had to restart", len(ours.repairs), len(without.repairs))
-    yield _row("steps of healing", sum(ours.heals.values()), _NONE)
-    yield _row("wrong steps of healing, or other harm", len(ours.harm), _NONE)
-    yield _row("backups that became too old", len(ours.late), len(without.late))
-    unseen = sum(not late.alerted for late in ours.late)
-    yield _row("… without an alert", unseen, "not known")
-    for result in TestResult:
-        yield _row(f"restore tests: {result.value}", ours.tests[result], _NONE)
-    yield _row("restore tests with a wrong result", len(ours.wrong), _NONE)
-    yield from (_row(name, count, _NONE) for name, count in ours.messages.counts().items())
-
-
-def _causes(ours: Month, without: Month) -> Iterator[str]:
-    yield "| hours without a service, by cause | with qlop | without qlop | what needs a person, and why |"
-    yield "|---|---|---|---|"
-    for cause in sorted(Cause, key=lambda cause: -ours.cause_h[cause]):
-        needs = [FOR_A_PERSON[cause]] if cause in FOR_A_PERSON else []
-        needs += (
-            f"The colleague restarted {one.service} after {one.after_h:.1f} hours. {one.hold}".strip()
-            for one in ours.repairs
-            if one.cause is cause
-        )
-        hours = ours.cause_h[cause], without.cause_h[cause]
-        if any(hours):
-            yield _row(cause.value, *(f"{one:.1f}" for one in hours), " ".join(needs) or "nothing")
-
-
 def too_long(ours: Month) -> list[str]:
     """Return the services with ``survive`` that the death of a node has cost too much time."""
     return [
@@ -431,11 +358,9 @@ def too_long(ours: Month) -> list[str]:
     ]
 
 
-_NONE = "none"
-
-
-def _row(name: str, *values: object) -> str:
-    return f"| {name} | {' | '.join(map(str, values))} |"
+def mistakes(ours: Month) -> list[str]:
+    """Return all mistakes of qlop."""
+    return [*ours.messages.mistakes(), *ours.harm, *ours.wrong, *too_long(ours)]
 
 
 def main() -> int:
@@ -446,21 +371,26 @@ def main() -> int:
     parser.add_argument("--site", choices=hospital.SITES, default=hospital.DEFAULT.name)
     parser.add_argument("--transcript", action="store_true")
     parser.add_argument("--messages", action="store_true", help="list faults and notifications")
+    names = [one.name.lower() for one in Variant]
+    parser.add_argument("--variants", nargs="+", choices=names, default=names)
     options = parser.parse_args()
-    months = both(days=options.days, seed=options.seed, site=hospital.SITES[options.site])
-    text = f"{faults(options.days)}\n\n{report(*months)}"
-    print(f"{months[0].transcript if options.transcript else ''}{text}")  # noqa: T201
-    if options.messages:
-        print(months[0].messages.text())  # noqa: T201
-    mistakes = (
-        *months[0].messages.mistakes(),
-        *months[0].harm,
-        *months[0].wrong,
-        *too_long(months[0]),
+    run = partial(
+        simulate, days=options.days, seed=options.seed, site=hospital.SITES[options.site]
     )
-    for mistake in mistakes:
-        print(mistake)  # noqa: T201
-    return 1 if mistakes else 0
+    with ProcessPoolExecutor(len(options.variants)) as pool:
+        runs = [pool.submit(run, variant=Variant[name.upper()]) for name in options.variants]
+        months = [one.result() for one in runs]
+    ours = [one for one in months if one.variant is not Variant.WITHOUT]
+    wrong = [f"{one.variant.value}: {text}" for one in ours for text in mistakes(one)]
+    parts = (
+        *(one.transcript for one in ours if options.transcript),
+        faults(options.days),
+        report(*months),
+        *(one.messages.text() for one in ours if options.messages),
+        *wrong,
+    )
+    print(*parts, sep="\n\n")  # noqa: T201
+    return 1 if wrong else 0
 
 
 if __name__ == "__main__":

@@ -10,6 +10,7 @@ class Cause(Enum):
 
     DEAD_NODE = "a node is dead, and the guest is not in PVE HA"
     FAILOVER = "a node is dead, and PVE HA moves the guest"
+    COMEBACK = "qlop brings a guest back from a dead node"
     DELETED = "a guest was deleted"
     NO_QLOP = "a guest fails while qlop is stopped"
     NO_API = "a guest fails while the API does not answer"
@@ -20,7 +21,7 @@ class Cause(Enum):
 
 
 FOR_A_PERSON = {
-    Cause.DEAD_NODE: "Repair the node, or declare `survive`. A restore elsewhere would lose data.",
+    Cause.DEAD_NODE: "Repair the node, or run `qlop restore --node`, which can lose data.",
     Cause.DELETED: "Order the restore. The deletion may be intended, and the backup has old data.",
     Cause.NO_QLOP: "Start qlop. Nothing else checks the guest.",
     Cause.NO_API: "Repair the API. qlop changes nothing without fresh facts.",

@@ -1,18 +1,20 @@
 """Measure a simulated hospital every minute, and repair guests as a colleague does in office hours."""
 
 from collections import Counter
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
+from itertools import chain
 from typing import Any
 
 from pvesim.core.engine import World
 from pvesim.core.state import Guest
-from pvesim.guests import power
+from pvesim.guests import files, power
 from pvesim.messages import TaskError
 from tests.faults.accidents.harm import answers
 from tests.faults.accidents.hospital import DATA_LOSS_MAX_H
 from tests.faults.accidents.month_causes import Cause, cause_of
+from tests.scenarios.invariants import mark_of
 
 STEP_S = 60.0
 _FINE_STEP_S = 5.0
@@ -22,6 +24,9 @@ TIMEOUT_S = 1800.0
 
 _ALERT_S = 1800.0
 """An alert must come within this time."""
+
+_WORK_FILE = "/srv/minutes-of-work"
+_LOSING = frozenset({Cause.DELETED, Cause.FAILOVER, Cause.COMEBACK})
 
 
 @dataclass(slots=True, kw_only=True)
@@ -44,12 +49,23 @@ class Repair:
     hold: str
 
 
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Loss:
+    """Minutes of work that a guest had stored, and no longer had when it answered again."""
+
+    service: str
+    day: int
+    minutes: int
+    cause: Cause | None
+
+
 @dataclass(slots=True, kw_only=True)
 class MonthRecord:
     """What happened in the hospital.
 
-    ``services`` are the VMIDs of each service. Set ``alerted`` to the guests with an alert about
-    their backups, and ``holds`` to the messages of held guests.
+    ``services`` are the first VMIDs of each service. They name a guest also after a restore under
+    a new VMID. Set ``alerted`` to the present VMIDs of the guests with an alert about their
+    backups, and ``holds`` to the messages of held guests.
     """
 
     world: World
@@ -66,6 +82,12 @@ class MonthRecord:
     late: list[LateBackup] = field(default_factory=list)
     alerted: frozenset[int] = frozenset()
     holds: Mapping[int, str] = field(default_factory=dict)
+    losses: list[Loss] = field(default_factory=list)
+    _moved: dict[int, tuple[str, ...] | None] = field(default_factory=dict)
+    """The replicas of the guests that have left a dead node, and have not answered since."""
+    _later_vmids: dict[int, list[int]] = field(default_factory=dict)
+    _stored: Counter[int] = field(default_factory=Counter)
+    _loses_by: dict[int, Cause] = field(default_factory=dict)
     _silent_since: dict[int, float] = field(default_factory=dict)
     _answered: set[str] = field(default_factory=set)
     _begun_at: float = field(init=False)
@@ -75,10 +97,57 @@ class MonthRecord:
         self._begun_at = self.world.now
         self.world.schedule(STEP_S, self._look)
 
+    def present(self, vmid: int) -> int:
+        """Return the VMID that a guest has now."""
+        return self._later_vmids.get(vmid, [vmid])[-1]
+
+    def note_moved(self, vmids: Collection[int]) -> None:
+        """Note that a person has moved these configurations away from a dead node."""
+        for first in chain(*self.services.values()):
+            if (guest := self._guest(first)) is not None and guest.vmid in vmids:
+                self._moved[first], self._loses_by[first] = _replica(guest), Cause.COMEBACK
+
+    def waits_for(self, node: str) -> bool:
+        """Return whether a guest is still on this node, or has not answered since its move."""
+        nodes = self._nodes_of([*chain(*self.services.values())])
+        return bool(self._moved) or any(one.name == node for one in nodes)
+
+    def _guest(self, vmid: int) -> Guest | None:
+        return self.world.guests.get(self.present(vmid))
+
+    def _find_moved(self) -> None:
+        """Follow each moved guest to the VMID under which it answers."""
+        for first, replica in tuple(self._moved.items()):
+            for guest in self.world.guests.values():
+                if _replica(guest) == replica and answers(self.world, guest):
+                    self._later_vmids.setdefault(first, []).append(guest.vmid)
+                    del self._moved[first]
+                    break
+
+    def _store_work(self, service: str, vmid: int) -> None:
+        """Count a minute on the disk of a guest. Backups and replicas then have an older count."""
+        guest = self.world.guests[self.present(vmid)]
+        found = int(power.installed(self.world, guest).files.get(_WORK_FILE, b"0"))
+        cause = self._loses_by.pop(vmid, None)
+        if lost := self._stored[vmid] - found:
+            day = 1 + self.minutes // (24 * 60)
+            self.losses.append(Loss(service=service, day=day, minutes=lost, cause=cause))
+        self._stored[vmid] = found + 1
+        files.write(self.world, guest, _WORK_FILE, b"%d" % self._stored[vmid])
+
+    def _look_at_data(self) -> None:
+        for service, vmids in self.services.items():
+            for vmid in vmids:
+                if vmid not in self._silent_since:
+                    self._store_work(service, vmid)
+                elif (cause := self._cause(vmid)) in _LOSING:
+                    self._loses_by[vmid] = cause
+
     def _look(self) -> None:
         world = self.world
         world.schedule(STEP_S, self._look)
         self.minutes += 1
+        self._find_moved()
         for service, vmids in self.services.items():
             working = [vmid for vmid in vmids if self._works(vmid)]
             self.down[service] += not working
@@ -91,19 +160,21 @@ class MonthRecord:
                 self._answered.remove(service)
                 if dead:
                     self._follow(service, max(dead))
+        self._look_at_data()
         for vmid, since in self._silent_since.items():
-            guest = world.guests.get(vmid)
+            guest = self._guest(vmid)
             if guest is not None and world.now - since >= TIMEOUT_S and _is_office_hour(world):
-                self._repair(guest)
+                self._repair(vmid, guest)
         if self.minutes % 10 == 0:
             self._look_at_backups()
 
     def _cause(self, vmid: int) -> Cause:
-        return cause_of(self.world, vmid, is_qlop_stopped=self.is_qlop_stopped())
+        if vmid in self._moved:
+            return Cause.COMEBACK
+        return cause_of(self.world, self.present(vmid), is_qlop_stopped=self.is_qlop_stopped())
 
     def _nodes_of(self, vmids: Sequence[int]) -> list[Any]:
-        guests = self.world.guests
-        return [self.world.nodes[guests[vmid].node] for vmid in vmids if vmid in guests]
+        return [self.world.nodes[guest.node] for guest in map(self._guest, vmids) if guest]
 
     def _follow(self, service: str, died_at: float) -> None:
         """Measure an outage in small steps, until the service answers."""
@@ -113,21 +184,21 @@ class MonthRecord:
             self.world.schedule(_FINE_STEP_S, lambda: self._follow(service, died_at))
 
     def _works(self, vmid: int) -> bool:
-        guest = self.world.guests.get(vmid)
+        guest = self._guest(vmid)
         if guest is not None and answers(self.world, guest):
             self._silent_since.pop(vmid, None)
             return True
         self._silent_since.setdefault(vmid, self.world.now)
         return False
 
-    def _repair(self, guest: Guest) -> None:
+    def _repair(self, vmid: int, guest: Guest) -> None:
         """Restart a guest, as a person does who knows nothing better."""
         if not self.world.nodes[guest.node].up or guest.lock not in {None, "backup"}:
             return
         repair = Repair(
-            service=next(name for name, vmids in self.services.items() if guest.vmid in vmids),
-            cause=self._cause(guest.vmid),
-            after_h=(self.world.now - self._silent_since[guest.vmid]) / 3600,
+            service=next(name for name, vmids in self.services.items() if vmid in vmids),
+            cause=self._cause(vmid),
+            after_h=(self.world.now - self._silent_since[vmid]) / 3600,
             hold="" if self.is_qlop_stopped() else self.holds.get(guest.vmid, ""),
         )
         if guest.is_running:
@@ -137,7 +208,7 @@ class MonthRecord:
         except TaskError:
             return
         self.repairs.append(repair)
-        self._silent_since[guest.vmid] = self.world.now
+        self._silent_since[vmid] = self.world.now
 
     def _look_at_backups(self) -> None:
         now = self.world.now
@@ -146,7 +217,8 @@ class MonthRecord:
             if volume.content == "backup" and volume.vmid is not None:
                 newest[volume.vmid] = max(newest.get(volume.vmid, 0), volume.ctime)
         for vmid in [vmid for vmids in self.services.values() for vmid in vmids]:
-            made_at = newest.get(vmid, self._begun_at)
+            used = newest.keys() & {vmid, *self._later_vmids.get(vmid, ())}
+            made_at = max((newest[one] for one in used), default=self._begun_at)
             if now - made_at <= DATA_LOSS_MAX_H * 3600:
                 continue
             last = next((one for one in reversed(self.late) if one.vmid == vmid), None)
@@ -154,7 +226,13 @@ class MonthRecord:
                 last = LateBackup(vmid=vmid, since=now, until=now)
                 self.late.append(last)
             last.until = now
-            last.alerted |= vmid in self.alerted
+            last.alerted |= self.present(vmid) in self.alerted
+
+
+def _replica(guest: Guest) -> tuple[str, ...] | None:
+    """Return the service and the index of a guest. A copy for a restore test has none."""
+    mark = mark_of(guest.config.get("description", ""))
+    return mark.group(2, 3) if mark is not None and not mark["until"] else None
 
 
 def _is_office_hour(world: World) -> bool:

@@ -11,7 +11,8 @@ from qlop.model.ids import GuestName, ServiceName, VmId
 from tests import builders as b
 from tests.faults.accidents import hospital, month
 from tests.faults.accidents.month_causes import Cause
-from tests.faults.accidents.month_record import MonthRecord
+from tests.faults.accidents.month_record import Loss, MonthRecord
+from tests.faults.accidents.month_report import Variant, report
 
 
 @pytest.mark.slow  # some hundred cycles an hour; ``python -m`` simulates the whole month
@@ -19,9 +20,9 @@ from tests.faults.accidents.month_record import MonthRecord
 def test_day_with_all_faults_is_better_with_qlop(sample) -> None:
     days = 2 if sample.seed is None else 1  # Each fault happens at least once in both.
     with_qlop, without = (
-        month.simulate(days=days, seed=1, with_qlop=one) for one in (True, False)
+        month.simulate(days=days, seed=1, variant=one) for one in (Variant.QLOP, Variant.WITHOUT)
     )
-    text = month.report(with_qlop, without)
+    text = report(with_qlop, without)
 
     assert with_qlop.harm == (), text
     assert with_qlop.wrong == (), text
@@ -39,7 +40,7 @@ def test_day_with_all_faults_is_better_with_qlop(sample) -> None:
 @pytest.mark.timeout(120)
 @pytest.mark.parametrize(("name", "seed"), [("zfs", 2), ("two-nodes", 1)])
 def test_six_hours_with_all_faults_do_no_harm_on_a_site(name: str, seed: int) -> None:
-    ours = month.simulate(days=0.25, seed=seed, with_qlop=True, site=hospital.SITES[name])
+    ours = month.simulate(days=0.25, seed=seed, variant=Variant.QLOP, site=hospital.SITES[name])
 
     assert (ours.harm, ours.wrong, month.too_long(ours)) == ((), (), [])
     assert ours.heals["reset"]
@@ -74,6 +75,27 @@ def test_minutes_without_a_service_are_counted_for_their_cause(
     cluster.advance(now + 430)
 
     assert record.causes == {cause: 5}
+
+
+@pytest.mark.parametrize(("fault", "lost"), [("crash", []), ("delete", [7])])
+def test_lost_data_is_the_work_between_backup_and_deletion(fault: str, lost: list[int]) -> None:
+    now = b.NOW.timestamp()
+    cluster = Cluster(hospital.cluster(), seed=1, now=now)
+    record = MonthRecord(
+        world=cluster.world, services={"runner": [800]}, is_qlop_stopped=lambda: False
+    )
+
+    do(cluster, "guest 800 unset net0", now)  # Only its own node has this bridge.
+    do(cluster, "backup 800 backups", now + 190)
+    do(cluster, f"guest 800 {fault}", now + 610)
+    if fault == "delete":
+        do(cluster, "restore 800", now + 900)
+    do(cluster, "guest 800 start", now + 1200)
+    cluster.advance(now + 1500)
+
+    assert record.losses == [
+        Loss(service="runner", day=1, minutes=one, cause=Cause.DELETED) for one in lost
+    ]
 
 
 @pytest.mark.parametrize(
