@@ -130,10 +130,18 @@ class MonthRecord:
         found = int(power.installed(self.world, guest).files.get(_WORK_FILE, b"0"))
         cause = self._loses_by.pop(vmid, None)
         if lost := self._stored[vmid] - found:
+            cause = cause or (Cause.DELETED if self._was_restored_by_hand(guest) else None)
             day = 1 + self.minutes // (24 * 60)
             self.losses.append(Loss(service=service, day=day, minutes=lost, cause=cause))
         self._stored[vmid] = found + 1
         files.write(self.world, guest, _WORK_FILE, b"%d" % self._stored[vmid])
+
+    def _was_restored_by_hand(self, guest: Guest) -> bool:
+        """The colleague restores the backup also if PVE has refused the deletion."""
+        return any(
+            task.type.endswith("restore") and (task.id, task.user) == (str(guest.vmid), "root@pam")
+            for task in self.world.tasks.values()
+        )
 
     def _look_at_data(self) -> None:
         for service, vmids in self.services.items():

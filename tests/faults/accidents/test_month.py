@@ -48,6 +48,21 @@ def test_six_hours_with_all_faults_do_no_harm_on_a_site(name: str, seed: int) ->
     assert bool(ours.node_outage_s.keys() & ours.site.survivors) is (name == "zfs")
 
 
+@pytest.mark.slow
+@pytest.mark.timeout(120)
+def test_person_ends_the_outage_of_a_dead_node_and_loses_the_work_since_the_backup() -> None:
+    # pve3 dies after an hour, for hours. It has the only guest of one service.
+    ours = month.simulate(days=0.25, seed=1, variant=Variant.PERSON)
+    lost = {one.service: one.minutes for one in ours.losses if one.cause is Cause.COMEBACK}
+
+    assert month.mistakes(ours) == []
+    assert ours.cause_h[Cause.DEAD_NODE] == pytest.approx(0.5, abs=0.02), report(ours)
+    assert ours.cause_h[Cause.COMEBACK] < 0.1
+    assert lost == {"apm-control-plan": 60, "simrs": 60}
+    assert all(one.cause for one in ours.losses)
+    assert "pct destroy 10009" in ours.transcript
+
+
 @pytest.mark.parametrize(
     ("commands", "is_qlop_stopped", "cause"),
     [
