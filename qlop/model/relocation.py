@@ -32,11 +32,10 @@ MIGRATIONS: Final = frozenset({"qmigrate", "vzmigrate"})
 
 
 def was_seen(source: PlanInput, order: NodeOff) -> bool:
-    """Return whether a node has been in the cluster after the confirmation. Its tasks show that."""
+    """Return whether a node has been in the cluster after the confirmation. A boot is logged."""
     since = order.at + source.cluster_ahead
-    return source.observed.is_online(order.node) or any(
-        task.node == order.node and task.started_at > since for task in source.observed.tasks
-    )
+    logged_at = source.observed.logged_at.get(order.node, since)
+    return source.observed.is_online(order.node) or since < logged_at <= source.cluster_now
 
 
 def is_off(source: PlanInput, node: NodeName, since: datetime = NO_END) -> bool:

@@ -254,6 +254,7 @@ class Observer:
             own_rights=self._rights,
             has_tasks=self._events.has_tasks,
             edits=self._events.log.edits,
+            logged_at=self._events.log.logged_at,
             gaps=tuple(gaps),
             backups=self._backups.readings if listed else {},
             backup_gaps=self._backups.gaps if listed else {},

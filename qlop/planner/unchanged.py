@@ -42,6 +42,7 @@ _observed = _all_but(
     Observed,
     *("guests", "nodes", "storages", "objects"),  # See `_parts`.
     "tasks",  # The running ones count. An ended one only delays actions.
+    "logged_at",  # Only relocations use it, and they are always planned.
     "edits",  # They only name the user of a change that the guests show.
     "taken_at",  # As `now`.
     "silent_s",  # A plan that depends on it is made again after 10 s.
@@ -61,7 +62,7 @@ def is_unchanged(before: PlanInput, plan: Plan, now: PlanInput) -> bool:
     """Return whether ``plan``, made for ``before``, is also valid for ``now``."""
     return (
         not any(_work(plan))
-        and not now.orders.relocations  # They depend on the boot of a node, and on ended tasks.
+        and not before.orders.relocations  # They depend on the boot of a node, and on ended tasks.
         and plan.load_tests.measurement is None
         and (plan.reconsider_at is None or now.now < plan.reconsider_at)
         and now.desired is before.desired

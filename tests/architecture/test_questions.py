@@ -119,6 +119,7 @@ FILLED_IN_OTHER_TESTS = {
     "hidden_backups": "only the status reads it",
     "deleted_damage": "the status adds it",
     "tasks": "it needs a task",
+    "logged_at": "it needs a line in the cluster log",
     "edits": "it needs a line in the cluster log",
     "job_defaults": "it needs a backup job",
     "is_sparse": "it needs ZFS",

@@ -127,7 +127,14 @@ def test_every_field_of_the_input_counts_unless_it_is_named():
     in_parts = ("nodes", "storages", "objects", "tasks")
     assert _ignored(PlanInput, of_input, but=("observed", "reads")) == {"now"}
     times = {"taken_at", "read_at", "configs_at"}
-    only_shown = {"edits", "listed_backups", "hidden_backups", "own_rights", "reused_vmids"}
+    only_shown = {
+        "edits",
+        "logged_at",
+        "listed_backups",
+        "hidden_backups",
+        "own_rights",
+        "reused_vmids",
+    }
     only_shown |= {"opened_backups"}
     ignored = _ignored(Observed, of_observed, but=in_parts)
     assert ignored == {*times, *only_shown, "silent_s", "usage"}

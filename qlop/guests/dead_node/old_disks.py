@@ -8,6 +8,7 @@ from qlop.guests.dead_node import moved_guest
 from qlop.model.finding import NEVER_OFF, OLD_DISKS, REPLICATION_OFF, Finding, titled_warning
 from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import NodeName, VmId
+from qlop.model.observed.replication import ReplicationJob
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.reading import Known
 from qlop.model.relocation import Relocation, relocation_of, relocations
@@ -39,7 +40,9 @@ def kept_hold(builder: PlanBuilder, guest: ObservedGuest) -> Held | None:
 def replication_hold(builder: PlanBuilder, vmid: VmId) -> Held | None:
     """Return why qlop changes no replication job of a guest: it could overwrite or delete data."""
     found = relocation_of(builder.source, vmid)
-    if found is None or not found.order.volumes:
+    if found is None:
+        return _unordered_hold(builder, vmid)
+    if not found.order.volumes:
         return None
     if not (found.is_moved or found.is_replaced or found.is_confirmed):
         return None
@@ -53,9 +56,40 @@ def replication_hold(builder: PlanBuilder, vmid: VmId) -> Held | None:
     )
 
 
+def _stolen_jobs(builder: PlanBuilder, vmid: VmId) -> list[ReplicationJob]:
+    """Return the jobs that look as root leaves them: disabled, and never run on the guest's node.
+
+    They show a move whose order is lost, or was given to another qlop.
+    """
+    found = builder.source.observed.replication
+    jobs = found.value.get(vmid, ()) if isinstance(found, Known) else ()
+    return [
+        job
+        for job in jobs
+        if not (job.is_enabled or job.is_being_removed or job.synced_at or job.tried_at)
+        and vmid in builder.source.observed.guests
+    ]
+
+
+def _unordered_hold(builder: PlanBuilder, vmid: VmId) -> Held | None:
+    if not (jobs := _stolen_jobs(builder, vmid)):
+        return None
+    enable = _listed(command("pvesr", "enable", one.id) for one in jobs)
+    return Held(
+        reason=Hold.NODE_RETURNED,
+        message=f"The replication of guest {vmid} is disabled, and qlop sees no run on its present"
+        " node. If the guest was taken from a dead node, that node has data that no other has.",
+        remedy=Remedy(
+            "To overwrite the copies, and to replicate again, run on a node: ", enable, "."
+        ),
+    )
+
+
 def move_refusal(builder: PlanBuilder, guest: ObservedGuest, node: NodeName) -> str:
     """Return why a guest must not migrate to its old node, as a text after the node's name."""
     found = relocation_of(builder.source, guest.vmid)
+    if found is None and any(node == job.target for job in _stolen_jobs(builder, guest.vmid)):
+        return "may have newer data of the guest, because the replication to it is disabled"
     if found is None or not found.is_moved or node != found.order.node:
         return ""
     return "has an old copy of the guest, which the move would overwrite (see `qlop status`)"

@@ -278,6 +278,8 @@ class Observed:
     has_tasks: bool = field(default=True, repr=False)
     """False if ``tasks`` is empty because the list could not be read."""
     edits: tuple[LoggedEdit, ...] = field(default=(), repr=False, compare=False)
+    logged_at: Mapping[NodeName, datetime] = field(default_factory=dict, repr=False, compare=False)
+    """The newest line of each node in the cluster log. Unlike its tasks, it outlasts the node."""
     past_tasks_error: str = field(default="", repr=False)
     backup_search: BackupSearch | None = None
     """None if not read. ``guests.ownership.catalogue`` decides whose these backups are."""

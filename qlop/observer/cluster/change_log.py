@@ -2,8 +2,9 @@
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
+from datetime import datetime
 
-from qlop.model.ids import VmId
+from qlop.model.ids import NodeName, VmId
 from qlop.model.observed.state import LoggedEdit, ObservedTask
 from qlop.model.reading import Known, Unknown
 from qlop.ports import Json
@@ -74,6 +75,7 @@ class LogMemory:
     """The number of unreadable lines in the last log."""
     edits: tuple[LoggedEdit, ...] = ()
     """The changes of VMs in the last log."""
+    logged_at: Mapping[NodeName, datetime] = field(default_factory=dict)
 
     def take(self, rows: list[dict[str, Json]], lines_max: int) -> set[VmId] | None:
         """Return the guests in new lines of the log.
@@ -86,6 +88,7 @@ class LogMemory:
         self.known = frozenset(key for key, _ in keyed)
         if self.known != before:
             self.edits = tuple(filter(None, map(parse.parse_edit, rows)))
+            self.logged_at = {**self.logged_at, **parse.newest_lines(rows)}
         unreadable = {key for key, row in keyed if not isinstance(row.get("msg"), str)}
         self.skipped = len(unreadable)
         if before is None:

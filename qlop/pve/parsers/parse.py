@@ -7,6 +7,7 @@ cluster.
 import re
 from collections.abc import Iterable, Mapping
 from contextlib import suppress
+from datetime import datetime
 
 from qlop.model.ids import NodeName, StorageId, Upid, VmId
 from qlop.model.observed.account import Account
@@ -134,6 +135,17 @@ def parse_edit(row: Row) -> LoggedEdit | None:
             keys = frozenset(key for names in named for key in re.split("[,;]", names))
             return LoggedEdit(vmid=vmid, keys=keys, user=text(row, "user"), at=at)
     return None
+
+
+def newest_lines(rows: Iterable[Row]) -> dict[NodeName, datetime]:
+    """Return when each node has last written to the cluster's log."""
+    found: dict[NodeName, datetime] = {}
+    for row in rows:
+        with suppress(FormatError):
+            node, at = NodeName(text(row, "node")), instant(row, "time")
+            if at is not None:
+                found[node] = max(at, found.get(node, at))
+    return found
 
 
 @reading_of("task's log")
