@@ -1,7 +1,8 @@
 """Write the shell commands with which root takes the guests from a dead node.
 
 They are pasted into an interactive bash. So they run in a subshell, and have no tab and no ``!``.
-The format of ``.members`` is that of ``cfs_create_memberlist_msg`` (pmxcfs, ``status.c``).
+The format of ``.members`` is that of ``cfs_create_memberlist_msg`` (pmxcfs, ``status.c``). The lock
+of a backup that died with the node is removed, as PVE does at each boot.
 """
 
 import shlex
@@ -26,7 +27,8 @@ move() {
   [ -e $file ] || { echo "$2 has left $node already."; return; }
   cp $file $saved/ || stop "can't save $file."
   for job in "${@:4}"; do pvesr disable $job || { failed+=" $2"; return; }; done
-  check; mv $file /etc/pve/nodes/$3/$1/ && echo "$2 is on $3 now." || failed+=" $2"
+  check; grep -qx 'lock: backup' $file && sed -i '/^lock: backup$/d' $file
+  mv $file /etc/pve/nodes/$3/$1/ && echo "$2 is on $3 now." || failed+=" $2"
 }
 check; saved=$(mktemp -d /root/qlop-$node-XXXXXX) || stop "can't save the files."
 if [ -e $jobs ]; then cp $jobs $saved/ || stop "can't save $jobs."; fi

@@ -199,3 +199,17 @@ def test_no_drain_moves_a_guest_onto_its_old_disks(tmp_path):
     site.do("node pve3 up")
 
     assert "which the move would overwrite" in site.qlop("drain pve2 --dry-run", None)
+
+
+def test_a_return_before_the_restore_is_a_problem_of_its_own(tmp_path):
+    site = dead(tmp_path, vm("db", SAVED))
+    paste(site.cluster, block_in(ordered(site)))
+    site.do("node pve3 up")
+
+    said = site.qlop("status")
+    assert "some of its guests wait for you: db" in said
+    as_root(site, said, "mv ")
+    site.qlop("apply")
+
+    assert site.in_use() == ["last"]
+    assert "wait for you" not in site.qlop("status")

@@ -136,3 +136,9 @@ def test_nothing_moves_without_a_copy(cluster, tmp_path):
     mirror(cluster.world, "pve1", tmp_path)
     (tmp_path / "root").rmdir()
     assert typed(tmp_path) == "1 mine\n"
+
+
+def test_only_the_lock_of_a_backup_is_removed(cluster):
+    do(cluster, "lock 100 backup", "lock 101 snapshot")
+    assert paste(cluster, BLOCK).status == 0
+    assert ["lock: " in cluster.world.guests[one.vmid].text() for one in MOVES] == [False, True]

@@ -20,6 +20,7 @@ _PROGRAMS = f"""
 pvesim() {{ echo "{_ASKS}$*"; read -r status; return "$status"; }}
 pvesr() {{ pvesim pvesr "$@"; }}
 mv() {{ pvesim mv "$@" && command mv "$@"; }}
+sed() {{ command sed "$@" && ! grep -q ^lock: "$3" && pvesim qm unlock "$(basename "$3" .conf)"; }}
 date() {{ command date -d "@$(<now)" "$@"; }}
 """
 

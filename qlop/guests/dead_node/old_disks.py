@@ -5,7 +5,14 @@ from typing import Final
 
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.dead_node import moved_guest
-from qlop.model.finding import NEVER_OFF, OLD_DISKS, REPLICATION_OFF, Finding, titled_warning
+from qlop.model.finding import (
+    MOVE_BACK,
+    NEVER_OFF,
+    OLD_DISKS,
+    REPLICATION_OFF,
+    Finding,
+    titled_warning,
+)
 from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import NodeName, VmId
 from qlop.model.observed.replication import ReplicationJob
@@ -100,7 +107,25 @@ def findings(builder: PlanBuilder) -> tuple[Finding, ...]:
     back = [one for one in relocations(builder.source) if one.is_node_back]
     twins = [one for one in back if one.is_moved and one.has_node_booted is False]
     others = (one for one in back if not (one.is_moved and one.has_node_booted is False))
-    return (*_never_off(twins), *filter(None, map(_finding, others)))
+    return (*_never_off(twins), *_without_disks(back), *filter(None, map(_finding, others)))
+
+
+def _without_disks(back: list[Relocation]) -> Iterator[Finding]:
+    """Yield that guests stay down after the return. Their outage was reported with another remedy."""
+    waiting = [
+        one
+        for one in back
+        if one.is_moved and one.has_node_booted and one.local_volumes
+        if not (one.has_run or one.is_replaced)
+    ]
+    for node in sorted({one.order.node for one in waiting}):
+        names = ", ".join(one.order.name for one in waiting if one.order.node == node)
+        yield titled_warning(
+            MOVE_BACK,
+            title=f"Node {node} is back, but some of its guests wait for you",
+            detail=f"{names}.",
+            hint="`qlop status --all` has the command for each of them.",
+        )
 
 
 def _never_off(twins: list[Relocation]) -> Iterator[Finding]:

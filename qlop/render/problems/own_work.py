@@ -10,6 +10,7 @@ from qlop.model.features.load_tests import LOAD_TEST_FAILED
 from qlop.model.features.restore_tests import RESTORE_TEST_FAILED
 from qlop.model.finding import (
     BACKUPS_LEFT_BEHIND,
+    MOVE_BACK,
     NEVER_OFF,
     OLD_DISKS,
     REPLICATION_OFF,
@@ -39,13 +40,14 @@ _FAILURES: Final = {
 _FAILED_WORK: Final[Mapping[str, Topic]] = {
     BACKUPS_LEFT_BEHIND: Topic.BACKUPS,
     RESTORE_TEST_FAILED: Topic.BACKUPS,
+    MOVE_BACK: Topic.OUTAGES,
     NEVER_OFF: Topic.OUTAGES,
     OLD_DISKS: Topic.HOLDS,
     REPLICATION_OFF: Topic.BACKUPS,
     LOAD_TEST_FAILED: Topic.HOLDS,
     MAINTENANCE_INTERRUPTED: Topic.HOLDS,
 }
-_OF_NODES: Final = frozenset({NEVER_OFF, OLD_DISKS, REPLICATION_OFF})
+_OF_NODES: Final = frozenset({MOVE_BACK, NEVER_OFF, OLD_DISKS, REPLICATION_OFF})
 """These are only known while their node is online."""
 _OF_GATEWAYS: Final = frozenset({FAILING, UNWANTED_PEER})
 """Their feature makes these problems, because it has the proof of their end."""

@@ -237,7 +237,8 @@ def _carry_out(
         ]
         terminal.show_json(document)
     elif wait:
-        terminal.show([*site_restore.result_lines(ends, plan.source.desired), *left])
+        terminal.show(site_restore.result_lines(ends, plan.source.desired) if plan.guests else [])
+        terminal.show(left)
     else:
         terminal.say("The orders are given. To wait for the result, run this without --no-wait.")
     terminal.show([] if as_json else site_restore.unprotected_lines(unprotected))
