@@ -1,9 +1,8 @@
 """Simulate failures of nodes, quorum and disks, and their end."""
 
-from pvesim.core import task_workers
+from pvesim.core import reports, task_workers
 from pvesim.core.engine import World
 from pvesim.core.state import Guest, Kind, Volume
-from pvesim.datacenter import resources
 from pvesim.guests import power, transfer
 from pvesim.nodes import startall
 from pvesim.replication import copies
@@ -34,7 +33,7 @@ def power_on(world: World, name: str) -> None:
     if node.up:
         return
     node.up = True
-    node.earlier_uptime_s = resources.listed_uptime(world, name)
+    node.earlier_uptime_s = reports.listed_uptime(world, name)
     node.boot_at = world.now
     node.proxy_up = node.daemon_up = True
     for guest in world.guests.values():
@@ -58,7 +57,7 @@ def move_config(world: World, guest: Guest, target: str) -> None:
     """Move a guest's file as root does. Its process, its lock mark and its local disks stay."""
     if target != guest.node:
         copies.stolen(world, guest, target)
-    if world.now - world.pushed_at[guest.node] > resources.STALE_S:
+    if world.now - world.pushed_at[guest.node] > reports.STALE_S:
         guest.seen = None
     world.changed(guest)
     world.leave_running(guest)

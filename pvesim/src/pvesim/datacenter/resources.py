@@ -14,15 +14,13 @@ import orjson
 from pvesim.accidents import injection
 from pvesim.core.call import Call, Handlers
 from pvesim.core.engine import World
+from pvesim.core.reports import STALE_S, listed_uptime
 from pvesim.core.state import Guest
 from pvesim.guests import counters, status
 from pvesim.ha import requests
 from pvesim.messages import Row, SimResponse
 from pvesim.outside import Json
 from pvesim.storage import volumes
-
-STALE_S = 300.0
-"""After this time the published status of a node is no longer used."""
 
 
 def resources(call: Call) -> SimResponse:
@@ -159,14 +157,6 @@ def node_row(world: World, name: str, *, full: bool) -> Row:
         row["disk"] = node.rootfs_bytes // 20
         row["uptime"] = listed_uptime(world, name)
     return row
-
-
-def listed_uptime(world: World, name: str) -> int:
-    """Return the uptime that a node published last (``extract_node_stats``). 0: it is too old."""
-    node, pushed_at = world.nodes[name], world.pushed_at[name]
-    if world.now - pushed_at > STALE_S:
-        return 0
-    return int(pushed_at - node.boot_at) if pushed_at >= node.boot_at else node.earlier_uptime_s
 
 
 def node_load(world: World, name: str) -> tuple[float, int]:
