@@ -315,8 +315,6 @@ class CycleRunner:
     ) -> PlanInput:
         """Return all data for a plan, also for ``questions``. Settle lost answers with it."""
         self.observer.note_named(self.order_watch.newly_named())
-        for vmid in relocation.unproven(self.order_watch.known, self.history()):
-            self.observer.touch(vmid)
         asked = questions.joined(self.also_read).joined(self.for_previews)
         if executor is not None and (absence := self.history().absence) and not absence.signs:
             asked = asked.joined(lost_time.questions(self.history(), self.caller))
@@ -383,6 +381,7 @@ class CycleRunner:
             backups_of=backup_check.wanted(history.tombstones, desired.cluster.policy.prune, now),
             snapshots_of=wanted.snapshots_of | {service for service, _ in history.leftovers},
             reread=last.reread if last is not None else frozenset(),
+            power_of=frozenset(relocation.unproven(self.order_watch.known, history)),
             rereads_objects=bool(history.objects_in_flight),
             silence_of=unhealthy_guests(self.last.source if self.last is not None else None),
         )

@@ -10,7 +10,7 @@ from qlop.model.ids import ActionId
 BACKUPS_LEFT_BEHIND = "backups-left-behind"
 """The code of the finding for a guest that is not backed up under its new VMID."""
 OLD_DISKS, NEVER_OFF, REPLICATION_OFF = "old-disks", "node-was-not-off", "replication-left-off"
-MOVE_BACK = "move-back"
+MOVE_BACK, OVERWRITES = "move-back", "old-disks-at-risk"
 """The codes of the findings after the return of a dead node."""
 
 

@@ -431,6 +431,8 @@ class Relocate(_Order):
     means: Means
     volumes: tuple[str, ...] = ()
     jobs: tuple[str, ...] = ()
+    unsaved: tuple[str, ...] = ()
+    """The slots with data that come back empty."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -11,6 +11,7 @@ from datetime import datetime, timedelta
 from typing import Final
 
 from qlop.model.action.action import MarkForReplacement
+from qlop.model.action.verb import Verb
 from qlop.model.active_orders import Orders, in_force
 from qlop.model.guest import start_needs
 from qlop.model.guest.guest import Power
@@ -28,6 +29,8 @@ from qlop.model.reading import Known
 BLOCK_LASTS: Final = timedelta(hours=1)
 """For so long, root can paste the commands. Later, the confirmation may no longer be true."""
 _FIRST_REPORT: Final = timedelta(minutes=1)
+_UPTIME_LAG: Final = timedelta(seconds=15)
+_STARTS: Final = frozenset({"qmstart", "vzstart"})
 MIGRATIONS: Final = frozenset({"qmigrate", "vzmigrate"})
 
 
@@ -47,8 +50,15 @@ def is_off(source: PlanInput, node: NodeName, since: datetime = NO_END) -> bool:
 
 
 def unproven(orders: Orders, history: History) -> Iterator[VmId]:
-    """Yield the guests whose nodes must be asked. After a move, PVE lists them as still running."""
+    """Yield the guests whose nodes must be asked. After a move, PVE lists them as still running.
+
+    A guest that is starting is left out, because that call hangs while a container mounts its disk.
+    """
+    actions = (one.intended for one in history.inflight.values())
+    starting = {one.vmid for one in actions if one.verb is Verb.START}
     for vmid, order in orders.relocations.items():
+        if vmid in starting:
+            continue
         known = history.last_known.get(vmid)
         if known is None or not (known.ran_after == order.id or _is_out_of_use(vmid, known.line)):
             yield vmid
@@ -125,6 +135,11 @@ class Relocation:
         return guest.power is Power.RUNNING or bool(known and known.ran_after == self.order.id)
 
     @property
+    def awaits_start(self) -> bool:
+        """Return whether the guest has moved, and nothing has run in its place yet."""
+        return self.is_moved and not (self.has_run or self.is_replaced)
+
+    @property
     def local_volumes(self) -> tuple[str, ...]:
         """Return the disks that do not follow the configuration. The order has the expected ones."""
         guest = self.guest
@@ -141,7 +156,7 @@ class Relocation:
     def may_be_replaced(self) -> bool:
         """Return whether a new guest may take over now."""
         is_ordered = self.order.means in {Means.BACKUP, Means.MANIFEST}
-        return is_ordered and self.is_as_agreed and not (self.has_run or self.is_replaced)
+        return is_ordered and self.is_as_agreed and self.awaits_start
 
     @property
     def is_node_back(self) -> bool:
@@ -152,7 +167,18 @@ class Relocation:
     def has_node_booted(self) -> bool | None:
         """Return whether no old process can be left on the node, None if the node does not say."""
         source, node = self.source, self.order.node
-        found = source.has_booted_since(node, self.order.at + source.cluster_ahead)
+        older = source.observed.guest_tasks.get(self.order.vmid)
+        if older is None and self.awaits_start:
+            return None
+        starts = (  # It may have booted, started the guest, and lost its network before the move.
+            task.started_at + _UPTIME_LAG
+            for task in (
+                *source.observed.tasks,
+                *(older.value if isinstance(older, Known) else ()),
+            )
+            if (task.node, task.vmid) == (node, self.order.vmid) and task.verb in _STARTS
+        )
+        found = source.has_booted_since(node, max([self.order.at + source.cluster_ahead, *starts]))
         is_booting = any(  # Until its first report, PVE may list the uptime from before.
             (task.node, task.verb) == (node, "startall")
             and source.cluster_now - task.started_at < _FIRST_REPORT
@@ -168,6 +194,14 @@ class Relocation:
             return self.order.jobs
         jobs = found.value.get(self.order.vmid, ())
         return tuple(one.id for one in jobs if one.id in self.order.jobs and not one.is_enabled)
+
+    @property
+    def overwriting_jobs(self) -> tuple[str, ...]:
+        """Return the jobs that would replace the old disks as soon as the node is back."""
+        found = self.source.observed.replication
+        jobs = found.value.get(self.order.vmid, ()) if isinstance(found, Known) else ()
+        harmful = (one for one in jobs if one.is_enabled and one.target == self.order.node)
+        return tuple(one.id for one in harmful) if self.is_moved and self.old_volumes else ()
 
     @property
     def places(self) -> dict[str, VolumePlace]:

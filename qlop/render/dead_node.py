@@ -60,7 +60,8 @@ def _loss(row: Comeback, died_at: datetime) -> tuple[str, str]:
     at = utc_text(row.taken_at) if row.taken_at else "its last replication"
     if row.way is Way.RESTORE and row.taken_at is not None:
         span = max(died_at, row.taken_at) - row.taken_at
-        return f"from the backup of {at}", f"loses {age_text(whole_minutes(span) or span)}"
+        more = f", and ALL of {', '.join(row.unsaved)}" if row.unsaved else ""
+        return f"from the backup of {at}", f"loses {age_text(whole_minutes(span) or span)}{more}"
     return {
         Way.SHARED: ("from shared storage", "loses no more than a power cut"),
         Way.REPLICA: ("from its replica", f"loses the data since {at}"),

@@ -109,8 +109,8 @@ def test_a_disk_that_the_journal_lacks_stops_the_start_and_gets_a_new_plan(tmp_p
     paste(site.cluster, block_in(ordered(site)))
 
     assert f"run `qlop {NODE}` again" in site.qlop("apply", 3)
-    assert "from the backup" in site.qlop(NODE, 1)
-    site.qlop(f"{NODE} --node-is-off")
+    assert "Its backup lacks scsi2" in site.qlop(NODE, 3)
+    site.qlop(f"{NODE} --node-is-off --from-backup db")
 
     assert site.in_use() == ["saved"]
 
@@ -213,3 +213,76 @@ def test_a_return_before_the_restore_is_a_problem_of_its_own(tmp_path):
 
     assert site.in_use() == ["last"]
     assert "wait for you" not in site.qlop("status")
+
+
+def test_a_job_that_would_overwrite_the_old_disks_is_explained_and_reported(tmp_path):
+    site = dead(tmp_path, vm("db", REPLICATED, "zfs"))
+    brought_back(site)
+    assert "is disabled on purpose" in site.qlop("status")
+
+    node_commands.run(site.cluster, "pvesr enable 10000-0"), site.wait(120)
+    said = site.qlop("status")
+    assert "The return of pve3 would overwrite data of db" in said
+    as_root(site, said, "pvesr disable"), site.do("node pve3 up"), site.wait(1000)
+
+    assert "has the old disks of db" in site.qlop("status")
+
+
+def test_a_restore_waits_for_no_change_of_a_running_dependency(tmp_path):
+    db = vm("db", "placement: {preferred: [pve1]},").replace("memory: 1GiB", "memory: 3GiB")
+    site = living(tmp_path, db, vm("app", f"{SAVED} dependsOn: [db],"))
+    site.edit("3GiB", "4GiB"), site.qlop("apply", 3), site.do("node pve3 down")
+
+    brought_back(site)
+
+    assert site.in_use() == ["last", "saved"]
+
+
+@pytest.mark.parametrize("storage", ["nas", "local-lvm"])
+def test_room_is_needed_for_the_memory_that_a_guest_has(tmp_path, storage):
+    def sized(name, more, size, where="nas"):
+        return vm(name, more, where).replace("memory: 1GiB", f"memory: {size}GiB")
+
+    site = dead(
+        tmp_path,
+        sized("x", "placement: {preferred: [pve1]},", 24),
+        sized(
+            "y",
+            "power: running, changes: {impact: {downtime: do}}, placement: {preferred: [pve2]},",
+            18,
+        ),
+        sized("db", SAVED, 12, storage),
+    )
+    site.edit("12GiB", "3GiB")
+    assert "(12.0GiB required)" in site.qlop(f"{NODE} --dry-run", 3)
+
+    site.edit("power: running", "power: stopped"), site.qlop("apply", 3)
+
+    assert "1 of 1 services are back" in brought_back(site)
+
+
+def test_a_disk_comes_back_empty_only_on_request(tmp_path):
+    site = dead(tmp_path, vm("db", SAVED).replace("scsi1,", "scsi1, backup: false,"))
+    assert "Its backup lacks scsi1" in site.qlop(f"{NODE} --dry-run", 3)
+
+    assert "and ALL of scsi1" in brought_back(site, "--from-backup db")
+    site.do("node pve3 up")
+
+    assert "ONLY COPY of scsi1" in site.qlop("status")
+
+
+def test_the_old_guest_gets_no_backup_without_its_disks(tmp_path):
+    site = dead(tmp_path, vm("db", SAVED))
+    brought_back(site), site.wait(120), site.qlop("apply", None), site.days("next")
+
+    assert "back up db@10000" not in site.qlop("apply", None)
+
+
+def test_undo_is_offered_only_for_the_guest_that_it_would_start(tmp_path):
+    site = dead(tmp_path, vm("db", SAVED))
+    brought_back(site), site.do("node pve3 up"), site.qlop("apply", None), site.qlop(SWAP)
+
+    said = site.qlop("status")
+
+    assert "qm destroy 10000" in said
+    assert "--undo" not in said

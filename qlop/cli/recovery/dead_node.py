@@ -57,12 +57,15 @@ def check_silence(plan: NodePlan, settings: Settings, reused: Collection[str]) -
 
 
 def show_new_ids(plan: NodePlan) -> None:
-    """Show what a person has to change for the guests that get a new VMID."""
+    """Show what a person has to change for the guests that get a new VMID.
+
+    A backup job needs one command for all of them, which the result has.
+    """
     ways, restored = {Way.RESTORE, Way.BUILD, Way.EMPTY}, dict[str, str]()
     for row, one, move in plan.moves():
         if row.way in ways:
             want = plan.source.desired.guests[row.name]
-            texts = References(plan.builder, want, move.vmid, None).before(with_own=False)
+            texts = References(plan.builder, want, move.vmid, None).before(with_jobs=False)
             other_vmid.show_texts(want, move.vmid, texts)
         if row.way is Way.RESTORE:
             restored[row.name] = one.known.hardware_id

@@ -1,6 +1,6 @@
 """Choose the node for a guest of a dead node, and reserve its room there."""
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
 
@@ -49,6 +49,7 @@ def copies(
     times, faults = dict[NodeName, datetime | None](), list[str]()
     earlier = relocation_of(builder.source, guest.vmid)
     is_own = earlier and (earlier.order.node, earlier.order.means) == (dead, Means.REPLICA)
+    is_own = is_own and earlier and (earlier.is_moved or earlier.is_confirmed)
     for node, job in sorted(means.replicas(guest.vmid, dead, hardware, observed).items()):
         if fault := _fault(builder, guest, dead, node, means.local_volumes(hardware, observed)):
             faults.append(f"Its replica on {node} is not used, because {fault}.")
@@ -111,6 +112,7 @@ def for_start(
 ) -> Home | Held:
     """Return the node on which a guest starts as it is. ``among`` has its replicas, the best first."""
     source, capacity, known = builder.source, builder.capacity, hardware or KnownHardware()
+    want = _as_it_was(want, hardware)
     size, declared = creation_actions.memory_needed(want), can_start.declared(want)
     declared = replace(declared, home=guest.node)
     files = StartNeeds(home=guest.node, storages=known.storages, volumes=known.files)
@@ -137,11 +139,9 @@ def for_start(
     node = choose(own, declared, files)
     node = choose(own, replace(declared, volumes=())) if isinstance(node, Held) else node
     if isinstance(node, Held):
-        return node
+        return _without_room(node)
     capacity.add_guest(node, want.service, size)
-    notes = []
-    if found := can_start.refusal(files, node, capacity):
-        notes.append(f"Its start will fail, because {node} {found.text}. {found.remedy}")
+    notes = [*_failing_start(builder, files, node)]
     if known.ties:
         notes.append(
             f"It uses devices or folders of {guest.node}: {', '.join(known.ties)}. Provide them on"
@@ -151,12 +151,17 @@ def for_start(
 
 
 def for_restore(
-    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, backup: BackupSource
+    builder: PlanBuilder,
+    want: DesiredGuest,
+    guest: ObservedGuest,
+    hardware: KnownHardware | None,
+    backup: BackupSource,
 ) -> Home | Held:
     """Return the node for the guest that a backup becomes."""
     source, content = builder.source, restored_options.content_of(builder, backup.volume)
     if isinstance(content, Held):
         return content
+    want = _as_it_was(want, hardware)
     request = creation_actions.CreationRequest(
         cluster=source.desired.cluster.name,
         guest=replace(_preferring(builder, want, guest, ()), source=backup, kind=content.kind),
@@ -167,13 +172,39 @@ def for_restore(
     )
     node = creation_actions.place(request, source.desired.cluster, lambda _: None)
     if isinstance(node, Held):
-        return node
+        return _without_room(node, node.remedy)
     found = creation_actions.propose_creation(request, node)
     if found.held is not None:  # Its commands need the new VMID.
         return Home(node, f"{found.held.message} qlop shows the commands after the move.")
+    saved = content.config
+    files = start_needs.of_hardware(content.kind, saved.options, [*saved.disks.values()]).volumes
+    note = " ".join(_failing_start(builder, StartNeeds(home=guest.node, volumes=files), node))
     return Home(
-        node, queues=tuple(one for one in found.steps[0].queues if one.startswith("storage:"))
+        node, note, tuple(one for one in found.steps[0].queues if one.startswith("storage:"))
     )
+
+
+def _as_it_was(want: DesiredGuest, hardware: KnownHardware | None) -> DesiredGuest:
+    """Return a guest with the memory of its first start. A smaller one is a later change."""
+    return replace(
+        want, memory_bytes=max(want.memory_bytes, hardware.memory_bytes if hardware else 0)
+    )
+
+
+def _without_room(held: Held, more: str = "") -> Held:
+    remedy = (
+        "To free memory, write `power: stopped` for less important guests, or leave some out with"
+        f" `--skip`. A shutdown in the GUI frees none. Then run this command again. {more}"
+    )
+    return replace(held, remedy=remedy.strip()) if held.reason is Hold.NO_CAPACITY else held
+
+
+def _failing_start(builder: PlanBuilder, files: StartNeeds, node: NodeName) -> Iterator[str]:
+    if found := can_start.refusal(files, node, builder.capacity):
+        yield (
+            f"Its first start will fail, because {node} {found.text}. {found.remedy} You can do that"
+            f" in the GUI when the guest is on {node}, and qlop then starts it."
+        )
 
 
 def _preferring(

@@ -57,6 +57,7 @@ def _relocations(plan: NodePlan, sign: Callable[[], Head]) -> Iterator[Relocate]
             means=_MEANS[row.way],
             volumes=plan.local_volumes(one),
             jobs=move.jobs,
+            unsaved=row.unsaved,
         )
     for row in plan.guests:  # Somebody may still paste an earlier block.
         given = plan.source.orders.relocations.get(row.vmid) if row.vmid else None

@@ -16,6 +16,7 @@ from qlop.controller.site_restore import new_home
 from qlop.controller.site_restore.site_plan import SitePlan, Wishes, with_hold
 from qlop.guests.builder.capacity import promised_bytes
 from qlop.guests.changes import power
+from qlop.guests.data.disk_data import DiskData
 from qlop.guests.dead_node import means
 from qlop.guests.existence import own_backups
 from qlop.guests.preconditions import suspend
@@ -58,6 +59,7 @@ class NodePlan(SitePlan):
         assert wishes.node is not None, "the plan is for one node"
         self.node: NodeName = wishes.node
         self._unrecorded = seen.plan.seen.guests if seen.plan and seen.plan.seen else ()
+        self._staying: set[GuestName] = set()
         super().__init__(seen, wishes)
 
     @cached_property
@@ -152,9 +154,19 @@ class NodePlan(SitePlan):
             return super()._comeback(want)
         row = self._way(want, one)
         paused = suspend.hold_of_guest(self.builder.orders, want, ())
-        if paused is not None and row.way is not Way.LEFT:
-            row = replace(row, note=f"{row.note} {paused.message} {paused.remedy}".strip())
-        return replace(row, vmid=one.guest.vmid)
+        notes = [f"{paused.message} {paused.way_out or paused.remedy}"] if paused else []
+        services = self.source.desired.services
+        notes += (
+            f"It starts only after {name}, which stays down. To start it anyway, remove {name} from"
+            " its dependsOn."
+            for name in services[want.service].depends_on
+            if self._staying.issuperset(services[name].guests)
+        )
+        row = replace(row, vmid=one.guest.vmid)
+        if row.stays:
+            self._staying.add(row.name)
+            return row
+        return replace(row, note=" ".join([row.note, *notes]).strip())
 
     def _way(self, want: DesiredGuest, one: Stranded) -> Comeback:
         row, earlier = Comeback(name=want.name, way=Way.SHARED), self._earlier(one)
@@ -176,7 +188,8 @@ class NodePlan(SitePlan):
                 return found
             note = found
         if can_be_built and not wants_backup and (is_new or self._has_no_data(want)):
-            return replace(row, way=Way.BUILD if self._has_no_data(want) else Way.EMPTY)
+            empty = replace(row, way=Way.EMPTY, unsaved=one.known.disks.used)
+            return replace(row, way=Way.BUILD) if self._has_no_data(want) else empty
         row = self._from_backup(want, gone)
         return replace(row, note=f"{note} {row.note}".strip())
 
@@ -197,9 +210,12 @@ class NodePlan(SitePlan):
             return (
                 "PVE HA recovers it, which `ha-manager status` shows. If that has failed, run"
                 f" `ha-manager set {power.ha_id(guest)} --state ignored` on a node, and then this"
-                " command again."
+                " command again. If PVE HA has moved it without its disks, run"
+                f" `qlop restore {want.name} --swap` instead of this command."
             )
-        is_off = want.power is not Power.RUNNING or memory.stop_by_hand(self.builder, guest)
+        is_left_off = memory.stop_by_hand(self.builder, guest) is not None
+        has_job = any(job.is_enabled for job in means.jobs_of(guest.vmid, self.source.observed))
+        is_off = want.power is not Power.RUNNING or (is_left_off and not has_job)
         is_asked = want.name in self.wishes.from_backup | self.wishes.empty or self._earlier(one)
         if is_off and self.local_volumes(one) and not is_asked:
             return (
@@ -227,7 +243,8 @@ class NodePlan(SitePlan):
         backup = (
             own_backups.OwnBackups(self.builder, want).choice().found if copies.times else None
         )
-        saved_at = backup.backup.taken_at if backup is not None else None
+        is_whole = backup is not None and not self._unsaved(want, one, backup.backup.volume)
+        saved_at = backup.backup.taken_at if backup is not None and is_whole else None
         times = {
             node: at
             for node, at in copies.times.items()
@@ -256,6 +273,15 @@ class NodePlan(SitePlan):
         one, given = self.stranded.get(want.replica), self.ordered(want)
         if one is None:
             return super()._with_place(want, row, gone)
+        row = replace(row, unsaved=self._unsaved(want, one, row.backup))
+        is_agreed = want.name in self.wishes.from_backup or (given and given.volume == row.backup)
+        if row.unsaved and not is_agreed:
+            held = Held(
+                reason=Hold.DATA_LOSS,
+                message=f"Its backup lacks {', '.join(row.unsaved)}, so it waits for {self.node}.",
+                remedy=f"To start it without that data, add `--from-backup {want.name}`.",
+            )
+            return with_hold(row, held)
         if given is not None:
             failure = missing.after_failure(self.builder, want, given)
             row = replace(row, note=f"{failure} {row.note}".strip())
@@ -267,7 +293,7 @@ class NodePlan(SitePlan):
             identity=Identity.SUCCESSOR,
             ignores_disk_size=bool(self.ignores_disk_size(want)),
         )
-        home = new_home.for_restore(self.builder, want, one.guest, source)
+        home = new_home.for_restore(self.builder, want, one.guest, one.hardware, source)
         if isinstance(home, Held):
             return with_hold(row, home)
         return replace(
@@ -280,6 +306,13 @@ class NodePlan(SitePlan):
         if one is not None and self._has_begun(want):
             return replace(row, node=one.guest.node)
         return super()._placed(want, row)
+
+    def _unsaved(self, want: DesiredGuest, one: Stranded, backup: str) -> tuple[str, ...]:
+        """Return the disks with data that a backup lacks, also those that were added after it."""
+        data = DiskData(self.builder, want)
+        saved = data.saved_in(backup)
+        used = one.known.disks.used or data.missing_in(backup)
+        return tuple(slot for slot in used if saved and slot not in saved)
 
     def _has_begun(self, want: DesiredGuest) -> bool:
         """Return whether the new guest of an earlier run has its room already."""

@@ -96,7 +96,12 @@ def _way(
             " PVE, with a new VMID."
         )
         return note, target, (*move, command(tool, "set", guest.vmid, "--onboot", 0))
-    note = "It loses the data since its last replication." if local else "It is on shared storage."
+    note = (
+        f"It loses the data since its last replication. When {plan.node} is back, and you no longer"
+        " need that data, enable its replication again in PVE."
+        if local
+        else "It is on shared storage."
+    )
     return note, target, (*move, command(tool, "start", guest.vmid))
 
 

@@ -5,6 +5,7 @@ from typing import Final, NamedTuple
 
 from qlop.controller.cycle import CycleResult
 from qlop.controller.prediction.preview import problem_of
+from qlop.model.finding import BACKUPS_LEFT_BEHIND
 from qlop.model.subject import IN_GUEST_KINDS, SubjectKind, parse_subject
 from qlop.model.verdict import held_in
 
@@ -47,6 +48,8 @@ def unprotected(seen: CycleResult, *, has_daemon: bool) -> Iterator[Unprotected]
         if not access.is_enforced and name not in named:
             remedy = f"See `qlop access {access.service}`."
             yield Unprotected(name, "The firewall does not filter its connections yet.", remedy)
+    left = (one for one in status.findings if one.code == BACKUPS_LEFT_BEHIND)
+    yield from (Unprotected("backups", one.message, one.hint) for one in left)
     if not has_daemon:
         message = "No daemon runs, so qlop makes no backups or dumps, and heals nothing."
         yield Unprotected("qlop", message, "Run `systemctl enable --now qlop`.")

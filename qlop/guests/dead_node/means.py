@@ -1,12 +1,13 @@
 """Answer what is left of a guest without its node: all its disks, a replica, or only backups."""
 
 from qlop.guests.ownership.marks import config_of
-from qlop.model.guest import node_device, start_needs
+from qlop.model.guest import hotplug, node_device, start_needs
 from qlop.model.ids import NodeName, StorageId, VmId
 from qlop.model.observed.last_known import KnownHardware
 from qlop.model.observed.replication import ReplicationJob
 from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.reading import Known
+from qlop.model.units import MIB
 
 REPLICATES = "zfspool"
 """The only type of storage with the feature ``replicate``."""
@@ -21,6 +22,7 @@ def hardware_of(guest: ObservedGuest) -> KnownHardware:
     skipped = {one.volume for one in have.disks.values() if one.properties.get("replicate") == "0"}
     return KnownHardware(
         volumes=have.disk_volumes,
+        memory_bytes=hotplug.number(have.options, "memory") * MIB,
         unreplicated=tuple(sorted(skipped)),
         storages=tuple(needs.storages),
         files=tuple(sorted(needs.volumes)),

@@ -7,16 +7,20 @@ from qlop.model.desired.change_policy import REPLACE, ChangeMode
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Power
 from qlop.model.guest.means import Means
+from qlop.model.ids import ReplicaId
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.questions import Questions
-from qlop.model.relocation import Relocation, relocation_of, relocations
+from qlop.model.relocation import Relocation, relocation_of
 from qlop.model.remedy import Remedy, command
 from qlop.model.verdict import Held, Hold
 
 
 def watch(builder: PlanBuilder) -> None:
     """Notice a move at once, and read what shows the end of each relocation."""
-    for found in relocations(builder.source):
+    for order in builder.orders.relocations.values():
+        found = Relocation(builder.source, order)
+        if found.is_node_back and found.awaits_start:
+            builder.ask(Questions(deleted=frozenset({order.vmid})))
         if found.awaits_root:
             builder.replan_at(builder.source.now)
         places = found.places.values() if found.is_node_back else ()
@@ -36,6 +40,12 @@ def start_hold(builder: PlanBuilder, guest: ObservedGuest) -> Held | None:
     )
 
 
+def is_down(builder: PlanBuilder, replica: ReplicaId) -> bool:
+    """Return whether the guest in use can't start. Its replacement is then no change for users."""
+    guest = builder.ownership.owned.get(replica)
+    return guest is not None and start_hold(builder, guest) is not None
+
+
 def twin_hold(builder: PlanBuilder, guest: ObservedGuest) -> Held | None:
     """Return the hold while the returned node may still run this guest, or the one before it."""
     replica = builder.replicas.get(guest.vmid)
@@ -53,7 +63,7 @@ def twin_hold(builder: PlanBuilder, guest: ObservedGuest) -> Held | None:
             )
         return Held(
             reason=Hold.NODE_RETURNED,
-            message=f"Node {node} is back without a new boot, so it may still run this guest."
+            message=f"Node {node} has not booted since it last ran this guest, so it may still run it."
             " qlop starts no second copy.",
             remedy=reboot_remedy(found),
         )

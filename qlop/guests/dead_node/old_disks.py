@@ -5,10 +5,14 @@ from typing import Final
 
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.dead_node import moved_guest
+from qlop.guests.ownership import ownership
+from qlop.guests.ownership.marks import mark_of
+from qlop.model.desired.source_name import may_return_to
 from qlop.model.finding import (
     MOVE_BACK,
     NEVER_OFF,
     OLD_DISKS,
+    OVERWRITES,
     REPLICATION_OFF,
     Finding,
     titled_warning,
@@ -35,12 +39,13 @@ def kept_hold(builder: PlanBuilder, guest: ObservedGuest) -> Held | None:
     node, disks = found.order.node, ", ".join(found.local_volumes)
     remedy = f"Leave it until {node} is back. qlop then shows how to rescue or to free the disks."
     message = f"The guest stays off, and is kept for its old disks on {node}: {disks}."
+    message += _only_copy(found)
     if found.has_lost_disks:  # PVE can't destroy a container whose volume is missing.
         message = f"The guest stays off. Its disks were on {node}, and are gone."
         remove = command("rm", found.way_back(guest).file)
         remedy = Remedy("To remove it, run as root on a node: ", remove, ".")
     elif found.is_node_back:
-        remedy = _choices(found, guest)
+        remedy = _choices(builder, found, guest)
     return Held(reason=Hold.ORPHANED, message=message, remedy=remedy, is_intended=True)
 
 
@@ -75,6 +80,7 @@ def _stolen_jobs(builder: PlanBuilder, vmid: VmId) -> list[ReplicationJob]:
         for job in jobs
         if not (job.is_enabled or job.is_being_removed or job.synced_at or job.tried_at)
         and vmid in builder.source.observed.guests
+        and job.target in builder.source.observed.nodes
     ]
 
 
@@ -107,16 +113,26 @@ def findings(builder: PlanBuilder) -> tuple[Finding, ...]:
     back = [one for one in relocations(builder.source) if one.is_node_back]
     twins = [one for one in back if one.is_moved and one.has_node_booted is False]
     others = (one for one in back if not (one.is_moved and one.has_node_booted is False))
-    return (*_never_off(twins), *_without_disks(back), *filter(None, map(_finding, others)))
+    old = filter(None, (_finding(builder, one) for one in others))
+    return (*_at_risk(builder), *_never_off(twins), *_without_disks(back), *old)
+
+
+def _at_risk(builder: PlanBuilder) -> Iterator[Finding]:
+    for one in relocations(builder.source):
+        if one.overwriting_jobs and not one.is_node_back:
+            disable = _listed(command("pvesr", "disable", job) for job in one.overwriting_jobs)
+            yield titled_warning(
+                OVERWRITES,
+                title=f"The return of {one.order.node} would overwrite data of {one.order.name}",
+                detail="its replication is enabled, and only that node has its last data.",
+                hint=Remedy("Before the node boots, run on another one: ", disable, "."),
+            )
 
 
 def _without_disks(back: list[Relocation]) -> Iterator[Finding]:
     """Yield that guests stay down after the return. Their outage was reported with another remedy."""
     waiting = [
-        one
-        for one in back
-        if one.is_moved and one.has_node_booted and one.local_volumes
-        if not (one.has_run or one.is_replaced)
+        one for one in back if one.awaits_start and one.has_node_booted and one.local_volumes
     ]
     for node in sorted({one.order.node for one in waiting}):
         names = ", ".join(one.order.name for one in waiting if one.order.node == node)
@@ -134,13 +150,13 @@ def _never_off(twins: list[Relocation]) -> Iterator[Finding]:
         yield titled_warning(
             NEVER_OFF,
             title=f"Guests of {node} may run twice",
-            detail=f"the node has not booted since {own[0].order.by} confirmed that it is off. It"
+            detail="the node was not off when its guests were moved. It"
             f" may still run {', '.join(one.order.name for one in own)}.",
             hint=f"{moved_guest.reboot_remedy(own[0])} Then check the data of these guests.",
         )
 
 
-def _finding(found: Relocation) -> Finding | None:
+def _finding(builder: PlanBuilder, found: Relocation) -> Finding | None:
     order, guest = found.order, found.guest
     enable = _listed(command("pvesr", "enable", one) for one in found.disabled_jobs)
     is_in_use = found.has_run or not found.is_replaced
@@ -158,30 +174,44 @@ def _finding(found: Relocation) -> Finding | None:
         free = _listed(command("pvesm", "free", one) for one in disks)
         hint = Remedy(f"To free them, run on {order.node}: ", free, ". ", _keep(found))
     elif is_in_use:
-        hint = Remedy("To overwrite them, and to replicate again, run on a node: ", enable, ".")
+        hint = Remedy(
+            f"Until then, do not migrate the guest to {order.node}. To overwrite the disks, and to"
+            " replicate again, run on a node: ",
+            enable,
+            ".",
+        )
     else:
-        hint = Remedy(_choices(found, guest), *(() if found.is_moved else (" ", _keep(found))))
+        hint = Remedy(
+            _choices(builder, found, guest), *(() if found.is_moved else (" ", _keep(found)))
+        )
         # Its disks on a shared storage are newer than the backup too, and go with the guest.
         disks = guest.config.value.disk_volumes if isinstance(guest.config, Known) else disks
     return titled_warning(
         OLD_DISKS,
-        title=f"Node {order.node} has the old disks of {order.name}",
-        detail=f"{', '.join(disks)}, with the last data from before the node failed.",
+        title=f"Node {order.node} has the old disks of {order.name} ({order.vmid})",
+        detail=f"{', '.join(disks)}, with the last data from before the node failed.{_only_copy(found)}",
         hint=Remedy(f"To rescue this data, see {_RESCUE}. ", hint),
     )
 
 
-def _choices(found: Relocation, guest: ObservedGuest) -> Remedy:
+def _only_copy(found: Relocation) -> str:
+    slots = ", ".join(found.order.unsaved)
+    return slots and f" They are the ONLY COPY of {slots}, which the new guest did not get."
+
+
+def _choices(builder: PlanBuilder, found: Relocation, guest: ObservedGuest) -> Remedy:
     """Return what a person can do with a replaced guest. It needs its disks for each choice."""
-    order = found.order
+    order, replica = found.order, builder.replicas.get(guest.vmid)
     first = Remedy("First run as root on a node: ", found.way_back(guest).command, ". ")
+    undo = command("qlop", "restore", order.name, "--undo")
+    back = Remedy(" To use them again, and give up the data since the restore: ", undo, ".")
+    is_last = replica is not None and ownership.previous(builder.ownership, replica) is guest
     return Remedy(
         first if found.is_moved else "",
         f"To free the disks, run on {order.node}: ",
         _free(guest),
-        ". To use them again, and give up the data since the restore: ",
-        command("qlop", "restore", order.name, "--undo"),
         ".",
+        back if is_last and may_return_to(mark_of(guest)) else "",
     )
 
 

@@ -3,6 +3,7 @@
 from collections.abc import Mapping
 
 from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.dead_node import moved_guest
 from qlop.guests.gates.rollout import is_visible, keeps_order, not_ready_reason
 from qlop.guests.preconditions.readiness import readiness_of
 from qlop.model.action.action import ResumeGuest, ShutdownGuest, StartGuest
@@ -58,7 +59,7 @@ def _awaited_service(
         return _stop_hold(builder, dependents.get(want.service, frozenset()))
     if isinstance(planned.action, StartGuest | ResumeGuest):
         hold_for = start_hold
-    elif is_visible(planned):
+    elif is_visible(planned) and not moved_guest.is_down(builder, want.replica):
         hold_for = _change_hold
     else:
         return None

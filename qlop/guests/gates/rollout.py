@@ -12,6 +12,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime
 
 from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.dead_node import moved_guest
 from qlop.guests.ownership.marks import mark_of
 from qlop.guests.preconditions.readiness import is_down, readiness_of
 from qlop.model.action.action import MarkForReplacement, RestartGuest, WriteFile
@@ -50,6 +51,7 @@ def hold_rollout(builder: PlanBuilder) -> None:
         name: first
         for name, first in builder.first_actions(is_visible).items()
         if keeps_order(builder, name)
+        if not moved_guest.is_down(builder, (first.service, first.index))
     }
     changing = {planned.service for planned in changes.values()}
     for name in sorted(changing & builder.source.desired.services.keys()):

@@ -46,12 +46,12 @@ class References:
         self._next = observed.guests.get(new) if new is not None else None
         self._vmid = NEW if new is None else str(new)
 
-    def before(self, *, with_own: bool = True) -> tuple[str, ...]:
+    def before(self, *, with_jobs: bool = True) -> tuple[str, ...]:
         """Ask for the facts, and return a text for each reference and each unknown kind."""
         self._builder.ask(JOBS.joined(Questions(permissions=True, replication=True)))
         texts = (
             *self._by_hand(),
-            *self._jobs(with_own=with_own),
+            *(self._jobs() if with_jobs else ()),
             *self.access(),
             *self._ha(),
             *self._replication(),
@@ -79,7 +79,7 @@ class References:
                 f" manifest. To keep these changes, first run `qlop import {self._want.name}`."
             )
 
-    def _jobs(self, *, with_own: bool) -> Iterator[str]:
+    def _jobs(self) -> Iterator[str]:
         jobs = known_jobs(self._builder)
         if isinstance(jobs, Unknown):
             yield self._unknown("backup jobs", jobs, "pvesh get /cluster/backup")
@@ -87,7 +87,7 @@ class References:
         for job in jobs.value.all:
             if not is_ours(job.found, self._builder.cluster_names):
                 yield from self._foreign_job(job)
-            elif with_own and self._old in job.vmids:
+            elif self._old in job.vmids:
                 yield f"Backup job {job.id} lists guest {self._old}. qlop changes this job itself."
 
     def _foreign_job(self, job: Job) -> Iterator[str]:

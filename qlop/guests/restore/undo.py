@@ -12,6 +12,7 @@ from qlop.guests.builder.proposal import Proposal, unchanged_guest
 from qlop.guests.changes import power
 from qlop.guests.creation import create_guest
 from qlop.guests.data.disk_data import DiskData
+from qlop.guests.dead_node import moved_guest
 from qlop.guests.existence import missing_guest
 from qlop.guests.gates import interruption, late_order
 from qlop.guests.ownership.marks import config_of, mark_of
@@ -102,7 +103,7 @@ def recommend_undo(builder: PlanBuilder) -> None:
     for replica in sorted(builder.ownership.predecessors):
         want, guest = builder.wanted.get(replica), builder.ownership.owned.get(replica)
         old = previous(builder.ownership, replica)
-        if want is None or guest is None or old is None:
+        if want is None or guest is None or old is None or moved_guest.start_hold(builder, old):
             continue
         held = builder.verdicts[want.name].verdict
         is_down = want.power is Power.RUNNING and guest.power is Power.STOPPED

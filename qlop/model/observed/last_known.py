@@ -46,6 +46,7 @@ class KnownHardware:
 
     volumes: tuple[str, ...] = ()
     """Its disks, without CDs and the cloud-init drive."""
+    memory_bytes: int = 0
     unreplicated: tuple[str, ...] = ()
     storages: tuple[StorageId, ...] = ()
     files: tuple[str, ...] = ()

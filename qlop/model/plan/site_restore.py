@@ -71,6 +71,8 @@ class Comeback:
     """The newer data that stays out although dumps were asked for, each with its remedy."""
     vmid: VmId | None = None
     """Its VMID on a dead node. None for a missing guest."""
+    unsaved: tuple[str, ...] = ()
+    """The slots of such a guest that have data, and come back empty."""
 
     @property
     def stays(self) -> bool:

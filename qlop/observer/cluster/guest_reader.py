@@ -147,6 +147,9 @@ class GuestReader:
         for vmid in wanted_reads.questions.configurations:
             self.memory.mark_due(vmid)
         self._expire_power(now)
+        for vmid in wanted_reads.power_of & self.memory.vmids:
+            self._stale_power.setdefault(vmid, StalePower(until=now))
+            self.memory.dirty.add(vmid)
         self._expire_configs(now)
         asked = self._reachable(self._without_power())
         due = self._reachable(

@@ -31,6 +31,8 @@ class WantedReads:
     """Whether to read all backups for the status. No observation waits for that."""
     hidden_backups: bool = False
     """Find the times of the backups that the token may not list. Only the status needs them."""
+    power_of: frozenset[VmId] = frozenset()
+    """Guests whose power is read from their nodes, because the list may be wrong."""
     reread: frozenset[VmId] = frozenset()
     """Guests whose configuration is read every time, because it may change without a sign."""
     edits_of: frozenset[ServiceName] = frozenset()

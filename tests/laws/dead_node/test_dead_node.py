@@ -120,6 +120,18 @@ def test_a_short_return_ends_the_confirmation(failed, is_moved):
     live_on(site)
 
 
+def test_a_node_that_has_started_its_guests_before_the_paste_must_boot_again(failed):
+    site = failed()
+    said = site.restore(waits=False)
+    site.boot(), site.wait(120), site.do("node pve3 isolate"), site.wait(120)
+    site.paste(said)
+    site.do("node pve3 rejoin"), site.wait(60), site.qlop("apply")
+    assert "Reboot pve3" in " ".join(site.qlop("status").split()), site.story
+    site.do("node pve3 down"), site.boot(), site.wait(60)
+    bring_back(site)
+    assert site.cluster.serves("last"), site.story
+
+
 def test_the_node_dies_during_a_backup(failed):
     site = failed("lock 10000 backup", "node pve3 down")
     site.restore()

@@ -129,7 +129,7 @@ class SiteOptions:
             "--from-backup",
             metavar="NAME",
             help="With --node: restore the backup of this guest or service, although it has a"
-            " replica, or was shut down. May be given several times.",
+            " replica, was shut down, or would lose a whole disk. May be given several times.",
         ),
     ] = None
     reused: Annotated[

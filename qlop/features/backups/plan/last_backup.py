@@ -13,6 +13,7 @@ from qlop.guests.builder import schedule_times
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.guests.builder.proposal import Proposal, on_guest, precondition_of
 from qlop.guests.data.backup_jobs import own_jobs
+from qlop.guests.dead_node import moved_guest
 from qlop.guests.lost_answers import SKEW
 from qlop.guests.ownership.lineage import was_used
 from qlop.guests.ownership.marks import config_of
@@ -63,7 +64,7 @@ def _last_backup(
     builder: PlanBuilder, name: GuestName, replica: ReplicaId, guest: ObservedGuest
 ) -> Proposal:
     source, policy = builder.source, _policy(builder, replica, guest)
-    if policy is None:
+    if policy is None or moved_guest.start_hold(builder, guest):
         return Proposal()
     builder.ask(Questions(archives=True, objects=frozenset({SubjectKind.BACKUP_JOB})))
     storage, site = StorageId(policy.place), source.desired.cluster.policy

@@ -7,6 +7,7 @@ from qlop.features.risks.plan.data_loss import DataCheck
 from qlop.features.risks.plan.downtime import has_quorum_without
 from qlop.features.risks.plan.memory import Memory, SeenHardware
 from qlop.guests.dead_node import means
+from qlop.guests.ownership.marks import config_of
 from qlop.model.features.risks import GuestLoss, Loss
 from qlop.model.guest.guest import Power
 from qlop.model.ids import GuestName, VmId
@@ -32,6 +33,9 @@ def losses(
     memory.hardware, memory.shared = {}, shared
     spare = {node for node in observed.nodes if has_quorum_without(node, observed)}
     for guest in filter(data.has_checked, guests):
+        mark = config_of(guest).mark
+        if mark and mark.vmid == guest.vmid and mark.line and not mark.is_in_use:
+            continue  # Another guest has replaced it.
         seen = before.get(guest.vmid)
         if seen is None or seen.config != guest.config:
             hardware = means.hardware_of(guest)

@@ -17,6 +17,7 @@ from qlop.model.observed.replication import ReplicationJob
 from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Known
+from qlop.model.relocation import relocation_of
 from qlop.model.text import first_names
 from qlop.model.units import format_span
 from qlop.model.verdict import Held, Hold
@@ -46,6 +47,12 @@ def judged(
     observed = source.observed
     if not observed.is_online(guest.node):
         return unknown(one, f"Node {guest.node} is offline already.")
+    moved = relocation_of(source, guest.vmid)
+    if moved is not None and moved.is_moved and moved.disabled_jobs and moved.old_volumes:
+        node = moved.order.node
+        reason = f"Its replication to {node} is disabled on purpose."
+        remedy = f"Do not enable it before you have rescued or given up the last data on {node}."
+        return _broken(one, reason, remedy)
     if not power.is_ha_managed(guest):
         needless = {Fact.HA_MANAGER, Fact.HA_RULES, Fact.VOTES, Fact.NODE_OFFERS, Fact.CEPH}
         return _without_ha(
