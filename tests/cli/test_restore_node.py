@@ -248,7 +248,7 @@ def test_room_is_needed_for_the_memory_that_a_guest_has(tmp_path, storage):
         sized("x", "placement: {preferred: [pve1]},", 24),
         sized(
             "y",
-            "power: running, changes: {impact: {downtime: do}}, placement: {preferred: [pve2]},",
+            "power: running, placement: {preferred: [pve2]},",
             18,
         ),
         sized("db", SAVED, 12, storage),
@@ -256,7 +256,8 @@ def test_room_is_needed_for_the_memory_that_a_guest_has(tmp_path, storage):
     site.edit("12GiB", "3GiB")
     assert "(12.0GiB required)" in site.qlop(f"{NODE} --dry-run", 3)
 
-    site.edit("power: running", "power: stopped"), site.qlop("apply", 3)
+    site.edit("power: running", "power: stopped")
+    site.follow(site.qlop("apply", 3), "approve", ""), site.qlop("apply", 3)
 
     assert "1 of 1 services are back" in brought_back(site)
 

@@ -193,7 +193,7 @@ def _as_it_was(want: DesiredGuest, hardware: KnownHardware | None) -> DesiredGue
 
 def _without_room(held: Held, more: str = "") -> Held:
     remedy = (
-        "To free memory, write `power: stopped` for less important guests, or leave some out with"
+        "To free memory, write `power: stopped` for less important guests and approve that, or use"
         f" `--skip`. A shutdown in the GUI frees none. Then run this command again. {more}"
     )
     return replace(held, remedy=remedy.strip()) if held.reason is Hold.NO_CAPACITY else held
