@@ -67,6 +67,12 @@ def test_only_the_new_flag_confirms(tmp_path, flags, code):
     assert "pve3 is off," not in site.qlop("history")
 
 
+def test_an_option_without_an_effect_is_named(tmp_path):
+    site = dead(tmp_path, vm("web", SAVED, "nas"))
+
+    assert "do not apply" in site.qlop(f"{NODE} --dry-run --from-backup web", 2)
+
+
 def test_nothing_is_planned_without_a_quorum(tmp_path):
     site = dead(tmp_path, vm("web", SAVED, "nas"))
     site.do("node pve2 down")

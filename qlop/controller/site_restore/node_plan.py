@@ -162,6 +162,10 @@ class NodePlan(SitePlan):
             for name in services[want.service].depends_on
             if self._staying.issuperset(services[name].guests)
         )
+        if want.name in self.wishes.from_backup | self.wishes.empty and row.way is Way.SHARED:
+            notes.append("It keeps all its disks, so --from-backup and --empty do not apply.")
+        elif want.name in self.wishes.empty and isinstance(want.source, ExistingSource):
+            row = replace(row, note=f"{row.note} --empty needs a source in its manifest.".strip())
         row = replace(row, vmid=one.guest.vmid)
         if row.stays:
             self._staying.add(row.name)
@@ -207,9 +211,11 @@ class NodePlan(SitePlan):
         """Return why a guest is better left on the node, empty if it is not."""
         guest = one.guest
         if power.is_ha_managed(guest):
+            states = ["disabled", "ignored"] if guest.ha_state == "error" else ["ignored"]
+            ends = (f"ha-manager set {power.ha_id(guest)} --state {one}" for one in states)
             return (
                 "PVE HA recovers it, which `ha-manager status` shows. If that has failed, run"
-                f" `ha-manager set {power.ha_id(guest)} --state ignored` on a node, and then this"
+                f" `{' && '.join(ends)}` on a node, and then this"
                 " command again. If PVE HA has moved it without its disks, run"
                 f" `qlop restore {want.name} --swap` instead of this command."
             )
