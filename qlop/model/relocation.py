@@ -19,6 +19,7 @@ from qlop.model.guest.lineage import Lineage
 from qlop.model.guest.means import Means
 from qlop.model.history.records import History
 from qlop.model.ids import NodeName, OrderId, StorageId, VmId
+from qlop.model.observed.replication import ReplicationJob
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.observed.vmid_uses import VolumePlace
 from qlop.model.orders import NO_END, NodeOff, Order, Relocate, Restore
@@ -168,7 +169,7 @@ class Relocation:
         """Return whether no old process can be left on the node, None if the node does not say."""
         source, node = self.source, self.order.node
         older = source.observed.guest_tasks.get(self.order.vmid)
-        if older is None and self.awaits_start:
+        if self.awaits_start and not isinstance(older, Known):
             return None
         starts = (  # It may have booted, started the guest, and lost its network before the move.
             task.started_at + _UPTIME_LAG
@@ -193,15 +194,19 @@ class Relocation:
         if not isinstance(found, Known):
             return self.order.jobs
         jobs = found.value.get(self.order.vmid, ())
-        return tuple(one.id for one in jobs if one.id in self.order.jobs and not one.is_enabled)
+        off = (one for one in jobs if not (one.is_enabled or one.is_being_removed))
+        return tuple(one.id for one in off if one.id in self.order.jobs)
 
     @property
-    def overwriting_jobs(self) -> tuple[str, ...]:
-        """Return the jobs that would replace the old disks as soon as the node is back."""
+    def harmful_jobs(self) -> tuple[ReplicationJob, ...]:
+        """Return the jobs that overwrite or delete the old disks as soon as the node is back."""
         found = self.source.observed.replication
         jobs = found.value.get(self.order.vmid, ()) if isinstance(found, Known) else ()
-        harmful = (one for one in jobs if one.is_enabled and one.target == self.order.node)
-        return tuple(one.id for one in harmful) if self.is_moved and self.old_volumes else ()
+        return tuple(
+            one
+            for one in (jobs if self.is_moved and self.old_volumes else ())
+            if one.target == self.order.node and (one.is_enabled or one.is_being_removed)
+        )
 
     @property
     def places(self) -> dict[str, VolumePlace]:
@@ -249,7 +254,8 @@ class Relocation:
             is_old = self.source.now >= order.at + BLOCK_LASTS
             return is_old and not (self.is_confirmed or self.disabled_jobs)
         has_disks = self.has_run or not self.local_volumes
-        return has_disks and bool(self.has_node_booted) and not self.disabled_jobs
+        is_given_up = bool(self.harmful_jobs) or not (self.old_volumes or self.disabled_jobs)
+        return has_disks and bool(self.has_node_booted) and is_given_up
 
 
 def relocation_of(source: PlanInput, vmid: VmId) -> Relocation | None:

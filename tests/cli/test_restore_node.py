@@ -1,11 +1,13 @@
 """`qlop restore --node` for a node with several guests, and its options."""
 
+import asyncio
 import json
 import re
 import shlex
 
 import pytest
 
+from pvesim.accidents import commands
 from tests.laws.recovery.clinic import BACKUP, SWAP, UNDO, Clinic, vm
 from tests.simulated import node_commands
 from tests.simulated.pasted_block import block_in, paste
@@ -221,15 +223,21 @@ def test_a_return_before_the_restore_is_a_problem_of_its_own(tmp_path):
     assert "wait for you" not in site.qlop("status")
 
 
-def test_a_job_that_would_overwrite_the_old_disks_is_explained_and_reported(tmp_path):
+@pytest.mark.parametrize("verb", ["enable", "delete"])
+def test_a_job_that_would_destroy_the_old_disks_is_explained_and_reported(tmp_path, verb):
     site = dead(tmp_path, vm("db", REPLICATED, "zfs"))
     brought_back(site)
     assert "is disabled on purpose" in site.qlop("status")
 
-    node_commands.run(site.cluster, "pvesr enable 10000-0"), site.wait(120)
+    node_commands.run(site.cluster, f"pvesr {verb} 10000-0"), site.wait(120)
     said = site.qlop("status")
-    assert "The return of pve3 would overwrite data of db" in said
-    as_root(site, said, "pvesr disable"), site.do("node pve3 up"), site.wait(1000)
+    assert "The return of pve3 would destroy data of db" in said
+    (
+        as_root(site, said, "pvesr d"),
+        site.do("node pve3 up"),
+        site.qlop("apply", None),
+        site.wait(1000),
+    )
 
     assert "has the old disks of db" in site.qlop("status")
 
@@ -293,3 +301,60 @@ def test_undo_is_offered_only_for_the_guest_that_it_would_start(tmp_path):
 
     assert "qm destroy 10000" in said
     assert "--undo" not in said
+
+
+def test_a_job_for_all_guests_gets_one_command_for_all_old_guests(tmp_path):
+    site = dead(tmp_path, vm("a", SAVED), vm("b", SAVED))
+    site.call("POST", "/cluster/backup", id="team", all="1", schedule="03:00", storage="nas")
+
+    said = brought_back(site)
+    assert "--exclude 10000,10001`" in said
+    as_root(site, said, "pvesh set")
+
+    assert "old guests of a dead node" not in site.qlop("status")
+
+
+def test_unread_tasks_prove_no_boot(tmp_path):
+    site = dead(tmp_path, vm("web", SAVED, "nas"))
+    paste(site.cluster, block_in(ordered(site)))
+    site.do("node pve3 up", "fault 5xx route=*/nodes/pve3/tasks times=all")
+
+    site.work(100)
+    assert site.in_use() == []
+    site.do("faults clear"), site.qlop("apply")
+
+    assert site.in_use() == ["last"]
+
+
+def test_a_guest_that_is_off_on_purpose_waits_unless_its_replica_is_usable(tmp_path):
+    site = living(tmp_path, vm("db", f"{SAVED} changes: {{byHand: ask}},", "zfs"))
+    site.configure(10000, scsi2="zfs:1,replicate=0")
+    node_commands.run(
+        site.cluster, "pvesr create-local-job 10000-0 pve2; qm shutdown 10000", "pve3"
+    )
+    site.wait(1000), site.qlop("apply", 3), site.do("node pve3 down")
+
+    assert "It was shut down on purpose" in site.qlop(f"{NODE} --dry-run")
+
+
+@pytest.mark.parametrize(
+    ("disk", "said"),
+    [("zfs:1", "is older than the backup"), ("zfs:1,backup=0", "NEWER, but lacks")],
+)
+def test_the_daemon_remembers_that_a_replica_is_older_than_the_backup(tmp_path, disk, said):
+    site = Clinic(tmp_path, vm("db", SAVED, "zfs"))
+    site.configure(10000, scsi2=disk)
+    for words in ("create-local-job 10000-0 pve2", "disable 10000-0"):
+        node_commands.run(site.cluster, f"pvesr {words}", "pve3"), site.wait(1000)
+    site.days("new")
+
+    async def course(_):
+        await asyncio.sleep(100)
+        commands.do(site.cluster, "node pve3 down", site.machine.now().timestamp())
+        await asyncio.sleep(200)
+
+    site.machine.serve(course)
+    plan = site.qlop(f"{NODE} --dry-run", 2)
+
+    assert said in plan
+    assert re.search(r"pve3 has been offline for \dm", plan)

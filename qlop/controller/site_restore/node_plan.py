@@ -162,6 +162,11 @@ class NodePlan(SitePlan):
             for name in services[want.service].depends_on
             if self._staying.issuperset(services[name].guests)
         )
+        if row.way in {Way.SHARED, Way.REPLICA} and memory.stop_by_hand(self.builder, one.guest):
+            notes.append(
+                f"It was shut down by hand, so its start may need `qlop approve {want.name}` after"
+                f" the move. To leave it on {self.node}, add `--skip {want.name}`."
+            )
         if want.name in self.wishes.from_backup | self.wishes.empty and row.way is Way.SHARED:
             notes.append("It keeps all its disks, so --from-backup and --empty do not apply.")
         elif want.name in self.wishes.empty and isinstance(want.source, ExistingSource):
@@ -175,7 +180,7 @@ class NodePlan(SitePlan):
     def _way(self, want: DesiredGuest, one: Stranded) -> Comeback:
         row, earlier = Comeback(name=want.name, way=Way.SHARED), self._earlier(one)
         gone = VanishedGuest(guest=one.known, since=self.source.now)
-        if note := self._why_left(want, gone) or self._why_it_stays(want, one):
+        if note := self._why_left(want, gone) or _left_to_ha(want, one.guest):
             return replace(row, way=Way.LEFT, note=note)
         if not self.local_volumes(one):
             return self._as_it_is(want, one, row if one.hardware else replace(row, way=Way.MOVE))
@@ -185,17 +190,22 @@ class NodePlan(SitePlan):
         can_be_built = not isinstance(want.source, ExistingSource)
         wants_backup = want.name in self.wishes.from_backup
         is_new = want.name in self.wishes.empty or (earlier is Means.MANIFEST and not wants_backup)
-        note = ""
-        if not (is_new or wants_backup or earlier is Means.BACKUP):
-            found = self._from_replica(want, one)
-            if isinstance(found, Comeback):
-                return found
-            note = found
+        is_asked = is_new or wants_backup or earlier is Means.BACKUP
+        may_run = want.power is Power.RUNNING
+        copy = self._from_replica(want, one) if may_run and not is_asked else ""
+        if isinstance(copy, Comeback):
+            return copy
+        if not is_asked and (not may_run or memory.stop_by_hand(self.builder, one.guest)):
+            note = (
+                f"It was shut down on purpose, so it waits for {self.node}, and loses nothing. To"
+                f" restore it now, add `--from-backup {want.name}`."
+            )
+            return replace(row, way=Way.LEFT, note=note)
         if can_be_built and not wants_backup and (is_new or self._has_no_data(want)):
             empty = replace(row, way=Way.EMPTY, unsaved=one.known.disks.used)
             return replace(row, way=Way.BUILD) if self._has_no_data(want) else empty
         row = self._from_backup(want, gone)
-        return replace(row, note=f"{note} {row.note}".strip())
+        return replace(row, note=f"{copy} {row.note}".strip())
 
     @override
     def _own_text(self, want: DesiredGuest) -> str:
@@ -206,29 +216,6 @@ class NodePlan(SitePlan):
             "It seems to be the old machine of qlop, which must not run beside this one. Before"
             f" {self.node} returns, see docs/emergencies.md#qlop-was-on-the-dead-node."
         )
-
-    def _why_it_stays(self, want: DesiredGuest, one: Stranded) -> str:
-        """Return why a guest is better left on the node, empty if it is not."""
-        guest = one.guest
-        if power.is_ha_managed(guest):
-            states = ["disabled", "ignored"] if guest.ha_state == "error" else ["ignored"]
-            ends = (f"ha-manager set {power.ha_id(guest)} --state {one}" for one in states)
-            return (
-                "PVE HA recovers it, which `ha-manager status` shows. If that has failed, run"
-                f" `{' && '.join(ends)}` on a node, and then this"
-                " command again. If PVE HA has moved it without its disks, run"
-                f" `qlop restore {want.name} --swap` instead of this command."
-            )
-        is_left_off = memory.stop_by_hand(self.builder, guest) is not None
-        has_job = any(job.is_enabled for job in means.jobs_of(guest.vmid, self.source.observed))
-        is_off = want.power is not Power.RUNNING or (is_left_off and not has_job)
-        is_asked = want.name in self.wishes.from_backup | self.wishes.empty or self._earlier(one)
-        if is_off and self.local_volumes(one) and not is_asked:
-            return (
-                f"It was shut down on purpose, so it waits for {self.node}, and loses nothing. To"
-                f" restore it now, add `--from-backup {want.name}`."
-            )
-        return ""
 
     def _as_it_is(
         self, want: DesiredGuest, one: Stranded, row: Comeback, among: tuple[NodeName, ...] = ()
@@ -249,12 +236,12 @@ class NodePlan(SitePlan):
         backup = (
             own_backups.OwnBackups(self.builder, want).choice().found if copies.times else None
         )
-        is_whole = backup is not None and not self._unsaved(want, one, backup.backup.volume)
-        saved_at = backup.backup.taken_at if backup is not None and is_whole else None
+        lacks = self._unsaved(want, one, backup.backup.volume) if backup is not None else ()
+        saved_at = backup.backup.taken_at if backup is not None else None
         times = {
             node: at
             for node, at in copies.times.items()
-            if at is None or saved_at is None or at >= saved_at
+            if at is None or saved_at is None or at >= saved_at or lacks
         }
         if not times:
             older = (utc_text(at) for at in copies.times.values() if at is not None)
@@ -265,6 +252,8 @@ class NodePlan(SitePlan):
         if row.node is None:
             return replace(row, note=f"{row.note} {other}")
         note = _age_note(one, row.node, saved_at, other) if times[row.node] is None else ""
+        if (at := times[row.node]) and saved_at and at < saved_at:
+            note = f"Its backup from {utc_text(saved_at)} is NEWER, but lacks {', '.join(lacks)}. {other}"
         return replace(row, taken_at=times[row.node], note=f"{row.note} {note}".strip())
 
     @override
@@ -325,6 +314,18 @@ class NodePlan(SitePlan):
         builder = self.builder
         is_busy = want.replica in builder.working or want.replica in builder.ownership.successors
         return is_busy and self.stranded[want.replica].guest.node != self.node
+
+
+def _left_to_ha(want: DesiredGuest, guest: ObservedGuest) -> str:
+    if not power.is_ha_managed(guest):
+        return ""
+    states = ["disabled", "ignored"] if guest.ha_state == "error" else ["ignored"]
+    end = " && ".join(f"ha-manager set {power.ha_id(guest)} --state {one}" for one in states)
+    return (
+        f"PVE HA recovers it, which `ha-manager status` shows. If that has failed, run `{end}` on a"
+        " node, and then this command again. If PVE HA has moved it without its disks, run"
+        f" `qlop restore {want.name} --swap` instead of this command."
+    )
 
 
 def _age_note(one: Stranded, node: NodeName, saved_at: datetime | None, other: str) -> str:

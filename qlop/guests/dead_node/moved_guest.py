@@ -25,7 +25,9 @@ def watch(builder: PlanBuilder) -> None:
             builder.replan_at(builder.source.now)
         places = found.places.values() if found.is_node_back else ()
         builder.ask(
-            Questions(replication=bool(found.order.jobs), target_volumes=frozenset(places))
+            Questions(
+                replication=bool(order.jobs or order.volumes), target_volumes=frozenset(places)
+            )
         )
 
 
@@ -59,7 +61,8 @@ def twin_hold(builder: PlanBuilder, guest: ObservedGuest) -> Held | None:
             return Held(
                 reason=Hold.POWER_UNKNOWN,
                 message=f"Node {node} is back, and has not reported yet whether it was really off.",
-                remedy=f"No action needed. If this lasts, check the service pvestatd on {node}.",
+                remedy=f"No action needed. If this lasts, check the service pvestatd on {node}, and that"
+                " each node shows its Task History in the GUI.",
             )
         return Held(
             reason=Hold.NODE_RETURNED,

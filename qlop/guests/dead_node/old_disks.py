@@ -119,14 +119,20 @@ def findings(builder: PlanBuilder) -> tuple[Finding, ...]:
 
 def _at_risk(builder: PlanBuilder) -> Iterator[Finding]:
     for one in relocations(builder.source):
-        if one.overwriting_jobs and not one.is_node_back:
-            disable = _listed(command("pvesr", "disable", job) for job in one.overwriting_jobs)
+        if one.harmful_jobs and not one.is_node_back:
+            disable = _listed(map(_defuse, one.harmful_jobs))
             yield titled_warning(
                 OVERWRITES,
-                title=f"The return of {one.order.node} would overwrite data of {one.order.name}",
-                detail="its replication is enabled, and only that node has its last data.",
+                title=f"The return of {one.order.node} would destroy data of {one.order.name}",
+                detail="its replication job is enabled or being removed, and only that node has its last data.",
                 hint=Remedy("Before the node boots, run on another one: ", disable, "."),
             )
+
+
+def _defuse(job: ReplicationJob) -> Command:
+    """Return what keeps a job from its target. A forced deletion removes only its entry."""
+    words = ("delete", job.id, "--force") if job.is_being_removed else ("disable", job.id)
+    return command("pvesr", *words)
 
 
 def _without_disks(back: list[Relocation]) -> Iterator[Finding]:
@@ -168,9 +174,9 @@ def _finding(builder: PlanBuilder, found: Relocation) -> Finding | None:
             hint=Remedy("Run on a node: ", enable, "."),
         )
     disks = found.old_volumes
-    if not disks or (is_in_use and not (found.has_run and enable)):
+    if not disks or (is_in_use and not found.has_run):
         return None
-    if guest is None:
+    if guest is None or (is_in_use and not enable):
         free = _listed(command("pvesm", "free", one) for one in disks)
         hint = Remedy(f"To free them, run on {order.node}: ", free, ". ", _keep(found))
     elif is_in_use:
@@ -195,7 +201,11 @@ def _finding(builder: PlanBuilder, found: Relocation) -> Finding | None:
 
 
 def _only_copy(found: Relocation) -> str:
-    slots = ", ".join(found.order.unsaved)
+    have = found.guest.config if found.guest is not None else None
+    unsaved = found.order.unsaved
+    slots = ", ".join(
+        one for one in unsaved if not isinstance(have, Known) or one in have.value.disks
+    )
     return slots and f" They are the ONLY COPY of {slots}, which the new guest did not get."
 
 
@@ -224,7 +234,7 @@ def _free(guest: ObservedGuest) -> Remedy:
 
 
 def _keep(found: Relocation) -> Remedy:
-    how = "keep them" if found.guest is None else "leave the guest to policy.prune"
+    how = "leave the guest to policy.prune" if found.guest and found.is_replaced else "forget them"
     return Remedy(f"To {how}: ", command("qlop", "revoke", found.order.id), ".")
 
 

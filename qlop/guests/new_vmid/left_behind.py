@@ -4,6 +4,7 @@ Only the cluster is read, so a restart and a lost journal change nothing, and ea
 its reason. Nothing is held. ``replacement.ha_and_replication`` reports HA and replication.
 """
 
+import shlex
 from collections.abc import Iterator, Mapping, Sequence
 from functools import partial
 
@@ -26,6 +27,8 @@ from qlop.model.job_coverage import Job, add_command
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.questions import Questions
 from qlop.model.reading import Known, Unknown
+from qlop.model.relocation import relocations
+from qlop.model.remedy import Remedy, command
 
 
 def warn_of_access(builder: PlanBuilder) -> None:
@@ -47,7 +50,28 @@ def findings(builder: PlanBuilder) -> tuple[Finding, ...]:
         _finding(builder, builder.wanted[replica], owned[replica], olds, moved)
         for replica, olds in sorted(former.items())
     )
-    return (*filter(None, found), *old_archives.findings(builder))
+    return (*filter(None, found), *_of_dead_nodes(builder), *old_archives.findings(builder))
+
+
+def _of_dead_nodes(builder: PlanBuilder) -> Iterator[Finding]:
+    """Yield the jobs for all guests that have the replaced guests of a dead node."""
+    moved = (one for one in relocations(builder.source) if one.is_moved and one.is_replaced)
+    olds = [one.guest for one in moved if one.guest is not None and not one.has_run]
+    if not olds:
+        return
+    builder.ask(JOBS)
+    jobs = foreign_jobs(builder)
+    for job in () if isinstance(jobs, Unknown) else jobs:
+        vmids = [str(one.vmid) for one in olds if job.selects(one.vmid, one.pool)]
+        if job.takes_all and vmids:
+            exclude = command(*shlex.split(job_edits.excluding(job, ",".join(vmids))))
+            yield titled_warning(
+                BACKUPS_LEFT_BEHIND,
+                title=f"Backup job {job.id} still has old guests of a dead node",
+                detail=f"it fails at {', '.join(vmids)}, or saves outdated replicas and deletes"
+                " their good backups",
+                hint=Remedy("Run on a node: ", exclude, "."),
+            )
 
 
 @once_per_plan
