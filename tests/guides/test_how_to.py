@@ -130,7 +130,7 @@ def test_guests_of_a_dead_node_run_again(guide: Guide, hospital: Hospital) -> No
     hospital.site.do("guest 10000 forget")
     hospital.wait(hospital.daemon.is_converged)
 
-    assert "nothing to do. 3/3 guests match" in guide.run(shell, "qlop plan")
+    assert "nothing to do. 3/3 guests match" in shell.run("qlop plan")
 
 
 @pytest.mark.guide("emergencies.md#lost-guests-and-data", "Go back to an earlier day")

@@ -63,8 +63,8 @@ class Situation:
         groups: dict[str, list[str]] = {}
         for name in guests:
             outage = self.outages[name]
-            of_node = offline_remedy(outage.node) if outage.node else ""
-            groups.setdefault(outage.remedy.removesuffix(of_node).rstrip(), []).append(name)
+            adds_nothing = outage.node is not None and outage.remedy == offline_remedy(outage.node)
+            groups.setdefault("" if adds_nothing else outage.remedy, []).append(name)
         return groups
 
     def state_of(self, guest: SubjectStatus) -> GuestState:

@@ -59,7 +59,7 @@ def test_each_kind_of_storage_has_its_loss_and_only_managed_guests_the_command(o
     office.adopt()
 
     text = office.text()
-    assert "`qlop restore --node pve3` brings 3 of 4 guests back." in text
+    assert "`qlop restore --node pve3` brings 2 of 4 guests back." in text
     assert "At worst, crm loses everything until the node is repaired." in text
 
 

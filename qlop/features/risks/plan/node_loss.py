@@ -43,6 +43,7 @@ def losses(
         memory.hardware[guest.vmid] = seen
         loss, since, detail = _answer(guest, seen, observed, data)
         has_way = loss not in {Loss.EVERYTHING, Loss.UNKNOWN} and guest.node in spare
+        has_way &= not (loss is Loss.SINCE_BACKUP and detail)  # It waits if a whole disk is lost.
         yield GuestLoss(
             name=managed.get(guest.vmid) or guest.name or str(guest.vmid),
             vmid=guest.vmid,
