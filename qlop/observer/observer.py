@@ -31,6 +31,7 @@ from qlop.observer.cluster.change_log import ChangeLog
 from qlop.observer.cluster.guest_cache import GuestCache
 from qlop.observer.cluster.guest_reader import GuestReader
 from qlop.observer.cluster.ha_modes import HaModeReader
+from qlop.observer.cluster.old_uptime import OldUptimes
 from qlop.observer.cluster.silence import SilenceWatch
 from qlop.observer.plan_questions.answer import AnswerReader
 from qlop.observer.usage_reader import UsageReader
@@ -80,6 +81,7 @@ class Observer:
         self._backups = BackupReader(api, self._options)
         self._answers = AnswerReader(api, clock, logins)
         self._ha_modes = HaModeReader(api)
+        self._old_uptimes = OldUptimes()
         self._silence = SilenceWatch()
         self.usage = UsageReader(api, clock)
         self._missing_privilege = ""
@@ -144,7 +146,9 @@ class Observer:
         gaps: list[str] = []
         rows = _rows(listings, gaps)
         others = self._reader.memory.take(rows) if rows is not None else None
-        overview = assemble.overview(others, _status(listings))
+        overview = self._old_uptimes.removed_from(
+            assemble.overview(others, _status(listings)), now
+        )
         gaps += [*overview.gaps, *self._reader.memory.gaps, *self._reader.memory.invalid.values()]
         if rows is not None:
             self._reader.take_offline(frozenset(overview.nodes) - overview.online)
