@@ -145,6 +145,7 @@ class CycleRunner:
     """Data that a command needs in addition to the plan."""
     for_previews: Questions = NO_QUESTIONS
     """Data that the plan of a pull request needs."""
+    question_rounds: int = QUESTION_ROUNDS
     interval: timedelta | None = None
     """The time between cycles, if it is not that of the manifests."""
     features: CycleFeatures = field(default_factory=CycleFeatures)
@@ -181,7 +182,7 @@ class CycleRunner:
         questions = last.questions if last is not None else FIRST
         source = await self._observe(active, active.desired, now, questions, executor)
         plan = self._plan(source)
-        for _ in range(QUESTION_ROUNDS):
+        for _ in range(self.question_rounds):
             if plan.questions.is_answered_by(questions) or not source.observed.nodes:
                 break
             questions = plan.questions

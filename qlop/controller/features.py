@@ -64,7 +64,7 @@ class CycleFeatures:
     add_watched: Callable[[Status, PlanInput], Status] = lambda status, _: status
     """Adds the unmanaged guests that are down. Only the daemon follows them."""
     is_preview: bool = False
-    """A preview with actions shows ``predicted_failures``, so it does not need the present ones."""
+    """A preview shows no backups. With actions, it shows ``predicted_failures``, not the present ones."""
     lists_backups: bool = False
     """The daemon reads the backups also if no manifest declares any."""
     _backups: tuple[Plan, tuple[object, ...], datetime, tuple[BackupStatus, ...]] | None = None
@@ -132,7 +132,7 @@ class CycleFeatures:
             survive=self.outlook.current(source, plan, failures),
             balance=plan.balance,
             rebalanced=plan.rebalanced,
-            backups=self._backup_status(source, plan),
+            backups=() if self.is_preview else self._backup_status(source, plan),
         )
 
     def added_to_blind(self, status: Status) -> Status:

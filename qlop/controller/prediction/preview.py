@@ -119,6 +119,7 @@ async def planned(
     cycle_runner = CycleRunner(
         manifests=manifests,
         observer=_LastObservation(source),
+        question_rounds=0,  # The same observation would give the same plan.
         executor=None,
         history=lambda: source.history,
         clock=_StoppedClock(source.now),
@@ -134,7 +135,7 @@ async def planned(
         writing=lambda: source.writing,
         placements=source.placements,
         features=features.CycleFeatures.continued(source, seen.status),
-        last=replace(seen, source=source),
+        last=_reusable(seen, source),
     )
     result = await cycle_runner.cycle(read_manifests=True, act=False)
     if result.plan is not None and not problem_of(result):
@@ -148,6 +149,20 @@ async def planned(
     is_other = review is Review.COMPARE and (commit is None or commit != seen.status.commit)
     base = Known(source.desired) if is_other else Absent()
     return compared(with_future(result, journal), result.source, base, journal)
+
+
+def _reusable(seen: CycleResult, source: PlanInput) -> CycleResult:
+    """Return the cycle ``seen`` as the one before a preview, which may then keep its plan.
+
+    The free room is the same in the same observation. But only the daemon waits before a removal,
+    and a preview has other ``vmid_uses``.
+    """
+    plan = seen.plan
+    if plan is None or plan.awaits_manifests:
+        return replace(seen, source=None)
+    if plan.needs_room and not (plan.questions.vmid_uses or plan.questions.vmids):
+        plan = replace(plan, needs_room=False)
+    return replace(seen, source=source, plan=plan)
 
 
 def with_future(result: CycleResult, records: Iterable[JournalRecord]) -> Preview:

@@ -67,7 +67,9 @@ def watch(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> Wat
         for one in now.changes
         if _is_recent(one, now.at) or origin.is_kept_and_pending(live, one)
     }
-    for name in sorted({*live.declared, *changes} - {POWER}):
+    found, recorded = live.snapshot(), (before.values or {}) if before is not None else {}
+    differing = (name for name, value in found.items() if value != recorded.get(name))
+    for name in sorted({*differing, *changes} - {POWER}):
         if change := _of_field(builder, live, name, before, changes.get(name)):
             changes[name] = change
         elif name in changes and _is_brought_back(live, changes[name]):
@@ -75,7 +77,7 @@ def watch(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> Wat
     power, change = _of_power(builder, want, guest, before, changes.get(POWER))
     change = change or origin.lost_power(builder, want, guest, changes.get(POWER))
     changes |= {POWER: change} if change else {}
-    found = live.snapshot() | ({POWER: power} if power else {})
+    found |= {POWER: power} if power else {}
     found |= memory.to_remember(builder, guest, changes.get(POWER))
     found |= lost_time.to_remember(builder, guest.vmid)
     found |= during_trial.to_remember(builder, want, guest)

@@ -1,16 +1,20 @@
 """Plans for other manifests use the last observation of the daemon."""
 
 from dataclasses import replace
-from datetime import timedelta
+from datetime import datetime, timedelta
 
 import pytest
 
 from qlop.controller.cycle import CycleResult
 from qlop.controller.prediction import preview
 from qlop.model.active_orders import Orders
+from qlop.model.desired.manifest_files import ManifestReads
+from qlop.model.desired.site_policy import Policy, Prune, Pruning
 from qlop.model.guest.guest import Power
 from qlop.model.ids import ClusterName, OrderId
 from qlop.model.orders import Freeze
+from qlop.model.plan.plan import Plan, PlanInput
+from qlop.planner import planner
 from qlop.ports import ErrorKind, PortError
 from tests import builders as b
 from tests.controller.fake_parts import FixedManifests, Ids, Setup
@@ -108,3 +112,47 @@ async def test_plan_from_an_incomplete_observation_has_a_problem() -> None:
 
     assert found.problem == "pve2 does not answer"
     assert not found.is_seen_whole
+
+
+async def test_new_questions_cause_no_second_plan_of_the_same_observation(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    last = await run_cycle(Setup(WANT, [HAVE]))
+    plan, times = planner.plan, list[datetime]()
+
+    def counted(source: PlanInput) -> Plan:
+        times.append(source.now)
+        return plan(source)
+
+    monkeypatch.setattr(planner, "plan", counted)
+
+    found = await preview.planned(FixedManifests(WITH_DB), last, (), Ids())
+
+    assert found.plan is not None
+    assert last.plan is not None
+    assert not found.plan.questions.is_answered_by(last.plan.questions)
+    assert times.count(last.status.at) == 1
+
+
+async def test_plan_that_has_counted_free_memory_is_not_made_again() -> None:
+    last = await run_cycle(Setup(WANT, [HAVE]))
+    last = replace(last, plan=replace(last.plan, needs_room=True))
+
+    found = await preview.planned(FixedManifests(WANT), last, (), Ids())
+
+    assert found.plan is not None
+    assert last.plan is not None
+    assert found.plan.verdicts is last.plan.verdicts
+
+
+async def test_removal_is_shown_while_the_daemon_waits_for_more_edits() -> None:
+    empty = b.desired(policy=Policy(prune=Pruning(mode=Prune.DESTROY)))
+    setup, edited = Setup(empty, [HAVE]), FixedManifests(empty)
+    reads = ManifestReads(last_at=b.NOW, changed_at=b.NOW, steady_since=b.NOW)
+    edited.active = replace(edited.active, reads=reads)
+    setup.cycle_runner.manifests = edited
+    last, alone = await run_cycle(setup), await run_cycle(Setup(empty, [HAVE]))
+
+    found = await preview.planned(FixedManifests(empty), last, (), Ids())
+
+    assert found.plan == alone.plan != last.plan
