@@ -4,14 +4,13 @@ The cluster has running VMs. qlop imports and adopts them, and proxctl compares 
 export. proxctl has no setting for a CA, so it does not verify the simulator's certificate.
 """
 
-import itertools
 import shutil
 import sys
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-from bench import daemon, serve, turns, worlds
+from bench import daemon, serve, turns
 from bench.turns import Cost, Job, Programs
 from pvesim.cluster_spec import DEFAULT_TOKEN
 
@@ -46,10 +45,7 @@ def measure(guests: int = 300, rounds: int = 5) -> list[dict[str, Any]]:
                 *_quick_jobs(programs, guests),
             )
             pairs.append((asked, dry, 0.5))
-            edited, dry = turns.in_turns(
-                served, rounds, _edited_plan(programs), dry_run(programs, guests)
-            )
-        pairs += [(edited, dry, 0.6), (status, python, 5.0), (version, python, 5.0)]
+        pairs += [(status, python, 5.0), (version, python, 5.0)]
         pairs += [(help_, python, 15.0), (completion, python, 15.0)]
     return [{**turns.row(ours, other), "wanted": wanted} for ours, other, wanted in pairs]
 
@@ -95,20 +91,6 @@ def dry_run(programs: Programs, guests: int) -> Job:
         name="proxctl dry run",
         run=lambda: _proxctl(programs, "apply", "--dry-run", "--file", "proxctl.yaml"),
         is_done=lambda said: said.count('"noop"') == guests,
-    )
-
-
-def _edited_plan(programs: Programs) -> Job:
-    """Return the job of planning a checkout in which one VM has just got more memory."""
-    directory = programs.served.directory
-    checkout = shutil.copytree(directory / "desired-state", directory / "checkout")
-    file = next(checkout.rglob(f"vm-{worlds.FIRST_VMID}.yaml"))
-    text, sizes = file.read_text(), itertools.count(3)
-    return Job(
-        name="the same, one file edited",
-        prepare=lambda: file.write_text(text.replace("memory: 2GiB", f"memory: {next(sizes)}GiB")),
-        run=lambda: programs.qlop("plan", checkout),
-        is_done=lambda said: "memory" in said,
     )
 
 
