@@ -15,6 +15,7 @@ from qlop.guests.builder.proposal import Proposal, on_guest, precondition_of
 from qlop.guests.changes import power, replication_targets
 from qlop.guests.config import existing_volumes
 from qlop.guests.dead_node import old_disks
+from qlop.guests.existence import last_seen
 from qlop.guests.ownership import ownership
 from qlop.guests.ownership.marks import config_of
 from qlop.guests.ownership.ownership import needs_hardware_id
@@ -184,6 +185,7 @@ def _stop_booting(builder: PlanBuilder, orphan: _Orphan) -> ProposedAction | Non
     if (
         write is None
         or builder.ownership.unread
+        or last_seen.keeps_onboot(builder, orphan.guest, orphan.replica)
         or waiting_for_deletion.valid_tombstone(builder, orphan.replica, orphan.guest, orphan.have)
         or removal_delay_hold(builder, orphan.replica)
         or builder.backoff_hold(action_id(write.action))

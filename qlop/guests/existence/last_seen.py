@@ -218,7 +218,19 @@ def _known(
         marked_as="" if replica else _marked_service(guest.config.value),
         hardware=means.hardware_of(guest),
         ran_after=moved.order.id if moved is not None and moved.has_run else "",
+        keeps_onboot=replica is not None and keeps_onboot(builder, guest, replica),
     )
+
+
+def keeps_onboot(builder: PlanBuilder, guest: ObservedGuest, replica: ReplicaId) -> bool:
+    """Return whether a removed guest has been off since a version that left ``onboot`` on.
+
+    An upgrade changes no option of a guest. These versions recorded a fingerprint, but no hardware.
+    """
+    before = builder.source.history.last_known.get(guest.vmid)
+    if before is None or replica in builder.wanted or guest.power is Power.RUNNING:
+        return False
+    return before.keeps_onboot or (before.hardware is None and bool(before.fingerprint))
 
 
 def _marked_service(config: GuestConfig) -> str:

@@ -100,6 +100,8 @@ class KnownGuest:
     """None in records of older versions."""
     ran_after: str = field(default="", repr=False)
     """The ``Relocate`` order after which the guest has run on another node."""
+    keeps_onboot: bool = field(default=False, repr=False)
+    """An older version has retired the guest, and it has not run since."""
 
     @property
     def is_only_named(self) -> bool:
