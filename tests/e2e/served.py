@@ -284,10 +284,16 @@ class Site:
 
 @contextlib.contextmanager
 def serve_site(home: Path, cluster_spec: ClusterSpec, *, speed: float = 1.0) -> Iterator[Site]:
-    """Serve a cluster while the context lasts."""
+    """Serve a new cluster while the context lasts."""
+    with serve_cluster(home, RecordingCluster(cluster_spec, now=Site.now()), speed=speed) as site:
+        yield site
+
+
+@contextlib.contextmanager
+def serve_cluster(home: Path, cluster: RecordingCluster, *, speed: float = 1.0) -> Iterator[Site]:
+    """Serve an existing cluster while the context lasts."""
     secrets = running.private(home / "sim")
     (home / "qlop.yaml").touch()
-    cluster = RecordingCluster(cluster_spec, now=Site.now())
     cluster.advance(time.time())
     server = SimServer(cluster, speed=speed, directory=secrets)
     with server.in_background():

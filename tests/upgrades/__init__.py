@@ -7,6 +7,7 @@ files again: add a folder for a later release.
 ecd46e65 had only the journal, and no commands. cdb9d628 had no dumps, and wrote no settings.
 4b3fe4d0 has its example site, and the digests and ids that it computed.
 f3a1e4ef is 1.1.0, with changes that wait. Its plan was saved before its two approvals were given.
+d5a3ecb8 is 1.2.0, with the state of its stopped daemon. ``pve.jsonl`` has all writes to its cluster.
 """
 
 from pathlib import Path
