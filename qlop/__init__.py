@@ -3,4 +3,4 @@
 Its modules are no public interface.
 """
 
-__version__ = "1.2.0"
+__version__ = "1.3.0"
