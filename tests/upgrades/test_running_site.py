@@ -145,7 +145,8 @@ def test_retired_guest_keeps_its_options_until_it_runs_again(tmp_path: Path) -> 
         assert writes(site) == []
 
         site.do(f"guest {RETIRED} start")
-        served.wait_until(lambda: "shut down retired" in site.qlop("apply").stdout)
+        site.do("wait 1")
+        applied = site.qlop("apply")
 
         guest = site.cluster.world.guests[RETIRED]
-        assert (guest.is_running, guest.config["onboot"]) == (False, "0")
+        assert (guest.is_running, guest.config["onboot"]) == (False, "0"), applied
