@@ -1,27 +1,35 @@
-"""Describe the data that the web server shows, and the requests that it passes to the daemon."""
+"""Describe the data that the web server shows, and the requests that it passes to the daemon.
+
+A command that reads only the journal builds a view too. It should not wait for the classes of
+plans and statuses, so they are imported where they are used.
+"""
+
+from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from datetime import datetime, timedelta
-from typing import Protocol
+from typing import TYPE_CHECKING, Protocol
 
-from qlop.model.desired.manifest_files import SourceTree
-from qlop.model.desired.offer import Edits
-from qlop.model.event import Event
-from qlop.model.features.dumps import DumpStatus, DumpWork
-from qlop.model.fleet_report import FleetStatus
-from qlop.model.guest_names import Named, resolve
-from qlop.model.history.records import JournalRecord
-from qlop.model.ids import GuestName, VmId
 from qlop.model.local_time import with_local_times
-from qlop.model.observed.state import ObservedGuest
-from qlop.model.observed.usage import UsageSeries
-from qlop.model.orders import Head, Order, Restore
-from qlop.model.plan.plan import Plan, PlanInput
-from qlop.model.plan.preview import Preview, Review
-from qlop.model.reading import Known, Unknown
-from qlop.model.service_uptime import ServiceUptime
-from qlop.model.status import Status, SubjectStatus
+
+if TYPE_CHECKING:
+    from qlop.model.desired.manifest_files import SourceTree
+    from qlop.model.desired.offer import Edits
+    from qlop.model.event import Event
+    from qlop.model.features.dumps import DumpStatus, DumpWork
+    from qlop.model.fleet_report import FleetStatus
+    from qlop.model.guest_names import Named
+    from qlop.model.history.records import JournalRecord
+    from qlop.model.ids import GuestName, VmId
+    from qlop.model.observed.state import ObservedGuest
+    from qlop.model.observed.usage import UsageSeries
+    from qlop.model.orders import Head, Order, Restore
+    from qlop.model.plan.plan import Plan, PlanInput
+    from qlop.model.plan.preview import Preview, Review
+    from qlop.model.reading import Known, Unknown
+    from qlop.model.service_uptime import ServiceUptime
+    from qlop.model.status import Status, SubjectStatus
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -69,12 +77,13 @@ class View:
     """None if this daemon takes no dumps."""
     cycle_error: str = ""
     """The type of the error that has ended the last cycle, empty if that cycle has finished."""
-    uptime: ServiceUptime = field(default_factory=ServiceUptime)
+    uptime: ServiceUptime | None = None
+    """None if no daemon counts it."""
     pve_url: str = ""
     """The web interface of PVE, on an endpoint that answers if there is one."""
     found_address: Callable[[VmId], str] = lambda _: ""
     """Returns the address of a guest with DHCP, if its health checks have needed it."""
-    compare: Callable[["View", SubjectStatus], object] = lambda _view, _guest: None
+    compare: Callable[[View, SubjectStatus], object] = lambda _view, _guest: None
     """Returns the manifest of a guest beside its values in PVE. This needs the planner's rules."""
 
     @property
@@ -88,6 +97,8 @@ class View:
         Raises:
             AmbiguousNameError: if the text fits several.
         """
+        from qlop.model.guest_names import resolve  # noqa: PLC0415
+
         return resolve(text, self.source, self.plan)
 
     def local(self, text: str) -> str:

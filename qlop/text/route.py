@@ -9,8 +9,9 @@ from qlop.text.line import Line
 class NoAnswerError(Exception):
     """Has the HTTP status and its text. Without a text, the daemon says why it is not ready."""
 
-    def __init__(self, code: int, text: str = "") -> None:
-        self.code, self.text = code, text
+    def __init__(self, code: int, text: str = "", *, remedy: str = "") -> None:
+        self.code, self.message, self.remedy = code, text.strip(), remedy
+        self.text = f"{self.message}; {remedy}\n" if remedy else text
 
 
 Answer = tuple[Plain, Sequence[Line]]

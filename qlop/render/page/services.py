@@ -8,7 +8,7 @@ from qlop.model.desired.state import Desired, DesiredService
 from qlop.model.features.balancer import Route
 from qlop.model.ids import ServiceName
 from qlop.model.renames import former_names
-from qlop.model.service_uptime import ServiceState, service_states
+from qlop.model.service_uptime import ServiceState, ServiceUptime, service_states
 from qlop.model.subject import Subject, SubjectKind
 from qlop.model.units import format_span
 from qlop.model.verdict import Converged, held_in
@@ -120,7 +120,7 @@ def _uptime(view: View, situation: Situation, name: ServiceName) -> Fields:
     assert view.source is not None, "the manifests have the service"
     former = former_names(view.source.orders.renames, name)
     names = (name, *(one for one in former if one not in view.source.desired.services))
-    days = view.uptime.of(names, situation.now, situation.status.zone)
+    days = (view.uptime or ServiceUptime()).of(names, situation.now, situation.status.zone)
     return {
         "first_day": days[0].day,
         "days": [(day.up, day.planned, day.down, day.unknown) for day in days],

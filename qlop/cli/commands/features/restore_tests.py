@@ -105,13 +105,11 @@ def _test_dump(name: str, given: OrderOptions, *, as_json: bool) -> int:
 def _report(given: OrderOptions, svg: Path | None, *, as_json: bool) -> int:
     reply = daemon_client.ask(options.socket_of(given.config, given.overrides), "restore-tests")
     if reply is None:
-        from qlop.cli import stored_history
+        from qlop.cli import without_daemon
+        from qlop.features.restore_tests.show import in_daemon
 
-        found = restore_report.report(stored_history.records(given.config, given.overrides))
-        reply = DaemonReply(
-            document=restore_report.report_document(found),
-            lines=tuple(restore_report.report_lines(found)),
-        )
+        view = without_daemon.view_of_files(given.config, given.overrides)
+        reply = without_daemon.ask(in_daemon.report, view)
     if svg is not None and isinstance(reply, DaemonReply):
         svg.write_text(restore_report.report_svg(reply.document), encoding="utf-8")
     return daemon_client.show(reply, as_json=as_json)

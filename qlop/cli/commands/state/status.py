@@ -3,17 +3,14 @@
 import contextlib
 import time
 from collections.abc import Callable, Iterator, Sequence
-from datetime import datetime
 from pathlib import Path
 from typing import Annotated
-from zoneinfo import ZoneInfo
 
 import typer
 from rich.text import Text
 
 from qlop.cli import arguments, daemon_client, options, terminal
 from qlop.cli.daemon_client import DaemonReply, Refusal
-from qlop.model.local_time import parse_since
 from qlop.text.line import Line, Span, Tone, line
 
 Unmanaged = Annotated[
@@ -94,35 +91,21 @@ def _ask(socket: Path, since: str | None, *, is_whole: bool) -> DaemonReply | Re
     return reply
 
 
-def _begin(since: str, zone: str, now: datetime) -> datetime:
-    try:
-        return parse_since(since, ZoneInfo(zone), now)
-    except ValueError as error:
-        raise typer.BadParameter(f"--since {since}: {error}") from None
-
-
 def _status_now(
     config: Path | None, overrides: list[str] | None, since: str | None, *, is_whole: bool
 ) -> tuple[DaemonReply, int]:
     """Read the cluster, and return its status and the exit code."""
-    from qlop.cli import read_cluster
-    from qlop.controller.loop import DEFAULT_INTERVAL
+    from qlop.cli import read_cluster, without_daemon
     from qlop.controller.prediction.preview import problem_of
     from qlop.model.guest.health import Condition
-    from qlop.render.status import briefing_document, status_lines
+    from qlop.web import status_query
 
     result = read_cluster.read_status(options.settings_of(config, overrides))
     found = result.status
     if any(one.health and one.health.condition is Condition.UNKNOWN for one in found.subjects):
         terminal.show_note("this command does not wait for health checks; the daemon runs them")
-    now, limit = found.at, DEFAULT_INTERVAL
-    begin = None if since is None else _begin(since, found.zone, now)
-    reply = DaemonReply(
-        document=briefing_document(found, now=now, stale_after=limit, since=begin),
-        lines=tuple(
-            status_lines(found, now=now, stale_after=limit, is_whole=is_whole, since=begin)
-        ),
-    )
+    view = without_daemon.view_of_cluster(result, config, overrides)
+    reply = without_daemon.ask(status_query.briefing, view, since, is_whole=is_whole)
     return reply, options.ERROR if problem_of(result) else 0
 
 

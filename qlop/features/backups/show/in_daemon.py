@@ -71,7 +71,8 @@ def _key_of(key: MissingKey) -> str:
     return f"backup-key/{key.storage}/{key.fingerprint}"
 
 
-def _list(view: View) -> Answer:
+def newest(view: View) -> Answer:
+    """Answer ``qlop backups``."""
     status = view.status
     if status is None:
         raise NoAnswerError(503, "no cycle has finished yet")
@@ -123,4 +124,4 @@ GAUGES = (
     ),
 )
 
-ROUTES: Routes = {"GET /backups": _list}
+ROUTES: Routes = {"GET /backups": newest}

@@ -5,9 +5,10 @@ from qlop.model.view import View
 from qlop.text.route import Answer, Routes
 
 
-def _report(view: View) -> Answer:
+def report(view: View) -> Answer:
+    """Answer ``qlop healing``."""
     found = healing.reports(view.records())
     return [*healing.report_document(found)], healing.report_lines(found)
 
 
-ROUTES: Routes = {"GET /healing": _report}
+ROUTES: Routes = {"GET /healing": report}

@@ -7,12 +7,13 @@ from qlop.text.gauge import of_guests, single
 from qlop.text.route import Answer, Routes
 
 
-def _report(view: View) -> Answer:
+def report(view: View) -> Answer:
+    """Answer ``qlop restore-test report``."""
     found = restore_report.report(view.records(), view.dumps)
     return restore_report.report_document(found), restore_report.report_lines(found)
 
 
-ROUTES: Routes = {"GET /restore-tests": _report}
+ROUTES: Routes = {"GET /restore-tests": report}
 
 GAUGES = (
     single(

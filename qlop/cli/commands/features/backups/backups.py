@@ -82,10 +82,10 @@ def _list(name: str, config: Path | None, overrides: list[str] | None, *, as_jso
 
 def _backups_now(config: Path | None, overrides: list[str] | None) -> tuple[DaemonReply, int]:
     """Read the cluster, and return the backups and the exit code."""
-    from qlop.cli import read_cluster
+    from qlop.cli import read_cluster, without_daemon
     from qlop.controller.cycle import CycleResult
     from qlop.controller.prediction.preview import problem_of
-    from qlop.features.backups.show.backups import backup_document, backup_lines
+    from qlop.features.backups.show import in_daemon
     from qlop.model.plan.questions import Questions
     from qlop.model.subject import SubjectKind
 
@@ -95,6 +95,5 @@ def _backups_now(config: Path | None, overrides: list[str] | None) -> tuple[Daem
         return Questions(archives=is_read, reused_vmids=is_read, objects=jobs)
 
     result = read_cluster.read_more(options.settings_of(config, overrides), lambda _: None, ask)
-    lines = tuple(backup_lines(result.status, now=result.status.at))
-    reply = DaemonReply(document=backup_document(result.status), lines=lines)
-    return reply, options.ERROR if problem_of(result) else 0
+    view = without_daemon.view_of_cluster(result, config, overrides)
+    return without_daemon.ask(in_daemon.newest, view), options.ERROR if problem_of(result) else 0

@@ -2,7 +2,7 @@
 
 import typer
 
-from qlop.cli import daemon_client, options, terminal
+from qlop.cli import daemon_client, options
 
 
 def application() -> typer.Typer:
@@ -25,14 +25,10 @@ def report(
     or reset would have been a mistake.
     """
     reply = daemon_client.ask(options.socket_of(config, overrides), "healing")
-    if reply is not None:
-        return daemon_client.show(reply, as_json=as_json)
-    from qlop.cli import stored_history
-    from qlop.features.healing.show import healing
+    if reply is None:
+        from qlop.cli import without_daemon
+        from qlop.features.healing.show import in_daemon
 
-    found = healing.reports(stored_history.records(config, overrides))
-    if as_json:
-        terminal.show_json([*healing.report_document(found)])
-    else:
-        terminal.show(healing.report_lines(found))
-    return 0
+        view = without_daemon.view_of_files(config, overrides)
+        reply = without_daemon.ask(in_daemon.report, view)
+    return daemon_client.show(reply, as_json=as_json)

@@ -1,0 +1,97 @@
+"""Answer a command without a daemon: build a ``View``, and call the daemon's own route with it.
+
+A command imports this module and the route only if no daemon answers. The module of such a route
+must not import the web server, which takes long.
+"""
+
+import contextlib
+from collections.abc import Callable, Sequence
+from dataclasses import replace
+from datetime import UTC, datetime, timedelta
+from functools import partial
+from pathlib import Path
+from typing import TYPE_CHECKING, Concatenate, ParamSpec
+
+import typer
+
+from qlop.cli import options, stored_history
+from qlop.cli.daemon_client import DaemonReply
+from qlop.cli.terminal import CommandError
+from qlop.journal import orderbook
+from qlop.model.orders import Order
+from qlop.model.view import View
+from qlop.ports import PortError
+from qlop.text.route import Answer, NoAnswerError
+
+if TYPE_CHECKING:
+    from qlop.controller.cycle import CycleResult
+
+Values = ParamSpec("Values")
+
+
+def view_of_files(config: Path | None, overrides: list[str] | None) -> View:
+    """Return a view with only the journal and the orders, which are read when a route asks.
+
+    It needs neither the cluster nor valid settings.
+    """
+    now = datetime.now(UTC)
+    return View(
+        now=now,
+        started_at=now,
+        waits_for="",
+        interval=timedelta(0),
+        status=None,
+        source=None,
+        plan=None,
+        dumps=(),
+        events=(),
+        journal_error="",
+        records=partial(stored_history.records, config, overrides),
+        orders=partial(_orders, config, overrides),
+        order_book=lambda: orderbook.identity(options.orders_of(config, overrides)),
+        metrics=bytes,
+    )
+
+
+def view_of_cluster(seen: "CycleResult", config: Path | None, overrides: list[str] | None) -> View:
+    """Return a view that also has the cluster, as ``read_cluster`` has read it."""
+    files = view_of_files(config, overrides)
+    return replace(
+        files, now=seen.status.at, status=seen.status, source=seen.source, plan=seen.plan
+    )
+
+
+def ask(
+    route: Callable[Concatenate[View, Values], Answer],
+    view: View,
+    /,
+    *values: Values.args,
+    **named: Values.kwargs,
+) -> DaemonReply:
+    """Return what a daemon with this view would reply.
+
+    Raises:
+        typer.BadParameter: if the route refuses a value.
+        CommandError: if it has no answer for another reason.
+    """
+    try:
+        document, lines = route(view, *values, **named)
+    except NoAnswerError as error:
+        if error.code == 400:
+            raise typer.BadParameter(error.message) from None
+        raise CommandError(error.message, error.remedy) from None
+    return DaemonReply(document=document, lines=tuple(lines))
+
+
+def _orders(config: Path | None, overrides: list[str] | None) -> Sequence[Order]:
+    """Read the orders, or end the command.
+
+    A route may go on after a ``PortError``, because the daemon's status reports it. Here nothing
+    else would.
+    """
+    file = options.orders_of(config, overrides)
+    with contextlib.closing(orderbook.SqliteOrderBook(file)) as book:
+        try:
+            return book.records()
+        except PortError as error:
+            raise CommandError(str(error)) from error
