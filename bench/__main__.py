@@ -48,7 +48,7 @@ PARTS = {
 """The title of each part. Its module has a function ``measure``, which returns a row or rows."""
 
 
-def main() -> None:  # noqa: C901 - one case for each kind of arguments
+def main() -> None:  # noqa: C901, PLR0912 - one case for each kind of arguments
     """Run all, or the one part that the arguments name."""
     structlog.configure(wrapper_class=structlog.make_filtering_bound_logger(logging.ERROR))
     match sys.argv[1:]:
@@ -78,6 +78,8 @@ def main() -> None:  # noqa: C901 - one case for each kind of arguments
             _print_json(importlib.import_module("bench.against").measure(Path(checkout)))
         case ["against", checkout, size]:
             _print_json(importlib.import_module("bench.against").idle(Path(checkout), int(size)))
+        case ["old_journal", checkout]:
+            _print_json(importlib.import_module("bench.old_journal").measure(Path(checkout)))
         case ["idle" | "images" as name, size]:
             _print_json(importlib.import_module(f"bench.{name}").measure(int(size)))
         case ["recovery"]:
@@ -93,7 +95,7 @@ def main() -> None:  # noqa: C901 - one case for each kind of arguments
         case []:
             _all()
         case _:
-            sized = "adoption GUESTS... | makespan GUESTS... | commands GUESTS ROUNDS | first_cycle GUESTS | peers GUESTS... | plan_profile GUESTS ROUNDS | status GUESTS ROUNDS | idle GUESTS | images MIB | against CHECKOUT [GUESTS]"
+            sized = "adoption GUESTS... | makespan GUESTS... | commands GUESTS ROUNDS | first_cycle GUESTS | peers GUESTS... | plan_profile GUESTS ROUNDS | status GUESTS ROUNDS | idle GUESTS | images MIB | against CHECKOUT [GUESTS] | old_journal CHECKOUT"
             raise SystemExit(f"usage: scripts/bench [{' | '.join(PARTS)} | {sized}]")
 
 

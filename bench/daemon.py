@@ -15,7 +15,7 @@ from bench import worlds
 from bench.serve import STARTUP_S, Served
 from qlop.cli import daemon_client
 
-TIMEOUT_S = 60.0
+TIMEOUT_S = 300.0
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -36,7 +36,11 @@ from qlop.model.desired.manifest_files import SourceTree
 from qlop.model.event import Event, EventKind
 from qlop.model.green_words import proven
 from qlop.model.history.records import JournalRecord
-from qlop.model.history.renamed_records import renamed_records
+from qlop.model.history.selection import (
+    EVERYTHING,
+    Selection,
+    following_renames,
+)
 from qlop.model.ids import GuestName
 from qlop.model.masking import Masker
 from qlop.model.observed.state import ObservedGuest
@@ -375,9 +379,10 @@ class Daemon:
         self._trail.write("commit-promoted", {"commit": commit, "by": by})
         return f"Commit {commit:.10} is being fetched. `qlop status` shows when it is in force."
 
-    def _stored_records(self) -> Sequence[JournalRecord]:
+    def _stored_records(self, wanted: Selection = EVERYTHING) -> Sequence[JournalRecord]:
         """Return the journal while the daemon waits for the lease, as a command would read it."""
-        return renamed_records(reading.stored_records(self._settings), self._book.orders().renames)
+        read = partial(reading.stored_records, self._settings)
+        return following_renames(read, self._book.orders().renames, wanted)
 
     def _journal_error(self) -> str:
         executor = self._parts.executor if self._parts is not None else None
@@ -398,13 +403,12 @@ class Daemon:
         last = self._parts.cycle_runner.last if self._parts is not None else None
         if self._parts is None or last is None:
             raise PortError(ErrorKind.NOT_FOUND, "the daemon has not read the cluster yet")
-        parts, loop = self._parts, asyncio.get_running_loop()
+        parts = self._parts
 
-        async def read() -> Sequence[JournalRecord]:
-            return parts.records()
-
-        def records() -> Iterator[JournalRecord]:  # Only the loop's thread may use the journal.
-            yield from asyncio.run_coroutine_threadsafe(read(), loop).result()
+        def records() -> Iterator[
+            JournalRecord
+        ]:  # The plan's thread reads them, if it needs them.
+            yield from parts.records()
 
         async with self._planning:
             manifests = KnownManifests(await self._manifests.preview(tree))

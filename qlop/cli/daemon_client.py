@@ -43,9 +43,9 @@ class Refusal:
 NO_DAEMON: Final = Refusal(message="No daemon runs on this machine. Run `systemctl start qlop`.")
 
 
-def ask(socket: Path, *parts: str) -> DaemonReply | Refusal | None:
+def ask(socket: Path, *parts: str, timeout_s: float = TIMEOUT_S) -> DaemonReply | Refusal | None:
     """Return the answer to ``GET /parts…``; None if no daemon runs."""
-    return _exchange(socket, "GET", parts, b"")
+    return _exchange(socket, "GET", parts, b"", timeout_s)
 
 
 def send(

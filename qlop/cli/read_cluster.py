@@ -1,7 +1,7 @@
 """Read the cluster without a daemon."""
 
 import asyncio
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator
 from datetime import timedelta
 from typing import TypeVar
 
@@ -66,11 +66,6 @@ def read_status(settings: Settings) -> CycleResult:
                 return result
 
     return asyncio.run(read_all())
-
-
-def read_with_journal(settings: Settings) -> tuple[CycleResult, Sequence[JournalRecord]]:
-    """Return the state of the cluster with a plan, and the journal."""
-    return asyncio.run(_read(settings, lambda parts, _: parts.records()))
 
 
 def read_preview(

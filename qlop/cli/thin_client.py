@@ -17,6 +17,8 @@ from qlop.web import local_socket
 
 TIMEOUT_S = 2.0
 """After this time, the complete command line asks again."""
+HISTORY_S = 120.0
+"""The time for the history of all guests, for which the daemon reads its whole journal."""
 
 
 def answer(arguments: list[str]) -> int | None:
@@ -34,7 +36,9 @@ def answer(arguments: list[str]) -> int | None:
     path = paths.socket_of(Path(journal or paths.JOURNAL), Path(socket) if socket else None)
     try:
         match command, names:
-            case ("status" | "history", []) | ("explain" | "history", [_]):
+            case "history", []:  # Only a daemon that answers gets more time.
+                return _show(path, command, HISTORY_S) if _knows_zone(path) else None
+            case ("status", []) | ("explain" | "history", [_]):
                 return _show(path, "/".join(quote(part, safe="") for part in (command, *names)))
             case "plan", [] | [_] if path.exists():
                 return _plan(path, Path(names[0]) if names else None, file)
@@ -46,9 +50,9 @@ def answer(arguments: list[str]) -> int | None:
         return 130
 
 
-def _show(socket: Path, route: str) -> int | None:
+def _show(socket: Path, route: str, timeout_s: float = TIMEOUT_S) -> int | None:
     form = "ansi" if output.is_colored(sys.stdout) else "text"
-    status, text = local_socket.request(socket, f"GET /{route}?as={form}", b"", TIMEOUT_S)
+    status, text = local_socket.request(socket, f"GET /{route}?as={form}", b"", timeout_s)
     if status != 200 or (b" UTC" in text and not _knows_zone(socket)):
         return None
     output.write(sys.stdout, output.fitted(sys.stdout, text.decode()))

@@ -59,7 +59,7 @@ def forgettable(records: Sequence[JournalRecord], keep_after: datetime) -> froze
     """
     history = fold(records)
     gone = outdated(records, history, keep_after)
-    if changes_history(records, history, gone):
+    if gone and changes_history(records, history, gone):
         log.warning("old records are kept, because the journal would have another meaning")
         return frozenset()
     return gone

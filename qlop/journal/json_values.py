@@ -1,14 +1,15 @@
 """Convert records and orders to JSON and back. Damaged text is refused."""
 
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
+from copy import deepcopy
 from dataclasses import fields, replace
 from datetime import datetime
 from functools import cache
 from typing import Any, TypeVar
 
 from pydantic import TypeAdapter, ValidationError
-from pydantic_core import from_json, to_json
+from pydantic_core import CoreSchema, SchemaValidator, from_json, to_json
 
 from qlop.model.history.records import JournalRecord
 from qlop.model.orders import Order
@@ -78,3 +79,17 @@ def from_fields(kind: type[T], found: dict[str, object]) -> T:
         if isinstance(time, datetime) and time.tzinfo is None:
             raise RecordError(f"{field.name} has no time zone: {found[field.name]!r}")
     return value
+
+
+def line_validator(
+    kind: type, stored_names: Mapping[str, str], schemas: Mapping[str, CoreSchema]
+) -> SchemaValidator:
+    """Return what makes a ``kind`` from a line in one step. ``schemas`` replace those of fields."""
+    whole = deepcopy(_adapter(kind).core_schema)
+    part: Any = whole
+    while part["type"] != "dataclass-args":
+        part = part["schema"]
+    for field in part["fields"]:
+        field["validation_alias"] = stored_names.get(field["name"], field["name"])
+        field["schema"] = schemas.get(field["name"], field["schema"])
+    return SchemaValidator(whole)

@@ -1,6 +1,6 @@
 """Keep the history up to date with each record of the journal."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable, Sequence
 from datetime import datetime
 
 from qlop.model.history.folds.fold import HistoryFold
@@ -19,16 +19,21 @@ class Ledger:
         now: datetime | None = None,
         *,
         problem: Callable[[], str] = lambda: "",
+        renames: Renamings = (),
+        batches: Callable[[], Iterable[Sequence[JournalRecord]]] | None = None,
     ) -> None:
         """Read ``journal``. With ``now``, records with a later time count as written now.
+
+        ``batches`` reads the journal in parts, so that it is never in memory as a whole.
 
         Raises:
             PortError: if the journal can't be read.
         """
         self._journal = journal
+        self._batches = batches or (lambda: [journal.records()])
         self.problem = problem
         """Returns why the journal can't be used any more, empty if it can."""
-        self._renames: Renamings = ()
+        self._renames = renames
         self._folding = self._fold(self._renames, now)
 
     def follow(self, renames: Renamings, now: datetime | None = None) -> None:
@@ -42,8 +47,9 @@ class Ledger:
 
     def _fold(self, renames: Renamings, now: datetime | None) -> HistoryFold:
         folding = HistoryFold(now)
-        for record in renamed_records(self._journal.records(), renames):
-            folding.add(record)
+        for batch in self._batches():
+            for record in renamed_records(batch, renames):
+                folding.add(record)
         folding.trust_clock()
         return folding
 

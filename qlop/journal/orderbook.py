@@ -10,6 +10,7 @@ import errno
 import os
 import sqlite3
 import stat
+import threading
 from collections.abc import Iterable, Sequence
 from pathlib import Path
 
@@ -18,6 +19,8 @@ from qlop.journal.replica import Replica
 from qlop.journal.sqlite_file import BUSY_TIMEOUT_S, SqliteFile, open_read_only
 from qlop.model.active_orders import Orders, fold
 from qlop.model.orders import Order
+from qlop.model.renames import Renamings
+from qlop.ports import PortError
 
 _FILE = SqliteFile(
     name="an order book",
@@ -53,11 +56,21 @@ def replica(path: Path) -> Replica:
     return Replica(path, _FILE, MODE)
 
 
+def stored_renames(path: Path) -> Renamings:
+    """Return the renames in the order book at ``path``, or none if it can't be read."""
+    with contextlib.closing(SqliteOrderBook(path)) as book:
+        try:
+            return book.orders().renames
+        except PortError:
+            return ()
+
+
 class SqliteOrderBook:
-    """An order book in a file. The first order creates the file."""
+    """An order book in a file. The first order creates the file. Any thread may use it."""
 
     def __init__(self, path: Path) -> None:
         self._path = path
+        self._reading = threading.RLock()
         self._connection: sqlite3.Connection | None = None
         """For reading."""
         self._inode = 0
@@ -103,8 +116,9 @@ class SqliteOrderBook:
         Raises:
             PortError: if they can't be read.
         """
-        self._read()
-        return tuple(self._records)
+        with self._reading:
+            self._read()
+            return tuple(self._records)
 
     def orders(self) -> Orders:
         """Return the orders without those that were revoked or replaced.
@@ -114,14 +128,16 @@ class SqliteOrderBook:
         Raises:
             PortError: if they can't be read.
         """
-        self._read()
-        return self._orders
+        with self._reading:
+            self._read()
+            return self._orders
 
     def close(self) -> None:
         """Close the file."""
-        if self._connection is not None:
-            self._connection.close()
-            self._connection = None
+        with self._reading:
+            if self._connection is not None:
+                self._connection.close()
+                self._connection = None
 
     def _read(self) -> None:
         """Read the new orders with one query. Read a replaced file from its start."""

@@ -8,17 +8,22 @@ supports it.
 import re
 from collections.abc import Mapping
 from datetime import timedelta
+from functools import cache
+
+from pydantic_core import SchemaValidator, core_schema
 
 from qlop.journal.json_values import (
     NewerRecordError,
     RecordError,
     from_fields,
+    line_validator,
     read_object,
     to_fields,
     to_line,
 )
 from qlop.model.action import expect
 from qlop.model.action.traits import TRAITS
+from qlop.model.action.verb import Verb
 from qlop.model.features.drain import Home
 from qlop.model.features.firewall import AccessProbed
 from qlop.model.features.healing import Recovered, StepDue
@@ -68,6 +73,15 @@ _KINDS: Mapping[type[JournalRecord], tuple[str, int]] = {
 
 _KINDS_BY_NAME = {name: kind for kind, (name, _) in _KINDS.items()}
 
+KIND_NAMES = frozenset(_KINDS_BY_NAME)
+
+_FREQUENT = {
+    f'{{"format":{version},"record":"{_KINDS[kind][0]}"': kind
+    for kind in (Intended, Dispatched, Finished)
+    for version in range(1, FORMAT + 1)
+}
+"""The kinds that fill an old journal, by the text before their time."""
+
 _STORED_NAMES = {
     "hardware_id": "witness",
     "outcome": "ending",
@@ -108,6 +122,35 @@ def decode(text: str) -> JournalRecord:
     Raises:
         RecordError: if there is none, or if it has a newer format.
     """
+    return _decode_frequent(text) or decode_any(text)
+
+
+def _decode_frequent(text: str) -> JournalRecord | None:
+    """Return the record of an action several times faster. None if it needs ``decode_any``."""
+    kind = _FREQUENT.get(text[: text.find(',"at":')])
+    if kind is None:
+        return None
+    try:
+        record: JournalRecord = _validator(kind).validate_json(text, strict=True)
+    except (ValueError, KeyError):
+        return None
+    if type(record) is Finished:
+        return None if record.message else record
+    return None if type(record) is Intended and record.verb is Verb.CONFIGURE else record
+
+
+@cache
+def _validator(kind: type) -> SchemaValidator:
+    impacts = {one.name.lower(): one for one in Impact}
+    impact = core_schema.no_info_after_validator_function(
+        impacts.__getitem__, core_schema.str_schema()
+    )
+    at = core_schema.datetime_schema(tz_constraint="aware")
+    return line_validator(kind, _STORED_NAMES, {"at": at, "impact": impact})
+
+
+def decode_any(text: str) -> JournalRecord:
+    """Do what ``decode`` does, for each kind of record and each version of qlop."""
     found = read_object(text)
     version = found.get("format")
     if type(version) is not int or version < 1:

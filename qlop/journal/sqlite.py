@@ -7,17 +7,23 @@ not changed.
 
 import contextlib
 import fcntl
-import hashlib
+import json
 import os
 import sqlite3
-from collections.abc import Iterator, Sequence
+import threading
+from collections.abc import Iterable, Iterator, Sequence
 from datetime import datetime
+from itertools import islice
 from pathlib import Path
 
-from qlop.journal import compact, record_json
+from qlop.journal import compact, index, record_json
 from qlop.journal.replica import Replica
 from qlop.journal.sqlite_file import BUSY_TIMEOUT_S, SqliteFile, open_read_only
 from qlop.model.history.records import JournalRecord
+from qlop.model.history.selection import (
+    EVERYTHING,
+    Selection,
+)
 from qlop.ports import ErrorKind, PortError
 
 _FILE = SqliteFile(
@@ -38,7 +44,14 @@ MODE = 0o600
 asks the daemon."""
 
 COMPACT_AT_LEAST = 200
-"""For fewer old records than this, the file is not rewritten."""
+"""Fewer old records than this are not deleted."""
+
+VACUUM_SHARE = 0.25
+"""The file is rewritten if more of it is free. Less is soon used again by new records."""
+
+_BATCH = 500
+"""A thread fetches so many rows, and then lets other threads use the connection."""
+_NUMBERED = "number IN (SELECT value FROM json_each(?))"
 
 _Stamp = tuple[int, int, int, int] | None
 """Device, inode, size and time of the last change of a file; None if it does not exist."""
@@ -47,7 +60,8 @@ _Stamp = tuple[int, int, int, int] | None
 class SqliteJournal:
     """The daemon's journal: one writer, any number of readers.
 
-    The file is open and locked until ``close``.
+    The file is open and locked until ``close``. Other threads may call only ``records`` and
+    ``outdated``.
     """
 
     def __init__(self, path: Path) -> None:
@@ -77,6 +91,7 @@ class SqliteJournal:
             connection.execute("PRAGMA journal_mode = WAL")
             connection.execute("PRAGMA synchronous = FULL")
             self._connection = connection
+            self._reader = undo.enter_context(contextlib.closing(_Reader(path)))
             status = path.stat()
             self._file = status.st_dev, status.st_ino
             self._content = _content(connection)
@@ -117,7 +132,7 @@ class SqliteJournal:
             # With a new connection, because this one still has the old content in memory.
             with contextlib.closing(open_read_only(self._path)[0]) as reader:
                 _check(reader, self._path)
-                is_intact = _content(reader).digest() == self._content.digest()
+                is_intact = _content(reader) == self._content
         except (sqlite3.Error, PortError):
             is_intact = False
         if is_intact:
@@ -152,17 +167,34 @@ class SqliteJournal:
         body = record_json.encode(entry)
         with _FILE.explained(self._path):
             added = self._connection.execute("INSERT INTO record (body) VALUES (?)", (body,))
-        _add_row(self._content, added.lastrowid, body)
+        self._content += _checksum([(added.lastrowid, body)])
         # The stamp of the main file stays: another program may have changed it in the meantime.
         self._stamps = self._stamps[0], _stamps(self._path)[1]
 
-    def records(self) -> Sequence[JournalRecord]:
-        """Return all records that were not deleted, oldest first.
+    def records(self, wanted: Selection = EVERYTHING) -> Sequence[JournalRecord]:
+        """Return the wanted records, oldest first.
 
         Raises:
             PortError: ``INVALID`` if one can't be read.
         """
-        return [entry for _, entry in _FILE.rows(self._connection, self._path)]
+        return [entry for _, entry in self._reader.rows(wanted)]
+
+    def batches(self) -> Iterator[Sequence[JournalRecord]]:
+        """Yield all ``records`` in small parts."""
+        rows = self._reader.rows(EVERYTHING)
+        while batch := [entry for _, entry in islice(rows, _BATCH)]:
+            yield batch
+
+    def add_index(self) -> None:
+        """Make selections fast. Read all records first, because a refused file must not change.
+
+        Raises:
+            PortError: ``TRANSIENT`` if the disk is too full for that.
+        """
+        if not self.problem():
+            with _FILE.explained(self._path):
+                self._connection.execute(index.CREATE)
+            self._stamps = _stamps(self._path)
 
     def forget(self, keep_after: datetime) -> int:
         """Delete unneeded records from before ``keep_after``, and return their number.
@@ -170,29 +202,66 @@ class SqliteJournal:
         Raises:
             PortError: ``TRANSIENT`` if the disk is too full for that.
         """
-        if self.problem():
-            return 0
-        numbered = _FILE.rows(self._connection, self._path)
+        return 0 if self.problem() else self.delete(self.outdated(keep_after))
+
+    def outdated(self, keep_after: datetime) -> Sequence[int]:
+        """Return the numbers of the records that ``forget`` deletes. This is its slow part."""
+        numbered = [*self._reader.rows(EVERYTHING)]
         gone = compact.forgettable([entry for _, entry in numbered], keep_after)
-        if len(gone) < COMPACT_AT_LEAST:
+        return [numbered[place][0] for place in gone]
+
+    def delete(self, outdated: Sequence[int]) -> int:
+        """Do the rest of ``forget``. Records may have been added since ``outdated``."""
+        if len(outdated) < COMPACT_AT_LEAST or self.problem():
             return 0
-        with _FILE.explained(self._path), self._connection:
-            self._connection.execute("BEGIN IMMEDIATE")
-            self._connection.executemany(
-                "DELETE FROM record WHERE number = ?", [(numbered[index][0],) for index in gone]
-            )
+        execute = self._connection.execute
         with _FILE.explained(self._path):
-            self._connection.execute("VACUUM")
-            self._content, self._stamps = _content(self._connection), _stamps(self._path)
-        return len(gone)
+            with self._connection:
+                execute("BEGIN IMMEDIATE")
+                gone = _checksum(_bodies(self._connection, outdated))
+                execute(f"DELETE FROM record WHERE {_NUMBERED}", (json.dumps(outdated),))  # noqa: S608 - a constant
+            self._content -= gone
+            (free,), (pages,) = *execute("PRAGMA freelist_count"), *execute("PRAGMA page_count")
+            if free > pages * VACUUM_SHARE:
+                execute("VACUUM")
+        self._stamps = _stamps(self._path)
+        return len(outdated)
 
     def close(self) -> None:
         """Close the file and release the lock. All records are on the disk before that."""
         self._undo.close()
 
 
-def read(path: Path) -> Sequence[JournalRecord]:
-    """Return the records of the journal at ``path``. This changes nothing.
+class _Reader:
+    """A connection for queries, so that the writer never waits for one. Threads take turns."""
+
+    def __init__(self, path: Path) -> None:
+        self._path, self._turn = path, threading.Lock()
+        self.connection, _ = open_read_only(path)
+
+    def rows(self, wanted: Selection) -> Iterator[tuple[int, JournalRecord]]:
+        with self._turn, _FILE.explained(self._path):
+            try:
+                numbers = index.numbers(self.connection, wanted)
+            except sqlite3.OperationalError:  # A row is not JSON. Decoding says which one.
+                numbers = index.numbers(self.connection, EVERYTHING)
+        for first in range(0, len(numbers), _BATCH):
+            with self._turn, _FILE.explained(self._path):
+                batch = [*_bodies(self.connection, numbers[first : first + _BATCH])]
+            yield from _FILE.decoded(batch, self._path)
+
+    def close(self) -> None:
+        with self._turn:
+            self.connection.close()
+
+
+def _bodies(connection: sqlite3.Connection, numbers: Sequence[int]) -> Iterable[tuple[int, str]]:
+    query = f"SELECT number, body FROM record WHERE {_NUMBERED} ORDER BY number"  # noqa: S608 - a constant
+    return connection.execute(query, (json.dumps(numbers),))
+
+
+def read(path: Path, wanted: Selection = EVERYTHING) -> Sequence[JournalRecord]:
+    """Return the wanted records of the journal at ``path``. This changes nothing.
 
     It also works while a daemon writes, and if the caller may only read the file.
 
@@ -205,9 +274,10 @@ def read(path: Path) -> Sequence[JournalRecord]:
             ErrorKind.NOT_FOUND,
             f"{path}: no journal exists. qlop has never changed anything with these settings",
         )
-    with _FILE.explained(path), contextlib.closing(open_read_only(path)[0]) as connection:
-        _check(connection, path)
-        return [entry for _, entry in _FILE.rows(connection, path)]
+    with _FILE.explained(path), contextlib.closing(_Reader(path)) as reader:
+        reader.connection.execute("BEGIN")  # All batches are from one moment.
+        _check(reader.connection, path)
+        return [entry for _, entry in reader.rows(wanted)]
 
 
 def replica(path: Path) -> Replica:
@@ -263,16 +333,13 @@ def _stamp(path: Path) -> _Stamp:
     return status.st_dev, status.st_ino, status.st_size, status.st_mtime_ns
 
 
-def _content(connection: sqlite3.Connection) -> hashlib.blake2b:
-    """Return the hash of all records, to which ``_add_row`` adds a new one."""
-    found = hashlib.blake2b()
-    for number, body in connection.execute("SELECT number, body FROM record ORDER BY number"):
-        _add_row(found, number, body)
-    return found
+def _content(connection: sqlite3.Connection) -> int:
+    return _checksum(connection.execute("SELECT number, body FROM record"))
 
 
-def _add_row(content: hashlib.blake2b, number: int | None, body: str) -> None:
-    content.update(f"{number} {body}\n".encode())
+def _checksum(rows: Iterable[tuple[int | None, str]]) -> int:
+    """Return a sum, so that rows can be added and removed. It is valid only in this process."""
+    return sum(hash(f"{number} {body}") for number, body in rows)
 
 
 def _make_private(path: Path) -> None:
@@ -291,6 +358,7 @@ def _check(connection: sqlite3.Connection, path: Path) -> None:
     if path.stat().st_size == 0:
         raise _FILE.invalid_file(path, "the file is empty")
     _FILE.check_header(connection, path)
-    (verdict,) = connection.execute("PRAGMA integrity_check(1)").fetchone()
+    # integrity_check would only add a comparison with the index, which no plan depends on.
+    (verdict,) = connection.execute("PRAGMA quick_check(1)").fetchone()
     if verdict != "ok":
         raise _FILE.invalid_file(path, f"damaged: {verdict}")

@@ -3,7 +3,7 @@
 import contextlib
 import os
 import sqlite3
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Generic, TypeVar
@@ -79,17 +79,23 @@ class SqliteFile(Generic[T]):
         Raises:
             PortError: ``INVALID`` if one of them can't be read.
         """
-        found: list[tuple[int, T]] = []
         with self.explained(path):
             query = f"SELECT number, body FROM {self.table} WHERE number > ? ORDER BY number"  # noqa: S608 - a constant
-            for number, body in connection.execute(query, (after,)):
-                try:
-                    found.append((number, self.decode(body)))
-                except NewerRecordError as error:
-                    raise _newer_file(path, f"record {number}: {error}") from error
-                except RecordError as error:
-                    raise self.invalid_file(path, f"record {number}: {error}") from error
-        return found
+            return [*self.decoded(connection.execute(query, (after,)), path)]
+
+    def decoded(self, rows: Iterable[tuple[int, str]], path: Path) -> Iterator[tuple[int, T]]:
+        """Yield the value of each row, with its number.
+
+        Raises:
+            PortError: ``INVALID`` if one of them can't be read.
+        """
+        for number, body in rows:
+            try:
+                yield number, self.decode(body)
+            except NewerRecordError as error:
+                raise _newer_file(path, f"record {number}: {error}") from error
+            except RecordError as error:
+                raise self.invalid_file(path, f"record {number}: {error}") from error
 
     def invalid_file(self, path: Path, reason: str) -> PortError:
         """Return the error for a file whose content can't be used."""
@@ -138,10 +144,12 @@ def open_read_only(path: Path) -> tuple[sqlite3.Connection, bool]:
 
     To read a database in WAL mode, SQLite creates a ``-shm`` file. Without the right to do that,
     it can only read a file that nobody is writing to. If there is no ``-wal`` file, this is the
-    case at the moment.
+    case at the moment. Any thread may use the connection, but only one at a time.
     """
     uri = path.absolute().as_uri()
-    connection = sqlite3.connect(f"{uri}?mode=ro", uri=True, timeout=BUSY_TIMEOUT_S)
+    connection = sqlite3.connect(
+        f"{uri}?mode=ro", uri=True, timeout=BUSY_TIMEOUT_S, check_same_thread=False
+    )
     try:
         connection.execute("SELECT count(*) FROM sqlite_schema").fetchone()
     except sqlite3.Error as error:
@@ -149,5 +157,7 @@ def open_read_only(path: Path) -> tuple[sqlite3.Connection, bool]:
         is_in_use = path.with_name(path.name + "-wal").exists()
         if is_in_use or not isinstance(error, sqlite3.OperationalError):
             raise
-        return sqlite3.connect(f"{uri}?mode=ro&immutable=1", uri=True), False
+        return sqlite3.connect(
+            f"{uri}?mode=ro&immutable=1", uri=True, check_same_thread=False
+        ), False
     return connection, True

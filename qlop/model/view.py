@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from qlop.model.features.dumps import DumpStatus, DumpWork
     from qlop.model.fleet_report import FleetStatus
     from qlop.model.guest_names import Named
-    from qlop.model.history.records import JournalRecord
+    from qlop.model.history.selection import Records
     from qlop.model.ids import GuestName, VmId
     from qlop.model.observed.state import ObservedGuest
     from qlop.model.observed.usage import UsageSeries
@@ -63,7 +63,7 @@ class View:
     """The last events, oldest first."""
     journal_error: str
     """Why the journal can't be written, empty if it can."""
-    records: Callable[[], Sequence[JournalRecord]]
+    records: Records
     """Reads the journal, oldest record first."""
     orders: Callable[[], Sequence[Order]]
     """Reads all orders, oldest first. Raises ``PortError`` if this fails."""

@@ -19,6 +19,9 @@ from qlop.model.green_words import evidence_of
 from qlop.model.guest.build_mark import template_in_name
 from qlop.model.guest.health import Health
 from qlop.model.history.records import JournalRecord
+from qlop.model.history.selection import (
+    Selection,
+)
 from qlop.model.ids import GuestName, ObjectId, ServiceName, SubjectId
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import Plan, PlanInput, Planned
@@ -62,6 +65,13 @@ class Explanation:
     judged_at: datetime | None = None
     is_late: bool = False
     """The hold should have ended by itself, and now needs a person."""
+
+
+def selection_for(name: str, given: PlanInput, plan: Plan) -> Selection:
+    """Return which records ``explanations_of`` needs."""
+    subject = parse_subject(name)
+    guests = _matching_guests(subject.name if subject else name, given, plan)
+    return Selection(names=frozenset({subject.object_id if subject else name, *guests}))
 
 
 def explanations_of(

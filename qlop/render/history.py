@@ -132,6 +132,14 @@ class Attempt:
 Entry = Attempt | Notice | CommitRecord | Order | LostGuest | Failover | HandEvent
 
 
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Folded:
+    """One line for many entries, of which the first began at ``at``."""
+
+    at: datetime
+    text: str
+
+
 def with_orders(
     entries: Iterable[Entry], orders: Iterable[Order], name: str | None = None
 ) -> tuple[Entry, ...]:
@@ -203,13 +211,16 @@ def _failovers(records: Iterable[JournalRecord], name: str | None) -> list[Failo
 
 
 def history_lines(
-    entries: Sequence[Entry], *, now: datetime, with_notes: bool = False
+    entries: Sequence[Entry | Folded], *, now: datetime, with_notes: bool = False
 ) -> list[Line]:
     """Return the history as text. Only people get ``with_notes``: anybody may have written them."""
     if not entries:
         return [line("No changes yet.")]
     orders, lines = {one.id: one for one in entries if isinstance(one, Order)}, list[Line]()
     for entry in entries:
+        if isinstance(entry, Folded):
+            lines.append(line(Span(f"{utc_seconds_text(entry.at)}  ", Tone.DIM), entry.text))
+            continue
         ended = orders.get(entry.order) if isinstance(entry, Revoke) else None
         lines += entry_lines(entry, now=now, with_notes=with_notes, ended=ended)
     return lines

@@ -1,6 +1,5 @@
 """Say how far an ordered restore, copy, backup, restart or creation is, and how it has ended."""
 
-from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
 from enum import Enum
@@ -16,7 +15,8 @@ from qlop.model.features.restore_tests import TestResult
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition
 from qlop.model.guest.purpose import Purpose, name_of_copy, service_of_copy
-from qlop.model.history.records import Finished, Intended, JournalRecord, Outcome
+from qlop.model.history.records import Finished, Intended, Outcome
+from qlop.model.history.selection import Records, about
 from qlop.model.ids import GuestName
 from qlop.model.local_time import utc_text
 from qlop.model.needs import Need, need_of
@@ -31,7 +31,6 @@ from qlop.text.duration import duration_text
 from qlop.text.line import Span, Tone
 
 Followed = Restore | UndoRestore | MakeCopy | DeleteCopy | BackUp | Restart | Recreate
-Records = Callable[[], Sequence[JournalRecord]]
 
 ROUTINE: Final = verbs_for(Aim.BACKUPS)
 """Actions on a guest that are no part of its restore."""
@@ -200,7 +199,7 @@ def _attempt(
     """
     unseen = {expect.ORDER.get(one.intended) for one in source.history.inflight.values()}
     if order.id in source.history.restarted - unseen:
-        for entry in reversed(history.entries(records(), order.service)):
+        for entry in reversed(history.entries(records(about(order.service)), order.service)):
             if (
                 isinstance(entry, history.Attempt)
                 and entry.finished is not None

@@ -11,11 +11,10 @@ from aiohttp import web
 
 from qlop.model.plan.plan import NOTES, Plan, Planned
 from qlop.model.view import Control, View
-from qlop.ports import PortError
-from qlop.render import explain, explanation, history, plan, status
+from qlop.render import explain, explanation, history, plan, routine_backups, status
 from qlop.text import subject_names
 from qlop.text.line import Line, line, plain, printable
-from qlop.web import health
+from qlop.web import health, history_query, journal_threads
 from qlop.web.authorization import Caller, Refusal, Right
 
 ENTRIES_MAX = 50
@@ -39,7 +38,8 @@ def route(
                 text="An assistant needs a token that can only read: `qlop token assistant`"
             )
         question, name = request.match_info["question"], request.query.get("name", "")
-        return web.Response(text=answer(control.view(), question, name))
+        view = control.view()
+        return web.Response(text=await journal_threads.run(lambda: answer(view, question, name)))
 
     return web.get(f"/assistant/{{question:{'|'.join(_QUESTIONS)}}}", handle)
 
@@ -80,8 +80,9 @@ def _explain(view: View, name: str) -> list[Line]:
     if view.source is None:
         raise _no_data(view)
     shown, lines = _shown_plan(view), []
+    records = view.records(explanation.selection_for(name, view.source, shown))
     for found in explanation.explanations_of(
-        name, given=view.source, plan=shown, records=view.records(), status=view.status
+        name, given=view.source, plan=shown, records=records, status=view.status
     ):
         # ``qlop import`` copies notes into the manifests.
         want = found.want and replace(found.want, options={**found.want.options, NOTES: ""})
@@ -93,13 +94,7 @@ def _explain(view: View, name: str) -> list[Line]:
 
 
 def _history(view: View, name: str) -> list[Line]:
-    try:
-        orders = view.orders()
-    except PortError:  # The warning at the top has the reason.
-        orders = ()
-    entries = history.with_orders(
-        history.entries(view.records(), name or None), orders, name or None
-    )
+    entries = routine_backups.folded(history_query.entries(view, name or None))
     if name and not entries:
         return [line(f"The journal has no entries for a guest or service called {name}.")]
     older = len(entries) - ENTRIES_MAX

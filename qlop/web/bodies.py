@@ -7,7 +7,7 @@ from aiohttp import web
 
 from qlop.journal import order_json
 from qlop.model.orders import Order
-from qlop.model.view import Control
+from qlop.model.view import Control, View
 from qlop.render import order
 from qlop.text import line
 from qlop.text.ansi import ansi
@@ -47,12 +47,14 @@ def orders_answer(orders: Sequence[Order], **more: Plain) -> Answer:
     return document, [line.line(order.order_text(given)) for given in orders]
 
 
-def document_answer(request: web.Request, document: Plain, lines: Sequence[Line]) -> web.Response:
+def document_answer(
+    request: web.Request, document: Plain, lines: Sequence[Line], view: View | None = None
+) -> web.Response:
     """Return the document, its text or both, as the parameter ``as`` says.
 
-    The text has its times in the time zone of the site.
+    The text has its times in the time zone of the site. Another thread must pass the ``view``.
     """
-    if "as" in request.query and (view := request.app[CONTROL].view()).zone is not None:
+    if "as" in request.query and (view := view or request.app[CONTROL].view()).zone is not None:
         lines = in_zone(lines, view.zone, view.now)
     match request.query.get("as", "json"):
         case "json":

@@ -18,7 +18,7 @@ from qlop.render import preview
 from qlop.sources import transfer
 from qlop.text.json_value import json_value
 from qlop.text.route import Handler, NoAnswerError, Routes
-from qlop.web import authorization, health, page
+from qlop.web import authorization, health, journal_threads, page
 from qlop.web.authorization import Caller
 from qlop.web.bodies import document_answer, orders_answer, sent_json, text_answer
 
@@ -130,8 +130,14 @@ class Operations:
             except ValueError as error:
                 return text_answer(f"This request is not valid: {error}\n", 400)
         view = self.control.view()
+
+        def answer() -> web.Response:
+            return document_answer(request, *handler(view, **values), view)
+
         try:
-            return document_answer(request, *handler(view, **values))
+            if request.method == "GET" and request.path.startswith(journal_threads.PATHS):
+                return await journal_threads.run(answer)
+            return answer()
         except NoAnswerError as error:
             return text_answer(error.text or health.why_not_ready(view), error.code)
 

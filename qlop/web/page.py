@@ -14,6 +14,9 @@ from qlop.model.desired.offer import Consent
 from qlop.model.desired.patch import Wishes
 from qlop.model.guest_names import AmbiguousNameError
 from qlop.model.history.by_hand import HandState
+from qlop.model.history.selection import (
+    about,
+)
 from qlop.model.ids import OrderId, ServiceName
 from qlop.model.observed.usage import PERIODS
 from qlop.model.orders import Head
@@ -28,7 +31,7 @@ from qlop.render.page.situation import Fields, Situation, first_rows, situation_
 from qlop.text import line
 from qlop.text.json_value import Plain, json_value
 from qlop.version import full_version
-from qlop.web import health, page_orders
+from qlop.web import health, journal_threads, page_orders
 from qlop.web.authorization import Caller, Refusal, Right
 
 STATIC = Path(__file__).parent / "static"
@@ -129,7 +132,10 @@ class Page:
             raise web.HTTPNotFound
         try:
             orders = guests.orders_for(view.orders(), guest)
-            entries = history.with_orders(history.entries(view.records(), guest.name), orders)
+            actions = await journal_threads.run(
+                lambda: history.entries(view.records(about(guest.name)), guest.name)
+            )
+            entries = history.with_orders(actions, orders)
         except PortError as error:
             return _answer(view, changes=[], problem=str(error))
         return _answer(view, changes=guests.change_rows(entries), problem="")

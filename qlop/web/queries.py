@@ -2,33 +2,30 @@
 
 from collections.abc import Sequence
 from functools import partial
-from zoneinfo import ZoneInfo
 
 from qlop.model.active_orders import fold, in_force
 from qlop.model.guest_names import AmbiguousNameError
-from qlop.model.local_time import parse_since
+from qlop.model.history.selection import (
+    WITHOUT_BACKUPS,
+    Selection,
+)
 from qlop.model.orders import Order
 from qlop.model.renames import with_new_names
-from qlop.model.status import ONLY_WATCHES
 from qlop.model.view import View
 from qlop.ports import PortError
 from qlop.render import (
     commit_report,
     event,
-    explain,
-    history,
     order_progress,
     plan,
     site_progress,
-    status,
 )
-from qlop.render.explanation import explanations_of
 from qlop.render.page import fleet
-from qlop.text import line, subject_names
+from qlop.text import line
 from qlop.text.json_value import json_value
 from qlop.text.line import in_zone
 from qlop.text.route import Answer, NoAnswerError, Routes
-from qlop.web import health
+from qlop.web import explain_query, history_query, status_query
 from qlop.web.bodies import orders_answer
 
 
@@ -44,49 +41,10 @@ def _name(view: View, name: str) -> Answer:
     return json_value(found), [line.line(found.name)]
 
 
-def _status(view: View, since: str | None = None, *, is_whole: bool = False) -> Answer:
-    if view.status is None:
-        raise NoAnswerError(503)
-    now, stale_after = view.now, health.stale_after(view)
-    try:
-        begin = None if since is None else parse_since(since, ZoneInfo(view.status.zone), now)
-    except ValueError as error:
-        raise NoAnswerError(400, f"--since {line.printable(since or '')}: {error}\n") from None
-    return (
-        status.briefing_document(view.status, now=now, stale_after=stale_after, since=begin),
-        status.status_lines(
-            view.status, now=now, stale_after=stale_after, is_whole=is_whole, since=begin
-        ),
-    )
-
-
-def _no_plan(view: View) -> NoAnswerError:
-    if view.status is not None and view.status.only_watches:
-        return NoAnswerError(404, f"There is no plan. {ONLY_WATCHES}.\n")
-    return NoAnswerError(503, "no plan yet")
-
-
 def _plan(view: View) -> Answer:
     if view.plan is None:
-        raise _no_plan(view)
+        raise explain_query.no_plan(view)
     return plan.plan_document(view.plan), plan.plan_lines(view.plan)
-
-
-def _explain(view: View, name: str) -> Answer:
-    if view.source is None or view.plan is None:
-        raise _no_plan(view)
-    named = view.named(name)
-    name = named.name
-    found = explanations_of(
-        name, given=view.source, plan=view.plan, records=view.records(), status=view.status
-    )
-    if not found:
-        hint = subject_names.hint(name, subject_names.known_names(view.source, view.plan))
-        raise NoAnswerError(404, f"no guest, service or VMID {line.printable(name)}; {hint}\n")
-    lines = subject_names.note_lines(named)
-    for explanation in found:
-        lines += [*explain.explanation_lines(explanation, now=view.now), line.line()]
-    return [*map(explain.explanation_document, found)], lines[:-1]
 
 
 def _events(view: View) -> Answer:
@@ -127,23 +85,11 @@ def _progress(view: View) -> Answer:
     return json_value(found), lines
 
 
-def _history(view: View, typed: str | None = None) -> Answer:
-    named = view.named(typed) if typed is not None else None
-    name = named.name if named is not None else None
-    actions = history.entries(view.records(), name)
-    try:
-        orders = view.orders()
-    except PortError:  # The status has the reason.
-        orders = ()
-    entries = history.with_orders(actions, orders, name)
-    lines = subject_names.note_lines(named) + history.history_lines(
-        entries, now=view.now, with_notes=True
-    )
-    return [*history.history_document(entries)], lines
-
-
 def _commit(view: View, wanted: str) -> Answer:
-    found = commit_report.report(view.records(), wanted, view.status)
+    found = commit_report.report(view.records(WITHOUT_BACKUPS), wanted, view.status)
+    if found is not None:  # Its report also has the backups that followed it.
+        later = view.records(Selection(since=found.active_at))
+        found = commit_report.report(later, wanted, view.status)
     if found is None:
         raise NoAnswerError(404, f"Commit {line.printable(wanted)} was never in force.\n")
     return commit_report.report_document(found), commit_report.report_lines(found)
@@ -157,20 +103,24 @@ def _fleet(view: View) -> Answer:
 
 
 ROUTES: Routes = {
-    "GET /status": _status,
-    "GET /status/all": partial(_status, is_whole=True),
-    "GET /status/since/{since}": _status,
-    "GET /status/all/since/{since}": partial(_status, is_whole=True),
+    "GET /status": status_query.briefing,
+    "GET /status/all": partial(status_query.briefing, is_whole=True),
+    "GET /status/since/{since}": status_query.briefing,
+    "GET /status/all/since/{since}": partial(status_query.briefing, is_whole=True),
     "GET /time-zone": _time_zone,
     "GET /names/{name}": _name,
     "GET /plan": _plan,
-    "GET /explain/{name}": _explain,
+    "GET /explain/{name}": explain_query.explanations,
     "GET /events": _events,
     "GET /orders": _orders,
     "GET /orders/{wanted}": _order,
     "GET /progress": _progress,
-    "GET /history": _history,
-    "GET /history/{typed}": _history,
+    **{
+        f"GET /{start}{name}{since}": partial(history_query.changes, is_whole=is_whole)
+        for start, is_whole in (("history", False), ("full-history", True))
+        for name in ("", "/{typed}")
+        for since in ("", "/since/{since}")
+    },
     "GET /commits/{wanted}": _commit,
     "GET /fleet": _fleet,
 }

@@ -1,5 +1,6 @@
 """Create the components, with or without those that change the cluster."""
 
+import asyncio
 import contextlib
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
@@ -22,11 +23,11 @@ from qlop.features.images.run.transfers import Transfers
 from qlop.features.images.run.unpack import Unpacker
 from qlop.journal import run_output
 from qlop.journal.ledger import Ledger
-from qlop.journal.memory import MemoryJournal
+from qlop.journal.orderbook import stored_renames
 from qlop.journal.sqlite import SqliteJournal
 from qlop.model.event import Event
 from qlop.model.history.records import AnyIntended, Finished
-from qlop.ports import PortError, PveApi
+from qlop.ports import Clock, PortError, PveApi
 from qlop.pve.reads.failed_reads import watched
 from qlop.settings.settings import Settings
 from qlop.telemetry.clock import SystemClock
@@ -34,10 +35,17 @@ from qlop.telemetry.metrics import Metrics
 from qlop.wiring.cluster_access import api_for_changes, node_shell
 from qlop.wiring.components import Components
 from qlop.wiring.guest_shells import GuestShellOpener, logins_for_checks, logins_for_runs
-from qlop.wiring.reading import assemble, open_api, stored_records, with_new_names
+from qlop.wiring.reading import (
+    assemble,
+    ledger_in_memory,
+    open_api,
+    with_new_names,
+)
 
 JOURNAL_KEPT = timedelta(days=180)
 """The period of `qlop history`. Records that qlop still needs are kept longer."""
+FIRST_TIDYING = timedelta(minutes=10)
+"""A daemon first looks after the guests, because it may start after a power cut."""
 
 
 @contextmanager
@@ -50,30 +58,38 @@ def components(
     manifests: ManifestSource,
     clock: SystemClock | None = None,
     trail: Trail | None = None,
+    tidies_first: bool = False,
 ) -> Iterator[Components]:
     """Yield components that can change the cluster while ``lease`` is held.
 
-    Without a lease they read and plan, with a copy of the journal in memory.
+    Without a lease they read and plan, with a copy of the journal in memory. ``tidies_first`` is
+    for a command, which usually ends before ``FIRST_TIDYING``.
 
     Raises:
         PortError: if the journal can't be opened.
     """
     clock = clock or SystemClock()
     if lease is None:
-        ledger = Ledger(MemoryJournal(stored_records(settings)))
+        ledger = ledger_in_memory(settings)
         with open_api(settings, metrics) as api:
             yield assemble(settings, api, ledger, on_event, manifests=manifests, clock=clock)
         return
     with contextlib.closing(SqliteJournal(settings.journal)) as journal:
-        journal.forget(SystemClock().now() - JOURNAL_KEPT)
-        ledger = Ledger(journal, clock.now(), problem=journal.problem)
+        if tidies_first:
+            journal.forget(SystemClock().now() - JOURNAL_KEPT)
+        renames = stored_renames(settings.orders_file)
+        ledger = Ledger(
+            journal, clock.now(), problem=journal.problem, renames=renames, batches=journal.batches
+        )
+        with contextlib.suppress(PortError):  # Queries are only slower, and `tidy` tries again.
+            journal.add_index()
         with (
             open_api(settings, metrics) as api,
             api_for_changes(api, settings, metrics, lease) as acting,
         ):
             parts = assemble(settings, api, ledger, on_event, manifests=manifests, clock=clock)
             parts.records = with_new_names(journal.records, parts.cycle_runner.order_watch)
-            parts.tasks.append(Silent(partial(_tidy, journal, clock)))
+            parts.tasks.append(Silent(partial(tidy, journal, clock)))
             trail = trail or Trail(settings.log.audit_socket)
             parts.cycle_runner.trail = DecisionTrail(trail, ledger.history)
             parts.recorded = RecordedApi(api=acting, trail=trail, token_id=settings.api.token_id)
@@ -135,11 +151,13 @@ def _add_executor(
     lease.on_change = parts.triggers.request_cycle
 
 
-async def _tidy(journal: SqliteJournal, clock: SystemClock) -> None:
+async def tidy(journal: SqliteJournal, clock: Clock) -> None:
     """Remove old records from the journal once a day. An error does not stop the daemon."""
+    await clock.sleep(FIRST_TIDYING)
     while True:
-        await clock.sleep(timedelta(days=1))
         try:
-            journal.forget(clock.now() - JOURNAL_KEPT)
+            journal.delete(await asyncio.to_thread(journal.outdated, clock.now() - JOURNAL_KEPT))
+            journal.add_index()
         except PortError as error:
             structlog.get_logger(__name__).warning("journal not tidied", error=str(error))
+        await clock.sleep(timedelta(days=1))

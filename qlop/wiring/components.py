@@ -2,7 +2,7 @@
 
 import asyncio
 import contextlib
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from dataclasses import dataclass, field
 from datetime import timedelta
 from pathlib import Path
@@ -17,7 +17,9 @@ from qlop.model import relocation
 from qlop.model.desired.state import Desired
 from qlop.model.features.dumps import DumpWork
 from qlop.model.finding import Finding
-from qlop.model.history.records import JournalRecord
+from qlop.model.history.selection import (
+    Records,
+)
 from qlop.model.ids import VmId
 from qlop.model.plan.plan import PlanInput
 from qlop.model.status import Status
@@ -59,7 +61,7 @@ class Components:
     ids: SystemIds
     settings: Settings
     api: ProxmoxerApi
-    records: Callable[[], Sequence[JournalRecord]]
+    records: Records
     """Reads the journal, oldest record first."""
     shell: "SshShell | None"
     prober: NetworkProber

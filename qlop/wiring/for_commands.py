@@ -6,8 +6,6 @@ from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager, nullcontext
 
 from qlop.controller.manifests.cached import CachedManifests
-from qlop.journal.ledger import Ledger
-from qlop.journal.memory import MemoryJournal
 from qlop.model.desired.manifest_files import SourceTree
 from qlop.model.event import Event
 from qlop.ports import ErrorKind, PortError
@@ -15,7 +13,7 @@ from qlop.settings.settings import Settings
 from qlop.telemetry.clock import SystemClock
 from qlop.wiring.components import Components
 from qlop.wiring.manifest_sources import manifests_for_command, source_for_command
-from qlop.wiring.reading import assemble, open_api, stored_records
+from qlop.wiring.reading import assemble, ledger_in_memory, open_api
 
 
 @asynccontextmanager
@@ -30,10 +28,7 @@ async def read_only(
         PortError: if the journal exists and can't be read.
     """
     async with source_for_command(settings, tree) as source:
-        ledger, manifests = (
-            Ledger(MemoryJournal(stored_records(settings))),
-            CachedManifests(source),
-        )
+        ledger, manifests = ledger_in_memory(settings), CachedManifests(source)
         with open_api(settings, None) as api:
             parts = assemble(
                 settings, api, ledger, lambda _: None, manifests=manifests, clock=SystemClock()
@@ -86,7 +81,9 @@ async def read_write(
             cluster_lease(settings, metrics) as shared,
             lease_setup.for_command(shared),
         ):
-            with components(settings, metrics, shared, on_event, manifests=manifests) as parts:
+            with components(
+                settings, metrics, shared, on_event, manifests=manifests, tidies_first=True
+            ) as parts:
                 features.add_tasks(parts)
                 parts.cycle_runner.features.load_tests = None  # They take too long for a command.
                 yield parts

@@ -1,12 +1,16 @@
 """Connect the comments on pull requests to the cycles."""
 
+import asyncio
 from collections.abc import Awaitable, Callable
 
 from qlop.controller.cycle import CycleResult
-from qlop.controller.git.pull_requests import PullRequestComments, recent_reports
+from qlop.controller.git.pull_requests import REPORTED_FOR, PullRequestComments, recent_reports
 from qlop.controller.prediction.preview import UnreadError
 from qlop.model.desired.manifest_files import SourceTree
 from qlop.model.finding import Severity
+from qlop.model.history.selection import (
+    Selection,
+)
 from qlop.model.plan.preview import Preview, Review
 from qlop.model.plan.questions import NONE as NO_QUESTIONS
 from qlop.ports import ErrorKind, PortError
@@ -44,7 +48,9 @@ def comments_for(
     async def reports() -> tuple[CommitReport, ...]:
         if (cycle := last()) is None:
             return ()
-        return recent_reports(parts.records(), cycle.status, parts.clock.now())
+        now, status = parts.clock.now(), cycle.status
+        recent = Selection(since=now - REPORTED_FOR)
+        return await asyncio.to_thread(lambda: recent_reports(parts.records(recent), status, now))
 
     return PullRequestComments(
         forge=Forge(git.comments_url, git.comments_token, git.ca_file),

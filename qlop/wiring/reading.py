@@ -21,10 +21,16 @@ from qlop.features.drain.run.maintenance_file import MaintenanceFile
 from qlop.features.survive.run.failover_watch import FailoverWatch
 from qlop.journal import sqlite
 from qlop.journal.ledger import Ledger
-from qlop.journal.orderbook import SqliteOrderBook
+from qlop.journal.memory import MemoryJournal
+from qlop.journal.orderbook import SqliteOrderBook, stored_renames
 from qlop.model.event import Event
 from qlop.model.history.records import JournalRecord
-from qlop.model.history.renamed_records import renamed_records
+from qlop.model.history.selection import (
+    EVERYTHING,
+    Records,
+    Selection,
+    following_renames,
+)
 from qlop.model.ids import VmId
 from qlop.model.plan.questions import Questions
 from qlop.observer.health.monitor import HealthMonitor
@@ -143,7 +149,7 @@ def assemble(
         ids=ids,
         settings=settings,
         api=api,
-        records=with_new_names(lambda: stored_records(settings), cycle_runner.order_watch),
+        records=with_new_names(partial(stored_records, settings), cycle_runner.order_watch),
         shell=shell,
         prober=prober,
         health_monitor=health_monitor,
@@ -170,13 +176,25 @@ def _logins(api: PveApi, settings: Settings) -> GuestLogins | None:
     return logins_for_runs(api, settings.guest_ssh)
 
 
-def with_new_names(
-    read: Callable[[], Sequence[JournalRecord]], orders: OrderWatch
-) -> Callable[[], Sequence[JournalRecord]]:
+def with_new_names(read: Records, orders: OrderWatch) -> Records:
     """Return a reader of the journal that follows renames."""
-    return lambda: renamed_records(read(), orders.read().renames)
+
+    def records(wanted: Selection = EVERYTHING) -> Sequence[JournalRecord]:
+        try:
+            renames = orders.read_orders().renames  # Only the loop's thread may call `read`.
+        except PortError:
+            renames = orders.known.renames
+        return following_renames(read, renames, wanted)
+
+    return records
 
 
-def stored_records(settings: Settings) -> Sequence[JournalRecord]:
+def stored_records(settings: Settings, wanted: Selection = EVERYTHING) -> Sequence[JournalRecord]:
     """Return the records of the journal, without opening it for changes."""
-    return sqlite.read(settings.journal) if settings.journal.exists() else ()
+    return sqlite.read(settings.journal, wanted) if settings.journal.exists() else ()
+
+
+def ledger_in_memory(settings: Settings) -> Ledger:
+    """Return a ledger with a copy of the journal."""
+    renames = stored_renames(settings.orders_file)
+    return Ledger(MemoryJournal(stored_records(settings)), renames=renames)

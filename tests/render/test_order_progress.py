@@ -57,7 +57,7 @@ def found(
         desired = replace(desired, services={b.WEB: service})
     source = replace(b.plan_input(desired, b.observed(), history), orders=fold([order]))
     seen = replace(BEFORE_FIRST_CYCLE, subjects=(guest,), **status)
-    return progress(order, source, seen, lambda: records)
+    return progress(order, source, seen, lambda *_: records)
 
 
 def health(condition: Condition) -> Health:

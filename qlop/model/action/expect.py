@@ -69,6 +69,8 @@ OWNER = Key("owner", str)
 """``OURS`` if the action adopts a guest, ``UNMANAGED`` if it removes the owner mark."""
 ORDER = Key("order", OrderId)
 """The order that the action carries out."""
+SCHEDULED = Key("scheduled", str)
+"""The backup has no other reason than its schedule."""
 HEALING, CHECK = Key("healing", str), Key("check", str)
 """The step of healing that the action takes, and the failed health check."""
 FILE = Key("file", str)

@@ -1,12 +1,12 @@
 """``qlop explain NAME``: the state of a guest, the reasons, and what happens next."""
 
+from dataclasses import replace
 from pathlib import Path
 from typing import Annotated
 
 import typer
 
 from qlop.cli import arguments, daemon_client, options, terminal
-from qlop.text.line import line
 
 Name = Annotated[str, typer.Argument(help="A guest, a service, or a VMID.")]
 
@@ -23,38 +23,24 @@ def explain(
 
     The command also shows which manifest or profile each setting of the guest comes from.
     """
+    reply = None
     if not fresh:
         reply = daemon_client.ask(options.socket_of(config, overrides), "explain", name)
-        if reply is not None:
-            return daemon_client.show(reply, as_json=as_json)
-    return _explain_now(name, config, overrides, as_json=as_json)
+    return daemon_client.show(reply or _explain_now(name, config, overrides), as_json=as_json)
 
 
 def _explain_now(
-    name: str, config: Path | None, overrides: list[str] | None, *, as_json: bool
-) -> int:
-    """Read the cluster, show the explanation, and return the exit code."""
-    from qlop.cli import read_cluster
-    from qlop.cli.terminal import CommandError
-    from qlop.render import explain as rendering
-    from qlop.render.explanation import explanations_of
-    from qlop.text import subject_names
+    name: str, config: Path | None, overrides: list[str] | None
+) -> daemon_client.DaemonReply:
+    """Read the cluster, and return the explanation."""
+    from qlop.cli import read_cluster, without_daemon
+    from qlop.web import explain_query
 
-    result, records = read_cluster.read_with_journal(options.settings_of(config, overrides))
+    result, _ = read_cluster.read(options.settings_of(config, overrides))
     if result.plan is None or result.source is None:
-        raise CommandError(result.status.stalled or "no plan could be made")
+        raise terminal.CommandError(result.status.stalled or "no plan could be made")
+    view = without_daemon.view_of_cluster(result, config, overrides)
+    if not options.journal_of(config, overrides).exists():
+        view = replace(view, records=lambda *_: ())
     name = arguments.found_in(result, name).name
-    found = explanations_of(
-        name, given=result.source, plan=result.plan, records=records, status=result.status
-    )
-    if not found:
-        known = subject_names.known_names(result.source, result.plan)
-        raise CommandError(f"no guest, service or VMID {name}", subject_names.hint(name, known))
-    if as_json:
-        terminal.show_json([rendering.explanation_document(explanation) for explanation in found])
-        return 0
-    for number, explanation in enumerate(found):
-        terminal.show([line()] if number else [])
-        lines = rendering.explanation_lines(explanation, now=result.status.at)
-        terminal.show(lines)
-    return 0
+    return without_daemon.ask(explain_query.explanations, view, name)

@@ -2,19 +2,34 @@
 
 from datetime import UTC, datetime
 from typing import Annotated
+from zoneinfo import ZoneInfo
 
 import typer
 
 from qlop.cli import arguments, daemon_client, options, terminal
+from qlop.cli.site_zone import SITE_ZONE
+from qlop.cli.thin_client import HISTORY_S
+from qlop.model.local_time import parse_since
 
 Name = Annotated[
     str | None, typer.Argument(help="A guest or a service. [default: all]", show_default=False)
 ]
+Since = Annotated[
+    str | None,
+    typer.Option(
+        "--since",
+        metavar="TIME",
+        help=f"Show only what began since this time: friday, yesterday, 3d, 08:00, or {arguments.HELP}",
+    ),
+]
+Whole = Annotated[bool, typer.Option("--all", help="Show each routine backup.")]
 
 
 def history(
     name: Name = None,
     *,
+    since: Since = None,
+    is_whole: Whole = False,
     config: options.Config = None,
     overrides: options.Overrides = None,
     as_json: options.Json = False,
@@ -23,22 +38,31 @@ def history(
 
     An order is what a person has told qlop with a command, such as `qlop approve` or `qlop drain`.
     qlop keeps its history for 180 days.
+
+    Scheduled backups that went well are summed up in one line. `--all` and `--json` show each of them.
     """
     socket = options.socket_of(config, overrides)
-    reply = daemon_client.ask(socket, "history", *([name] if name else []))
-    if reply is not None:
-        return daemon_client.show(reply, as_json=as_json)
-    from qlop.cli import stored_history
-    from qlop.journal.orderbook import SqliteOrderBook
-    from qlop.render import history as rendering
+    begin = None if since is None else _begin(since).isoformat()
+    path = ["full-history" if is_whole else "history", *([name] if name else [])]
+    path += ["since", begin] if begin else []
+    reply = daemon_client.ask(socket, *path, timeout_s=HISTORY_S)
+    if reply is None:
+        from qlop.cli import without_daemon
+        from qlop.web import history_query
 
-    name = name and arguments.if_possible(name, config, overrides)
-    book = SqliteOrderBook(options.orders_of(config, overrides))
-    actions = rendering.entries(stored_history.records(config, overrides), name)
-    entries = rendering.with_orders(actions, book.records(), name)
-    book.close()
-    if as_json:
-        terminal.show_json([*rendering.history_document(entries)])
-    else:
-        terminal.show(rendering.history_lines(entries, now=datetime.now(UTC), with_notes=True))
-    return 0
+        name = arguments.if_possible(name, config, overrides) if name else None
+        view = without_daemon.view_of_files(config, overrides)
+        reply = without_daemon.ask(history_query.changes, view, name, begin, is_whole=is_whole)
+    return daemon_client.show(reply, as_json=as_json)
+
+
+def _begin(since: str) -> datetime:
+    """Read the time here, because a command finds the site's time zone without a daemon too."""
+    zone = SITE_ZONE.name()
+    try:
+        begin = parse_since(since, ZoneInfo(zone or "UTC"), datetime.now(UTC))
+    except ValueError as error:
+        raise typer.BadParameter(f"--since {since}: {error}") from None
+    if not zone:
+        terminal.show_note("The time zone of the site is unknown, so --since uses UTC.")
+    return begin.replace(microsecond=0)

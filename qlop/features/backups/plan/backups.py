@@ -27,6 +27,7 @@ from qlop.guests.data.disk_data import DiskData
 from qlop.guests.lost_answers import SKEW
 from qlop.guests.ownership.marks import mark_of
 from qlop.model import archives
+from qlop.model.action import expect
 from qlop.model.action.action import BackUpGuest, DeleteBackup, OlderBackups
 from qlop.model.action.action_id import action_id
 from qlop.model.archives import Archive
@@ -215,6 +216,7 @@ def _backup(  # noqa: PLR0917 - the parameters of every rule, and two more
         reason=reason,
         impact=Impact.DOWNTIME if policy.mode is BackupMode.STOP else Impact.HOT,
         precondition=precondition_of(have),
+        expects={} if lost or is_missed else expect.SCHEDULED.of("1"),
     )
     return attempt(builder, step)
 

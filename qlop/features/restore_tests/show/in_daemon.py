@@ -2,6 +2,7 @@
 
 from qlop.features.restore_tests.show import restore_report
 from qlop.model.features.restore_tests import RESTORE_TEST_FAILED
+from qlop.model.history.selection import WITHOUT_BACKUPS
 from qlop.model.view import View
 from qlop.text.gauge import of_guests, single
 from qlop.text.route import Answer, Routes
@@ -9,7 +10,7 @@ from qlop.text.route import Answer, Routes
 
 def report(view: View) -> Answer:
     """Answer ``qlop restore-test report``."""
-    found = restore_report.report(view.records(), view.dumps)
+    found = restore_report.report(view.records(WITHOUT_BACKUPS), view.dumps)
     return restore_report.report_document(found), restore_report.report_lines(found)
 
 

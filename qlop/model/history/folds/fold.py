@@ -66,6 +66,8 @@ from qlop.model.retention import RetentionApproved
 _MAY_HAVE_EFFECT = "ambiguous"
 """The error of a failed action that may have been carried out."""
 
+_MAY_ADD_DATA = frozenset({Verb.START, Verb.RESUME, Verb.REBOOT, Verb.HAND_OVER})
+
 _ENDS_INTERRUPTION = frozenset({Verb.CREATE, Verb.CLONE, Verb.RESTORE, Verb.DELETE_COPY})
 """After these actions, nothing is left of an interrupted creation."""
 
@@ -342,7 +344,7 @@ class HistoryFold:
             )
             return
         del self._inflight[intended.subject]
-        self._remember_end(replace(in_flight, ended_at=record.at), record.at)
+        self._remember_end(in_flight, record.at)
         if purpose_of(intended.service) is not None:
             self._finish_copy(in_flight, record)
             return
@@ -377,7 +379,14 @@ class HistoryFold:
                 break
             del self._ended[subject]
         self._ended.pop(ended.intended.subject, None)
-        self._ended[ended.intended.subject] = ended
+        self._ended[ended.intended.subject] = Inflight(  # `replace` would slow down the start.
+            intended=ended.intended,
+            upid=ended.upid,
+            dispatched=ended.dispatched,
+            ambiguous=ended.ambiguous,
+            doubtful_since=ended.doubtful_since,
+            ended_at=at,
+        )
 
     def _destroys_predecessor(self, intended: Intended) -> bool:
         """Return whether an action destroys a guest that was replaced by another one."""
@@ -415,6 +424,8 @@ class HistoryFold:
         reserved = self._reservations.get(intended.replica)
         own = reserved if reserved is not None and reserved.vmid == intended.vmid else None
         match intended.verb:
+            case Verb.BACK_UP | Verb.DELETE_BACKUP:
+                pass  # First, because most records of an old journal are about backups.
             case Verb.CREATE | Verb.CLONE | Verb.RESTORE:
                 self._add_created(intended)
             case Verb.CONFIGURE:
@@ -443,7 +454,7 @@ class HistoryFold:
                 | Verb.SHUTDOWN | Verb.RESTART_UNIT | Verb.WRITE_FILE | Verb.RESET
                 | Verb.SET_SERVERS | Verb.PROVISION | Verb.UPDATE_PACKAGES | Verb.CHECK_SOFTWARE
                 | Verb.MIGRATE | Verb.SNAPSHOT | Verb.DELETE_SNAPSHOT | Verb.ROLLBACK
-                | Verb.BACK_UP | Verb.DELETE_BACKUP | Verb.STOP_COPY | Verb.DELETE_COPY | Verb.ADD
+                | Verb.STOP_COPY | Verb.DELETE_COPY | Verb.ADD
                 | Verb.EDIT | Verb.REMOVE | Verb.CLEAN_IDENTITY | Verb.MAKE_TEMPLATE
             ):  # fmt: skip
                 pass  # The other folds remember these, or nothing has to.
@@ -459,7 +470,7 @@ class HistoryFold:
 
     def _update_last_known(self, intended: Intended) -> None:
         """Note that a guest may have data, because it ran or got a disk of another guest."""
-        if intended.verb in {Verb.START, Verb.RESUME, Verb.REBOOT, Verb.HAND_OVER}:
+        if intended.verb in _MAY_ADD_DATA:
             vmid = intended.touches[-1]
             if vmid in self._last_known:
                 self._last_known[vmid] = replace(self._last_known[vmid], has_run=True)
@@ -508,7 +519,10 @@ class HistoryFold:
         )
 
     def _in_flight(self, record: Dispatched | Finished) -> Inflight | None:
-        return next((found for found in self._inflight.values() if found.is_of(record)), None)
+        for found in self._inflight.values():
+            if found.is_of(record):
+                return found
+        return None
 
 
 def _disks_after(gone: KnownGuest, creation: Intended) -> KnownDisks:

@@ -19,9 +19,9 @@ class JournalEnd:
 
     def add(self, record: JournalRecord) -> None:
         """Note a record. It may have the time at which its cycle began, so the newest time stays."""
-        last = self.written_at or record.at
-        was_set_back = isinstance(record, Heartbeat) and last - record.at > OBSERVATION_TIME_MAX
-        self.written_at = record.at if was_set_back else max(last, record.at)
+        last, at = self.written_at or record.at, record.at
+        if at >= last or (isinstance(record, Heartbeat) and last - at > OBSERVATION_TIME_MAX):
+            self.written_at = at  # In the second case, the clock was set back.
         if isinstance(record, Dispatched) and (found := _START_OF_TASK.match(record.upid or "")):
             began = datetime.fromtimestamp(int(found[1], 16), UTC)
             self.last_task_at = max(began, self.last_task_at or began)

@@ -1,0 +1,48 @@
+"""Answer ``qlop history``, with or without a daemon."""
+
+from datetime import datetime
+from zoneinfo import ZoneInfo
+
+from qlop.model.history.selection import about
+from qlop.model.local_time import parse_since, utc_text
+from qlop.model.view import View
+from qlop.ports import PortError
+from qlop.render import history, routine_backups
+from qlop.text import line
+from qlop.text.route import Answer, NoAnswerError
+
+
+def entries(view: View, name: str | None, since: datetime | None = None) -> list[history.Entry]:
+    """Return the entries of the journal and the orders, oldest first."""
+    actions = history.entries(view.records(about(name, since)), name)
+    try:
+        orders = view.orders()
+    except PortError:  # The status has the reason.
+        orders = ()
+    found = history.with_orders(actions, orders, name)
+    return [one for one in found if since is None or history.time_of(one) >= since]
+
+
+def changes(
+    view: View, typed: str | None = None, since: str | None = None, *, is_whole: bool = False
+) -> Answer:
+    """Return who changed what. Only the text folds routine backups, unless it ``is_whole``."""
+    try:
+        zone = ZoneInfo(view.zone or "UTC")
+        begin = None if since is None else parse_since(since, zone, view.now)
+    except ValueError as error:
+        raise NoAnswerError(400, f"--since {line.printable(since or '')}: {error}\n") from None
+    name, lines = None, []
+    if typed is not None:
+        from qlop.text.subject_names import note_lines  # noqa: PLC0415 - it loads plans
+
+        named = view.named(typed)
+        name, lines = named.name, note_lines(named)
+    found = entries(view, name, begin)
+    if begin is not None and not found:
+        return [], [*lines, line.line(f"No changes since {utc_text(begin)}.")]
+    shown = found if is_whole else routine_backups.folded(found)
+    lines += history.history_lines(shown, now=view.now, with_notes=True)
+    if len(shown) < len(found):
+        lines.append(line.line(line.Span("To see each backup, add --all.", line.Tone.DIM)))
+    return [*history.history_document(found)], lines

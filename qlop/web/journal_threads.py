@@ -1,0 +1,22 @@
+"""Answer in other threads what needs the journal, so that the cycles go on."""
+
+import asyncio
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+from typing import Final, TypeVar
+
+T = TypeVar("T")
+
+PATHS: Final = (
+    *("/explain/", "/history", "/full-history", "/commits/", "/orders/"),
+    *("/healing", "/restore-tests"),
+)
+"""How the paths of the routes begin that read the journal."""
+
+_THREADS = ThreadPoolExecutor(3, thread_name_prefix="journal")
+"""Not the default pool of asyncio, in which the cycles would wait behind many queries."""
+
+
+async def run(answer: Callable[[], T]) -> T:
+    """Return the result of ``answer``. It may use a ``View``, but nothing else of the daemon."""
+    return await asyncio.get_running_loop().run_in_executor(_THREADS, answer)
