@@ -91,10 +91,10 @@ class SqliteJournal:
             connection.execute("PRAGMA journal_mode = WAL")
             connection.execute("PRAGMA synchronous = FULL")
             self._connection = connection
-            self._reader = undo.enter_context(contextlib.closing(_Reader(path)))
             status = path.stat()
             self._file = status.st_dev, status.st_ino
             self._content = _content(connection)
+            self._reader = undo.enter_context(contextlib.closing(_Reader(path)))
             self._stamps = _stamps(path)
             self._is_overwritten = False
             self._undo = undo.pop_all()

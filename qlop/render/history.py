@@ -211,12 +211,22 @@ def _failovers(records: Iterable[JournalRecord], name: str | None) -> list[Failo
 
 
 def history_lines(
-    entries: Sequence[Entry | Folded], *, now: datetime, with_notes: bool = False
+    entries: Sequence[Entry | Folded],
+    *,
+    now: datetime,
+    with_notes: bool = False,
+    given: Iterable[Order] = (),
 ) -> list[Line]:
-    """Return the history as text. Only people get ``with_notes``: anybody may have written them."""
+    """Return the history as text. Only people get ``with_notes``: anybody may have written them.
+
+    ``given`` are more orders that an entry may end.
+    """
     if not entries:
         return [line("No changes yet.")]
-    orders, lines = {one.id: one for one in entries if isinstance(one, Order)}, list[Line]()
+    orders, lines = (
+        {one.id: one for one in (*given, *entries) if isinstance(one, Order)},
+        list[Line](),
+    )
     for entry in entries:
         if isinstance(entry, Folded):
             lines.append(line(Span(f"{utc_seconds_text(entry.at)}  ", Tone.DIM), entry.text))

@@ -1,10 +1,13 @@
 """Answer ``qlop history``, with or without a daemon."""
 
+from collections.abc import Sequence
 from datetime import datetime
 from zoneinfo import ZoneInfo
 
 from qlop.model.history.selection import about
 from qlop.model.local_time import parse_since, utc_text
+from qlop.model.orders import Order
+from qlop.model.renames import with_new_names
 from qlop.model.view import View
 from qlop.ports import PortError
 from qlop.render import history, routine_backups
@@ -12,14 +15,17 @@ from qlop.text import line
 from qlop.text.route import Answer, NoAnswerError
 
 
+def _orders(view: View) -> Sequence[Order]:
+    try:
+        return view.orders()
+    except PortError:  # The status has the reason.
+        return ()
+
+
 def entries(view: View, name: str | None, since: datetime | None = None) -> list[history.Entry]:
     """Return the entries of the journal and the orders, oldest first."""
     actions = history.entries(view.records(about(name, since)), name)
-    try:
-        orders = view.orders()
-    except PortError:  # The status has the reason.
-        orders = ()
-    found = history.with_orders(actions, orders, name)
+    found = history.with_orders(actions, _orders(view), name)
     return [one for one in found if since is None or history.time_of(one) >= since]
 
 
@@ -42,7 +48,8 @@ def changes(
     if begin is not None and not found:
         return [], [*lines, line.line(f"No changes since {utc_text(begin)}.")]
     shown = found if is_whole else routine_backups.folded(found)
-    lines += history.history_lines(shown, now=view.now, with_notes=True)
+    given = with_new_names(_orders(view)) if begin else ()
+    lines += history.history_lines(shown, now=view.now, with_notes=True, given=given)
     if len(shown) < len(found):
         lines.append(line.line(line.Span("To see each backup, add --all.", line.Tone.DIM)))
     return [*history.history_document(found)], lines

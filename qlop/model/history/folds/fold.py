@@ -418,7 +418,7 @@ class HistoryFold:
                 is_certain=in_flight.dispatched,
             )
 
-    def _succeed(self, intended: Intended) -> None:  # noqa: C901 - a case for each verb
+    def _succeed(self, intended: Intended) -> None:  # noqa: C901, PLR0912 - a case for each verb
         self._update_last_known(intended)
         self._guest_runs.succeed(intended)
         reserved = self._reservations.get(intended.replica)
