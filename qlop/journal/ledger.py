@@ -1,6 +1,6 @@
 """Keep the history up to date with each record of the journal."""
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable
 from datetime import datetime
 
 from qlop.model.history.folds.fold import HistoryFold
@@ -20,17 +20,17 @@ class Ledger:
         *,
         problem: Callable[[], str] = lambda: "",
         renames: Renamings = (),
-        batches: Callable[[], Iterable[Sequence[JournalRecord]]] | None = None,
+        folded: Callable[[Renamings, datetime | None], HistoryFold] | None = None,
     ) -> None:
         """Read ``journal``. With ``now``, records with a later time count as written now.
 
-        ``batches`` reads the journal in parts, so that it is never in memory as a whole.
+        ``folded`` is a faster way to the fold of all its records.
 
         Raises:
             PortError: if the journal can't be read.
         """
         self._journal = journal
-        self._batches = batches or (lambda: [journal.records()])
+        self._fold = folded or self._fold_all
         self.problem = problem
         """Returns why the journal can't be used any more, empty if it can."""
         self._renames = renames
@@ -45,11 +45,10 @@ class Ledger:
         if renames != self._renames:
             self._folding, self._renames = self._fold(renames, now), renames
 
-    def _fold(self, renames: Renamings, now: datetime | None) -> HistoryFold:
+    def _fold_all(self, renames: Renamings, now: datetime | None) -> HistoryFold:
         folding = HistoryFold(now)
-        for batch in self._batches():
-            for record in renamed_records(batch, renames):
-                folding.add(record)
+        for record in renamed_records(self._journal.records(), renames):
+            folding.add(record)
         folding.trust_clock()
         return folding
 

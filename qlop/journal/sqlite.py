@@ -7,23 +7,27 @@ not changed.
 
 import contextlib
 import fcntl
+import hashlib
 import json
 import os
 import sqlite3
 import threading
 from collections.abc import Iterable, Iterator, Sequence
 from datetime import datetime
-from itertools import islice
 from pathlib import Path
 
-from qlop.journal import compact, index, record_json
+from qlop.journal import compact, fold_cache, index, record_json
+from qlop.journal.fold_cache import CachedFold
 from qlop.journal.replica import Replica
 from qlop.journal.sqlite_file import BUSY_TIMEOUT_S, SqliteFile, open_read_only
+from qlop.model.history.folds.fold import HistoryFold
 from qlop.model.history.records import JournalRecord
+from qlop.model.history.renamed_records import renamed_records
 from qlop.model.history.selection import (
     EVERYTHING,
     Selection,
 )
+from qlop.model.renames import Renamings
 from qlop.ports import ErrorKind, PortError
 
 _FILE = SqliteFile(
@@ -49,6 +53,9 @@ COMPACT_AT_LEAST = 200
 VACUUM_SHARE = 0.25
 """The file is rewritten if more of it is free. Less is soon used again by new records."""
 
+CACHE_AT_LEAST = 5000
+"""Fewer new records than this are folded in a moment, so their fold is not cached."""
+
 _BATCH = 500
 """A thread fetches so many rows, and then lets other threads use the connection."""
 _NUMBERED = "number IN (SELECT value FROM json_each(?))"
@@ -60,8 +67,8 @@ _Stamp = tuple[int, int, int, int] | None
 class SqliteJournal:
     """The daemon's journal: one writer, any number of readers.
 
-    The file is open and locked until ``close``. Other threads may call only ``records`` and
-    ``outdated``.
+    The file is open and locked until ``close``. Other threads may call only ``records``,
+    ``folded`` and ``outdated``.
     """
 
     def __init__(self, path: Path) -> None:
@@ -79,6 +86,7 @@ class SqliteJournal:
             if not path.exists():
                 _FILE.create(path)
             _make_private(path)
+            fold_cache.program()
             # A refused file must not change. Even closing a connection that may write would copy
             # the write-ahead log into it.
             with contextlib.closing(open_read_only(path)[0]) as reader:
@@ -179,11 +187,16 @@ class SqliteJournal:
         """
         return [entry for _, entry in self._reader.rows(wanted)]
 
-    def batches(self) -> Iterator[Sequence[JournalRecord]]:
-        """Yield all ``records`` in small parts."""
-        rows = self._reader.rows(EVERYTHING)
-        while batch := [entry for _, entry in islice(rows, _BATCH)]:
-            yield batch
+    def folded(self, renames: Renamings, now: datetime | None) -> HistoryFold:
+        """Return the fold of all records for a ``Ledger``, and cache it for the next start.
+
+        Raises:
+            PortError: ``INVALID`` if a record can't be read.
+        """
+        found, added = self._reader.fold(renames, now)
+        if added >= CACHE_AT_LEAST and found.is_past(now):
+            fold_cache.save(self._path, renames, found)
+        return found.folding
 
     def add_index(self) -> None:
         """Make selections fast. Read all records first, because a refused file must not change.
@@ -240,19 +253,49 @@ class _Reader:
         self.connection, _ = open_read_only(path)
 
     def rows(self, wanted: Selection) -> Iterator[tuple[int, JournalRecord]]:
+        for batch in self._batches(self._numbers(wanted)):
+            yield from _FILE.decoded(batch, self._path)
+
+    def fold(self, renames: Renamings, now: datetime | None) -> tuple[CachedFold, int]:
+        """Return the fold of all records, and how many of them the cache did not have."""
+        numbers, digest = self._numbers(EVERYTHING), hashlib.sha256()
+        found = fold_cache.load(self._path, renames) or CachedFold()
+        for batch in self._batches(numbers[: found.count]):
+            digest.update(_as_lines(batch))
+        if digest.digest() != found.digest or not found.is_past(now):
+            found, digest = CachedFold(), hashlib.sha256()
+        new = numbers[found.count :]
+        found.folding.distrust_clock(now)
+        for batch in self._batches(new):
+            digest.update(_as_lines(batch))
+            records = [entry for _, entry in _FILE.decoded(batch, self._path)]
+            found.newest = max([found.newest, *(one.at for one in records)])
+            for record in renamed_records(records, renames):
+                found.folding.add(record)
+        found.folding.trust_clock()
+        found.count, found.digest = len(numbers), digest.digest()
+        return found, len(new)
+
+    def _numbers(self, wanted: Selection) -> list[int]:
         with self._turn, _FILE.explained(self._path):
             try:
-                numbers = index.numbers(self.connection, wanted)
+                return index.numbers(self.connection, wanted)
             except sqlite3.OperationalError:  # A row is not JSON. Decoding says which one.
-                numbers = index.numbers(self.connection, EVERYTHING)
+                return index.numbers(self.connection, EVERYTHING)
+
+    def _batches(self, numbers: Sequence[int]) -> Iterator[list[tuple[int, str]]]:
         for first in range(0, len(numbers), _BATCH):
             with self._turn, _FILE.explained(self._path):
                 batch = [*_bodies(self.connection, numbers[first : first + _BATCH])]
-            yield from _FILE.decoded(batch, self._path)
+            yield batch
 
     def close(self) -> None:
         with self._turn:
             self.connection.close()
+
+
+def _as_lines(rows: Iterable[tuple[int, str]]) -> bytes:
+    return "".join(f"{body}\n" for _, body in rows).encode()
 
 
 def _bodies(connection: sqlite3.Connection, numbers: Sequence[int]) -> Iterable[tuple[int, str]]:
@@ -269,6 +312,18 @@ def read(path: Path, wanted: Selection = EVERYTHING) -> Sequence[JournalRecord]:
         PortError: ``NOT_FOUND`` if there is no journal, ``INVALID`` if it is damaged, newer than
             this qlop or not a journal, ``DENIED`` if it can't be read.
     """
+    with _reading(path) as reader:
+        return [entry for _, entry in reader.rows(wanted)]
+
+
+def folded(path: Path, renames: Renamings, now: datetime | None) -> HistoryFold:
+    """Return the fold of all records that ``read`` returns. This changes nothing."""
+    with _reading(path) as reader:
+        return reader.fold(renames, now)[0].folding
+
+
+@contextlib.contextmanager
+def _reading(path: Path) -> Iterator[_Reader]:
     if not path.exists():
         raise PortError(
             ErrorKind.NOT_FOUND,
@@ -277,7 +332,7 @@ def read(path: Path, wanted: Selection = EVERYTHING) -> Sequence[JournalRecord]:
     with _FILE.explained(path), contextlib.closing(_Reader(path)) as reader:
         reader.connection.execute("BEGIN")  # All batches are from one moment.
         _check(reader.connection, path)
-        return [entry for _, entry in reader.rows(wanted)]
+        yield reader
 
 
 def replica(path: Path) -> Replica:

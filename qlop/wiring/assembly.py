@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from datetime import timedelta
 from functools import partial
+from pathlib import Path
 
 import structlog
 
@@ -79,7 +80,7 @@ def components(
             journal.forget(SystemClock().now() - JOURNAL_KEPT)
         renames = stored_renames(settings.orders_file)
         ledger = Ledger(
-            journal, clock.now(), problem=journal.problem, renames=renames, batches=journal.batches
+            journal, clock.now(), problem=journal.problem, renames=renames, folded=journal.folded
         )
         with contextlib.suppress(PortError):  # Queries are only slower, and `tidy` tries again.
             journal.add_index()
@@ -89,7 +90,7 @@ def components(
         ):
             parts = assemble(settings, api, ledger, on_event, manifests=manifests, clock=clock)
             parts.records = with_new_names(journal.records, parts.cycle_runner.order_watch)
-            parts.tasks.append(Silent(partial(tidy, journal, clock)))
+            parts.tasks.append(Silent(partial(tidy, journal, clock, settings.orders_file)))
             trail = trail or Trail(settings.log.audit_socket)
             parts.cycle_runner.trail = DecisionTrail(trail, ledger.history)
             parts.recorded = RecordedApi(api=acting, trail=trail, token_id=settings.api.token_id)
@@ -151,13 +152,15 @@ def _add_executor(
     lease.on_change = parts.triggers.request_cycle
 
 
-async def tidy(journal: SqliteJournal, clock: Clock) -> None:
+async def tidy(journal: SqliteJournal, clock: Clock, orders: Path) -> None:
     """Remove old records from the journal once a day. An error does not stop the daemon."""
     await clock.sleep(FIRST_TIDYING)
     while True:
         try:
             journal.delete(await asyncio.to_thread(journal.outdated, clock.now() - JOURNAL_KEPT))
             journal.add_index()
+            # A deletion has outdated the cached fold, which the next start needs.
+            await asyncio.to_thread(journal.folded, stored_renames(orders), clock.now())
         except PortError as error:
             structlog.get_logger(__name__).warning("journal not tidied", error=str(error))
         await clock.sleep(timedelta(days=1))

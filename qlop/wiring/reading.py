@@ -195,6 +195,10 @@ def stored_records(settings: Settings, wanted: Selection = EVERYTHING) -> Sequen
 
 
 def ledger_in_memory(settings: Settings) -> Ledger:
-    """Return a ledger with a copy of the journal."""
+    """Return a ledger with the history of the journal. It writes nothing to the disk."""
+    if not settings.journal.exists():
+        return Ledger(MemoryJournal())
     renames = stored_renames(settings.orders_file)
-    return Ledger(MemoryJournal(stored_records(settings)), renames=renames)
+    return Ledger(
+        MemoryJournal(), renames=renames, folded=partial(sqlite.folded, settings.journal)
+    )

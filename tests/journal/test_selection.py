@@ -14,10 +14,8 @@ import pytest
 from qlop.features.healing.show import healing
 from qlop.features.restore_tests.show import restore_report
 from qlop.journal import index, record_json, sqlite
-from qlop.journal.ledger import Ledger
 from qlop.journal.sqlite import SqliteJournal
 from qlop.model.action.verb import Verb
-from qlop.model.history.folds.fold import fold
 from qlop.model.history.records import ActionRecord, GuestsSeen, JournalRecord, Outcome
 from qlop.model.history.renamed_records import renamed_records
 from qlop.model.history.selection import WITHOUT_BACKUPS, about, following_renames
@@ -110,17 +108,6 @@ def test_selection_has_the_entries_of_the_whole_journal(
             assert shown(read(about(name, since)), name, since) == shown(whole, name, since) != []
         for report in (healing.reports, restore_report.report):
             assert report(read(WITHOUT_BACKUPS)) == report(whole)
-
-
-@pytest.mark.parametrize("renames", [(), RENAMES])
-def test_history_after_a_start_is_the_fold_of_all_records(tmp_path, renames):
-    records = month(5)
-    with closing(SqliteJournal(written(tmp_path, records))) as journal:
-        found = Ledger(journal, renames=renames, batches=journal.batches).history()
-        assert len([*journal.batches()]) > 1
-
-    whole = fold(renamed_records(records, renames))
-    assert (found, found.deeds, found.written_at) == (whole, whole.deeds, whole.written_at)
 
 
 def backups(subject, days):

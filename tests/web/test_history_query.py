@@ -179,6 +179,6 @@ def test_cycle_runs_while_old_records_are_chosen(tmp_path):
     with closing(SqliteJournal(written(tmp_path, backups("db", range(120))))) as journal:
         slow = journal.outdated = SlowRead(journal.outdated)
         with pytest.raises(EOFError):
-            asyncio.run(slow.cycle_during(assembly.tidy(journal, OneDay())))
+            asyncio.run(slow.cycle_during(assembly.tidy(journal, OneDay(), tmp_path / "orders")))
 
         assert journal.records() == backups("db", range(110, 120))

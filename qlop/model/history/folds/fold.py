@@ -174,6 +174,10 @@ class HistoryFold:
             case _ as never:
                 assert_never(never)
 
+    def distrust_clock(self, now: datetime | None) -> None:
+        """Let the next records count as written at ``now``, if they have a later time."""
+        self._now = now
+
     def trust_clock(self) -> None:
         """Use the times of all later records as they are."""
         self._now = None

@@ -7,6 +7,7 @@ import pytest
 
 from qlop.features.backups.plan import routine_copies
 from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.model.action import expect
 from qlop.model.action.action import AddObject, BackUpGuest, DeleteBackup, OlderBackups
 from qlop.model.action.action_id import action_id
 from qlop.model.archives import Archive
@@ -177,3 +178,9 @@ def test_backups_go_on_while_pve_refuses_the_job(minutes):
         assert [type(one.action) for one in plan.on_objects] == [AddObject]
     else:
         assert "modify /storage/nas " in plan.object_verdicts[job.action.subject].verdict.remedy
+
+
+def test_backup_on_schedule_is_marked_for_the_history() -> None:
+    (backup,) = plan_of(source(archives=(), lacking=NO_JOBS, policy=POLICY)).on_guests
+
+    assert expect.SCHEDULED.is_in(backup)
