@@ -9,7 +9,6 @@ from tests.architecture import syntax
 SHARED = {
     "plan_document": "The file of `qlop plan --out` has the plan.",
     "order_document": "A command prints the orders that it has given.",
-    "dump_document": "Without a daemon, a restore lists the folder of the dumps.",
 }
 
 
