@@ -30,7 +30,7 @@ def measure(other: Path) -> list[dict[str, Any]]:
     compileall.compile_dir(other / "qlop", quiet=1)
     roots = (turns.ROOT, other.resolve())
     with ExitStack() as stack:
-        sites = [(Programs(stack.enter_context(serve.vms(GUESTS))), _using(one)) for one in roots]
+        sites = [(Programs(stack.enter_context(serve.vms(GUESTS))), using(one)) for one in roots]
         for programs, variables in sites:
             out = programs.served.directory / "desired-state"
             programs.qlop("import", "--all", "--out", out, **variables)
@@ -42,7 +42,7 @@ def measure(other: Path) -> list[dict[str, Any]]:
         rows.append(_command(sites, "plan beside a daemon", "nothing to do"))
         rows.append(_command(sites, "status", str(GUESTS)))
     cycles = [[_idle_cpu_s(root) for root in roots] for _ in range(IDLE_ROUNDS)]
-    return [*rows, _row("CPU of an idle cycle", *map(median, zip(*cycles, strict=True)))]
+    return [*rows, row("CPU of an idle cycle", *map(median, zip(*cycles, strict=True)))]
 
 
 def idle(other: Path, guests: int) -> list[dict[str, Any]]:
@@ -56,26 +56,28 @@ def idle(other: Path, guests: int) -> list[dict[str, Any]]:
             served = stack.enter_context(serve.serving(guests))
             daemon.write_manifests(served.directory / "desired-state", guests)
             pids += [
-                stack.enter_context(daemon.running(served, guests, _using(root) | notifying)).pid
+                stack.enter_context(daemon.running(served, guests, using(root) | notifying)).pid
             ]
             daemon.await_ready(served, guests)
         time.sleep(SETTLE_S)
-        before = [*map(_cpu_s, pids)]
+        before = [*map(cpu_s, pids)]
         time.sleep(WATCH_S)
-        used = [(_cpu_s(pid) - at) * 60 / WATCH_S for pid, at in zip(pids, before, strict=True)]
+        used = [(cpu_s(pid) - at) * 60 / WATCH_S for pid, at in zip(pids, before, strict=True)]
     cycles = [[_idle_cpu_s(root, guests) for root in roots] for _ in range(3)]
     return [
-        _row("CPU of an idle cycle", *map(median, zip(*cycles, strict=True))),
-        _row("CPU of an idle daemon in a minute", *used),
+        row("CPU of an idle cycle", *map(median, zip(*cycles, strict=True))),
+        row("CPU of an idle daemon in a minute", *used),
     ]
 
 
-def _cpu_s(pid: int) -> float:
+def cpu_s(pid: int) -> float:
+    """Return the CPU seconds that a process has used."""
     fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
     return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
 
 
-def _using(root: Path) -> dict[str, str]:
+def using(root: Path) -> dict[str, str]:
+    """Return the variables with which Python runs the qlop of a checkout."""
     return {"PYTHONPATH": str(root), "PYTHONSAFEPATH": "1"}
 
 
@@ -88,14 +90,15 @@ def _command(sites: list[tuple[Programs, dict[str, str]]], name: str, text: str)
         )
 
     ours, theirs = turns.in_turns(sites[0][0].served, ROUNDS, *(job(*site) for site in sites))
-    return _row(name, ours.seconds, theirs.seconds)
+    return row(name, ours.seconds, theirs.seconds)
 
 
 def _idle_cpu_s(root: Path, guests: int = GUESTS) -> float:
-    command, variables = [sys.executable, "-m", "bench", "idle", str(guests)], _using(root)
+    command, variables = [sys.executable, "-m", "bench", "idle", str(guests)], using(root)
     output = subprocess.check_output(command, env=os.environ | variables)  # noqa: S603 - ours
     return float(json.loads(output.splitlines()[-1])["cycle_cpu_s"])
 
 
-def _row(name: str, ours: float, theirs: float) -> dict[str, Any]:
+def row(name: str, ours: float, theirs: float) -> dict[str, Any]:
+    """Return the figures of one job."""
     return {"job": name, "seconds": ours, "its_seconds": theirs, "ratio": ours / theirs}

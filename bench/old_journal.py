@@ -14,7 +14,7 @@ from statistics import median
 from typing import Any
 
 from bench import daemon, serve, turns, worlds
-from bench.against import _cpu_s, _row, _using
+from bench.against import cpu_s, row, using
 from qlop.journal import record_json
 from qlop.model.action import expect
 from qlop.model.action.verb import Verb
@@ -41,21 +41,21 @@ def measure(other: Path) -> list[dict[str, Any]]:
         compileall.compile_dir(root / "qlop", quiet=1)
     with serve.serving(GUESTS) as served:
         daemon.write_manifests(served.directory / "desired-state", GUESTS)
-        with daemon.running(served, GUESTS, _using(other.resolve())):
+        with daemon.running(served, GUESTS, using(other.resolve())):
             daemon.await_ready(served, GUESTS)
         add_nights(served.directory / "journal.sqlite3")
         theirs = _seconds(served, other.resolve())
-        with daemon.running(served, GUESTS, _using(turns.ROOT)) as first:
+        with daemon.running(served, GUESTS, using(turns.ROOT)) as first:
             daemon.await_ready(served, GUESTS)
-            upgrade = _row("the first start", _cpu_s(first.pid), theirs["a start"])
+            upgrade = row("the first start", cpu_s(first.pid), theirs["a start"])
         ours = _seconds(served, turns.ROOT)
-    return [upgrade, *(_row(job, ours[job], theirs[job]) for job in ours)]
+    return [upgrade, *(row(job, ours[job], theirs[job]) for job in ours)]
 
 
 def _seconds(served: serve.Served, root: Path) -> dict[str, float]:
-    with daemon.running(served, GUESTS, _using(root)) as running:
+    with daemon.running(served, GUESTS, using(root)) as running:
         daemon.await_ready(served, GUESTS)
-        found = {"a start": _cpu_s(running.pid)}
+        found = {"a start": cpu_s(running.pid)}
         for job, path in QUERIES.items():
             found[job] = median(_query_s(served, running.pid, path) for _ in range(ROUNDS))
         found["history"] = _query_s(served, running.pid, "/history?as=text")
@@ -71,10 +71,10 @@ def _children_s() -> float:
 
 
 def _query_s(served: serve.Served, pid: int, path: str) -> float:
-    before, socket = _cpu_s(pid), served.directory / "qlop.sock"
+    before, socket = cpu_s(pid), served.directory / "qlop.sock"
     _, text = local_socket.request(socket, f"GET {path}", b"", PATIENCE_S)
     assert b"routine backups" in text or b"delete backup" in text, text[:500]
-    return _cpu_s(pid) - before
+    return cpu_s(pid) - before
 
 
 def add_nights(journal: Path) -> None:

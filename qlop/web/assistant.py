@@ -11,7 +11,7 @@ from aiohttp import web
 
 from qlop.model.plan.plan import NOTES, Plan, Planned
 from qlop.model.view import Control, View
-from qlop.render import explain, explanation, history, plan, routine_backups, status
+from qlop.render import explain, explanation, history, history_folding, plan, status
 from qlop.text import subject_names
 from qlop.text.line import Line, line, plain, printable
 from qlop.web import health, history_query, journal_threads
@@ -94,7 +94,7 @@ def _explain(view: View, name: str) -> list[Line]:
 
 
 def _history(view: View, name: str) -> list[Line]:
-    entries = routine_backups.folded(history_query.entries(view, name or None))
+    entries = history_folding.folded(history_query.entries(view, name or None))
     if name and not entries:
         return [line(f"The journal has no entries for a guest or service called {name}.")]
     older = len(entries) - ENTRIES_MAX

@@ -10,7 +10,7 @@ from qlop.model.orders import Order
 from qlop.model.renames import with_new_names
 from qlop.model.view import View
 from qlop.ports import PortError
-from qlop.render import history, routine_backups
+from qlop.render import history, history_folding
 from qlop.text import line
 from qlop.text.route import Answer, NoAnswerError
 
@@ -47,7 +47,7 @@ def changes(
     found = entries(view, name, begin)
     if begin is not None and not found:
         return [], [*lines, line.line(f"No changes since {utc_text(begin)}.")]
-    shown = found if is_whole else routine_backups.folded(found)
+    shown = found if is_whole else history_folding.folded(found)
     given = with_new_names(_orders(view)) if begin else ()
     lines += history.history_lines(shown, now=view.now, with_notes=True, given=given)
     if len(shown) < len(found):
