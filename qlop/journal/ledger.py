@@ -19,16 +19,21 @@ class Ledger:
         now: datetime | None = None,
         *,
         problem: Callable[[], str] = lambda: "",
+        renames: Renamings = (),
+        folded: Callable[[Renamings, datetime | None], HistoryFold] | None = None,
     ) -> None:
         """Read ``journal``. With ``now``, records with a later time count as written now.
+
+        ``folded`` is a faster way to the fold of all its records.
 
         Raises:
             PortError: if the journal can't be read.
         """
         self._journal = journal
+        self._fold = folded or self._fold_all
         self.problem = problem
         """Returns why the journal can't be used any more, empty if it can."""
-        self._renames: Renamings = ()
+        self._renames = renames
         self._folding = self._fold(self._renames, now)
 
     def follow(self, renames: Renamings, now: datetime | None = None) -> None:
@@ -40,7 +45,7 @@ class Ledger:
         if renames != self._renames:
             self._folding, self._renames = self._fold(renames, now), renames
 
-    def _fold(self, renames: Renamings, now: datetime | None) -> HistoryFold:
+    def _fold_all(self, renames: Renamings, now: datetime | None) -> HistoryFold:
         folding = HistoryFold(now)
         for record in renamed_records(self._journal.records(), renames):
             folding.add(record)

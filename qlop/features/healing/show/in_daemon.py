@@ -1,13 +1,15 @@
 """What the daemon shows of healing."""
 
 from qlop.features.healing.show import healing
+from qlop.model.history.selection import WITHOUT_BACKUPS
 from qlop.model.view import View
 from qlop.text.route import Answer, Routes
 
 
-def _report(view: View) -> Answer:
-    found = healing.reports(view.records())
+def report(view: View) -> Answer:
+    """Answer ``qlop healing``."""
+    found = healing.reports(view.records(WITHOUT_BACKUPS))
     return [*healing.report_document(found)], healing.report_lines(found)
 
 
-ROUTES: Routes = {"GET /healing": _report}
+ROUTES: Routes = {"GET /healing": report}

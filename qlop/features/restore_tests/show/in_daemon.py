@@ -2,17 +2,19 @@
 
 from qlop.features.restore_tests.show import restore_report
 from qlop.model.features.restore_tests import RESTORE_TEST_FAILED
+from qlop.model.history.selection import WITHOUT_BACKUPS
 from qlop.model.view import View
 from qlop.text.gauge import of_guests, single
 from qlop.text.route import Answer, Routes
 
 
-def _report(view: View) -> Answer:
-    found = restore_report.report(view.records(), view.dumps)
+def report(view: View) -> Answer:
+    """Answer ``qlop restore-test report``."""
+    found = restore_report.report(view.records(WITHOUT_BACKUPS), view.dumps)
     return restore_report.report_document(found), restore_report.report_lines(found)
 
 
-ROUTES: Routes = {"GET /restore-tests": _report}
+ROUTES: Routes = {"GET /restore-tests": report}
 
 GAUGES = (
     single(
