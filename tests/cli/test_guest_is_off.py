@@ -3,7 +3,7 @@
 import pytest
 
 from pvesim.accidents import commands
-from qlop.cli.commands.features.drain.progress import START_S, DaemonStatus, _Starts
+from qlop.features.drain.plan.awaited_starts import START_S, Starts
 from qlop.model.features.drain import DrainState, GuestMove, MoveState, NodeDrain
 from qlop.model.guest.guest import MigrationMode
 from qlop.model.verdict import Hold
@@ -34,11 +34,9 @@ def test_swap_and_undo_outlast_a_loss_of_the_quorum_after_the_shutdown(tmp_path)
 
 
 def test_drain_waits_for_the_start_of_a_moved_guest_unless_a_person_must_act():
-    starts = _Starts({"db"})
+    starts = Starts({"db"})
 
     def is_awaited(power, state=None, hold=None, now=0.0):
-        guest = {"name": "db", "power": power, "orphan": False, "service": "db", "health": None}
-        status = DaemonStatus(cycle="", stalled="", orders=[], drains=[], asks=[], guests=[guest])
         move = GuestMove(
             name="db",
             vmid=100,
@@ -48,7 +46,7 @@ def test_drain_waits_for_the_start_of_a_moved_guest_unless_a_person_must_act():
             hold=hold,
         )
         drain = NodeDrain(node="pve1", state=DrainState.DRAINING, guests=(move,) if state else ())
-        return starts.is_awaited(status, drain, now)
+        return starts.is_awaited({"db"} if power == "stopped" else set(), drain, now)
 
     assert is_awaited("stopped", MoveState.MOVING)
     assert is_awaited("stopped", MoveState.BLOCKED, Hold.CONFIG_UNREAD)

@@ -13,7 +13,7 @@ import typer
 from typing_extensions import override
 
 from qlop.cli import main
-from qlop.cli.commands.recovery import recreate
+from qlop.command_rules.missing import disappearance
 from qlop.controller import restore_orders
 from qlop.controller.cycle import CycleResult
 from qlop.model.action.action_id import approval_key
@@ -223,7 +223,7 @@ class _Following(stage.StoryRun):
             case ["recreate", name]:
                 assert self._last.source is not None
                 want = restore_orders.wanted_guest(self._last, GuestName(name))
-                gone = recreate.disappearance(self._last.source, want)
+                gone = disappearance(self._last.source, want)
                 assert gone is not None
                 book.append(
                     Recreate(

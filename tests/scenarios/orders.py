@@ -6,9 +6,8 @@ from datetime import datetime, timedelta
 from itertools import count
 
 from qlop.cli.commands.features.drain.drain import unmanaged_on
-from qlop.cli.commands.ownership import claim as claims
-from qlop.cli.commands.ownership import rename
-from qlop.cli.commands.recovery.confirm_missing import agreed, unconfirmed
+from qlop.command_rules import claiming, renaming
+from qlop.command_rules.missing_list import agreed, unconfirmed
 from qlop.controller import restore_orders
 from qlop.controller.cycle import CycleResult
 from qlop.guests.builder.plan_builder import PlanBuilder
@@ -159,12 +158,12 @@ def _claim(sign: Sign, what: str, seen: CycleResult) -> list[Order]:
     name, _, vmid = what.partition("=")
     want = seen.source.desired.guests[GuestName(name)]
     guest = seen.source.observed.guests[VmId(int(vmid))]
-    assert not claims.why_not(builder, want, guest)
+    assert not claiming.why_not(builder, want, guest)
     return [
         Claim(
             **sign(),
             vmid=guest.vmid,
-            hardware_id=claims.hardware_id_of(guest),
+            hardware_id=claiming.hardware_id_of(guest),
             service=want.service,
             index=want.index,
         )
@@ -174,8 +173,8 @@ def _claim(sign: Sign, what: str, seen: CycleResult) -> list[Order]:
 def _not_ours(sign: Sign, what: str, seen: CycleResult) -> list[Order]:
     assert seen.source is not None
     builder = PlanBuilder(seen.source)
-    assert not claims.why_managed(builder, VmId(int(what)))
-    return [*claims.not_ours_orders(builder, VmId(int(what)), sign)]
+    assert not claiming.why_managed(builder, VmId(int(what)))
+    return [*claiming.not_ours_orders(builder, VmId(int(what)), sign)]
 
 
 def _rename(sign: Sign, what: str, seen: CycleResult) -> list[Order]:
@@ -183,15 +182,15 @@ def _rename(sign: Sign, what: str, seen: CycleResult) -> list[Order]:
     assert seen.source is not None
     builder = PlanBuilder(seen.source)
     old, new = map(ServiceName, what.split("="))
-    guests = rename.guests_of(builder, old)
-    assert not rename.why_not_renamed(builder, old, new, guests)
-    return [rename.rename_order(_without_end(sign), builder, old, new)]
+    guests = renaming.guests_of(builder, old)
+    assert not renaming.why_not_renamed(builder, old, new, guests)
+    return [renaming.rename_order(_without_end(sign), builder, old, new)]
 
 
 def _rename_cluster(sign: Sign, what: str, seen: CycleResult) -> list[Order]:
     assert seen.source is not None
     old, new = map(ClusterName, what.split("="))
-    guests = rename.guests_of_cluster(PlanBuilder(seen.source), old)
+    guests = renaming.guests_of_cluster(PlanBuilder(seen.source), old)
     return [RenameCluster(**_without_end(sign), old=old, new=new, guests=guests)]
 
 
@@ -203,7 +202,7 @@ def _without_end(sign: Sign) -> Head:
 
 def _confirm_missing(sign: Sign, _what: str, seen: CycleResult) -> list[Order]:
     assert seen.source is not None
-    replicas = agreed(PlanBuilder(seen.source), [*unconfirmed(seen)], ignores=False)
+    replicas = agreed(seen.source, [*unconfirmed(seen.source, seen.status)], ignores=False)
     return [ConfirmMissing(**sign(), replicas=replicas)]
 
 

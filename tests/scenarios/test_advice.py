@@ -7,8 +7,8 @@ from typing import Any
 import pytest
 
 from pvesim import cluster_spec
-from qlop.cli.commands.recovery import confirm_missing
 from qlop.cli.doctor import connection
+from qlop.command_rules import missing_list
 from qlop.controller.cycle import CycleResult
 from qlop.controller.prediction import preview
 from qlop.controller.prediction.preview import UnreadError
@@ -105,7 +105,8 @@ def test_possible_duplicate_keeps_its_backup_job_and_is_not_announced_as_new() -
         ("qlop", "start"),
     )
 
-    lines = confirm_missing.list_lines(last, [*confirm_missing.unconfirmed(last)])
+    created = [*missing_list.unconfirmed(last.source, last.status)]
+    lines = missing_list.list_lines(last.source, last.status, created)
     listed = "".join(span.text for line in lines for span in line)
     assert "`qlop claim web 10000`" in listed
     assert "will create" not in listed

@@ -12,11 +12,10 @@ from qlop.cli import daemon_client, read_cluster
 from qlop.cli.daemon_client import DaemonReply, Refusal
 from qlop.cli.handbook import read_month
 from qlop.cli.terminal import CommandError
+from qlop.command_rules import handbook
 from qlop.controller.cycle import CycleResult
 from qlop.controller.prediction.preview import problem_of
-from qlop.features.backups.plan import backup_list, holdings
-from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.model.ids import GuestName, VmId
+from qlop.model.ids import VmId
 from qlop.model.observed.account import Account
 from qlop.model.plan.questions import Questions
 from qlop.model.reading import Known, Unknown
@@ -46,16 +45,12 @@ def read(settings: Settings, month: Period | date | None = None) -> Facts:
     _check(result)
     source = result.source
     assert source is not None, "the check has found a plan"
-    owned = PlanBuilder(source).ownership.owned
+    assert result.plan is not None
     facts = Facts(
         desired=source.desired,
         observed=source.observed,
         history=source.history,
-        managed={
-            name: owned[want.replica]
-            for name, want in source.desired.guests.items()
-            if want.replica in owned
-        },
+        managed=handbook.managed(source),
         backups={status.guest: status for status in result.status.backups},
         survive={status.guest: status for status in result.status.survive},
         dumps_verified_at={
@@ -67,25 +62,10 @@ def read(settings: Settings, month: Period | date | None = None) -> Facts:
         month=read_month.read(settings.journal, source, month),
         risks=result.status.risks,
     )
-    facts = replace(facts, backup_counts=_backup_counts(result, facts))
+    facts = replace(facts, backup_counts=handbook.backup_counts(source, result.plan, facts))
     if vmids := [have.vmid for have in facts.patient_guests]:
         return replace(facts, privileges=asyncio.run(_privileges(settings, vmids)))
     return facts
-
-
-def _backup_counts(result: CycleResult, facts: Facts) -> Mapping[GuestName, int]:
-    """Count the sound backups of each guest, up to the newest one that the status accepts."""
-    assert result.source is not None, "the check has found a plan"
-    assert result.plan is not None
-    builder, counts = PlanBuilder(holdings.for_status(result.source)), {}
-    for name, status in facts.backups.items():
-        if name in facts.managed and status.newest_at is not None:
-            judged = backup_list.judged(builder, result.plan, facts.desired.guests[name]) or ()
-            counts[name] = sum(
-                one.is_sound and one.backup.taken_at <= status.newest_at
-                for one in holdings.possible(builder.source.observed, judged)
-            )
-    return counts
 
 
 def verified_at(reply: DaemonReply | Refusal | None) -> Known[datetime | None] | Unknown:

@@ -8,10 +8,10 @@ import typer
 
 from qlop.cli import arguments, read_cluster, terminal
 from qlop.cli.recovery import journal_record
+from qlop.command_rules import new_identity
 from qlop.controller import guest_in_use, restore_orders
 from qlop.controller.cycle import CycleResult
 from qlop.controller.restore_orders import Ignored
-from qlop.guests.new_vmid import references
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.ids import GuestName
 from qlop.model.local_time import utc_text
@@ -55,7 +55,7 @@ def read(
         typer.BadParameter: if ``at`` is not a time.
     """
     until = None if at is None else arguments.parse_time("--at", at)
-    more = references.QUESTIONS if is_swap else NONE
+    more = new_identity.QUESTIONS if is_swap else NONE
 
     def read_backups() -> CycleResult:
         return read_cluster.read_more(

@@ -6,12 +6,10 @@ from datetime import UTC, datetime
 from typing import Final
 
 from qlop.cli import terminal
-from qlop.cli.recovery import node_signs, other_uuid, other_vmid
+from qlop.cli.recovery import node_signs
 from qlop.cli.terminal import CommandError
 from qlop.controller.site_restore import other_guests
 from qlop.controller.site_restore.node_plan import NodePlan
-from qlop.guests.new_vmid.references import References
-from qlop.model.plan.site_restore import Way
 from qlop.model.relocation import BLOCK_LASTS
 from qlop.render import dead_node, move_block
 from qlop.settings.settings import Settings
@@ -54,22 +52,6 @@ def check_silence(plan: NodePlan, settings: Settings, reused: Collection[str]) -
             "\n".join([*signs.answers, remedy]),
         )
     return signs
-
-
-def show_new_ids(plan: NodePlan) -> None:
-    """Show what a person has to change for the guests that get a new VMID.
-
-    A backup job needs one command for all of them, which the result has.
-    """
-    ways, restored = {Way.RESTORE, Way.BUILD, Way.EMPTY}, dict[str, str]()
-    for row, one, move in plan.moves():
-        if row.way in ways:
-            want = plan.source.desired.guests[row.name]
-            texts = References(plan.builder, want, move.vmid, None).before(with_jobs=False)
-            other_vmid.show_texts(want, move.vmid, texts)
-        if row.way is Way.RESTORE:
-            restored[row.name] = one.known.hardware_id
-    other_uuid.show_for_many(restored)
 
 
 def confirm(plan: NodePlan) -> None:

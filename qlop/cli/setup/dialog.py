@@ -27,7 +27,7 @@ class Dialog:
     @property
     def can_ask(self) -> bool:
         """Return whether a person answers the questions."""
-        return not self.says_yes and sys.stdin.isatty()
+        return not self.says_yes and sys.stdin is not None and sys.stdin.isatty()
 
     def confirm(self, question: str, *, default: bool | None = True) -> bool:
         """Return whether the answer is yes. Without a ``default``, Enter is no answer.

@@ -44,13 +44,6 @@ class Choice:
         )
 
 
-def vmids_named(name: str, observed: Observed) -> frozenset[VmId]:
-    """Return the guest with this VMID, else the guests with this name in PVE."""
-    guests = observed.guests.values()
-    by_vmid = frozenset(one.vmid for one in guests if str(one.vmid) == name)
-    return by_vmid or frozenset(one.vmid for one in guests if one.name.lower() == name.lower())
-
-
 def unknown_names(choice: Choice, observed: Observed) -> tuple[str, ...]:
     """Return an error for each chosen VMID, node, pool or tag that does not exist.
 

@@ -241,7 +241,7 @@ class NodePlan(SitePlan):
         times = {
             node: at
             for node, at in copies.times.items()
-            if at is None or saved_at is None or at >= saved_at or lacks
+            if at is None or means.prefers_replica(at, saved_at, lacks)
         }
         if not times:
             older = (utc_text(at) for at in copies.times.values() if at is not None)

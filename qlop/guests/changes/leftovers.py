@@ -17,6 +17,7 @@ from qlop.guests.ownership.marks import config_of
 from qlop.model.guest.device import is_cloud_init_drive
 from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import NodeName, StorageId, VmId
+from qlop.model.observed.replication import REPLICATES
 from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.observed.vmid_uses import StoredVolume, VolumePlace
 from qlop.model.plan.questions import Questions
@@ -202,7 +203,7 @@ def _is_loose(volume: StoredVolume, guest: ObservedGuest, observed: Observed) ->
     }
     if volume.volume in used or volume.is_cloud_init:  # PVE writes the drive again at each start.
         return volume.volume not in used
-    may_be_replica = observed.plugin_of(volume.storage, volume.node) == "zfspool" and (
+    may_be_replica = observed.plugin_of(volume.storage, volume.node) == REPLICATES and (
         not isinstance(observed.replication, Known)
         or volume.node in replication_targets.jobs_of(guest, observed)
     )

@@ -12,7 +12,7 @@ from qlop.model.guest.guest import Disk, GuestKind
 from qlop.model.guest.node_device import owner_of
 from qlop.model.ids import NodeName, StorageId
 from qlop.model.observed import ha_objects
-from qlop.model.observed.replication import ReplicationJob
+from qlop.model.observed.replication import REPLICATES, ReplicationJob
 from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.plan.questions import Questions
 from qlop.model.reading import Known, Unknown
@@ -44,7 +44,7 @@ def nodes_with_copy(guest: ObservedGuest, observed: Observed) -> list[NodeName]:
 def is_replicable(storage: StorageId | None, guest: ObservedGuest, observed: Observed) -> bool:
     """Return whether a job can copy the volumes of a guest on a storage."""
     found = observed.storages.get((storage, guest.node)) if storage is not None else None
-    return found is not None and found.plugin == "zfspool" and not found.shared
+    return found is not None and found.plugin == REPLICATES and not found.shared
 
 
 def is_in_jobs(disk: Disk, guest: ObservedGuest, observed: Observed) -> bool:

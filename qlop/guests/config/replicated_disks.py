@@ -7,12 +7,11 @@ from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.model.desired.state import DesiredDisk
 from qlop.model.guest.guest import Disk
 from qlop.model.ids import StorageId
+from qlop.model.observed.replication import REPLICATES
 from qlop.model.observed.state import GuestConfig, Observed, ObservedGuest
 from qlop.model.plan.questions import Questions
 from qlop.model.reading import Known
 from qlop.model.verdict import Held, Hold
-
-_ZFS = "zfspool"
 
 
 def hold(
@@ -25,7 +24,7 @@ def hold(
         return None
     names = {one.storage for one in have.disks.values() if one.storage is not None}
     used = (observed.storages.get((name, guest.node)) for name in names)
-    if not any(one is not None and one.plugin == _ZFS for one in used):
+    if not any(one is not None and one.plugin == REPLICATES for one in used):
         return None
     builder.ask(Questions(replication=True))
     found = observed.replication
@@ -60,6 +59,6 @@ def _obstacle(
         return f"{volume} is a path of the node"
     name = StorageId(volume.partition(":")[0]) if volume else disk.storage
     storage = observed.storages.get((name, guest.node)) if name else None
-    if storage is None or storage.shared or storage.plugin == _ZFS:
+    if storage is None or storage.shared or storage.plugin == REPLICATES:
         return ""
     return f"{name} is neither ZFS nor shared"

@@ -15,13 +15,11 @@ from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import NodeName
 from qlop.model.observed.last_known import KnownGuest
+from qlop.model.observed.replication import REPLICATES
 from qlop.model.observed.state import BackupContent
 from qlop.model.observed.vmid_uses import StoredVolume
 from qlop.model.plan.questions import Questions
 from qlop.model.reading import Known
-
-_REPLICATES = "zfspool"
-"""The only type of storage with the feature ``replicate``."""
 
 
 class _Kind(Enum):
@@ -44,7 +42,7 @@ class Remains:
 
 def ask(builder: PlanBuilder, gone: KnownGuest) -> None:
     """Ask for the volumes and the replication jobs of a missing guest."""
-    has_pool = any(one.plugin == _REPLICATES for one in builder.source.observed.storages.values())
+    has_pool = any(one.plugin == REPLICATES for one in builder.source.observed.storages.values())
     builder.ask(Questions(vmid_uses=True, vmids=frozenset({gone.vmid}), replication=has_pool))
 
 
@@ -111,7 +109,7 @@ def _kind_of(
     observed, jobs = builder.source.observed, builder.source.observed.replication
     if observed.is_shared(volume.storage) or (volume.node == gone.node and not gone.is_only_named):
         return _Kind.HALF_RESTORED if has_cut_restore(builder, want, gone) else _Kind.DISK
-    if observed.plugin_of(volume.storage, volume.node) == _REPLICATES:
+    if observed.plugin_of(volume.storage, volume.node) == REPLICATES:
         if not isinstance(jobs, Known):
             return _Kind.UNPROVEN
         # After a failover, PVE may not have reversed the job yet.

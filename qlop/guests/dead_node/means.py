@@ -1,16 +1,16 @@
 """Answer what is left of a guest without its node: all its disks, a replica, or only backups."""
 
+from collections.abc import Collection
+from datetime import datetime
+
 from qlop.guests.ownership.marks import config_of
 from qlop.model.guest import hotplug, node_device, start_needs
 from qlop.model.ids import NodeName, StorageId, VmId
 from qlop.model.observed.last_known import KnownHardware
-from qlop.model.observed.replication import ReplicationJob
+from qlop.model.observed.replication import REPLICATES, ReplicationJob
 from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.reading import Known
 from qlop.model.units import MIB
-
-REPLICATES = "zfspool"
-"""The only type of storage with the feature ``replicate``."""
 
 
 def hardware_of(guest: ObservedGuest) -> KnownHardware:
@@ -66,3 +66,10 @@ def replicas(
         if not job.is_being_removed
         if all(observed.plugin_of(storage_of(one), other) == REPLICATES for one in local)
     }
+
+
+def prefers_replica(
+    copied_at: datetime, saved_at: datetime | None, unsaved: Collection[str]
+) -> bool:
+    """Return whether a replica loses less than the backup, which lacks the disks ``unsaved``."""
+    return saved_at is None or bool(unsaved) or copied_at >= saved_at

@@ -7,6 +7,8 @@ from datetime import datetime, timedelta
 from qlop.model.ids import NodeName, VmId
 from qlop.model.reading import Known, Unknown
 
+REPLICATES = "zfspool"
+"""The only type of storage with the feature ``replicate``."""
 FIRST_COPY_PERIOD = timedelta(seconds=5)
 """How often a new job is read until its first result. The protection of its guest waits for it."""
 

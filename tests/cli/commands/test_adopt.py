@@ -6,6 +6,7 @@ import pytest
 
 from qlop.cli.commands.ownership import adopt
 from qlop.cli.ownership import run_adoption
+from qlop.command_rules import adopting
 from qlop.model.action.action import ConfigureGuest
 from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.impact import Impact
@@ -61,7 +62,7 @@ UNREAD = replace(
 def test_names_select_guests_services_and_vmids(
     names: list[str], chosen: list[AdoptionPreview], unknown: list[str]
 ) -> None:
-    assert adopt.choose([FITS, DIFFERS], names) == (chosen, unknown)
+    assert adopting.choose([FITS, DIFFERS], names) == (chosen, unknown)
 
 
 def test_preview_shows_the_written_mark_or_the_differences() -> None:
@@ -114,7 +115,7 @@ def test_managed_guest_without_a_manifest_has_a_name() -> None:
     source = b.plan_input(b.desired(b.desired_guest()), b.observed(b.guest(), orphan), fold(()))
 
     found = {
-        guest.name: (guest.vmid, guest.has_other_vmid) for guest in adopt.managed_guests(source)
+        guest.name: (guest.vmid, guest.has_other_vmid) for guest in adopting.managed_guests(source)
     }
 
     assert found == {"old-2": (100, False), "web": (b.WEB_VMID, True)}

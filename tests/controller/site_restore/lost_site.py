@@ -10,7 +10,7 @@ from datetime import timedelta
 from pvesim.accidents import commands
 from pvesim.cluster import Cluster
 from pvesim.storage import volumes
-from qlop.cli.read_cluster import _is_answered
+from qlop.command_rules.answers import is_answered
 from qlop.controller.cycle import CycleRunner
 from qlop.controller.order_watch import OrderWatch
 from qlop.controller.site_restore import refusals, site_orders
@@ -147,7 +147,7 @@ class Site:
         while True:
             seen = await runner.cycle(read_manifests=True, act=False)
             plan = SitePlan(seen, wishes)
-            if _is_answered(plan.questions, runner.also_read, seen):
+            if is_answered(plan.questions, runner.also_read, seen.source):
                 await observer.close()
                 refusals.check(plan)
                 return plan

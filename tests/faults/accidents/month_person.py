@@ -14,14 +14,13 @@ from typing import Any
 
 from typing_extensions import override
 
-from qlop.cli.commands.recovery.restore_site import _questions
-from qlop.cli.read_cluster import _is_answered
 from qlop.cli.recovery.follow_site import ORDERED_FOR
+from qlop.command_rules.answers import is_answered
 from qlop.controller import ended_acceptance
 from qlop.controller.cycle import CycleResult, CycleRunner
 from qlop.controller.order_watch import OrderWatch
 from qlop.controller.prediction.preview import problem_of
-from qlop.controller.site_restore import refusals, site_orders
+from qlop.controller.site_restore import refusals, review, site_orders
 from qlop.controller.site_restore.node_plan import NodePlan
 from qlop.controller.site_restore.shown_work import ShownWork
 from qlop.controller.site_restore.site_plan import Wishes
@@ -130,7 +129,7 @@ class RunWithPerson(StoryRun):
                 if problem := problem_of(seen):
                     raise CommandError(problem)
                 plan = NodePlan(seen, Wishes(node=node))
-                if _is_answered(asked := _questions(plan), runner.also_read, seen):
+                if is_answered(asked := review.questions(plan), runner.also_read, seen.source):
                     refusals.check(plan)
                     return plan
                 runner.also_read = runner.also_read.joined(asked)

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from qlop.cli.commands.recovery import recreate
+from qlop.command_rules.missing import disappearance
 from qlop.guests.builder import approvals
 from qlop.guests.builder.proposal import in_sequence
 from qlop.model.action.action import ConfigureGuest, RebootGuest
@@ -241,7 +241,7 @@ def test_new_service_is_created_unless_it_may_be_the_missing_guest() -> None:
     asked = planning.source_of(want, b.observed(), missing())
     answered = planning.audited(planning.ordered(asked, answer))
 
-    gone = recreate.disappearance(asked, want.guests[GuestName("shop")])
+    gone = disappearance(asked, want.guests[GuestName("shop")])
     assert gone == asked.history.vanished[OLD, 1]
     assert planning.verbs(answered)[0] == "clone"
     assert planning.refusals(asked, answered) == ["missing"]

@@ -16,7 +16,7 @@ from pvesim import cluster_spec
 from pvesim.accidents import commands
 from pvesim.core.state import Guest
 from pvesim.messages import ScriptError
-from qlop.cli.read_cluster import _is_answered
+from qlop.command_rules.answers import is_answered
 from qlop.controller import restore_orders
 from qlop.controller.cycle import CycleResult
 from qlop.model.desired.state import Desired
@@ -128,7 +128,7 @@ class OperatedSite(ABC):
             book=self._sim.book,
         ).cycle_runner
         seen = await runner.cycle(read_manifests=True, act=False)
-        while not _is_answered(asked := ask(seen), runner.also_read, seen):
+        while not is_answered(asked := ask(seen), runner.also_read, seen.source):
             runner.also_read = runner.also_read.joined(asked)
             seen = await runner.cycle(read_manifests=False, act=False)
         return seen

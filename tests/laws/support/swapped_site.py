@@ -11,8 +11,8 @@ from functools import cache
 
 from typing_extensions import override
 
-from qlop.cli.commands.ownership import rename
 from qlop.cli.terminal import CommandError
+from qlop.command_rules import renaming
 from qlop.controller import restore_orders
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.manifest.load import load
@@ -329,7 +329,7 @@ class Site(OperatedSite):
         seen = await self._look()
         assert seen.source is not None
         builder, old, new = PlanBuilder(seen.source), ServiceName(before), ServiceName(after)
-        if rename.why_not_renamed(builder, old, new, rename.guests_of(builder, old)):
+        if renaming.why_not_renamed(builder, old, new, renaming.guests_of(builder, old)):
             self._edit(name=before)
         else:
             await self._command("rename", [before, after])

@@ -1,6 +1,6 @@
 """Show what an approval allows, and ask if the person can't have seen it."""
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -9,11 +9,11 @@ from qlop.cli.daemon_client import DaemonReply
 from qlop.cli.order_options import OrderOptions, State
 from qlop.cli.setup.dialog import Dialog
 from qlop.cli.terminal import CommandError
+from qlop.command_rules import approving
+from qlop.command_rules.approving import Request
 from qlop.sources import user_clone
-from qlop.text.json_value import Plain, texts_in
+from qlop.text.json_value import texts_in
 from qlop.text.line import line
-
-Request = Mapping[str, Plain]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -34,35 +34,23 @@ class Review:
         """
         show(chosen, as_json=as_json)
         dialog = Dialog(says_yes=yes)
-        unseen = dict.fromkeys(
-            str(one["subject"]) for one in chosen if self._is_unseen(one, names)
+        question = approving.question(
+            chosen,
+            names,
+            self.before.awaiting_approval,
+            has_foreign_commit=self._has_foreign_commit(),
+            may_be_old=not self.is_newest and dialog.can_ask and not as_json,
         )
-        if not names:
-            question = "Approve all of this?"
-        elif unseen:
-            question = f"What waits for {', '.join(unseen)} has just changed. Approve it as shown?"
-        elif chosen and not self.is_newest and dialog.can_ask and not as_json:
-            question = "This may lack the newest commit. Approve it as shown?"
-        else:
+        if not question:
             return
         if as_json and not yes:
             raise CommandError(f"--json allows no question: {question}", "add --yes")
         if not dialog.confirm(question, default=False):
             raise CommandError("nothing was approved")
 
-    def _is_unseen(self, request: Request, names: Sequence[str]) -> bool:
-        """Return whether a request is neither in the earlier status, nor the person's own edit."""
-        waited = [
-            one for one in self.before.awaiting_approval if one["subject"] == request["subject"]
-        ]
-        if same := [one for one in waited if one["action"] == request["action"]]:
-            return same[0].get("changes") != request.get("changes")
-        if request["id"] in names or request["action"] in names:
-            return False
+    def _has_foreign_commit(self) -> bool:
         commit = self.state.commit
-        return bool(waited or request.get("undoes")) or (
-            commit != self.before.commit and user_clone.head(Path()) != commit
-        )
+        return commit != self.before.commit and user_clone.head(Path()) != commit
 
 
 def read(given: OrderOptions) -> Review:

@@ -9,12 +9,11 @@ import typer
 
 from qlop.cli import arguments, options, order_options, terminal
 from qlop.cli.commands.orders import approval_review, suspend
-from qlop.cli.commands.orders.approval_review import Request
 from qlop.cli.order_options import EndOptions, OrderOptions, State
 from qlop.cli.setup.dialog import Dialog
 from qlop.cli.terminal import CommandError
-from qlop.model.action.action_id import action_name
-from qlop.model.guest.impact import Impact
+from qlop.command_rules import approving
+from qlop.command_rules.approving import Request
 from qlop.model.ids import ActionId, ServiceName
 from qlop.model.orders import (
     APPROVED_FOR,
@@ -26,17 +25,13 @@ from qlop.model.orders import (
     BreakGlass,
     Order,
 )
-from qlop.model.remedy import Remedy, command
-from qlop.model.units import counted
-from qlop.text.json_value import Plain, json_value, texts_in
+from qlop.text.json_value import Plain, texts_in
 
 FROM_FOR = timedelta(hours=1)
 """How long an approval with ``--from`` lasts by default. Other guests may have to go first."""
 ACKNOWLEDGED_FOR = timedelta(hours=24)
 LOSS_ACKNOWLEDGED_FOR = timedelta(days=90)
 """For services that were removed from the manifests: their guests may be kept for weeks."""
-ID_LENGTH_MIN = 4
-"""Fewer digits of an id could be a typing error that matches another action."""
 
 From = Annotated[
     str | None,
@@ -173,19 +168,9 @@ def approve(
 
 def _routine_actions(state: State) -> list[str]:
     """Return the actions that ``--all`` approves, and name those that need their own command."""
-    found = []
-    for one in state.awaiting_approval:
-        if "undoes" not in one:
-            raise CommandError("The daemon is too old for --all.", _waiting_text(state))
-        if one["undoes"] or one["impact"] == json_value(Impact.DATA_LOSS):
-            why = "undoes a change in PVE" if one["undoes"] else "loses data"
-            alone = Remedy("To approve it: ", command("qlop", "approve", one["id"]))
-            terminal.show_note(f"Left out, because it {why}: {one['summary']}. {alone}")
-        else:
-            found.append(str(one["action"]))
-    for fuse in state.fuses:
-        alone = Remedy("To approve it: ", command("qlop", "approve", fuse["fingerprint"]))
-        terminal.show_note(f"Left out, because it is a fuse: {fuse['message']} {alone}")
+    found, left_out = approving.routine_actions(state)
+    for note in left_out:
+        terminal.show_note(note)
     if not found:
         raise CommandError("nothing waits that --all approves")
     return found
@@ -199,30 +184,13 @@ def _ask_for_fuse(
     Nobody is there to answer when they begin. Earlier approvals for later count too. After
     ``--all``, nobody expects another question either.
     """
-    approved = {
-        order.action for order in orders if isinstance(order, Approve) and (order.since or is_all)
-    }
-    harmless = (json_value(Impact.NONE), json_value(Impact.HOT))
-    found = [
-        one
-        for one in state.awaiting_approval
-        if one["action"] in approved and one["impact"] not in harmless
-    ]
-    new = {str(one["subject"]) for one in found}
-    earlier = state.approved_for_later - new
-    count = len(new | earlier) + sum(int(str(one.get("guests", 1))) - 1 for one in found)
-    if not found or state.fuse_limit is None or count <= state.fuse_limit:
-        return orders
     dialog = Dialog(says_yes=yes or as_json)
-    loses_data = any(one["impact"] == json_value(Impact.DATA_LOSS) for one in found)
-    later = "qlop will not ask again."
-    if loses_data and not (yes or dialog.can_ask):
-        later = "Changes that lose data will wait for the fuse. To confirm them now, add --yes."
-    what = "With the earlier approvals, this" if earlier else "This"
-    terminal.show_note(
-        f"{what} {'loses data of' if loses_data else 'interrupts'} up to {counted(count, 'guest')},"
-        f" and the safety limit (policy.fuse) allows {state.fuse_limit}. {later}"
+    warning = approving.fuse_warning(
+        state, orders, is_all=is_all, is_answered=yes or dialog.can_ask
     )
+    if not warning:
+        return orders
+    terminal.show_note(warning)
     if dialog.can_ask and not dialog.confirm("Approve them all?", default=False):
         raise CommandError("nothing was approved", "Name fewer guests, or answer with yes.")
     answer = yes or dialog.can_ask or None
@@ -262,47 +230,16 @@ def _emergency(
 
 
 def _fuse(state: State, name: str, *, is_for_later: bool) -> Request | None:
-    """Return the fuse with the fingerprint ``name``, unless this also means a waiting action."""
-    fuse = next((fuse for fuse in state.fuses if fuse["fingerprint"] == name), None)
-    if fuse is not None and any(matches(request, name) for request in state.awaiting_approval):
-        raise CommandError(f"{name} means a fuse and an action", _waiting_text(state))
+    fuse = approving.fuse_named(state, name)
     if fuse is not None and is_for_later:
         raise typer.BadParameter(f"{name} is a fuse: remove --from and --window")
     return fuse
 
 
 def _waiting_actions(state: State, typed: str, *, is_refusal: bool = False) -> list[ActionId]:
-    """Return the only waiting action that a name matches. For a service: that of each guest.
-
-    A refusal does no harm, so it takes all actions of the guests that it names.
-    """
-    requests = state.awaiting_approval
-    name = typed if any(matches(one, typed) for one in requests) else state.name_of(typed)
-    found = [one for one in requests if matches(one, name)]
-    if not found:
-        guests = state.guests_of(name)
-        found = [one for one in requests if one["subject"] in guests]
-        loses_data = any(one["impact"] == json_value(Impact.DATA_LOSS) for one in found)
-        if len(guests) > 1 and loses_data and not is_refusal:
-            problem = f"an action on a guest of {name} loses data: name its id or its guest"
-            raise CommandError(problem, _waiting_text(state))
-        is_clear = is_refusal or len(found) == len({str(one["subject"]) for one in found})
-    else:
-        is_clear = len(found) == 1 or (is_refusal and all(one["subject"] == name for one in found))
-    if not found:
-        remedy = f"{_waiting_text(state)}\nIf it was refused, `qlop status` shows how to be asked again."
-        raise CommandError(f"no action waiting for approval matches {name}", remedy)
-    if not is_clear:
-        raise CommandError(
-            f"several actions waiting for approval match {name}", _waiting_text(state)
-        )
-    return [ActionId(str(one["action"])) for one in found]
-
-
-def _waiting_text(state: State) -> str:
-    waiting = [f"{one['id']} ({one['summary']})" for one in state.awaiting_approval]
-    waiting += (f"{fuse['fingerprint']} ({fuse['message']})" for fuse in state.fuses)
-    return f"waiting: {', '.join(waiting) or 'nothing'}"
+    is_known = any(approving.matches(one, typed) for one in state.awaiting_approval)
+    name = typed if is_known else state.name_of(typed)
+    return approving.actions_named(state, name, is_refusal=is_refusal)
 
 
 def _acknowledgement(fuse: Request, end: EndOptions, given: OrderOptions) -> Acknowledge:
@@ -385,11 +322,3 @@ def _opening(windows: Iterable[Mapping[str, Plain]], name: str) -> tuple[datetim
         raise typer.BadParameter(f"--window {name}: not found in policy.windows (it has {names})")
     since, until = str(known[name]["since"]), str(known[name]["until"])
     return datetime.fromisoformat(since), datetime.fromisoformat(until)
-
-
-def matches(request: Mapping[str, Plain], name: str) -> bool:
-    """Return whether ``name`` is the short id, the full id or the guest of a waiting action."""
-    action = str(request["action"])
-    digits = action_name(ActionId(action)).fingerprint
-    is_short_id = len(name) >= ID_LENGTH_MIN and digits.startswith(name)
-    return is_short_id or name in {action, request["subject"]}

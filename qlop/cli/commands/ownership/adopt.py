@@ -1,9 +1,8 @@
 """``qlop adopt`` and ``qlop release``: start and stop managing existing guests."""
 
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass
 from datetime import timedelta
-from typing import Annotated, TypeVar
+from typing import Annotated
 
 import typer
 
@@ -12,16 +11,12 @@ from qlop.cli.order_options import EndOptions, OrderOptions
 from qlop.cli.ownership import leave, new_manifests, run_adoption
 from qlop.cli.ownership.run_adoption import MarkOrder
 from qlop.cli.terminal import CommandError
+from qlop.command_rules import adopting
+from qlop.command_rules.adopting import Guest
 from qlop.controller.cycle import CycleResult
-from qlop.controller.importing.import_selection import vmids_named
-from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.ownership import ownership
-from qlop.guests.ownership.renames import Renames
-from qlop.model.active_orders import in_force
 from qlop.model.history.records import OURS, UNMANAGED
-from qlop.model.ids import GuestName, ServiceName, VmId
+from qlop.model.ids import GuestName, VmId
 from qlop.model.orders import Adopt, Order, Release
-from qlop.model.plan.plan import PlanInput
 from qlop.model.plan.preview import AdoptionPreview
 from qlop.model.text import first_names
 from qlop.model.verdict import held_in
@@ -45,21 +40,6 @@ Leaving = Annotated[
     bool,
     typer.Option("--all", help="Leave qlop: release all guests, and change nothing afterwards."),
 ]
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class ManagedGuest:
-    """A managed guest, and the replica that it is."""
-
-    name: GuestName
-    service: ServiceName
-    index: int
-    vmid: VmId
-    has_other_vmid: bool
-    """Its manifest does not have this VMID. After a release qlop would create a new guest."""
-
-
-Guest = TypeVar("Guest", ManagedGuest, AdoptionPreview)
 
 
 def adopt(
@@ -136,17 +116,8 @@ def release(
     settings = options.settings_of(given.config, given.overrides)
     seen, cache = read_cluster.read(settings)
     source, _ = read_cluster.complete(seen, cache)
-    managed = managed_guests(source)
-    chosen, unknown = choose(managed, _resolved(seen, managed, names))
-    if unknown:
-        raise CommandError(f"no managed guest has the name {', '.join(unknown)}")
-    replaced = [f"{guest.name} ({guest.vmid})" for guest in chosen if guest.has_other_vmid]
-    if replaced:
-        raise CommandError(
-            f"qlop would create a new guest in place of {', '.join(replaced)}, because the"
-            " manifest does not have this vmid",
-            "remove the manifest first, or add the vmid to it",
-        )
+    managed = adopting.managed_guests(source)
+    chosen = adopting.to_release(managed, _resolved(seen, managed, names))
     orders = [
         Release(
             **order_options.head(given, end, default=ORDERED_FOR),
@@ -193,7 +164,7 @@ def await_marks(
     def done(result: CycleResult) -> frozenset[VmId]:
         if result.source is None:
             return frozenset()
-        managed = {guest.vmid for guest in managed_guests(result.source)}
+        managed = {guest.vmid for guest in adopting.managed_guests(result.source)}
         return vmids - managed if is_release else vmids & managed
 
     owner = UNMANAGED if is_release else OURS
@@ -212,20 +183,8 @@ def _adoptable(
     seen, cache = read_cluster.read(settings)
     source, _ = read_cluster.complete(seen, cache)
     previews = adopt_guest.adoption_previews(source)
-    chosen, rest = choose(previews.values(), _resolved(seen, previews.values(), names))
-    managed = PlanBuilder(source).replicas
-    new = {
-        vmid: name
-        for name in rest
-        if name not in source.desired.guests and name not in source.desired.services
-        for vmid in vmids_named(name, source.observed) - managed.keys()
-    }
-    if unknown := [name for name in rest if name not in new.values()]:
-        listed = ", ".join(previews) or "none"
-        raise CommandError(
-            f"nothing to adopt has the name {', '.join(unknown)}", f"to adopt: {listed}"
-        )
-    return chosen, new, cache
+    chosen, rest = adopting.choose(previews.values(), _resolved(seen, previews.values(), names))
+    return chosen, adopting.without_manifest(source, rest, previews), cache
 
 
 def _resolved(seen: CycleResult, guests: Iterable[Guest], names: Sequence[str]) -> list[str]:
@@ -236,43 +195,6 @@ def _resolved(seen: CycleResult, guests: Iterable[Guest], names: Sequence[str]) 
         typed if typed in by_vmid.values() else by_vmid.get(one.vmid, one.name)
         for typed, one in zip(names, found, strict=True)
     ]
-
-
-def choose(guests: Iterable[Guest], names: Sequence[str]) -> tuple[list[Guest], list[str]]:
-    """Return the guests that ``names`` select, and unknown names. No names select all guests.
-
-    A name is that of a guest or of its service, or a VMID.
-    """
-    chosen: list[Guest] = []
-    known: set[str] = set()
-    for guest in guests:
-        own_names = {guest.name, guest.service, str(guest.vmid)}
-        known |= own_names
-        if not names or own_names & {*names}:
-            chosen.append(guest)
-    return chosen, [name for name in names if name not in known]
-
-
-def managed_guests(source: PlanInput) -> list[ManagedGuest]:
-    """Return the managed guests."""
-    renames = Renames(in_force(source.orders, source.now).renames)
-    found = ownership.identify(
-        source.desired.cluster.name, source.observed, source.history, renames
-    )
-    wanted = {want.replica: want for want in source.desired.guests.values()}
-    managed = []
-    for (service, index), guest in sorted(found.owned.items()):
-        want = wanted.get((service, index))
-        managed.append(
-            ManagedGuest(
-                name=GuestName(f"{service}-{index}") if want is None else want.name,
-                service=service,
-                index=index,
-                vmid=guest.vmid,
-                has_other_vmid=want is not None and want.vmid != guest.vmid,
-            )
-        )
-    return managed
 
 
 def outcome_lines(

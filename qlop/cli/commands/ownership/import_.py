@@ -11,6 +11,7 @@ import typer
 from qlop.cli import options, read_cluster, status_line, terminal
 from qlop.cli.ownership import import_changes
 from qlop.cli.terminal import CommandError
+from qlop.command_rules import adopting
 from qlop.controller.cycle import ObserverPort
 from qlop.controller.importing import import_files, import_selection
 from qlop.controller.importing.import_files import Grouping, Import
@@ -277,7 +278,7 @@ def _managed(settings: Settings, name: str) -> LiveGuest | None:
 
 
 def _vmid_of(name: str, observed: Observed) -> VmId:
-    found = sorted(import_selection.vmids_named(name, observed))
+    found = sorted(adopting.vmids_named(name, observed))
     if not found:
         raise CommandError(f"no guest has the name or VMID {name}", "qlop status --all")
     if len(found) > 1:

@@ -1,32 +1,21 @@
 """``qlop rename`` and ``qlop rename-cluster``: keep guests after a change of names."""
 
-from collections.abc import Mapping
-from dataclasses import replace
-from datetime import UTC, datetime
+from datetime import datetime
 from typing import Annotated
 
 import typer
 
 from qlop.cli import options, order_options, read_cluster, terminal
-from qlop.cli.commands.ownership.claim import CLAIMED_FOR, genuine_mark
+from qlop.cli.commands.ownership.claim import CLAIMED_FOR
 from qlop.cli.order_options import OrderOptions
 from qlop.cli.ownership import run_adoption
 from qlop.cli.ownership.run_adoption import MarkOrder
-from qlop.cli.terminal import CommandError
+from qlop.command_rules import renaming
+from qlop.command_rules.renaming import HardwareIds
 from qlop.controller.cycle import CycleResult
-from qlop.guests.adoption import mark_write
-from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.existence import deleted_guests, last_seen
-from qlop.guests.ownership import ownership
-from qlop.guests.ownership.marks import mark_of
-from qlop.guests.preconditions import suspend
-from qlop.model.active_orders import fold
 from qlop.model.history.records import OURS
-from qlop.model.ids import ClusterName, ServiceName, VmId
-from qlop.model.observed.state import ObservedGuest
-from qlop.model.orders import NO_END, Head, Rename, RenameCluster
-from qlop.model.plan.plan import PlanInput
-from qlop.model.renames import is_named_after
+from qlop.model.ids import ServiceName, VmId
+from qlop.model.orders import NO_END, Head
 from qlop.model.units import counted
 from qlop.observer.observer import ObserverCache
 from qlop.settings.settings import Settings
@@ -34,7 +23,6 @@ from qlop.text.line import Span, Tone, line
 
 Old = Annotated[str, typer.Argument(help="The old name.")]
 New = Annotated[str, typer.Argument(help="The new name, as in the manifests.")]
-HardwareIds = Mapping[VmId, str]
 
 
 def rename(old: Old, new: New, *, given: OrderOptions) -> int:
@@ -46,87 +34,22 @@ def rename(old: Old, new: New, *, given: OrderOptions) -> int:
     """
     settings = options.settings_of(given.config, given.overrides)
     source, cache = read_cluster.read_complete(settings)
-    builder = PlanBuilder(source)
-    deleted_guests.add_unrecorded(builder)
-    before, after = ServiceName(old), ServiceName(new)
-    guests = guests_of(builder, before)
-    if not guests and (unfinished := unwritten(builder, guests_of(builder, after))):
-        # The order of an earlier, interrupted command is in force.
-        return _write_marks(settings, unfinished, datetime.now(UTC), cache)
-    problem = why_not_renamed(builder, before, after, guests)
-    if problem:
-        raise CommandError(*problem)
-    order = rename_order(_endless_head(given), builder, before, after)
-    order_options.give([order], given, as_json=False)
-    missing = missing_guests_of(builder, before)
-    for vmid in sorted(missing):
+    head = _endless_head(given)
+    work = renaming.of_service(source, ServiceName(old), ServiceName(new), head)
+    if work.order is not None:
+        order_options.give([work.order], given, as_json=False)
+    for vmid in sorted(work.missing):
         text = f"guest {vmid} is missing, and now belongs to {new}: see `qlop explain {new}`"
         terminal.show_on_stderr([line(Span("note: ", Tone.WARN), text)])
-    orders = fold([*builder.orders.freezes, *builder.orders.suspensions, order])
-    suspended = suspensions(replace(source, orders=orders), guests)
-    for vmid, text in sorted(suspended.items()):
+    for vmid, text in sorted(work.suspended.items()):
         later = f"the owner mark of guest {vmid} is written later. {text}"
         terminal.show_on_stderr([line(Span("note: ", Tone.WARN), later)])
-    now = {vmid: guests[vmid] for vmid in guests.keys() - suspended.keys()}
-    code = _write_marks(settings, now, order.at, cache) if now else options.CONVERGED
-    return options.HELD if suspended else code
-
-
-def suspensions(source: PlanInput, guests: HardwareIds) -> Mapping[VmId, str]:
-    """Return the guests that an order protects from all changes, each with this order."""
-    builder = PlanBuilder(source)
-    holds = {
-        guest.vmid: suspend.hold_of_guest(builder.orders, builder.wanted[replica], (guest.node,))
-        for replica, guest in builder.ownership.owned.items()
-        if guest.vmid in guests and replica in builder.wanted
-    }
-    return {vmid: held.message for vmid, held in holds.items() if held is not None}
-
-
-def rename_order(head: Head, builder: PlanBuilder, old: ServiceName, new: ServiceName) -> Rename:
-    """Return the order for all guests of a service. A missing one may return from a backup."""
-    guests = {**missing_guests_of(builder, old), **guests_of(builder, old)}
-    namesakes = (name for name in builder.source.desired.guests if is_named_after(old, name))
-    return Rename(**head, old=old, new=new, guests=guests, namesakes=frozenset(namesakes))
-
-
-def why_not_renamed(
-    builder: PlanBuilder, old: ServiceName, new: ServiceName, guests: HardwareIds
-) -> tuple[str, str] | None:
-    """Return why a service can't be renamed, and what to do; None if it can."""
-    services = builder.source.desired.services
-    if new not in services:
-        return (
-            f"the manifests have no service {new}",
-            f"rename {old} to {new} in the manifest first",
-        )
-    if old in services:
-        return f"the manifests still have a service {old}", "rename it in the manifests first"
-    if not guests and not missing_guests_of(builder, old):
-        replicas = (*builder.ownership.owned, *last_seen.vanished(builder))
-        known = {service for service, _ in replicas} - services.keys()
-        listed = ", ".join(sorted(known)) or "none"
-        return f"no guest belongs to a service {old}", f"removed from the manifests: {listed}"
-    if existing := guests_of(builder, new):
-        return (
-            f"{new} already has a guest: {_listed(existing)}",
-            f"If it is new and empty, delete it in PVE and run `qlop rename {old} {new}` again.",
-        )
-    if any(service == new for service, _ in builder.in_flight):
-        return f"qlop is creating a guest for {new}", "wait for it, then see `qlop status`"
-    for order in builder.orders.suspensions:
-        if order.is_for_server_copy and is_named_after(old, order.scope.name):
-            return (
-                f"`qlop copy-server` has not finished with {order.scope.name}",
-                f"write the name {old} in the manifests again, and finish or undo the copy first",
-            )
-    if unfinished := unwritten(builder, guests):
-        return f"the last rename of {_listed(unfinished)} is not finished", "see `qlop status`"
-    return None
-
-
-def _listed(guests: HardwareIds) -> str:
-    return ", ".join(map(str, sorted(guests)))
+    code = (
+        _write_marks(settings, work.guests, head["at"], cache)
+        if work.guests
+        else options.CONVERGED
+    )
+    return options.HELD if work.suspended else code
 
 
 def rename_cluster(old: Old, new: New, *, given: OrderOptions) -> int:
@@ -137,77 +60,11 @@ def rename_cluster(old: Old, new: New, *, given: OrderOptions) -> int:
     """
     settings = options.settings_of(given.config, given.overrides)
     source, cache = read_cluster.read_complete(settings)
-    builder = PlanBuilder(source)
-    name = source.desired.cluster.name
-    if name != new:
-        raise CommandError(
-            f"the name of this cluster in the manifests is {name}",
-            f"write name: {new} in the Cluster manifest first",
-        )
-    guests = guests_of_cluster(builder, ClusterName(old))
-    if not guests:
-        unfinished = unwritten(builder, {guest.vmid: "" for guest in _managed(builder)})
-        if unfinished:
-            # The order of an earlier, interrupted command is in force.
-            return _write_marks(settings, unfinished, datetime.now(UTC), cache)
-        raise CommandError(f"no guest has an owner mark of cluster {old}")
-    order = RenameCluster(**_endless_head(given), old=ClusterName(old), new=name, guests=guests)
-    order_options.give([order], given, as_json=False)
-    return _write_marks(settings, guests, order.at, cache)
-
-
-def guests_of(builder: PlanBuilder, service: ServiceName) -> HardwareIds:
-    """Return the guests of a service, including unreadable ones that the journal knows."""
-    replicas = ownership.replicas(builder.ownership)
-    found = {
-        guest.vmid: mark_of(guest).hardware_id
-        for guest in _managed(builder)
-        if replicas[guest.vmid][0] == service
-    }
-    unread = {
-        guest.vmid: known.hardware_id
-        for guest in builder.ownership.unread
-        if (known := builder.source.history.last_known.get(guest.vmid)) is not None
-        and known.replica is not None
-        and known.replica[0] == service
-    }
-    return found | unread
-
-
-def missing_guests_of(builder: PlanBuilder, service: ServiceName) -> HardwareIds:
-    """Return the guests of a service that were deleted, or have lost their owner mark."""
-    return {
-        gone.guest.vmid: gone.guest.hardware_id
-        for (name, _), gone in last_seen.vanished(builder).items()
-        if name == service
-    }
-
-
-def guests_of_cluster(builder: PlanBuilder, cluster: ClusterName) -> HardwareIds:
-    """Return the guests marked for a cluster, including unreadable ones that the journal knows."""
-    marks = [genuine_mark(guest) for guest in builder.ownership.unmanaged]
-    found = {mark.vmid: mark.hardware_id for mark in marks if mark and mark.cluster == cluster}
-    if not found:
-        return {}
-    known = builder.source.history.last_known
-    unread = [guest.vmid for guest in builder.ownership.unread if guest.vmid in known]
-    return found | {
-        vmid: known[vmid].hardware_id for vmid in unread if known[vmid].replica is not None
-    }
-
-
-def unwritten(builder: PlanBuilder, guests: HardwareIds) -> HardwareIds:
-    """Return the guests whose owner mark still has the old name."""
-    return {
-        guest.vmid: mark_of(guest).hardware_id
-        for guest in _managed(builder)
-        if guest.vmid in guests and builder.renames.current(mark_of(guest)) != mark_of(guest)
-    }
-
-
-def _managed(builder: PlanBuilder) -> list[ObservedGuest]:
-    replicas = ownership.replicas(builder.ownership)
-    return [builder.source.observed.guests[vmid] for vmid in replicas]
+    head = _endless_head(given)
+    work = renaming.of_cluster(source, old, new, head)
+    if work.order is not None:
+        order_options.give([work.order], given, as_json=False)
+    return _write_marks(settings, work.guests, head["at"], cache)
 
 
 def _endless_head(given: OrderOptions) -> Head:
@@ -221,11 +78,13 @@ def _write_marks(
     vmids = frozenset(guests)
 
     def done_or_held(result: CycleResult) -> frozenset[VmId]:
-        return vmids - {vmid for vmid, reason in waiting(result, guests).items() if not reason}
+        return vmids - {
+            vmid for vmid, reason in renaming.waiting(result.source, guests).items() if not reason
+        }
 
     order = MarkOrder(vmids=vmids, owner=OURS, at=at, done=done_or_held, cache=cache)
     last = run_adoption.run(settings, order, "renaming guests").last
-    later = waiting(last, guests) if last is not None else {}
+    later = renaming.waiting(last.source, guests) if last is not None else {}
     lines = [line(Span("renamed: ", Tone.GOOD), counted(len(guests) - len(later), "guest"))]
     lines += [
         line(Span("later: ", Tone.WARN), reason or f"guest {vmid}: see `qlop status`")
@@ -233,19 +92,3 @@ def _write_marks(
     ]
     terminal.show_on_stderr(lines)
     return options.HELD if later else options.CONVERGED
-
-
-def waiting(result: CycleResult, guests: HardwareIds) -> Mapping[VmId, str]:
-    """Return the guests whose mark is not rewritten yet, each with the reason, if known."""
-    if result.source is None:
-        return dict.fromkeys(guests, "")
-    builder = PlanBuilder(result.source)
-    left = unwritten(builder, guests).keys() | {guest.vmid for guest in builder.ownership.unread}
-    suspended = suspensions(result.source, guests)
-    return {
-        vmid: held.message
-        if (held := mark_write.why_not_writable(builder, guest))
-        else suspended.get(vmid, "")
-        for vmid in sorted(left & guests.keys())
-        if (guest := result.source.observed.guests.get(vmid)) is not None
-    }

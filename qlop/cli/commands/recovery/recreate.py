@@ -7,21 +7,17 @@ import typer
 
 from qlop.cli import arguments, options, order_options, read_cluster, terminal
 from qlop.cli.order_options import EndOptions, OrderOptions
-from qlop.cli.recovery import follow_order, journal_record, other_vmid
+from qlop.cli.recovery import follow_order, journal_record
 from qlop.cli.terminal import CommandError
+from qlop.command_rules import new_identity
+from qlop.command_rules.missing import disappearance, loss_by_recreation, missing_guests
 from qlop.controller import restore_orders
 from qlop.controller.cycle import CycleResult
 from qlop.controller.prediction.preview import problem_of
-from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.data.disk_data import DiskData
-from qlop.guests.existence import missing_under_old_name
-from qlop.guests.new_vmid import references
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.ids import GuestName
-from qlop.model.observed.last_known import VanishedGuest
 from qlop.model.orders import Recreate, Restore
-from qlop.model.plan.plan import PlanInput
-from qlop.model.verdict import Held, Hold, held_in
+from qlop.model.verdict import Held, held_in
 from qlop.settings.settings import Settings
 from qlop.text.line import Span, Tone, line
 
@@ -73,21 +69,12 @@ def recreate(
             f"the journal has not recorded the disappearance of {name} yet",
             "see whether the daemon works: `qlop status`. Restart it, and try again",
         )
-    data = DiskData(PlanBuilder(result.source), want)
-    empty = data.emptied(vanished.guest)
-    warning, question = f"The new {name} will have none of the old data.", "create it empty"
-    if older := data.fallback():
-        warning = (
-            f"Guest {older.vmid} will be {name} again, with the data from before its replacement."
-        )
-        question = f"continue with guest {older.vmid}"
-    if empty:
-        warning += f" These disks will be empty: {', '.join(empty)}."
+    loss = loss_by_recreation(result.source, want, vanished)
     terminal.show_on_stderr([line(held.message), line(held.remedy)])
-    other_vmid.show_for_new_guest(result.source, want)
-    terminal.show_on_stderr([line(Span(warning, Tone.WARN))])
+    terminal.show_on_stderr(new_identity.vmid_of_new_guest(result.source, want))
+    terminal.show_on_stderr([line(Span(loss.warning, Tone.WARN))])
     if not (yes or build_empty) and not terminal.is_confirmed(
-        name, f"Type {name} to {question}", flag="--yes"
+        name, f"Type {name} to {loss.question}", flag="--yes"
     ):
         raise CommandError("Nothing was changed.")
     order = Recreate(
@@ -95,7 +82,7 @@ def recreate(
         service=want.service,
         index=want.index,
         missing_since=vanished.since,
-        empty=empty,
+        empty=loss.empty,
         ignores_unreadable=ignores_unreadable or None,
     )
     return follow_order.give([order], given, wait=wait, as_json=as_json)
@@ -103,7 +90,7 @@ def recreate(
 
 def _read(settings: Settings, typed: str) -> tuple[CycleResult, DesiredGuest, Held]:
     """Return the cluster, a missing guest, and its hold. That may be the hold of an earlier order."""
-    result, _ = read_cluster.read(settings, references.QUESTIONS)
+    result, _ = read_cluster.read(settings, new_identity.QUESTIONS)
     if problem := problem_of(result):
         raise CommandError(
             f"{typed} can't be recreated now: {problem}",
@@ -111,7 +98,7 @@ def _read(settings: Settings, typed: str) -> tuple[CycleResult, DesiredGuest, He
             " guest is missing",
         )
     assert result.source is not None, "problem_of has checked that the cluster was read"
-    name, missing = GuestName(arguments.guest_in(result, typed)), missing_guests(result)
+    name, missing = GuestName(arguments.guest_in(result, typed)), missing_guests(result.status)
     for order in result.status.orders:
         if isinstance(order, Restore) and order.name == name and order.replaces is None:
             raise CommandError(
@@ -125,19 +112,3 @@ def _read(settings: Settings, typed: str) -> tuple[CycleResult, DesiredGuest, He
         listed = ", ".join(sorted(missing)) or "none"
         raise CommandError(f"{name} is not a missing guest", f"missing guests: {listed}")
     return result, result.source.desired.guests[name], held
-
-
-def disappearance(source: PlanInput, want: DesiredGuest) -> VanishedGuest | None:
-    """Return the missing guest that the journal has for ``want``, also under another name."""
-    other = missing_under_old_name.lookalike(PlanBuilder(source), want)
-    replica = other.guest.replica if other is not None else None
-    return source.history.vanished.get(replica or want.replica)
-
-
-def missing_guests(result: CycleResult) -> dict[GuestName, Held]:
-    """Return the guests that are held because they are missing."""
-    return {
-        subject.name: held
-        for subject in result.status.subjects
-        if (held := held_in(subject.verdict)) is not None and held.reason is Hold.MISSING
-    }

@@ -10,15 +10,13 @@ from qlop.cli import options, order_options, read_cluster, terminal
 from qlop.cli.commands.recovery.restore_file import FileOptions, guest_for_files, restore_file
 from qlop.cli.commands.recovery.restore_site import SiteOptions, restore_site
 from qlop.cli.order_options import OrderOptions
-from qlop.cli.recovery import chosen_backup, follow_order, other_uuid, other_vmid
+from qlop.cli.recovery import chosen_backup, follow_order
 from qlop.cli.recovery.dumps import guest_dumps
 from qlop.cli.terminal import CommandError
+from qlop.command_rules import missing, new_identity
 from qlop.controller import guest_in_use, restore_orders
 from qlop.controller.cycle import CycleResult
 from qlop.controller.restore_orders import Ignored
-from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.new_vmid import references
-from qlop.guests.preconditions import suspend
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.purpose import Purpose
 from qlop.model.ids import GuestName, VmId
@@ -105,7 +103,7 @@ def restore(
     guest = GuestName(name)
     head = order_options.head(given, default=ORDERED_FOR)
     if undo:
-        seen, _ = read_cluster.read(settings, references.QUESTIONS)
+        seen, _ = read_cluster.read(settings, new_identity.QUESTIONS)
         chosen_backup.check(seen, guest)
         want = restore_orders.wanted_guest(seen, guest)
         back = restore_orders.undo_restore(head, seen, want)
@@ -123,7 +121,9 @@ def restore(
     )
     if restore_orders.is_missing(seen, guest):
         order: Followed = restore_orders.restore_missing(head, seen, want, backup.volume, storage)
-        other_uuid.show_for_missing(PlanBuilder(seen.source), want, backup.volume)
+        terminal.show_on_stderr(
+            new_identity.uuids_of_missing(seen.source, {want.name: backup.volume})
+        )
     elif swap:
         _warn(seen, want, None, _loss_text(name, backup))
         _confirm(name, confirmed=confirmed or site.dry_run)
@@ -134,10 +134,9 @@ def restore(
     if site.dry_run:
         return options.CHANGES
     order = with_dumps(_with_risks(order, site), dumps) if isinstance(order, Restore) else order
-    orders = PlanBuilder(seen.source).orders
-    ends = suspend.revocations(orders, want, order_options.head(given, default=ORDERED_FOR))
-    if not ends and (held := suspend.hold_of_guest(orders, want, ())):
-        terminal.show_note(f"The restore has to wait. {held.message} {held.remedy}")
+    ends = missing.revocations(seen.source, want, order_options.head(given, default=ORDERED_FOR))
+    if not ends and (note := missing.waiting_note(seen.source, want)):
+        terminal.show_note(note)
     return follow_order.give(
         [replace(order, name=guest), *ends],
         given,
@@ -241,8 +240,8 @@ def _undo_text(seen: CycleResult, want: DesiredGuest) -> str:
 def _warn(seen: CycleResult, want: DesiredGuest, new: VmId | None, loss: str) -> None:
     """Show what stays with the old VMID, the other UUID, and which data will be lost."""
     assert seen.source is not None, "the cluster was read"
-    other_vmid.show(seen.source, want, new)
-    other_uuid.show_for_swap(PlanBuilder(seen.source), want, new)
+    terminal.show_on_stderr(new_identity.other_vmid(seen.source, want, new))
+    terminal.show_on_stderr(new_identity.uuid_after_swap(seen.source, want, new))
     terminal.show_on_stderr([line(Span(loss, Tone.WARN))])
 
 

@@ -11,10 +11,11 @@ import typer
 from qlop.cli import options, terminal
 from qlop.cli.commands.recovery.restore_site import SiteOptions
 from qlop.cli.order_options import OrderOptions
-from qlop.cli.recovery.single_files import damaged, fetch, locate, other_storage, show, source
+from qlop.cli.recovery.single_files import fetch, locate, other_storage, show, source
 from qlop.cli.recovery.single_files.request import ROOT, Request
 from qlop.cli.recovery.single_files.saved_tree import IncompleteError, SavedTree, ask
 from qlop.cli.terminal import CommandError
+from qlop.command_rules import damaged
 from qlop.controller.restore_orders import Ignored
 from qlop.model.archives import kind_of
 from qlop.model.guest.guest import GuestKind

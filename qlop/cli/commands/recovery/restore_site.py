@@ -9,20 +9,17 @@ import typer
 
 from qlop.cli import arguments, options, read_cluster, terminal
 from qlop.cli.order_options import OrderOptions
-from qlop.cli.recovery import chosen_backup, dead_node, follow_site, other_uuid, other_vmid
+from qlop.cli.recovery import chosen_backup, dead_node, follow_site
 from qlop.cli.recovery.dumps import verified_dumps
 from qlop.cli.recovery.follow_order import INTERRUPTED
 from qlop.cli.terminal import CommandError
 from qlop.controller.cycle import CycleResult
 from qlop.controller.prediction.preview import problem_of
-from qlop.controller.site_restore import duration, other_guests, refusals, site_orders
+from qlop.controller.site_restore import duration, refusals, review, site_orders
 from qlop.controller.site_restore.node_plan import NodePlan, plan_for
 from qlop.controller.site_restore.shown_work import ShownWork
 from qlop.controller.site_restore.site_plan import SitePlan, Wishes
-from qlop.guests.builder.plan_builder import PlanBuilder
-from qlop.guests.new_vmid import references
 from qlop.model.ids import GuestName, NodeName
-from qlop.model.plan.questions import Questions
 from qlop.model.plan.site_restore import Way
 from qlop.observer.health.network import NetworkProber
 from qlop.render import site_restore
@@ -184,23 +181,16 @@ def restore_site(
     )
     lines += map(line, ShownWork(plan).notes())
     (terminal.show if site.dry_run and not as_json else terminal.show_on_stderr)(lines)
-    if isinstance(plan, NodePlan):
-        dead_node.show_new_ids(plan)
-    _show_other_vmids(plan)
-    _show_other_uuids(plan)
+    terminal.show_on_stderr(review.new_ids(plan))
     has_orders = bool(site_orders.orders(plan, follow_site.signer(given)))
     if has_orders:
         _check_silence(plan, settings)
     if site.dry_run:
         if as_json:
             terminal.show_json(document)
-        if any(row.hold or row.way is Way.LOST for row in plan.guests):
+        if review.is_held(plan):
             return options.HELD
-        return (
-            options.CHANGES
-            if total or any(row.vmid and not row.stays for row in plan.guests)
-            else options.CONVERGED
-        )
+        return options.CHANGES if review.has_work(plan) else options.CONVERGED
     if has_orders:
         _confirm(plan, site, settings)
     return _carry_out(plan, given, document, left, wait=wait, as_json=as_json)
@@ -248,20 +238,6 @@ def _carry_out(
     return options.HELD if Stage.HELD in stages else options.CONVERGED
 
 
-def _show_other_vmids(plan: SitePlan) -> None:
-    """Show what stays with the old VMIDs of new guests. A missing guest keeps its VMID."""
-    for row in plan.guests:
-        if row.way in {Way.BUILD, Way.EMPTY} and row.vmid is None:
-            other_vmid.show_for_new_guest(plan.source, plan.source.desired.guests[row.name])
-
-
-def _show_other_uuids(plan: SitePlan) -> None:
-    builder = PlanBuilder(plan.source)
-    for row in plan.guests:
-        if row.way is Way.RESTORE and row.vmid is None:
-            other_uuid.show_for_missing(builder, plan.source.desired.guests[row.name], row.backup)
-
-
 def _without_manifest(plan: SitePlan) -> list[Line]:
     """Return the lost guests that stay lost, because no manifest has them."""
     rows = [
@@ -295,7 +271,7 @@ def _read_plan(
     seen = read_cluster.read_more(
         settings,
         check,
-        lambda seen: _questions(plan_for(seen, named(seen))),
+        lambda seen: review.questions(plan_for(seen, named(seen))),
     )
     plan = plan_for(seen, named(seen))
     refusals.check(plan)
@@ -309,11 +285,6 @@ def _read_plan(
     socket = options.socket_of(given.config, given.overrides)
     dumps = verified_dumps.read(settings, socket, plan.source, are_needed=site.dumps)
     return plan_for(seen, replace(plan.wishes, dumps=dumps))
-
-
-def _questions(plan: SitePlan) -> Questions:
-    more = other_guests.questions(plan) if isinstance(plan, NodePlan) else Questions()
-    return plan.questions.joined(more).joined(references.QUESTIONS)
 
 
 def _guests(seen: CycleResult, typed: Iterable[str] | None) -> frozenset[GuestName]:
@@ -335,7 +306,7 @@ def _check_silence(plan: SitePlan, settings: Settings) -> None:
 def _confirm(plan: SitePlan, site: SiteOptions, settings: Settings) -> None:
     if site.is_node_off:
         return
-    if isinstance(plan, NodePlan) and (plan.stranded or not plan.has_missing):
+    if isinstance(plan, NodePlan) and review.may_return(plan):
         dead_node.confirm(plan)
         dead_node.check_silence(plan, settings, site.reused or ())  # The answer may take long.
         return

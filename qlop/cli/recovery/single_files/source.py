@@ -6,15 +6,16 @@ and no history, so their backups are found by VMID, or by the name in PVE or in 
 
 import asyncio
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from functools import partial
 
 from qlop.cli import arguments, read_cluster, terminal
 from qlop.cli.recovery import chosen_backup
-from qlop.cli.recovery.single_files.damaged import Damaged, is_on_server
 from qlop.cli.recovery.single_files.saved_tree import ask
 from qlop.cli.terminal import CommandError
+from qlop.command_rules.damaged import Damaged, is_on_server
+from qlop.controller.cycle import CycleResult
 from qlop.controller.prediction.preview import problem_of
 from qlop.controller.restore_orders import LISTED_MAX, Ignored
 from qlop.model.archives import OF_THE_SYSTEM, Archive, disabled_text, guest_name_in, no_key_text
@@ -94,7 +95,7 @@ def find(
     name = named.name if named.name in desired.guests else arguments.only_guest(named.name, guests)
     try:
         _, backup = chosen_backup.read(
-            settings, GuestName(name), at, ignores, only=only, view=damaged.admitted_in
+            settings, GuestName(name), at, ignores, only=only, view=partial(_admitted, damaged)
         )
     except CommandError as error:
         other = (
@@ -102,6 +103,11 @@ def find(
         )
         raise CommandError(str(error), f"{error.remedy}\n{other}".strip()) from None
     return _source(backup, damaged)
+
+
+def _admitted(damaged: Damaged, seen: CycleResult) -> CycleResult:
+    assert seen.source is not None, "the cluster was read"
+    return replace(seen, source=damaged.admitted_in(seen.source))
 
 
 def _without_manifest(api: ProxmoxerApi, typed: str, damaged: Damaged) -> Source:

@@ -11,6 +11,7 @@ from qlop.guests.ownership.marks import config_of
 from qlop.model.features.risks import GuestLoss, Loss
 from qlop.model.guest.guest import Power
 from qlop.model.ids import GuestName, VmId
+from qlop.model.observed.replication import REPLICATES
 from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Known
@@ -68,7 +69,7 @@ def _answer(
     usable = [job for node, job in jobs.items() if observed.is_online(node)]
     copied_at = max((job.synced_at for job in usable if job.synced_at), default=None)
     saved_at, left_out = data.backup_without_node(guest)
-    if copied_at and (saved_at is None or left_out or copied_at >= saved_at):
+    if copied_at and means.prefers_replica(copied_at, saved_at, left_out):
         return Loss.SINCE_REPLICA, copied_at, ""
     if saved_at:
         return Loss.SINCE_BACKUP, saved_at, f"and all of {', '.join(left_out)}" if left_out else ""
@@ -82,4 +83,4 @@ def _may_have_unread_job(guest: ObservedGuest, seen: SeenHardware, observed: Obs
     if isinstance(observed.replication, Known) or len(observed.nodes) < 2:
         return False
     plugins = {observed.plugin_of(means.storage_of(one), guest.node) for one in seen.local}
-    return plugins == {means.REPLICATES}
+    return plugins == {REPLICATES}

@@ -23,6 +23,7 @@ from qlop.model.guest.start_needs import StartNeeds
 from qlop.model.ids import NodeName, StorageId
 from qlop.model.observed.ha_services import CONNECTED
 from qlop.model.observed.node import ObservedStorage
+from qlop.model.observed.replication import REPLICATES
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.questions import Questions
 from qlop.model.reading import Known
@@ -152,7 +153,7 @@ def needs_of(
     copied = [
         (disks[slot], storage.storage)
         for slot, storage in local.items()
-        if storage.plugin == "zfspool" and disks[slot].properties.get("replicate") != "0"
+        if storage.plugin == REPLICATES and disks[slot].properties.get("replicate") != "0"
     ]
     sizes: Counter[StorageId] = Counter()
     for disk, name in copied:
@@ -210,7 +211,7 @@ def _tie(
             f"Disk {disk.slot} has replicate: false, so the guest can't start on another node."
         )
         remedy = "Write replicate: true for the disk, or move it to a shared storage."
-    elif storage.plugin != "zfspool":
+    elif storage.plugin != REPLICATES:
         message = f"Disk {where} ({storage.plugin}). PVE can replicate only ZFS."
         remedy = "Move the disk to local ZFS or to a shared storage in PVE, and write this storage in the manifest."
     elif guest is not None and replication_targets.has_other_owner(disk, guest):

@@ -11,6 +11,7 @@ from qlop.cli import daemon_client, options, order_options, terminal
 from qlop.cli.daemon_client import DaemonReply
 from qlop.cli.order_options import OrderOptions
 from qlop.cli.terminal import CommandError
+from qlop.features.drain.plan.awaited_starts import Starts
 from qlop.features.drain.show.drain import guest_lines, guest_text, summary_text
 from qlop.model.action.action_id import action_name
 from qlop.model.action.verb import Verb
@@ -18,7 +19,7 @@ from qlop.model.features.drain import DrainState, GuestMove, MoveState, NodeDrai
 from qlop.model.guest.guest import MigrationMode
 from qlop.model.ids import ActionId, NodeName, ServiceName, VmId
 from qlop.model.orders import APPROVED_FOR, Approve, Drain, approval_id
-from qlop.model.verdict import TEMPORARY_HOLDS, Hold
+from qlop.model.verdict import Hold
 from qlop.text.line import Span, Tone, line
 
 POLL_S = 0.5
@@ -26,8 +27,6 @@ REPEAT_S = 60.0
 """How often the progress is printed while nothing changes."""
 BLOCKED_S = 3.0
 """Guests count as blocked if they are still blocked after this time."""
-START_S = 90.0
-"""How long to wait without any progress for the start of a guest that was shut down to move."""
 
 
 class _Order(BaseModel):
@@ -134,25 +133,6 @@ def _restarts(guest: GuestMove) -> bool:
     )
 
 
-@dataclass(slots=True)
-class _Starts:
-    """Keeps the command from ending between the shutdown and the start of a guest."""
-
-    running: set[str]
-    """The guests that ran when the command began."""
-    _moved_at: dict[str, float] = field(default_factory=dict)
-
-    def is_awaited(self, status: DaemonStatus, drain: NodeDrain | None, now: float) -> bool:
-        """Return whether a guest is off for its move, and may start without a person."""
-        for move in drain.guests if drain is not None else ():
-            if move.state is not MoveState.BLOCKED:
-                self._moved_at[move.name] = now
-            elif move.hold not in TEMPORARY_HOLDS:
-                self._moved_at.pop(move.name, None)
-        off = self.running & {one.name for one in status.guests if one.power != "running"}
-        return any(name in off and now - at < START_S for name, at in self._moved_at.items())
-
-
 def follow(node: NodeName, consent: Consent, *, is_quiet: bool = False) -> NodeDrain | None:
     """Print the progress until no guest moves any more, and return the last state.
 
@@ -167,14 +147,15 @@ def follow(node: NodeName, consent: Consent, *, is_quiet: bool = False) -> NodeD
     first = daemon_status(given)
     first_cycle, starts = (
         first.cycle,
-        _Starts({one.name for one in first.guests if one.power == "running"}),
+        Starts({one.name for one in first.guests if one.power == "running"}),
     )
     while True:
         status, now = daemon_status(given), time.monotonic()
         ids = [one.id for one in status.orders if (one.kind, one.node) == ("drain", node)]
         has_begun = has_begun or (order in ids if order is not None else not ids)
         drain = next((one for one in status.drains if one.node == node), None)
-        awaits_start = starts.is_awaited(status, drain, now)
+        stopped = {one.name for one in status.guests if one.power != "running"}
+        awaits_start = starts.is_awaited(stopped, drain, now)
         if not has_begun:
             if status.stalled and now - active_at > REPEAT_S:
                 raise CommandError(f"the daemon has not read the order: {status.stalled}")

@@ -9,9 +9,9 @@ from dataclasses import dataclass, field, replace
 from datetime import datetime
 from typing import TypeVar
 
-from qlop.controller.cycle import CycleResult
 from qlop.model.archives import Archive, Verification
 from qlop.model.observed.state import ObservedBackup
+from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Known
 
 Backup = TypeVar("Backup", Archive, ObservedBackup)
@@ -52,15 +52,14 @@ class Damaged:
             for one in backups
         )
 
-    def admitted_in(self, seen: CycleResult) -> CycleResult:
+    def admitted_in(self, source: PlanInput) -> PlanInput:
         """Return the cluster with ``admitted`` backups. All other rules of a restore still apply."""
-        assert seen.source is not None, "the cluster was read"
         backups = {
             vmid: Known(self.admitted(listed.value)) if isinstance(listed, Known) else listed
-            for vmid, listed in seen.source.observed.backups.items()
+            for vmid, listed in source.observed.backups.items()
         }
-        observed = replace(seen.source.observed, backups=backups)
-        return replace(seen, source=replace(seen.source, observed=observed))
+        observed = replace(source.observed, backups=backups)
+        return replace(source, observed=observed)
 
     def newest_after(self, backup: Archive | ObservedBackup) -> datetime | None:
         """Return the time of the newest damaged backup of the same VMID, if that is newer."""

@@ -1,0 +1,56 @@
+"""Decide which risks ``qlop accept`` means."""
+
+from collections.abc import Callable, Iterable, Sequence
+
+from qlop.model.command_error import CommandError
+from qlop.model.orders import Accept, Head
+from qlop.model.remedy import command
+from qlop.model.text import first_names
+from qlop.text.json_value import Document, texts_in
+
+
+def orders(
+    names: Sequence[str], problems: Iterable[Document], new_head: Callable[[], Head]
+) -> list[Accept]:
+    """Return an order for each risk that the names of subjects and of risks select.
+
+    Raises:
+        CommandError: if a name means no risk, or several.
+    """
+    risks = [one for one in problems if one.get("risk")]
+    kinds = {str(one["risk"]) for one in risks} & {*names[1:]}
+    chosen = {
+        found: None for name in names if name not in kinds for found in _risks(name, kinds, risks)
+    }
+    typed = {_subject(one): tuple(texts_in(one["other_names"])) for one in risks}
+    return [
+        Accept(**new_head(), subject=subject, risk=risk, other_names=typed[subject])
+        for subject, risk in chosen
+    ]
+
+
+def _subject(risk: Document) -> str:
+    return next(iter(texts_in(risk["subjects"])), "cluster")
+
+
+def _risks(typed: str, kinds: set[str], risks: Sequence[Document]) -> list[tuple[str, str]]:
+    """Return the subject and the risks that a person means by a name."""
+    own = [one for one in risks if typed == _subject(one)] or [
+        one for one in risks if typed in texts_in(one["other_names"])
+    ]
+    meant = [one for one in own if one["risk"] in kinds] if kinds else own
+    if not kinds:
+        meant = [one for one in own if one["need"] == "person" and not one["part_of"]] or own
+    found = [*dict.fromkeys((_subject(one), str(one["risk"])) for one in meant)]
+    if not found:
+        listed = [*dict.fromkeys(f"{_subject(one)} {one['risk']}" for one in own or risks)]
+        raise CommandError(
+            f"{typed} has no such risk. Nothing was accepted.",
+            f"These can be accepted: {first_names(listed, 10) or 'none'}",
+        )
+    if len(found) > 1 and not (kinds and len({subject for subject, _ in found}) == 1):
+        raise CommandError(
+            f"{typed} means several risks. Nothing was accepted. Choose one:",
+            "\n".join(command("qlop", "accept", *one, "-r", "WHY").text for one in found),
+        )
+    return found

@@ -1,0 +1,116 @@
+"""Decide which guests ``qlop adopt`` and ``qlop release`` mean."""
+
+from collections.abc import Collection, Iterable, Sequence
+from dataclasses import dataclass
+from typing import TypeVar
+
+from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.ownership import ownership
+from qlop.guests.ownership.renames import Renames
+from qlop.model.active_orders import in_force
+from qlop.model.command_error import CommandError
+from qlop.model.ids import GuestName, ServiceName, VmId
+from qlop.model.observed.state import Observed
+from qlop.model.plan.plan import PlanInput
+from qlop.model.plan.preview import AdoptionPreview
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ManagedGuest:
+    """A managed guest, and the replica that it is."""
+
+    name: GuestName
+    service: ServiceName
+    index: int
+    vmid: VmId
+    has_other_vmid: bool
+    """Its manifest does not have this VMID. After a release qlop would create a new guest."""
+
+
+Guest = TypeVar("Guest", ManagedGuest, AdoptionPreview)
+
+
+def choose(guests: Iterable[Guest], names: Sequence[str]) -> tuple[list[Guest], list[str]]:
+    """Return the guests that ``names`` select, and unknown names. No names select all guests.
+
+    A name is that of a guest or of its service, or a VMID.
+    """
+    chosen: list[Guest] = []
+    known: set[str] = set()
+    for guest in guests:
+        own_names = {guest.name, guest.service, str(guest.vmid)}
+        known |= own_names
+        if not names or own_names & {*names}:
+            chosen.append(guest)
+    return chosen, [name for name in names if name not in known]
+
+
+def managed_guests(source: PlanInput) -> list[ManagedGuest]:
+    """Return the managed guests."""
+    renames = Renames(in_force(source.orders, source.now).renames)
+    found = ownership.identify(
+        source.desired.cluster.name, source.observed, source.history, renames
+    )
+    wanted = {want.replica: want for want in source.desired.guests.values()}
+    managed = []
+    for (service, index), guest in sorted(found.owned.items()):
+        want = wanted.get((service, index))
+        managed.append(
+            ManagedGuest(
+                name=GuestName(f"{service}-{index}") if want is None else want.name,
+                service=service,
+                index=index,
+                vmid=guest.vmid,
+                has_other_vmid=want is not None and want.vmid != guest.vmid,
+            )
+        )
+    return managed
+
+
+def vmids_named(name: str, observed: Observed) -> frozenset[VmId]:
+    """Return the guest with this VMID, else the guests with this name in PVE."""
+    guests = observed.guests.values()
+    by_vmid = frozenset(one.vmid for one in guests if str(one.vmid) == name)
+    return by_vmid or frozenset(one.vmid for one in guests if one.name.lower() == name.lower())
+
+
+def without_manifest(
+    source: PlanInput, rest: Sequence[str], previews: Collection[GuestName]
+) -> dict[VmId, str]:
+    """Return the unmanaged guests for the names that match none of ``previews``.
+
+    Raises:
+        CommandError: if a name means no such guest.
+    """
+    managed = PlanBuilder(source).replicas
+    new = {
+        vmid: name
+        for name in rest
+        if name not in source.desired.guests and name not in source.desired.services
+        for vmid in vmids_named(name, source.observed) - managed.keys()
+    }
+    if unknown := [name for name in rest if name not in new.values()]:
+        listed = ", ".join(previews) or "none"
+        raise CommandError(
+            f"nothing to adopt has the name {', '.join(unknown)}", f"to adopt: {listed}"
+        )
+    return new
+
+
+def to_release(managed: Iterable[ManagedGuest], names: Sequence[str]) -> list[ManagedGuest]:
+    """Return the guests with these names.
+
+    Raises:
+        CommandError: if a name is unknown, or qlop would create a guest again.
+    """
+    chosen, unknown = choose(managed, names)
+    if unknown:
+        raise CommandError(f"no managed guest has the name {', '.join(unknown)}")
+    replaced = [f"{guest.name} ({guest.vmid})" for guest in chosen if guest.has_other_vmid]
+    if replaced:
+        raise CommandError(
+            f"qlop would create a new guest in place of {', '.join(replaced)}, because the"
+            " manifest does not have this vmid",
+            "remove the manifest first, or add the vmid to it",
+        )
+    return chosen

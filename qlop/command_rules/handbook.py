@@ -1,0 +1,33 @@
+"""Decide which guests and backups the handbook counts."""
+
+from collections.abc import Mapping
+
+from qlop.features.backups.plan import backup_list, holdings
+from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.model.ids import GuestName
+from qlop.model.observed.state import ObservedGuest
+from qlop.model.plan.plan import Plan, PlanInput
+from qlop.render.handbook.facts import Facts
+
+
+def managed(source: PlanInput) -> dict[GuestName, ObservedGuest]:
+    """Return the guest in use for each manifest that has one."""
+    owned = PlanBuilder(source).ownership.owned
+    return {
+        name: owned[want.replica]
+        for name, want in source.desired.guests.items()
+        if want.replica in owned
+    }
+
+
+def backup_counts(source: PlanInput, plan: Plan, facts: Facts) -> Mapping[GuestName, int]:
+    """Count the sound backups of each guest, up to the newest one that the status accepts."""
+    builder, counts = PlanBuilder(holdings.for_status(source)), {}
+    for name, status in facts.backups.items():
+        if name in facts.managed and status.newest_at is not None:
+            judged = backup_list.judged(builder, plan, facts.desired.guests[name]) or ()
+            counts[name] = sum(
+                one.is_sound and one.backup.taken_at <= status.newest_at
+                for one in holdings.possible(builder.source.observed, judged)
+            )
+    return counts

@@ -1,0 +1,65 @@
+"""Decide what a command needs to know to give up a missing guest, or to bring it back."""
+
+from dataclasses import dataclass
+
+from qlop.guests.builder.plan_builder import PlanBuilder
+from qlop.guests.data.disk_data import DiskData
+from qlop.guests.existence import missing_under_old_name
+from qlop.guests.preconditions import suspend
+from qlop.model.desired.state import DesiredGuest
+from qlop.model.ids import GuestName
+from qlop.model.observed.last_known import VanishedGuest
+from qlop.model.orders import Head, Revoke
+from qlop.model.plan.plan import PlanInput
+from qlop.model.status import Status
+from qlop.model.verdict import Held, Hold, held_in
+
+
+def missing_guests(status: Status) -> dict[GuestName, Held]:
+    """Return the guests that are held because they are missing."""
+    return {
+        subject.name: held
+        for subject in status.subjects
+        if (held := held_in(subject.verdict)) is not None and held.reason is Hold.MISSING
+    }
+
+
+def disappearance(source: PlanInput, want: DesiredGuest) -> VanishedGuest | None:
+    """Return the missing guest that the journal has for ``want``, also under another name."""
+    other = missing_under_old_name.lookalike(PlanBuilder(source), want)
+    replica = other.guest.replica if other is not None else None
+    return source.history.vanished.get(replica or want.replica)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Loss:
+    """What a person agrees to who gives up a missing guest."""
+
+    empty: tuple[str, ...]
+    """The slots of the disks that lose their data."""
+    warning: str
+    question: str
+
+
+def loss_by_recreation(source: PlanInput, want: DesiredGuest, vanished: VanishedGuest) -> Loss:
+    """Return what ``qlop recreate`` loses."""
+    data = DiskData(PlanBuilder(source), want)
+    empty = data.emptied(vanished.guest)
+    warning, question = f"The new {want.name} will have none of the old data.", "create it empty"
+    if older := data.fallback():
+        warning = f"Guest {older.vmid} will be {want.name} again, with the data from before its replacement."
+        question = f"continue with guest {older.vmid}"
+    if empty:
+        warning += f" These disks will be empty: {', '.join(empty)}."
+    return Loss(empty=empty, warning=warning, question=question)
+
+
+def revocations(source: PlanInput, want: DesiredGuest, head: Head) -> list[Revoke]:
+    """Return the end of the suspension with which the restore of a site left a guest missing."""
+    return suspend.revocations(PlanBuilder(source).orders, want, head)
+
+
+def waiting_note(source: PlanInput, want: DesiredGuest) -> str:
+    """Return which freeze or suspension the restore of a guest waits for. Empty if none."""
+    held = suspend.hold_of_guest(PlanBuilder(source).orders, want, ())
+    return f"The restore has to wait. {held.message} {held.remedy}" if held else ""

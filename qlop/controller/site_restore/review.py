@@ -1,0 +1,59 @@
+"""Decide what the restore of a site or a node reads, warns of and asks before it begins."""
+
+from collections.abc import Iterator
+
+from qlop.command_rules import new_identity
+from qlop.controller.site_restore import duration, other_guests
+from qlop.controller.site_restore.node_plan import NodePlan
+from qlop.controller.site_restore.site_plan import SitePlan
+from qlop.guests.new_vmid.references import References
+from qlop.model.plan.questions import Questions
+from qlop.model.plan.site_restore import Way
+from qlop.text.line import Line
+
+
+def questions(plan: SitePlan) -> Questions:
+    """Return what must be read for a plan and its warnings."""
+    more = other_guests.questions(plan) if isinstance(plan, NodePlan) else Questions()
+    return plan.questions.joined(more).joined(new_identity.QUESTIONS)
+
+
+def new_ids(plan: SitePlan) -> Iterator[Line]:
+    """Yield what a person has to change for the guests that get a new VMID or UUID."""
+    if isinstance(plan, NodePlan):
+        yield from _new_ids_of_moved(plan)
+    source, missing = plan.source, [row for row in plan.guests if row.vmid is None]
+    for row in missing:
+        if row.way in {Way.BUILD, Way.EMPTY}:  # A restored one keeps its VMID.
+            yield from new_identity.vmid_of_new_guest(source, source.desired.guests[row.name])
+    backups = {row.name: row.backup for row in missing if row.way is Way.RESTORE}
+    yield from new_identity.uuids_of_missing(source, backups)
+
+
+def _new_ids_of_moved(plan: NodePlan) -> Iterator[Line]:
+    """Leave out backup jobs. Each needs one command for all guests, which the result has."""
+    ways, restored = {Way.RESTORE, Way.BUILD, Way.EMPTY}, dict[str, str]()
+    for row, one, move in plan.moves():
+        if row.way in ways:
+            want = plan.source.desired.guests[row.name]
+            texts = References(plan.builder, want, move.vmid, None).before(with_jobs=False)
+            yield from new_identity.reference_lines(want, move.vmid, texts)
+        if row.way is Way.RESTORE:
+            restored[row.name] = one.known.hardware_id
+    yield from new_identity.new_uuids(restored)
+
+
+def is_held(plan: SitePlan) -> bool:
+    """Return whether a guest can't come back."""
+    return any(row.hold or row.way is Way.LOST for row in plan.guests)
+
+
+def has_work(plan: SitePlan) -> bool:
+    """Return whether a guest is restored, built or moved."""
+    moves = any(row.vmid and not row.stays for row in plan.guests)
+    return moves or bool(duration.predicted(plan.guests))
+
+
+def may_return(plan: NodePlan) -> bool:
+    """Return whether the node only has to be off now. A removed one must be off for good."""
+    return bool(plan.stranded) or not plan.has_missing
