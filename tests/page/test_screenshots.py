@@ -31,7 +31,9 @@ def images(tmp_path: Path) -> Path:
 
 
 def save_screenshot(visit: Visit, file: Path, *, height: int = 4000) -> None:
+    """Save the page without its footer, whose version would outdate the picture at each release."""
     visit.page.mouse.move(0, 0)
+    height = min(height, visit.page.evaluate("document.querySelector('footer').offsetTop"))
     visit.page.screenshot(
         path=file, full_page=True, clip={"x": 0, "y": 0, "width": 1280, "height": height}
     )

@@ -11,10 +11,12 @@ from typing import TypeVar
 from qlop.features.backups.show.backups import HARMLESS
 from qlop.features.survive.show.outlook import outlook_document
 from qlop.model.features.backups import BackupState, BackupStatus
+from qlop.model.features.risks import RiskKind
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest_addresses import desired_addresses, observed_addresses
 from qlop.model.needs import Need
 from qlop.model.orders import BreakGlass, Freeze, Order, Revoke, Suspend
+from qlop.model.problem import Problem
 from qlop.model.status import SubjectStatus
 from qlop.model.text import short
 from qlop.model.verdict import Converged, Held, held_in
@@ -201,12 +203,27 @@ def guest_row(situation: Situation, guest: SubjectStatus) -> Fields:
 
 def backup_cell(situation: Situation, backup: BackupStatus | None) -> Fields:
     """Return the time of the newest backup, whoever has made it, or why there is no time."""
+    problem = situation.backup_problems.get(backup.guest) if backup is not None else None
     return {
         "at": backup.newest_at if backup is not None else None,
         "is_read": backup is not None and not backup.is_unread,
         "is_good": backup is not None and backup.state is BackupState.GOOD,
-        "needs_person": backup is not None and need_in(situation.status, backup) is Need.PERSON,
+        "alert": _backup_alert(backup, problem) if backup is not None else None,
+        "problem": short(problem.message, REASON_LENGTH_MAX) if problem else "",
     }
+
+
+def _backup_alert(backup: BackupStatus, problem: Problem | None) -> line.Tone | None:
+    """Return the mark of a backup. The list of problems decides which age is too old."""
+    if problem is not None and problem.accepted:
+        return None
+    is_lacking = (backup.newest_at is None and not backup.is_unread) or (
+        backup.state in {BackupState.LATE, BackupState.DAMAGED}
+        or (problem is not None and problem.code == RiskKind.NO_RECENT_BACKUP.value)
+    )
+    if problem is not None and problem.needs_person:
+        return line.Tone.BAD if is_lacking else line.Tone.WARN
+    return line.Tone.WARN if is_lacking else None
 
 
 def _verdict(situation: Situation, guest: SubjectStatus) -> str:

@@ -2,6 +2,7 @@
 
 from collections import defaultdict
 from collections.abc import Sequence
+from dataclasses import replace
 from functools import partial
 
 from qlop.features.dumps.show.dumps import summary_rows
@@ -9,13 +10,15 @@ from qlop.features.gateways.show import gateways
 from qlop.model.features.drain import DrainState, NodeDrain
 from qlop.model.guest.guest import Power
 from qlop.model.observed.usage import StorageUsage
-from qlop.model.outage import CLUSTER, Cause, Outage, with_guests
+from qlop.model.outage import CLUSTER, Cause
 from qlop.model.problem import Doubt
+from qlop.model.remedy import Remedy, command
 from qlop.model.status import NodeStatus
 from qlop.render.commit import commit_text, short_revision
 from qlop.render.page.approvals import order_rows, tonight
 from qlop.render.page.briefing.briefing import Briefing, briefing_of
 from qlop.render.page.guests import Filter, RatedGuest, by_urgency, guest_list
+from qlop.render.page.incidents import Incident, incidents_of
 from qlop.render.page.parts import DONE_PERIODS, four_parts, notes_beside_outage
 from qlop.render.page.situation import PROBLEMS, Fields, Situation, first_rows
 from qlop.text import line
@@ -53,7 +56,10 @@ def headline(situation: Situation) -> Fields:
 def overview(situation: Situation, wanted: Filter, since: str = "") -> Fields:
     """Return the overview, with the ``wanted`` guests. ``since`` is a key of ``DONE_PERIODS``."""
     period = DONE_PERIODS.get(since, DONE_PERIODS[""])
-    briefing = briefing_of(situation, since=situation.now - period)
+    incidents = incidents_of(situation)
+    in_banner = {one.problem.key for one in incidents if one.problem.outage is None}
+    others = tuple(one for one in situation.problems if one.key not in in_banner)
+    briefing = briefing_of(replace(situation, problems=others), since=situation.now - period)
     rows = (*briefing.down, *briefing.needs_you, *briefing.waits)
     told = {note.order for row in rows for note in row.notes}
     status, guests = situation.status, by_urgency(situation)
@@ -69,9 +75,7 @@ def overview(situation: Situation, wanted: Filter, since: str = "") -> Fields:
         if wanted.node in {"", guest.node} and wanted.finds(guest.name, guest.vmid, guest.node)
     ]
     return {
-        "outages": first_rows(
-            with_guests(situation.outages.values()), partial(_outage, situation, briefing)
-        ),
+        "outages": first_rows(incidents, partial(_incident, situation, briefing)),
         "totals": _totals(situation),
         "parts": four_parts(situation, briefing),
         "orders": order_rows([one for one in status.orders if one.id not in told]),
@@ -84,27 +88,31 @@ def overview(situation: Situation, wanted: Filter, since: str = "") -> Fields:
     }
 
 
-def _outage(
-    situation: Situation, briefing: Briefing, group: tuple[Outage, Sequence[str]]
-) -> Fields:
-    outage, guests = group
+def _incident(situation: Situation, briefing: Briefing, incident: Incident) -> Fields:
+    problem, guests, outage = incident.problem, incident.guests, incident.problem.outage
+    name = problem.subject
+    is_guest = bool(outage and name != CLUSTER and situation.status.guest_named(name))
+    details = Remedy("For details: ", command("qlop", "explain", name), ".") if is_guest else ""
+    groups = situation.by_remedy(guests) if outage else {"": guests}
+    followers = (*(() if outage else guests), *incident.dependents)
     return {
-        "subject": outage.subject,
-        "is_guest": outage.subject != CLUSTER
-        and situation.status.guest_named(outage.subject) is not None,
-        "cause": outage.cause,
-        "node": outage.node,
-        "detail": outage.detail,
-        "remedy": outage.remedy,
-        "since": outage.since,
-        "notes": notes_beside_outage(briefing, outage.subject),
-        "risk": situation.needing_person[outage.subject].risk,
-        "may_restore": situation.may_restore(outage.subject),
+        "key": problem.key,
+        "subject": name,
+        "is_guest": is_guest,
+        "cause": outage.cause if outage else f"storage-{problem.code}",
+        "node": outage.node if outage else None,
+        "detail": outage.detail if outage else problem.message,
+        "remedy": problem.remedy or details,
+        "since": problem.since,
+        "notes": notes_beside_outage(briefing, {name}) if outage else [],
+        "notes_of_others": first_rows(notes_beside_outage(briefing, {*followers})),
+        "risk": problem.risk if outage else "",
+        "may_restore": is_guest and situation.may_restore(name),
         "guests": first_rows(guests),
         "groups": first_rows(
-            [*situation.by_remedy(guests).items()],
-            lambda one: {"remedy": one[0], "guests": first_rows(one[1])},
+            [*groups.items()], lambda one: {"remedy": one[0], "guests": first_rows(one[1])}
         ),
+        "dependents": first_rows(incident.dependents),
     }
 
 

@@ -56,10 +56,10 @@ def four_parts(situation: Situation, briefing: Briefing) -> Fields:
     }
 
 
-def notes_beside_outage(briefing: Briefing, subject: str) -> list[Fields]:
-    """Return what else is the matter with a subject that is down. No other part names it."""
-    rows = _with_notes(row for row in briefing.down if subject in row.names)
-    return [_note(note, row) for row in rows for note in row.notes]
+def notes_beside_outage(briefing: Briefing, subjects: Collection[str]) -> list[Fields]:
+    """Return what else is the matter with subjects that are down. No other part names them."""
+    rows = _with_notes(row for row in briefing.down if any(one in subjects for one in row.names))
+    return [{**_note(note, row), "name": row.names[0]} for row in rows for note in row.notes]
 
 
 def _with_notes(rows: Iterable[Row]) -> list[Row]:

@@ -7,6 +7,7 @@ from enum import Enum
 from typing import TypeVar
 
 from qlop.model.features.backups import BackupStatus
+from qlop.model.features.risks import RiskKind
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition
 from qlop.model.ids import GuestName
@@ -41,6 +42,9 @@ class GuestState(Enum):
 
 
 PROBLEMS = frozenset({GuestState.DOWN, GuestState.ATTENTION, GuestState.UNKNOWN})
+_OF_BACKUPS = frozenset(
+    {"backup", RiskKind.NO_RECENT_BACKUP.value, RiskKind.KEY_MISSING.value, RiskKind.DAMAGED.value}
+)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -56,6 +60,8 @@ class Situation:
     needing_person: Mapping[str, Problem]
     """The first problem of each subject that needs a person, apart from risks of its backups."""
     backups: Mapping[GuestName, BackupStatus]
+    backup_problems: Mapping[str, Problem]
+    """What is wrong with the backups that a guest has or lacks, also if that is accepted."""
     source: PlanInput | None
 
     def by_remedy(self, guests: Sequence[str]) -> dict[str, list[str]]:
@@ -122,6 +128,8 @@ def situation_of(
     problems = problems_of(status, now) if status is not None else ()
     found = {one.subject: one.outage for one in problems if one.outage is not None}
     urgent = [one for one in problems if one.needs_person and one.proof is not Proof.RISK]
+    of_backups = [one for one in problems if one.code in _OF_BACKUPS]
+    of_backups.sort(key=lambda one: not one.needs_person)
     is_read = CLUSTER not in found or found[CLUSTER].cause is Cause.NO_GUEST_ANSWERS
     known = status or BEFORE_FIRST_CYCLE
     return Situation(
@@ -133,6 +141,7 @@ def situation_of(
         needing_person={name: one for one in reversed(urgent) for name in one.subjects},
         source=source,
         backups={backup.guest: backup for backup in known.backups},
+        backup_problems={name: one for one in reversed(of_backups) for name in one.subjects},
     )
 
 

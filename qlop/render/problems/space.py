@@ -28,7 +28,7 @@ def full(status: Status) -> Problems:
         if (share := one.used_bytes / (one.total_bytes or 1)) >= FREED_SHARE:
             where = f" on {one.node}" if one.node else ""
             found = Problem(
-                key=_storage_key(one),
+                key=storage_key(one),
                 code="space",
                 subjects=(_name(one),),
                 title=f"Storage {one.storage}{where} is nearly full.",
@@ -70,7 +70,7 @@ def freed(status: Status) -> dict[str, str]:
         one for one in status.usage.storages if one.used_bytes < FREED_SHARE * one.total_bytes
     )
     guests = (guest for guest, disk in _fullest_disks(status) if disk.used_share < FREED_SHARE)
-    return {_storage_key(one): _name(one) for one in stores} | {
+    return {storage_key(one): _name(one) for one in stores} | {
         _guest_key(one): one.name for one in guests
     }
 
@@ -79,7 +79,13 @@ def _name(storage: StorageUsage) -> str:
     return f"{storage.node}/{storage.storage}" if storage.node else storage.storage
 
 
-def _storage_key(storage: StorageUsage) -> str:
+def inactive_key(storage: str) -> str:
+    """Return the key of the problem that a storage does not answer."""
+    return f"storage/{storage}"
+
+
+def storage_key(storage: StorageUsage) -> str:
+    """Return the key of the problem that a storage is nearly full."""
     return f"space/{storage.node or ''}/{storage.storage}"
 
 
@@ -104,7 +110,7 @@ def inactive_storages(status: Status) -> Problems:
         nodes.setdefault(storage, []).append(node)
     for name, found in nodes.items():
         yield Problem(
-            key=f"storage/{name}",
+            key=inactive_key(name),
             code="unreadable",
             subjects=(name,),
             title=f"Storage {name} does not answer.",

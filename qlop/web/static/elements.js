@@ -66,7 +66,9 @@ export function Reason({ hold, text }) {
   return html`${hold && state.language !== "en" && `${t(hold)}. `}<${Message} text=${text} />`;
 }
 
-export function Remedy({ text, lang }) {
+// A minor remedy has no label, so that it does not compete with the one to begin with.
+export function Remedy({ text, lang, isMinor }) {
+  if (text && isMinor) return html`<p class="remedy"><${Message} text=${text} lang=${lang} /></p>`;
   return text && html`<p><b>${t("What to do:")}</b> <${Message} text=${text} lang=${lang} /></p>`;
 }
 

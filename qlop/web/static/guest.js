@@ -22,7 +22,7 @@ export function Guest({ guest, outage, verdict, health, backup, survive, disks, 
         <p class="minor">
           ${t("Service")} <a href=${serviceLink(service)}>${service}</a>${facts.filter(Boolean).map((fact) => ` · ${fact}`)}
         </p>
-        ${outage && html`<p class="text bad"><b>${outageTitle(outage)}</b></p>`}
+        ${outage && html`<p class="text bad"><b>${outageTitle(outage)}</b></p><${Remedy} text=${outage.remedy} />`}
       </div>
       <div class="buttons">
         ${guest.pve_url && html`<a class="button" href=${guest.pve_url} target="_blank" rel="noreferrer">${t("Open in PVE")}</a>`}
@@ -31,7 +31,7 @@ export function Guest({ guest, outage, verdict, health, backup, survive, disks, 
         <${OrderButton} kind="suspend" target=${name} />
       </div>
     </div>
-    <div class="grid">${verdictCard(guest, verdict)}${healthCard(health)}${backupCard(guest, backup)}${survive && surviveCard(survive)}</div>
+    <div class="grid">${verdictCard(guest, verdict, outage)}${healthCard(health)}${backupCard(guest, backup)}${survive && surviveCard(survive, outage)}</div>
     <${Approvals} list=${approvals} />
     <${Orders} list=${orders} />
     ${patch && html`<${Patch} name=${name} isAsked=${approvals.rows.some((one) => one.undo)} ...${patch} />`}
@@ -50,7 +50,7 @@ function card(title, tone, value, details) {
   return html`<${Fact} title=${title} tone=${tone} value=${value}>${details}<//>`;
 }
 
-function verdictCard(guest, { messages, remedy }) {
+function verdictCard(guest, { messages, remedy }, outage) {
   const words = {
     converged: ["good", t("Matches its manifest")],
     acting: ["change", t("qlop is changing it")],
@@ -60,7 +60,7 @@ function verdictCard(guest, { messages, remedy }) {
   }[guest.verdict];
   return card(t("Verdict"), ...words, html`
     ${messages.map((text, index) => html`<p><${Reason} hold=${index ? null : guest.hold} text=${text} /></p>`)}
-    <${Remedy} text=${remedy} />
+    ${!outage?.remedy && html`<${Remedy} text=${remedy} />`}
   `);
 }
 
@@ -79,7 +79,7 @@ function backupCard(guest, backup) {
   if (!guest.backup) return null;
   return card(t("Last backup"), guest.backup.is_good ? "good" : "plain", backupAge(guest.backup), backup && html`
     ${backup.newest_at && html`<p class="minor">${time(backup.newest_at)} · ${backup.storage} · ${size(backup.size_bytes)}</p>`}
-    <p><${Message} text=${backup.message} /></p>
+    <p><${Message} text=${backup.message || guest.backup.problem} /></p>
     ${backup.needs_qlop && html`<p>${t("No backup is made while qlop is off.")}</p>`}
     ${backup.left_out.length > 0 && html`<p>${t("Disks in no backup:")} ${backup.left_out.join(", ")}</p>`}
   `);
@@ -95,8 +95,8 @@ export function surviveWords(state) {
   }[state];
 }
 
-function surviveCard({ state, message, remedy }) {
-  return card(t("If its node dies"), ...surviveWords(state), html`<p><${Message} text=${message} /></p><${Remedy} text=${remedy} />`);
+function surviveCard({ state, message, remedy }, outage) {
+  return card(t("If its node dies"), ...surviveWords(state), html`<p><${Message} text=${message} /></p><${Remedy} text=${remedy} isMinor=${outage} />`);
 }
 
 // The daemon reads its whole journal for this list. So it is asked again only after a change.

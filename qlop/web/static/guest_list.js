@@ -70,9 +70,11 @@ function row(guest) {
   </tr>`;
 }
 
-export function backupAge({ at, is_read: isRead, needs_person: needsPerson }) {
-  const tone = needsPerson ? "text warn" : isRead ? "" : "text dim";
-  return html`<span class=${tone} title=${at && time(at)}>${at ? ago(at) : isRead ? t("None") : t("Not read")}</span>`;
+export function backupAge({ at, is_read: isRead, alert, problem }) {
+  const style = alert ? `badge ${alert}` : isRead ? "" : "text dim";
+  const mark = alert && html`<span role="img" aria-label=${t("backup problem")}><${Icon} name=${alert} /></span>`;
+  const title = [at && time(at), problem].filter(Boolean).join(" · ");
+  return html`<span class=${style} title=${title}>${mark}${at ? ago(at) : isRead ? t("None") : t("Not read")}</span>`;
 }
 
 export function pages({ first, step, rows, total }) {

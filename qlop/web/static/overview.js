@@ -4,18 +4,19 @@ import { Badge, Chip, ListSection, Message, Meter, Section, Spans, html, moreTex
 import { size, t } from "./format.js";
 import { GuestList, showGuests } from "./guest_list.js";
 import { OrderButton, Orders } from "./orders.js";
-import { Parts } from "./parts.js";
+import { OpenParts, ReportParts } from "./parts.js";
 import { isCurrent, state as page } from "./state.js";
 import { Summary, headline } from "./summary.js";
 
 export function Overview({ outages, totals, parts, orders, nodes, storages, guests, dumps, gateways, unmanaged }) {
   return html`
     <${Summary} outages=${outages} totals=${totals} />
-    <${Parts} ...${parts} isCalm=${headline().tone === "good"} />
+    <${OpenParts} ...${parts} isCalm=${headline().tone === "good"} />
     <${Orders} title=${t("Other orders in force")} list=${orders} />
     <${Section} title=${t("Nodes")} count=${nodes.length}>
       <div class="grid ${nodes.length > 6 ? "dense" : ""}">${nodes.map(nodeCard)}</div>
     <//>
+    <${ReportParts} ...${parts} />
     ${storages.total > 0 && html`<${Section} title=${t("Storage")} count=${storages.total}>
       <div class="card grid dense storages">
         ${storages.rows.map((storage) => usedMeter(storage.name, storage.space))}

@@ -7,9 +7,9 @@ import { KeepButton } from "./patch.js";
 import { filter, isCurrent, state } from "./state.js";
 
 const SHOW_ALL = "qlop status --all";
+const DONE_SHOWN = 3;
 
-export function Parts({ approvals, needs_you: needsYou, waits, done, safe, risks, losses, accepted, isCalm }) {
-  const since = state.route.query.get("since") ?? "";
+export function OpenParts({ approvals, needs_you: needsYou, waits, isCalm }) {
   return html`<div class="card parts">
     <${Part} title=${t("Needs you")} count=${needsYou.count} tone="warn" none=${isCalm ? t("Nothing needs you.") : t("Nothing else needs you.")}>
       ${approvals.rows.map((approval) => html`<li key=${approval.id} class="approval">
@@ -18,9 +18,13 @@ export function Parts({ approvals, needs_you: needsYou, waits, done, safe, risks
       ${more(approvals, SHOW_ALL)} ${rows(needsYou, { isUrgent: true })}
     <//>
     <${Part} title=${t("Waits")} count=${waits.count} none=${t("Nothing waits.")}>${rows(waits)}<//>
-    <${Part} title=${t("Done")} count=${done?.count ?? 0} none=${done && t("qlop has changed nothing.")} choice=${periods(since)}>
-      ${done && rows(done, { command: `${SHOW_ALL}${since && ` --since ${since}`}` })}
-    <//>
+  </div>`;
+}
+
+// These parts ask nothing of a person, so the nodes come before them.
+export function ReportParts({ done, safe, risks, losses, accepted }) {
+  const since = state.route.query.get("since") ?? "";
+  return html`<div class="card parts">
     <${Part} title=${t("Safe?")}>
       <li><div>
         ${safe.map(safety)}
@@ -29,7 +33,21 @@ export function Parts({ approvals, needs_you: needsYou, waits, done, safe, risks
         ${accepted.total > 0 && html`<details><summary>${t("Accepted risks")}</summary><ul class="rows">${rows(accepted)}</ul></details>`}
       </div></li>
     <//>
+    <${Part} title=${t("Done")} count=${done?.count ?? 0} none=${done && t("qlop has changed nothing.")} choice=${periods(since)}>
+      ${done && doneRows(done, `${SHOW_ALL}${since && ` --since ${since}`}`)}
+    <//>
   </div>`;
+}
+
+function doneRows(done, command) {
+  const newest = done.rows.slice(0, DONE_SHOWN);
+  const earlier = { rows: done.rows.slice(DONE_SHOWN), total: done.total - newest.length };
+  return html`
+    ${rows({ rows: newest, total: newest.length })}
+    ${earlier.total > 0 && html`<li key="earlier"><div>
+      <details><summary>${t("Earlier changes")}</summary><ul class="rows">${rows(earlier, { command })}</ul></details>
+    </div></li>`}
+  `;
 }
 
 // An empty part says "nothing" only if qlop knows that.
@@ -92,9 +110,9 @@ function topicOf(topic) {
   return word && state.language !== "en" && html`<span class="minor">${word}: </span>`;
 }
 
-export function note({ topic, hold, message, remedy, order, risk, subjects, changed = [] }, name = "", isUrgent = true) {
+export function note({ topic, hold, message, remedy, order, risk, subjects, changed = [] }, name = "", isUrgent = false) {
   const hasButton = order && state.caller.may_order;
-  const advice = (text, index) => (isUrgent && !index ? html`<${Remedy} text=${text} />` : html`<p class="remedy"><${Message} text=${text} /></p>`);
+  const advice = (text, index) => html`<${Remedy} text=${text} isMinor=${!isUrgent || index > 0} />`;
   return html`<div class="note ${topic === "done" ? "brief" : ""}">
     <div>
       <p>${hold && state.language !== "en" ? `${t(hold)}. ` : topicOf(topic)}<${Message} text=${message} /></p>

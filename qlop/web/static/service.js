@@ -89,12 +89,12 @@ function dependencyCard({ needs, needed_by: neededBy }) {
 
 function backupCard({ policy, guests }) {
   const isGood = guests.total > 0 && guests.total === guests.rows.filter((one) => one.is_good).length;
-  const tone = guests.rows.some((one) => one.needs_person) ? "warn" : isGood ? "good" : policy ? "plain" : "dim";
+  const tone = guests.rows.some((one) => one.alert) ? "warn" : isGood ? "good" : policy ? "plain" : "dim";
   const value = policy ? `${policy.schedule} → ${policy.storage}` : t("Not in the manifest");
   return html`<${Fact} title=${t("Backups")} tone=${tone} value=${value}>
     ${policy && html`<p class="minor">${t("Kept:")} ${policy.keep}${lossText(policy, " · ")}</p>`}
     ${guests.rows.map((one) => html`<p>
-      <a href=${guestLink(one.guest)}>${one.guest}</a>: ${backupAge(one)} <${Message} text=${one.message} />
+      <a href=${guestLink(one.guest)}>${one.guest}</a>: ${backupAge(one)} <${Message} text=${one.message || one.problem} />
     </p>`)}
     ${guests.total > guests.rows.length && html`<p class="minor">${moreText(guests)}: <code>qlop backups</code></p>`}
   <//>`;

@@ -41,6 +41,8 @@ export function outageTitle({ cause, subject: name, node }) {
     unhealthy: t("{name} fails its health checks", { name }),
     hung: t("{name} does not answer", { name }),
     "route-down": t("No request works through {name}", { name }),
+    "storage-unreadable": t("Storage {name} does not answer", { name }),
+    "storage-space": t("Storage {name} is nearly full", { name }),
   }[cause];
 }
 
@@ -93,13 +95,17 @@ function unknownRow(guests) {
   </span></li>`;
 }
 
-// The guests of an offline node that have the same remedy. It adds to that of the node.
+function downGuests(label, guests, chosen = { problems: 1 }) {
+  return guests.total > 0 && html`<div class="chips">
+    ${label} ${guests.rows.map((name) => html`<${Chip} name=${name} of="down" />`)}
+    ${guests.total > guests.rows.length && html`<button class="chip" onClick=${() => showGuests(chosen)}>${moreText(guests)}</button>`}
+  </div>`;
+}
+
+// The guests of a storage, or those of an offline node that add the same to its remedy.
 function guestGroup({ guests, remedy }, node) {
-  return html`<div class="chips">
-      ${t("Guests on this node:")} ${guests.rows.map((name) => html`<${Chip} name=${name} of="down" />`)}
-      ${guests.total > guests.rows.length && html`<button class="chip" onClick=${() => showGuests({ node })}>${moreText(guests)}</button>`}
-    </div>
-    ${remedy && html`<p><${Message} text=${remedy} /></p>`}`;
+  if (!node) return downGuests(t("Down, with a disk on this storage:"), guests);
+  return html`${downGuests(t("Guests on this node:"), guests, { node })} ${remedy && html`<p><${Message} text=${remedy} /></p>`}`;
 }
 
 function translatedRemedy({ remedy, node }) {
@@ -107,16 +113,20 @@ function translatedRemedy({ remedy, node }) {
 }
 
 function outageRow(outage) {
-  const { groups, is_guest: isGuest } = outage;
+  const { groups, is_guest: isGuest, notes_of_others: others } = outage;
+  const remedy = isGuest ? outage.remedy : translatedRemedy(outage);
   const title = outageTitle(outage);
-  return html`<li key=${outage.subject}>
+  return html`<li key=${outage.key}>
     <div>
       ${title !== headline().title && html`<h2>${isGuest ? html`<a href=${guestLink(outage.subject)}>${title}</a>` : title}</h2>`}
       ${outage.detail && html`<p><${Message} text=${outage.detail} /></p>`}
-      <${Remedy} text=${isGuest ? outage.remedy : translatedRemedy(outage)} lang=${isGuest ? "en" : state.language} />
+      <${Remedy} text=${remedy} lang=${remedy === outage.remedy ? "en" : state.language} isMinor=${headline().remedy} />
       ${outage.notes.map((one) => note(one, outage.subject))}
       ${groups.rows.map((group) => guestGroup(group, outage.node))}
       ${groups.total > groups.rows.length && html`<button class="chip" onClick=${() => showGuests({ node: outage.node })}>${moreText(groups)}</button>`}
+      ${downGuests(t("Dependent guests, also down:"), outage.dependents)}
+      ${others.rows.map((one) => note({ ...one, message: `${one.name}: ${one.message}` }))}
+      ${others.total > others.rows.length && html`<p class="minor">${moreText(others)}: <code>qlop status --all</code></p>`}
     </div>
     ${outage.risk && html`<${OrderButton} kind="accept" target=${outage.subject} risk=${outage.risk} subjects=${[outage.subject]} />`}
     ${outage.may_restore && html`<${OrderButton} kind="restore" target=${outage.subject} />`}
