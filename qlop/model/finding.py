@@ -1,5 +1,6 @@
 """Describe an error in an input: what is wrong, where, and how to correct it."""
 
+import dataclasses
 from dataclasses import dataclass
 from enum import Enum
 
@@ -56,6 +57,8 @@ class Finding:
     title: str = ""
     detail: str = ""
     """Both parts of the message of a ``titled_warning``, empty for other findings."""
+    storage: str = dataclasses.field(default="", repr=False)
+    """The storage that is the cause, because it is not active."""
 
     @staticmethod
     def error(

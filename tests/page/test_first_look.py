@@ -7,6 +7,7 @@ import pytest
 from playwright.sync_api import expect
 
 from qlop.model.features.backups import BackupState, BackupStatus
+from qlop.model.finding import titled_warning
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition, Health
 from qlop.model.history.deed import Deed
@@ -99,7 +100,8 @@ def waiting_for(name):
 
 NAS_OFF = Usage(inactive_storages=((b.NAS, b.PVE2), (b.NAS, b.PVE3)))
 NAS_FULL = Usage(storages=(StorageUsage(storage=b.NAS, node=None, used_bytes=9, total_bytes=9),))
-NO_QUORUM = {"quorate": False, "has_lost_quorum": True}
+NO_BRIDGE = titled_warning("next-start", title="No bridge", detail="vmbr7", hint="Add it.")
+NO_QUORUM = {"quorate": False, "has_lost_quorum": True, "findings": (NO_BRIDGE,)}
 CHAIN = {"lab-1": waiting_for("lab-db"), "billing": waiting_for("lab-1")}
 OUTAGES = {
     "crash-with-another-note": ({"lab-db": OFF}, {"orders": (SUSPEND,)}, ["explain lab-db"], []),
@@ -151,6 +153,15 @@ def test_guest_that_follows_an_outage_keeps_its_notes_and_its_own_remedy(browser
         for name, remedy in (("lab-1", "Wait."), ("lab-db", "For details: qlop explain lab-db.")):
             visit.page.goto(f"{url}#/guest/{name}")
             expect(remedies_on(visit.page)).to_have_text([f"What to do: {remedy}"])
+
+
+def test_warnings_about_a_dead_storage_add_no_remedy(browser):
+    warning = titled_warning("next-start", title="No start", detail="No NAS.", hint="Mount it.")
+    view = day({"gate": OFF}, usage=NAS_OFF, findings=(replace(warning, storage=b.NAS), NO_BRIDGE))
+    with serving(Obedient(seen=view)) as url, visiting(browser, url) as visit:
+        expect(visit.page.locator(".summary")).to_contain_text(warning.message)
+        expect(remedies_on(visit.page)).to_contain_text(["pvesm status", "Add it."])
+        expect(remedies_on(visit.page)).to_have_count(2)
 
 
 def test_daemon_that_hangs_has_the_only_remedy(browser):

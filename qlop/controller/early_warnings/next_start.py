@@ -120,12 +120,13 @@ def _warnings(stuck: Mapping[VmId, tuple[ObservedGuest, list[Obstacle]]]) -> Ite
             causes.setdefault((guest.node, one.text), (one, []))[1].append(guest)
     for (node, text), (obstacle, guests) in sorted(causes.items()):
         names = names_text([f"{one.name} ({one.vmid})" for one in guests])
-        yield titled_warning(
+        warning = titled_warning(
             CODE,
             title=f"A guest can't start again, because node {node} {text}",
             detail=f"{names} would stay down after a reboot or a power cut.",
             hint=_remedy(obstacle, guests),
         )
+        yield replace(warning, storage=obstacle.storage or "")
 
 
 def _remedy(obstacle: Obstacle, guests: list[ObservedGuest]) -> str:

@@ -23,6 +23,8 @@ class Incident:
     """The guests on the node or on the storage."""
     dependents: list[str] = field(default_factory=list)
     """The guests that need another guest of the incident, directly or through others."""
+    warnings: list[Problem] = field(default_factory=list)
+    """The warnings that end when the storage is back."""
 
 
 def incidents_of(situation: Situation) -> list[Incident]:
@@ -50,6 +52,9 @@ def incidents_of(situation: Situation) -> list[Incident]:
         of_subject.update(dict.fromkeys((name, *guests), incident))
     for name, first in causes.items():
         of_subject[first].dependents.append(name)
+    for one in urgent.values():
+        if one.finding and (key := space.inactive_key(one.finding.storage)) in found:
+            found[key].warnings.append(one)
     return [*found.values()]
 
 

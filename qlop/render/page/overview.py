@@ -58,6 +58,7 @@ def overview(situation: Situation, wanted: Filter, since: str = "") -> Fields:
     period = DONE_PERIODS.get(since, DONE_PERIODS[""])
     incidents = incidents_of(situation)
     in_banner = {one.problem.key for one in incidents if one.problem.outage is None}
+    in_banner |= {warning.key for one in incidents for warning in one.warnings}
     others = tuple(one for one in situation.problems if one.key not in in_banner)
     briefing = briefing_of(replace(situation, problems=others), since=situation.now - period)
     rows = (*briefing.down, *briefing.needs_you, *briefing.waits)
@@ -112,6 +113,7 @@ def _incident(situation: Situation, briefing: Briefing, incident: Incident) -> F
         "groups": first_rows(
             [*groups.items()], lambda one: {"remedy": one[0], "guests": first_rows(one[1])}
         ),
+        "warnings": first_rows([one.message for one in incident.warnings]),
         "dependents": first_rows(incident.dependents),
     }
 

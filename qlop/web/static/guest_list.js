@@ -2,7 +2,7 @@
 
 import { Badge, Icon, Meter, Reason, Section, guestLink, html, onlyProblems, searchField } from "./elements.js";
 import { ago, t, time } from "./format.js";
-import { filter, state } from "./state.js";
+import { filter, isCurrent, state } from "./state.js";
 
 export function showGuests(chosen) {
   filter({ search: "", problems: 0, node: "", ...chosen });
@@ -71,7 +71,7 @@ function row(guest) {
 }
 
 export function backupAge({ at, is_read: isRead, alert, problem }) {
-  const style = alert ? `badge ${alert}` : isRead ? "" : "text dim";
+  const style = alert ? `badge ${alert}` : isRead && isCurrent() ? "" : "text dim";
   const mark = alert && html`<span role="img" aria-label=${t("backup problem")}><${Icon} name=${alert} /></span>`;
   const title = [at && time(at), problem].filter(Boolean).join(" · ");
   return html`<span class=${style} title=${title}>${mark}${at ? ago(at) : isRead ? t("None") : t("Not read")}</span>`;

@@ -15,7 +15,7 @@ export function OpenParts({ approvals, needs_you: needsYou, waits, isCalm }) {
       ${approvals.rows.map((approval) => html`<li key=${approval.id} class="approval">
         ${names({ rows: [[approval.subject, approval.is_guest]], total: 1 })} ${approvalRow(approval)}
       </li>`)}
-      ${more(approvals, SHOW_ALL)} ${rows(needsYou, { isUrgent: true })}
+      ${more(approvals, SHOW_ALL)} ${rows(needsYou, { isUrgent: isCurrent() })}
     <//>
     <${Part} title=${t("Waits")} count=${waits.count} none=${t("Nothing waits.")}>${rows(waits)}<//>
   </div>`;

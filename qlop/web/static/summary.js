@@ -112,8 +112,12 @@ function translatedRemedy({ remedy, node }) {
   return t(remedy.replace(`--node ${node}`, "--node {node}"), { node });
 }
 
+function rest(list) {
+  return list.total > list.rows.length && html`<p class="minor">${moreText(list)}: <code>qlop status --all</code></p>`;
+}
+
 function outageRow(outage) {
-  const { groups, is_guest: isGuest, notes_of_others: others } = outage;
+  const { groups, is_guest: isGuest, notes_of_others: others, warnings } = outage;
   const remedy = isGuest ? outage.remedy : translatedRemedy(outage);
   const title = outageTitle(outage);
   return html`<li key=${outage.key}>
@@ -126,7 +130,8 @@ function outageRow(outage) {
       ${groups.total > groups.rows.length && html`<button class="chip" onClick=${() => showGuests({ node: outage.node })}>${moreText(groups)}</button>`}
       ${downGuests(t("Dependent guests, also down:"), outage.dependents)}
       ${others.rows.map((one) => note({ ...one, message: `${one.name}: ${one.message}` }))}
-      ${others.total > others.rows.length && html`<p class="minor">${moreText(others)}: <code>qlop status --all</code></p>`}
+      ${rest(others)}
+      ${warnings.rows.map((text) => html`<p class="minor"><${Message} text=${text} /></p>`)} ${rest(warnings)}
     </div>
     ${outage.risk && html`<${OrderButton} kind="accept" target=${outage.subject} risk=${outage.risk} subjects=${[outage.subject]} />`}
     ${outage.may_restore && html`<${OrderButton} kind="restore" target=${outage.subject} />`}

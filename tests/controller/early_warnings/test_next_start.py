@@ -42,6 +42,7 @@ async def test_disabled_storage_is_reported_until_the_guest_can_start():
     (found,) = await site.warnings()
 
     assert found.title.endswith("node pve1 has no active storage old")
+    assert found.storage == "old"
     assert found.detail.startswith("web (100) would stay down")
     assert not await site.restarts()
     assert await site.warnings() == (found,)
