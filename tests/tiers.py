@@ -27,7 +27,7 @@ SAMPLED, ONE_IN = ("faults/", "laws/"), 8
 COSTLY = (
     "accept/", "contract/", "features/", "guides/", "laws/", "moving_in/", "packaging/",
     "real_guests/", "e2e/test_dumps", "e2e/test_frozen_database", "e2e/test_killed", "e2e/test_prepare",
-    "page/test_screenshots", "pvesim/broken_rules/",
+    "page/test_screenshots", "pvesim/broken_rules/", "formats/",
 )  # fmt: skip
 """The gate has no real test of these places. They run databases, guests, installations or many kills."""
 

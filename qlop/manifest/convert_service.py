@@ -35,6 +35,7 @@ from qlop.model.desired.state import DesiredGuest, DesiredService
 from qlop.model.finding import Severity
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.ids import GuestName, NodeName, PoolId, ServiceName, VmId
+from qlop.model.stored_text import stored_text
 from qlop.model.windows import Window
 
 DEFAULT_SHUTDOWN = timedelta(minutes=3)
@@ -282,4 +283,4 @@ def _digest(origins: ValueOrigins, spec: ServiceSpec) -> bytes:
     entry = origins.entry
     settings = spec.model_dump_json(exclude_none=True, exclude={"profiles"})
     parts = [entry.name, entry.text_map("labels"), entry.text_map("annotations"), settings]
-    return sha256(repr(parts).encode()).digest()
+    return sha256(stored_text(parts).encode()).digest()

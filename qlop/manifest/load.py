@@ -26,6 +26,7 @@ from qlop.model.desired.state import Desired, DesiredCluster, FileSource
 from qlop.model.finding import Finding, Origin, Severity
 from qlop.model.ids import Revision
 from qlop.model.secret import name_of_file
+from qlop.model.stored_text import stored_text
 
 MAX_VALUES = 2_000_000
 """Values in all manifests, with expanded aliases: twice as many as 10,000 services need."""
@@ -294,7 +295,7 @@ def _desired(
     digest.update(dumps.digest)
     digest.update(templates.digest)
     for secret in sorted(secrets.items()):
-        digest.update(repr(secret).encode())
+        digest.update(stored_text(secret).encode())
     sources = (
         *(guest.source for converted in services.values() for guest in converted.guests[:1]),
         *(template.guest.source for template in templates.templates.values()),

@@ -11,6 +11,7 @@ from zoneinfo import ZoneInfo
 from qlop.model.ids import ActionId, ObjectId, ServiceName, VmId
 from qlop.model.lifetime import Lifetime
 from qlop.model.schedule import Schedule, parse_schedule
+from qlop.model.stored_text import stored_fields
 
 # Choose which copies to keep, by the same rules as PVE's ``prune-backups``.
 #
@@ -35,8 +36,8 @@ class Retention:
         return not any(getattr(self, rule.name) for rule in fields(self))
 
     def pve_text(self) -> str:
-        """Return the value of PVE's option ``prune-backups``."""
-        rules = [(rule.name, getattr(self, rule.name)) for rule in fields(self)]
+        """Return the value of PVE's option ``prune-backups``. The ids of actions contain it."""
+        rules = stored_fields(self).items()
         return ",".join(f"keep-{name}={count}" for name, count in rules if count) or "keep-all=1"
 
     def text(self) -> str:

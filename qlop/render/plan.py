@@ -29,6 +29,7 @@ from qlop.model.needs import Need, need_of
 from qlop.model.orders import approval_id
 from qlop.model.plan import change_text
 from qlop.model.plan.plan import Change, Plan, Planned, PlannedAction, PlannedObject, TrippedFuse
+from qlop.model.stored_text import stored_fields
 from qlop.model.text import names_text, short, short_pair
 from qlop.model.units import counted
 from qlop.model.verdict import KEEPING, Act, Converged, Held, Hold, SubjectVerdict, held_in
@@ -400,7 +401,11 @@ def plan_fingerprint(plan: Plan) -> str:
     content = [
         plan.revision,
         *sorted(
-            [planned.id, json_value(planned.changes), sorted(planned.after)]
+            [
+                planned.id,
+                json_value([stored_fields(one) for one in planned.changes]),
+                sorted(planned.after),
+            ]
             for planned in plan.actions
         ),
     ]

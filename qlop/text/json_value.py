@@ -1,15 +1,14 @@
-"""Convert values of the model to JSON.
-
-The names of fields become keys, which people use in their scripts. So a renamed field needs a row
-in ``_FORMER_KEYS``.
-"""
+"""Convert values of the model to JSON. ``json_keys`` has the keys of each class."""
 
 from collections.abc import Mapping
 from collections.abc import Set as AbstractSet
-from dataclasses import fields, is_dataclass
+from dataclasses import is_dataclass
 from datetime import datetime, timedelta
 from enum import Enum, IntEnum
 from functools import cache
+
+from qlop.model.name_table import row_of
+from qlop.text.json_keys import JSON_KEYS
 
 Document = dict[str, "Plain"]
 Plain = bool | int | float | str | list["Plain"] | Document | None
@@ -17,17 +16,6 @@ Plain = bool | int | float | str | list["Plain"] | Document | None
 SECRET_KEYS = frozenset({"password", "cipassword"})
 """Options with secret values. They are always masked."""
 MASK = "********"
-
-_FORMER_KEYS: Mapping[str, Mapping[str, str]] = {
-    "DesiredGuest": {"consents": "change_policy"},
-    "GuestConfig": {"witness": "hardware_id"},
-    "MarkForReplacement": {"carries": "moved_disks"},
-    "OwnerMark": {"witness": "hardware_id", "yields": "next_build", "carries": "moved_disks"},
-    "ReassignDisk": {"heir": "successor"},
-}
-"""Keys of older versions, each with its field. They are written in addition to the new keys.
-
-The classes are given by name, so that commands need not import them."""
 
 
 def json_value(value: object) -> Plain:
@@ -75,8 +63,7 @@ def _composite(value: object) -> Plain:
 @cache
 def fields_by_key(kind: type) -> Mapping[str, str]:
     """Return the keys of a dataclass in JSON, each with the name of its field."""
-    shown = {field.name: field.name for field in fields(kind) if field.repr}
-    return {**shown, **_FORMER_KEYS.get(kind.__name__, {})}
+    return {one.name: one.field for one in row_of(kind, JSON_KEYS).fields}
 
 
 def iso_text(at: datetime) -> str:

@@ -66,7 +66,7 @@ def test_no_key_is_removed() -> None:
     for path, key in sorted(found):
         by_path[path].append(key)
 
-    assert published - found == set(), "add the old key to _FORMER_KEYS in json_value.py"
+    assert published - found == set(), "keep the key in json_keys.py, as key=field"
     golden.check(FILE, "".join(f"{path} {' '.join(keys)}\n" for path, keys in by_path.items()))
 
 

@@ -1,10 +1,10 @@
 """The digests and ids that qlop stores keep the values of release 4b3fe4d0.
 
-They hash ``repr()`` and ``model_dump_json()``. So a renamed class, a new field or a new default can
+They hash ``stored_text()`` and ``model_dump_json()``. So an edited row or a new default can
 change them. That would void approvals and saved plans, and build or restart guests again.
 
 Never write the files in ``pinned`` again. If a test fails, keep the old value in the code, as
-``action_id.py`` does. New values may appear beside the pinned ones. Values that contain a random
+``stored_names.py`` does. New values may appear beside the pinned ones. Values that contain a random
 MAC of the simulator are not pinned.
 """
 

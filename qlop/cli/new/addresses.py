@@ -15,6 +15,7 @@ from qlop.model.desired.state import Desired
 from qlop.model.guest.guest import Properties
 from qlop.model.reading import Known
 from qlop.model.text import first_names
+from qlop.text.json_value import json_value
 
 _ADDRESS = re.compile(r"(?<![\d.])\d{1,3}(?:\.\d{1,3}){3}(?!\.?\d)")
 
@@ -88,7 +89,7 @@ def find(offer: Offer, tree: SourceTree, desired: Desired | None) -> Addresses:
             unread.append(name)
             continue
         config = guest.config.value
-        texts.append((f"the configuration of {name}", repr(config)))
+        texts.append((f"the configuration of {name}", str(json_value(config))))
         for slot, nic in () if guest.template else config.nics.items():
             given = config.options.get(slot.replace("net", "ipconfig"), nic.properties)
             neighbours.append(_neighbour(nic.properties, {} if isinstance(given, str) else given))

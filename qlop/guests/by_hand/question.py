@@ -40,6 +40,7 @@ from qlop.model.history.by_hand import SIZE, HandChange, HandState, Watched
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.orders import Approve, approval_id
 from qlop.model.plan.plan import NOTES, ProposedAction
+from qlop.model.stored_text import stored_text
 from qlop.model.text import sentence
 from qlop.model.verdict import STOPS_CARE, Held, Hold, held_in
 
@@ -250,7 +251,9 @@ def _is_approved(builder: PlanBuilder, live: Fields, change: HandChange) -> bool
 
 def _wanted(live: Fields, change: HandChange) -> str:
     key = key_of(change.field)
-    return checksum(repr(sorted(one for one in live.declared.items() if key_of(one[0]) == key)))
+    return checksum(
+        stored_text(sorted(one for one in live.declared.items() if key_of(one[0]) == key))
+    )
 
 
 def _answer(

@@ -29,6 +29,7 @@ from qlop.model.observed.config_versions import as_running
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.plan.plan import Change
 from qlop.model.reading import Known
+from qlop.model.stored_text import stored_text
 
 
 def warning(want: DesiredGuest, guest: ObservedGuest, have: GuestConfig) -> str:
@@ -178,7 +179,7 @@ def pending_digest(guest: ObservedGuest) -> str:
     """Return a digest of the changes that the next start of a guest applies, empty without any."""
     if not isinstance(guest.config, Known) or not (have := guest.config.value).pending:
         return ""
-    return sha256(repr(_next_values(guest.kind, have, ())).encode()).hexdigest()[:12]
+    return sha256(stored_text(_next_values(guest.kind, have, ())).encode()).hexdigest()[:12]
 
 
 def _next_value(kind: GuestKind, have: GuestConfig, key: str) -> str:

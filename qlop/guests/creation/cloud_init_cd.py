@@ -15,6 +15,7 @@ from qlop.model.desired.user_data_text import cleaned
 from qlop.model.guest.apt import APT_GET, NO_RESTARTS
 from qlop.model.guest.guest import Properties
 from qlop.model.guest.source_file import CD_NAME, Content, DesiredImage
+from qlop.model.stored_text import stored_text
 
 _NO_USER_DATA = "#cloud-config\nusers: []\n"
 """Without the default user of the image, the user of a clone is the first and gets the id 1000."""
@@ -28,7 +29,7 @@ def cd(want: DesiredGuest, user_data: str, vendor_data: str) -> DesiredImage:
         ("vendor-data", vendor_data),
         ("network-config", json.dumps({"version": 1, "config": [*_network(want)]})),
     )
-    meta = {"instance-id": sha256(repr(files).encode()).hexdigest(), "local-hostname": name}
+    meta = {"instance-id": sha256(stored_text(files).encode()).hexdigest(), "local-hostname": name}
     return DesiredImage(
         content=Content.ISO, name=CD_NAME, cd_files=(*files, ("meta-data", json.dumps(meta)))
     )

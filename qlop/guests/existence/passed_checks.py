@@ -10,6 +10,7 @@ from qlop.model.guest.health import Check, Condition, check_text
 from qlop.model.guest_addresses import present_address
 from qlop.model.ids import VmId
 from qlop.model.observed.state import ObservedGuest
+from qlop.model.stored_text import stored_text
 
 _RECORDED = ""
 """The first entry of each guest. Older journals lack it: then the present checks count as passed."""
@@ -53,5 +54,5 @@ def _passed(builder: PlanBuilder) -> Iterator[tuple[VmId, str]]:
 
 
 def _entry(check: Check, want: DesiredGuest, guest: ObservedGuest) -> tuple[VmId, str]:
-    form = repr((check, present_address(want, guest), mark_of(guest).hardware_id))
+    form = stored_text((check, present_address(want, guest), mark_of(guest).hardware_id))
     return guest.vmid, sha256(form.encode()).hexdigest()[:12]

@@ -14,6 +14,7 @@ from qlop.model.guest.value_record import checksum
 from qlop.model.history.trial import Trial
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.questions import Questions
+from qlop.model.stored_text import stored_text
 
 _SUSPENDED = "trial.suspended"
 _SETTINGS = "trial.settings"
@@ -90,4 +91,4 @@ def _recalled(builder: PlanBuilder, guest: ObservedGuest, trial: Trial, name: st
 def _settings(guest: ObservedGuest) -> str:
     have = config_of(guest)
     options = [(key, have.options[key]) for key in sorted(have.options.keys() - _WITHOUT_EFFECT)]
-    return checksum(str((options, sorted(have.nics.items()), sorted(have.disks.items()))))
+    return checksum(stored_text((options, sorted(have.nics.items()), sorted(have.disks.items()))))

@@ -12,6 +12,7 @@ from qlop.manifest.schema.guest.user_data import is_path, is_snippet
 from qlop.manifest.schema.service import ServiceSpec
 from qlop.model.desired.manifest_files import SourceFile, encoding_of
 from qlop.model.desired.user_data_text import cleaned
+from qlop.model.stored_text import stored_text
 
 
 def declared(spec: ServiceSpec) -> str:
@@ -52,7 +53,7 @@ def meaning_of(text: str) -> str:
         body = re.sub(r"(?m)^[ \t]*(#.*)?\n", "", commands) + here + documents
     elif head.startswith("#cloud-config"):
         with suppress(yaml.YAMLError):
-            body = repr(
+            body = stored_text(
                 [(type(one).__name__, _value(one)) for one in yaml.scan(body, yaml.SafeLoader)]
             )
     return sha256(f"{head}\n{body}".encode()).hexdigest()[:16] if text else ""

@@ -22,6 +22,7 @@ from qlop.model.features import gateways
 from qlop.model.features.files import NEW_FILE, DesiredFile
 from qlop.model.features.gateways import Peer, Vpn
 from qlop.model.finding import Finding
+from qlop.model.stored_text import stored_text
 
 # Check a Vpn document, and convert it to the service of its gateway.
 
@@ -50,7 +51,7 @@ def add_generated_files(entry: Entry, converted: Converted, site: Site) -> Conve
         has_nat=spec.nat,
         peers=tuple(_peer(one, site) for one in sorted(spec.peers, key=lambda one: one.name)),
     )
-    digest = sha256(converted.digest + repr(vpn).encode()).digest()
+    digest = sha256(converted.digest + stored_text(vpn).encode()).digest()
     converted = replace(converted, service=replace(converted.service, vpn=vpn), digest=digest)
     return service_files.with_files(converted, vpn_files(vpn, spec.key, site.secrets))
 

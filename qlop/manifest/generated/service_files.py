@@ -1,7 +1,7 @@
 """Add generated files to a service whose software qlop installs."""
 
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import astuple, dataclass, replace
+from dataclasses import dataclass, replace
 from hashlib import sha256
 
 from qlop.manifest.convert.converted import Converted
@@ -10,6 +10,7 @@ from qlop.manifest.schema.documents import ClusterSpec
 from qlop.manifest.schema.validate import Entry
 from qlop.model.features.files import CONTENT_BYTES_MAX, DesiredFile
 from qlop.model.finding import Finding
+from qlop.model.stored_text import stored_text, stored_tuple
 
 
 @dataclass(frozen=True, slots=True, kw_only=True, eq=False)
@@ -47,7 +48,7 @@ def with_files(converted: Converted, files: Iterable[DesiredFile]) -> Converted:
         for file in generated
         if len(file.content.encode()) > CONTENT_BYTES_MAX
     ]
-    meaning = repr([astuple(file) for file in generated]).encode()
+    meaning = stored_text([stored_tuple(file) for file in generated]).encode()
     service = replace(
         service,
         files=(*generated, *service.files),

@@ -1,30 +1,22 @@
 """Build two ids for each action: one for the journal, and one for approvals."""
 
 import hashlib
-from collections.abc import Iterable, Mapping
-from dataclasses import fields
+from collections.abc import Mapping
 from typing import NamedTuple
 
 from qlop.model.action.action import Action, Creation
 from qlop.model.action.verb import Verb, verb_of
 from qlop.model.guest.lineage import TIME
 from qlop.model.ids import ActionId
+from qlop.model.stored_text import stored_fields, stored_text
 from qlop.model.subject import SubjectKind, parse_subject
 
 _BY_WORD = {verb.value: verb for verb in Verb}
 
-_LEFT_OUT = frozenset({"digest", "writes", "with_conntrack", "older", "format", "discards"})
-"""Fields that depend on the time of the decision. Ids depend only on what the action does.
-The format of a clone follows from its manifest, and stored plans and approvals don't have it."""
-_ONLY_IF_SET = frozenset({"leaves", "pending"})
-"""Fields that ids contain only if they are set, so that stored approvals stay valid."""
-_NAMES_IN_IDS = {"successor": "heir", "moved_disks": "carries"}
-"""Former names of fields. Ids keep them, so that stored approvals and journals stay valid."""
-
 
 def action_id(action: Action) -> ActionId:
     """Return ``subject/verb/fingerprint``. Equal changes on the same node have the same id."""
-    return _id(action, _LEFT_OUT)
+    return _id(action)
 
 
 class ActionName(NamedTuple):
@@ -65,16 +57,12 @@ def approval_key(action: Action) -> ActionId:
     """
     if isinstance(action, Creation):
         return action_id(action)
-    return _id(action, _LEFT_OUT | {"node"})
+    return _id(action, left_out="node")
 
 
-def _id(action: Action, left_out: Iterable[str]) -> ActionId:
-    parts = (
-        f"{_NAMES_IN_IDS.get(item.name, item.name)}={_stable(getattr(action, item.name))}"
-        for item in fields(action)
-        if item.name not in left_out
-        and (item.name not in _ONLY_IF_SET or getattr(action, item.name))
-    )
+def _id(action: Action, left_out: str = "") -> ActionId:
+    stored = stored_fields(action).items()
+    parts = (f"{name}={_stable(value)}" for name, value in stored if name != left_out)
     digest = hashlib.sha256("\n".join(parts).encode()).hexdigest()[:12]
     return ActionId(f"{action.subject}/{verb_of(action).value}/{digest}")
 
@@ -82,7 +70,7 @@ def _id(action: Action, left_out: Iterable[str]) -> ActionId:
 def _stable(value: object) -> str:
     """Return a value as text, without the times in the line of an owner mark."""
     if isinstance(value, Mapping):
-        return TIME.sub("", repr(sorted(value.items())))
+        return TIME.sub("", stored_text(sorted(value.items())))
     if isinstance(value, frozenset):
-        return repr(sorted(value))
-    return TIME.sub("", repr(value))
+        return stored_text(sorted(value))
+    return TIME.sub("", stored_text(value))

@@ -11,6 +11,7 @@ from enum import Enum
 from hashlib import sha256
 
 from qlop.model.ids import ClusterName, NodeName, StorageId
+from qlop.model.stored_text import stored_text
 from qlop.model.subject import Subject, SubjectKind
 
 DEFAULT_STORAGE = StorageId("local")
@@ -74,7 +75,7 @@ class DesiredImage:
 
     def volume(self, cluster: ClusterName, storage: StorageId) -> str:
         """Return the id of the file on a storage."""
-        digest = _digest(repr((self.origin, self.cd_files, self.version)))[:10]
+        digest = _digest(stored_text((self.origin, self.cd_files, self.version)))[:10]
         return f"{storage}:{self.content.value}/qlop-{_digest(cluster)[:6]}-{digest}-{self.name}"
 
 

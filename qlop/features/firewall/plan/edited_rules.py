@@ -9,6 +9,7 @@ from qlop.guests.around.surroundings import Part
 from qlop.guests.builder.plan_builder import PlanBuilder
 from qlop.model.features.firewall import ServiceFirewall, Version
 from qlop.model.observed.state import ObservedGuest
+from qlop.model.stored_text import stored_text
 
 
 def note_match(
@@ -41,5 +42,5 @@ def change(
 
 def _state(found: ServiceFirewall) -> tuple[str, str]:
     content = [sorted(rule.items()) for rule in found.rules], sorted(found.sets.items())
-    digest = sha256(repr(content).encode()).hexdigest()[:10]
+    digest = sha256(stored_text(content).encode()).hexdigest()[:10]
     return str((found.version or Version()).number), digest

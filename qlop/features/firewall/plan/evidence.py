@@ -19,6 +19,7 @@ from qlop.model.features.firewall import (
 )
 from qlop.model.local_time import utc_text
 from qlop.model.observed.state import ObservedGuest
+from qlop.model.stored_text import stored_text
 from qlop.model.verdict import Converged, Held, Hold
 
 PROOF_PERIOD = timedelta(hours=1)
@@ -95,7 +96,7 @@ def status_of(
             f"refusals by HAProxy: for its firewall, see `qlop access {approved.balancer}`",
         )
     titles = [(path.title, path.is_declared) for path in paths]
-    setup = sha256(repr((found.version, is_written, off, titles)).encode()).hexdigest()[:12]
+    setup = sha256(stored_text((found.version, is_written, off, titles)).encode()).hexdigest()[:12]
     last = builder.source.history.access_proofs.get(service.name)
     proof = last if last is not None and last.setup == setup else None
     due_at = now

@@ -19,6 +19,7 @@ from qlop.model.features.firewall import (
     permits,
     version_in,
 )
+from qlop.model.stored_text import stored_text
 
 SOURCE_CHARS = 26
 """This many characters of a source's name fit into the name of an IP set."""
@@ -30,7 +31,7 @@ PASSING_OPTIONS = {"policy_in": "ACCEPT", "macfilter": "0", "radv": "1"}
 def digest_of(access: Access) -> str:
     """Return a digest of the mode and of everything that is allowed."""
     allowed = [(one.title, one.addresses) for one in access.allowed]
-    return sha256(repr((access.mode.value, allowed)).encode()).hexdigest()[:12]
+    return sha256(stored_text((access.mode.value, allowed)).encode()).hexdigest()[:12]
 
 
 def content_of(group: str, access: Access, number: int) -> GroupContent:

@@ -1,0 +1,81 @@
+"""Pydantic writes fields under their names in the code, so these names are pinned.
+
+Without this, a renamed field of a record would silently get its default after an upgrade.
+"""
+
+import json
+from dataclasses import is_dataclass
+from typing import get_args, get_type_hints
+
+import pytest
+from pydantic import BaseModel
+
+from qlop.features.drain.run.maintenance_file import Progress
+from qlop.features.oversight.run.memory import Memory
+from qlop.features.survive.run.failover_watch import LastSeen
+from qlop.journal import order_json, record_json
+from qlop.manifest.schema.documents import KINDS
+from qlop.model.archives import Archive
+from qlop.model.features.dumps import DumpTask, StoredDump
+from qlop.model.finding import Finding
+from qlop.model.fleet_report import ClusterReport
+from qlop.model.history.records import JournalRecord
+from qlop.model.orders import Order
+from qlop.model.service_uptime import ServiceUptime
+from qlop.moving_in.server_record import ServerRecord
+from qlop.moving_in.vm_plan import VmRecord
+from qlop.notify.outbox import Outbox
+from tests.formats.classes import PINNED, check_pinned, names_of, reached, types_in
+from tests.model.test_renames import sample
+
+FILES = {
+    "damaged-backup": Archive, "dump": StoredDump, "dump-task": DumpTask, "failover": LastSeen,
+    "fleet-report": ClusterReport, "maintenance": Progress, "outbox": Outbox, "oversight": Memory,
+    "server-copy": ServerRecord, "uptime": ServiceUptime, "vm-copy": VmRecord, "warning": Finding,
+}  # fmt: skip
+
+
+def keys_of_value(path, value):
+    if isinstance(value, dict) and value:
+        for key, item in value.items():
+            yield from keys_of_value(f"{path}.{key}", item)
+    elif isinstance(value, list) and value:
+        for item in value:
+            yield from keys_of_value(path, item)
+    else:
+        yield path
+
+
+def keys_of_type(path, hint):
+    for kind in types_in(hint):
+        if is_dataclass(kind) or issubclass(kind, BaseModel):
+            hints = get_type_hints(kind)
+            for name in names_of(kind):
+                yield f"{path}.{name}"
+                yield from keys_of_type(f"{path}.{name}", hints[name])
+
+
+def test_records_orders_and_files_keep_their_keys():
+    keys = [key for name, kind in FILES.items() for key in keys_of_type(name, kind)]
+    for word, kinds, form in (
+        ("record", JournalRecord, record_json),
+        ("order", Order, order_json),
+    ):
+        for kind in get_args(kinds):
+            stored = json.loads(form.encode(sample(kind)))
+            del stored["format"]
+            keys += keys_of_value(f"{word}.{stored.pop(word)}", stored)
+
+    check_pinned("keys.txt", keys)
+
+
+@pytest.mark.slow  # imports all of qlop
+def test_keys_of_manifests_keep_their_order_in_revisions():
+    """A new key may have any place, because a revision has only keys with a value."""
+    specs = [kind.model_fields["spec"].annotation for kind in KINDS.values()]
+    found = [names_of(one) for one in reached(specs) if issubclass(one, BaseModel)]
+    pinned = (PINNED / "manifests.txt").read_text(encoding="utf-8").splitlines()
+
+    for keys in map(str.split, pinned):
+        assert keys in [[key for key in one if key in keys] for one in found]
+    check_pinned("manifests.txt", [*pinned, *(" ".join(one) for one in found if one)])
