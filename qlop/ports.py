@@ -63,7 +63,7 @@ class PveCall:
     """The call runs a program in a guest that changes nothing."""
     upload: Upload | None = None
     """The file that is sent with the name in the parameter ``filename``."""
-    asks_outside: bool = field(default=False, repr=False)
+    asks_outside: bool = False
     """The node asks another server, which blocks one of pveproxy's three workers meanwhile.
 
     Such a read is sent once, and its lost answer does not count against the endpoint.

@@ -62,9 +62,9 @@ class Archive:
     verification: Verification = Verification.NOT_OFFERED
     is_protected: bool = False
     notes: str = ""
-    key: str = field(default="", repr=False)
+    key: str = ""
     """The fingerprint of its encryption key, empty if it is not encrypted."""
-    verified_at: datetime | None = field(default=None, repr=False, compare=False)
+    verified_at: datetime | None = field(default=None, compare=False)
     """When its last verification began, by the clock of the backup server."""
 
     @property

@@ -81,7 +81,7 @@ class ObservedObjects:
     found: Reading[Mapping[ObjectId, ObservedObject]]
     lacking: str = ""
     """The privilege that the token lacks to change them, empty if it may."""
-    may_allocate: Mapping[str, bool] = field(default_factory=dict, repr=False)
+    may_allocate: Mapping[str, bool] = field(default_factory=dict)
     """Whether the token has ``Datastore.Allocate``, by storage. The empty name is for all others."""
 
     def lacking_for(self, storage: str) -> str:

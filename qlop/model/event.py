@@ -1,6 +1,6 @@
 """Describe the events that qlop reports to people."""
 
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from datetime import datetime
 from enum import Enum
 
@@ -65,5 +65,5 @@ class Event:
     subject: str
     message: str
     action: ActionId | None = None
-    need: Need | None = field(default=None, repr=False)
+    need: Need | None = None
     """What the hold or the state of the backups needs. None for other events."""

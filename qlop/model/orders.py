@@ -129,7 +129,7 @@ class Approve(_Order):
 
     action: ActionId
     since: datetime | None = None
-    passes_fuse: bool | None = field(default=None, repr=False)
+    passes_fuse: bool | None = None
     """The person has confirmed that more guests are affected at ``since`` than the fuse allows."""
 
     @property
@@ -146,9 +146,9 @@ class Suspend(_Order):
     """Leave all guests in ``scope`` unchanged."""
 
     scope: Scope
-    is_for_server_copy: bool = field(default=False, repr=False)
+    is_for_server_copy: bool = False
     """``qlop copy-server`` has given the order, and revokes it when the copy is done."""
-    is_for_restore: bool = field(default=False, repr=False)
+    is_for_restore: bool = False
     """``qlop restore --all`` has given the order, so that the guest is not created empty."""
 
 
@@ -156,7 +156,7 @@ class Suspend(_Order):
 class Freeze(_Order):
     """Change nothing in the whole cluster."""
 
-    is_leaving: bool | None = field(default=None, repr=False)
+    is_leaving: bool | None = None
     """The team leaves qlop. Ordered releases are still carried out."""
 
 
@@ -226,11 +226,11 @@ class Recreate(ReplicaOrder):
     """
 
     missing_since: datetime
-    empty: tuple[str, ...] | None = field(default=None, repr=False)
+    empty: tuple[str, ...] | None = None
     """The disks with data that come back empty. None in orders of older versions."""
-    lost_with: NodeName | None = field(default=None, repr=False)
+    lost_with: NodeName | None = None
     """The node of the ``qlop restore --node`` that gave the order."""
-    ignores_unreadable: bool | None = field(default=None, repr=False)
+    ignores_unreadable: bool | None = None
     """The guest may get a VMID that a silent backup storage could not be asked for."""
 
 
@@ -251,16 +251,16 @@ class Restore(ReplicaOrder):
     generation: int = 0
     """The generation of the replaced guest. It changes if the restore is undone, so an order is
     never carried out twice."""
-    dump: str = field(default="", repr=False)
-    dump_at: datetime | None = field(default=None, repr=False)
+    dump: str = ""
+    dump_at: datetime | None = None
     """The dump that replaces the databases of the restored guest. The order is revoked then."""
-    more_dumps: tuple[tuple[str, datetime], ...] | None = field(default=None, repr=False)
+    more_dumps: tuple[tuple[str, datetime], ...] | None = None
     """The same for the other DatabaseDumps of the guest. The order is revoked after the last."""
-    lost_with: NodeName | None = field(default=None, repr=False)
+    lost_with: NodeName | None = None
     """The node of the ``qlop restore --node`` that gave the order."""
-    ignores_unreadable: bool | None = field(default=None, repr=False)
+    ignores_unreadable: bool | None = None
     """The guest may get a VMID that a silent backup storage could not be asked for."""
-    ignores_disk_size: bool | None = field(default=None, repr=False)
+    ignores_disk_size: bool | None = None
     """A disk may be larger than the free space of its thin storage."""
 
     @property
@@ -355,7 +355,7 @@ class Rename(_Order):
     old: ServiceName
     new: ServiceName
     guests: Mapping[VmId, str]
-    namesakes: frozenset[GuestName] = field(default=frozenset(), repr=False)
+    namesakes: frozenset[GuestName] = frozenset()
     """Guests of other services whose names look like those of ``old``, such as ``lab-2``."""
 
 
@@ -376,8 +376,8 @@ class ConfirmMissing(_Order):
     """
 
     replicas: frozenset[tuple[ServiceName, int]]
-    names: frozenset[str] = field(default=frozenset(), repr=False)
-    ignores_unreadable: bool | None = field(default=None, repr=False)
+    names: frozenset[str] = frozenset()
+    ignores_unreadable: bool | None = None
     """These guests are created although a backup storage does not answer."""
 
 
@@ -392,8 +392,8 @@ class Drain(_Order):
     unmanaged: Mapping[VmId, str] = field(default_factory=dict)
     targets: Mapping[VmId, NodeName] = field(default_factory=dict)
     """The preferred node of each guest. ``qlop maintain`` has checked these for a failure."""
-    is_for_maintenance: bool = field(default=False, repr=False)
-    confirmed: frozenset[tuple[VmId, str]] = field(default=frozenset(), repr=False)
+    is_for_maintenance: bool = False
+    confirmed: frozenset[tuple[VmId, str]] = frozenset()
     """The guests, each with its kind of migration, that a person has confirmed for both ways."""
 
 
@@ -441,7 +441,7 @@ class Accept(_Order):
 
     subject: str
     risk: str
-    other_names: tuple[str, ...] = field(default=(), repr=False)
+    other_names: tuple[str, ...] = ()
     """What a person may type for the subject, to end the order."""
 
 

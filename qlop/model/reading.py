@@ -23,7 +23,7 @@ class Unknown:
     """The value could not be read, so it may or may not exist. ``reason`` is for people."""
 
     reason: str
-    is_early: bool = field(default=False, repr=False, compare=False, kw_only=True)
+    is_early: bool = field(default=False, compare=False, kw_only=True)
     """No read has failed: the guest was just started."""
 
     def remedy(self, after_failure: str) -> str:

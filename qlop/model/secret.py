@@ -2,7 +2,7 @@
 
 import re
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from enum import Enum
 from typing import Final
 
@@ -35,7 +35,7 @@ class SecretRef:
 
     kind: SecretKind
     name: str
-    has_lines: bool = field(default=False, repr=False)
+    has_lines: bool = False
     """The value may have several lines, because it is written to a file."""
 
     @override

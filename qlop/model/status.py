@@ -56,12 +56,12 @@ class SubjectStatus:
     """Differences that are reported and not corrected (``changes: report``)."""
     stray_changes: str = field(default="", repr=False)
     """The warning about pending values that no manifest names, with the command to discard them."""
-    has_pending: bool = field(default=False, repr=False)
+    has_pending: bool = False
     """PVE has new values for the guest that take effect with its next boot."""
     inflight: Inflight | None = None
     health: Health | None = None
     """None if the guest has no health checks, or was not checked yet."""
-    has_checks: bool = field(default=False, repr=False)
+    has_checks: bool = False
     index: int | None = None
     """The number of the guest in its service. None if unknown."""
     kind: GuestKind | None = None
@@ -79,13 +79,13 @@ class SubjectStatus:
     """The guest has run, and somebody has deleted it."""
     is_interrupted: bool = False
     """A backup or a change by qlop is under way, so the guest may be stopped for a short time."""
-    is_kept: bool = field(default=False, repr=False)
+    is_kept: bool = False
     """The guest is retired, or another guest has taken its place. It is only kept."""
-    is_left_off: bool = field(default=False, repr=False)
+    is_left_off: bool = False
     """A person has shut the guest down in PVE, and qlop leaves it off. That is no outage."""
-    off_until: datetime | None = field(default=None, repr=False)
+    off_until: datetime | None = None
     """The end of the suspension under which the guest is left off, None without one."""
-    waits_for_node: Inflight | None = field(default=None, repr=False)
+    waits_for_node: Inflight | None = None
     """An action whose node is dead. It makes no progress, so it is not in ``inflight``."""
 
     @property
@@ -120,9 +120,9 @@ class ObjectStatus:
     name: ObjectId
     verdict: Verdict
     inflight: Inflight[ObjectIntended] | None = None
-    built_at: datetime | None = field(default=None, repr=False)
+    built_at: datetime | None = None
     """When the current version of a template was built."""
-    waits_for_node: Inflight[ObjectIntended] | None = field(default=None, repr=False)
+    waits_for_node: Inflight[ObjectIntended] | None = None
     """As for a guest."""
 
     @property
@@ -144,7 +144,7 @@ class NodeStatus:
     memory_bytes: int
     memory_promised_bytes: int
     seen: bool = True
-    has_just_booted: bool = field(default=False, repr=False)
+    has_just_booted: bool = False
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -187,7 +187,7 @@ class Status:
     """The guests that people have changed in PVE."""
     deeds: tuple[Deed, ...] | None = field(default=None, compare=False, repr=False)
     """What qlop has done, oldest first. None if the journal was not read, or is empty."""
-    restore_tests: tuple[RestoreTested, ...] = field(default=(), compare=False, repr=False)
+    restore_tests: tuple[RestoreTested, ...] = field(default=(), compare=False)
     """The last restore test of each guest that says something about its backup."""
     awaiting_approval: tuple[Planned, ...] = ()
     fuses: tuple[TrippedFuse, ...] = ()
@@ -211,7 +211,7 @@ class Status:
     """The guests with ``survive``, ``ha`` or ``replication``."""
     risks: RiskReport | None = None
     """The risks of all guests. Only the daemon and ``qlop status`` look for them."""
-    waits: Mapping[str, Wait] = field(default_factory=dict, compare=False, repr=False)
+    waits: Mapping[str, Wait] = field(default_factory=dict, compare=False)
     """The holds and problems, by the keys of ``waits.py``. One that is not listed is new."""
     balance: str = ""
     rebalanced: GuestName | None = None
@@ -232,11 +232,11 @@ class Status:
     has_lost_quorum: bool = False
     """PVE has reported that there is no quorum. ``quorate`` is also False if this is unknown."""
     facts: Facts = field(default_factory=Facts, compare=False, repr=False)
-    unseen: frozenset[GuestName] = field(default=frozenset(), repr=False)
+    unseen: frozenset[GuestName] = frozenset()
     """Guests that should work, and were not seen working in time."""
     watched: WatchReport | None = field(default=None, repr=False)
     """Unmanaged guests that are down, VMs that hang, and ZFS pools. Only a daemon knows them."""
-    only_watches: bool = field(default=False, repr=False)
+    only_watches: bool = False
     """The daemon runs with ``--watch``. Its ``revision`` is empty, and all guests are unmanaged."""
 
     @property

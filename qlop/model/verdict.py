@@ -162,27 +162,27 @@ class Held:
     until: datetime | None = None
     repeats_request: bool = False
     """The hold only repeats the request for an approval that the plan has for the same guest."""
-    way_out: str = field(default="", repr=False, compare=False)
+    way_out: str = field(default="", compare=False)
     """How to end a suspension. A guest that is down shows only this part of the remedy."""
-    approval: str = field(default="", repr=False)
+    approval: str = ""
     """The id for ``qlop approve``, if a change or move of a guest waits for nothing else."""
-    is_refused: bool = field(default=False, repr=False)
+    is_refused: bool = False
     """A person has refused the change, and nothing else is held."""
-    is_outage: bool = field(default=False, repr=False)
+    is_outage: bool = False
     """The subject is a route through which no request works, and no down guest explains this."""
-    is_routine: bool = field(default=False, repr=False)
+    is_routine: bool = False
     """The hold is a normal step of a change, although its reason usually needs a correction."""
-    is_stuck: bool = field(default=False, repr=False, compare=False)
+    is_stuck: bool = field(default=False, compare=False)
     """Only a person can end this hold, although its reason usually ends by itself."""
-    is_intended: bool = field(default=False, repr=False)
+    is_intended: bool = False
     """The subject is as people want it: a retired guest, or a route to guests that they stopped."""
-    has_task: bool = field(default=False, repr=False, compare=False)
+    has_task: bool = field(default=False, compare=False)
     """The hold ends with a task that runs or is planned, such as a backup. That may take hours."""
-    waits_for: tuple[str, ...] = field(default=(), repr=False, compare=False)
+    waits_for: tuple[str, ...] = field(default=(), compare=False)
     """The subjects that are the cause of the hold, as far as they are known."""
     with_restart: tuple[str, ...] = field(default=(), repr=False)
     """The waiting changes that ``qlop restart`` would apply."""
-    is_new_change: bool = field(default=False, repr=False)
+    is_new_change: bool = False
     """These changes are from a revision that no daemon and no ``qlop apply`` has seen yet."""
 
 

@@ -49,9 +49,9 @@ class Ownership:
     unmanaged: tuple[ObservedGuest, ...] = ()
     copies: Mapping[ReplicaId, ObservedGuest] = field(default_factory=dict)
     """Temporary copies of guests on the test network, and the VMs of templates."""
-    offline: frozenset[str] = field(default=frozenset(), repr=False)
+    offline: frozenset[str] = frozenset()
     """The nodes of ``unread`` that are offline."""
-    moving: frozenset[VmId] = field(default=frozenset(), repr=False)
+    moving: frozenset[VmId] = frozenset()
     """The guests that qlop is migrating. A read fails if it asks the node that they just left."""
 
     @property

@@ -61,7 +61,7 @@ class CloneGuest(_OnGuest):
     description: str
     storage: StorageId | None = None
     pool: PoolId | None = None
-    format: str | None = field(default=None, repr=False)
+    format: str | None = None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -86,7 +86,7 @@ class ConfigureGuest(_OnGuest):
     digest: str
     set: Mapping[str, str] = field(default_factory=dict)
     delete: tuple[str, ...] = ()
-    discards: tuple[str, ...] = field(default=(), repr=False, compare=False)
+    discards: tuple[str, ...] = field(default=(), compare=False)
     """The written options that get their running value again, which ends their pending change."""
 
 
@@ -153,7 +153,7 @@ class ShutdownGuest(_OnGuest):
 
     grace_s: int
     force_stop: bool
-    pending: str = field(default="", repr=False)
+    pending: str = ""
     """As in ``MigrateGuest``, if the guest is shut down for a move."""
 
 
@@ -256,7 +256,7 @@ class MigrateGuest(_OnGuest):
     grace_s: int
     with_conntrack: bool = False
     """Copy the connections that the firewall of the node tracks."""
-    pending: str = field(default="", repr=False)
+    pending: str = ""
     """A digest of the pending changes that a restart applies. Other ones need another approval."""
 
 

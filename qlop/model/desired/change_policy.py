@@ -52,15 +52,15 @@ class ChangePolicy:
     downtime: ChangeMode = ChangeMode.ASK
     data_loss: ChangeMode = ChangeMode.ASK
     fields: Mapping[str, ChangeMode] = field(default_factory=dict)
-    new_version: ChangeMode = field(default=ChangeMode.ASK, repr=False)
+    new_version: ChangeMode = ChangeMode.ASK
     """The mode for replacing a guest that follows its template, if no data stays behind."""
-    restores_removed: bool = field(default=False, repr=False)
+    restores_removed: bool = False
     """A key that is removed from the manifest gets its earlier value."""
-    asks_by_hand: bool = field(default=False, repr=False)
+    asks_by_hand: bool = False
     """A change that somebody made in PVE is undone only after an approval."""
-    writes_ahead: bool = field(default=False, repr=False)
+    writes_ahead: bool = False
     """A change that needs a reboot is written before the reboot is permitted."""
-    keeps_by_hand: bool = field(default=False, repr=False)
+    keeps_by_hand: bool = False
     """A change in PVE goes into the manifest without a question, if nothing speaks against it."""
 
     def of_impact(self, impact: Impact) -> ChangeMode:

@@ -91,7 +91,7 @@ class CloneSource:
     """The current version of a template that qlop builds. Only the planner sets it."""
     user_data: str = field(default="", repr=False)
     """Text that cloud-init runs at the first boot. Another text needs another guest."""
-    meaning: str = field(default="", repr=False, compare=False)
+    meaning: str = field(default="", compare=False)
     """A digest of the user data without its comments and line ends."""
 
     def means(self, vmid: VmId | None, name: str | None) -> bool:
@@ -123,7 +123,7 @@ class ImageSource(FileSource):
 
     user_data: str = field(default="", repr=False)
     """Text that cloud-init runs at the first boot. Another text needs another guest."""
-    meaning: str = field(default="", repr=False, compare=False)
+    meaning: str = field(default="", compare=False)
     """A digest of the user data without its comments and line ends."""
 
 
@@ -177,7 +177,7 @@ class BackupSource:
     unknown or no longer that of the manifest."""
     replaces: VmId | None = None
     """The guest that the restored one replaces, None if there is none."""
-    ignores_disk_size: bool = field(default=False, repr=False)
+    ignores_disk_size: bool = False
     """A person has said that the data fits on thin storages, whatever the sizes of the disks."""
 
 
@@ -331,9 +331,9 @@ class DesiredGuest:
     exporters: tuple[Exporter, ...] = ()
     memory_bytes: int
     origin: Origin
-    by_position: frozenset[str] = field(default=frozenset(), repr=False)
+    by_position: frozenset[str] = frozenset()
     """The slots (``mp0``) and names (``net0.name``) that come only from the position in a list."""
-    only_adds_tags: bool = field(default=False, repr=False)
+    only_adds_tags: bool = False
     """The manifest has no ``tags``. The guest gets qlop's tag, and keeps all others."""
 
     @property
@@ -413,9 +413,9 @@ class DesiredTemplate:
     """A guest of the services that use it, for each different source and set of nodes."""
     lender: ReplicaId | None = None
     """For a short name without a Template document: the guest whose network the build uses."""
-    meaning: str = field(default="", repr=False)
+    meaning: str = ""
     """Like ``digest``, but without the address of its image and the spelling of its user data."""
-    pool: PoolId | None = field(default=None, repr=False)
+    pool: PoolId | None = None
     """The pool for its VMs, if the API token can't create them outside."""
 
 

@@ -157,19 +157,19 @@ class BackupStatus:
     is_guest_missing: bool = False
     needs_qlop: bool = False
     """No job of PVE makes the backups, so none is made while qlop is off."""
-    is_running: bool = field(default=False, repr=False)
-    predecessor: VmId | None = field(default=None, repr=False)
+    is_running: bool = False
+    predecessor: VmId | None = None
     """The replaced guest that has a backup, while the guest in use has none."""
-    shared_storage: str = field(default="", repr=False)
+    shared_storage: str = ""
     """The storage of the declared backups, if it has a disk that they save."""
-    missing_keys: tuple[MissingKey, ...] = field(default=(), repr=False)
+    missing_keys: tuple[MissingKey, ...] = ()
     """The keys of the backups that no storage can decrypt."""
-    jobs: tuple[str, ...] | None = field(default=None, repr=False)
+    jobs: tuple[str, ...] | None = None
     """Without ``backup`` in the manifest: the jobs of PVE that save the guest, None if unknown."""
-    holdings: Holdings = field(default=Holdings(), repr=False)
-    is_lost_with_node: bool = field(default=False, repr=False)
+    holdings: Holdings = Holdings()
+    is_lost_with_node: bool = False
     """Only the node of the guest has its backups, and one of its disks."""
-    is_expected: bool = field(default=False, repr=False)
+    is_expected: bool = False
     """The state is unknown because the storage is disabled, and no backup is overdue since."""
 
     @property
@@ -232,9 +232,9 @@ class GuestBackups:
     unreadable: tuple[str, ...] = ()
     """What else may be a backup of this guest, and could not be read."""
     hint: str = ""
-    hidden: str = field(default="", repr=False)
+    hidden: str = ""
     """Why PVE lists none of them. Empty if the API token may see them."""
-    disabled: tuple[StorageId, ...] = field(default=(), repr=False)
+    disabled: tuple[StorageId, ...] = ()
     """Those of ``unread`` that are disabled."""
-    cleanup: tuple[str, ...] = field(default=(), repr=False)
+    cleanup: tuple[str, ...] = ()
     """The commands that delete the backups of its destroyed guests which ``keep`` does not need."""

@@ -65,7 +65,7 @@ class Route:
     certificate: str = ""
     """The file with the certificate in the balancer's guests, empty without TLS."""
     drain_timeout: timedelta = timedelta(minutes=1)
-    request: RouteRequest | None = field(default=None, repr=False)
+    request: RouteRequest | None = None
 
     @property
     def allow_file(self) -> str:

@@ -86,7 +86,7 @@ class NodeFailure:
     """Replicated guests that PVE HA may send to a node without their disks."""
     is_proven: bool = True
     """False if the search has reached its limit, so fewer guests may be without a place."""
-    recoveries: Mapping[VmId, HaRecovery] = field(default_factory=dict, repr=False)
+    recoveries: Mapping[VmId, HaRecovery] = field(default_factory=dict)
     """For each guest that PVE HA manages, also if it is stopped."""
 
     @property
@@ -160,7 +160,7 @@ class NodeDrain:
     expected_s: int = 0
     """The expected time for the guests that are not blocked."""
     warning: str = ""
-    has_left: bool = field(default=False, repr=False)
+    has_left: bool = False
     """PVE lists neither the node nor a guest on it, as after ``pvecm delnode``."""
 
     @property

@@ -67,8 +67,8 @@ class DesiredDump:
     test_on: GuestName
     max_data_loss: timedelta
     origin: Origin
-    scratch_tables: tuple[str, ...] = field(default=(), repr=False)
-    """Patterns of the tables whose rows do not count. Digests contain ``repr()``."""
+    scratch_tables: tuple[str, ...] = ()
+    """Patterns of the tables whose rows do not count."""
 
     @property
     def is_always_plain(self) -> bool:
@@ -277,7 +277,7 @@ class DumpStatus:
     """The newer rows that a recent order has left out, until a person restores a dump."""
     unread: str = ""
     """Why it is unknown which dumps exist now."""
-    read_at: ReadTimes = field(default_factory=dict, compare=False, repr=False)
+    read_at: ReadTimes = field(default_factory=dict, compare=False)
 
     @property
     def verified_at(self) -> datetime | None:
@@ -330,7 +330,7 @@ class RestoreRequest:
     databases: tuple[tuple[str, str], ...]
     replace: bool = False
     accounts: bool = False
-    earlier: tuple[tuple[str, datetime], ...] = field(default=(), repr=False)
+    earlier: tuple[tuple[str, datetime], ...] = ()
     """The databases that an order takes from an earlier dump, each with the time of that dump."""
 
 

@@ -42,17 +42,16 @@ class DesiredFile:
     comment: str = "#"
     check: tuple[str, ...] = ()
     reload: str = ""
-    # The ids of actions contain the ``repr``. Without the newer fields, old approvals stay valid.
-    secrets: tuple[SecretRef, ...] = field(default=(), repr=False)
+    secrets: tuple[SecretRef, ...] = ()
     """The secrets whose placeholders are in ``content``."""
-    is_generated: bool = field(default=False, repr=False)
+    is_generated: bool = False
     """qlop needs the file for software that it installs. The file waits for all earlier files.
     Its folder is created, and a file without the mark is replaced."""
     prepare: tuple[str, ...] = field(default=(), repr=False)
     """A command that runs first. The file is the record that this command has succeeded."""
     apply: tuple[str, ...] = field(default=(), repr=False)
     """A command that runs instead of ``reload``."""
-    index: int | None = field(default=None, repr=False)
+    index: int | None = None
     """The only replica that has the file. None: all have it."""
 
 

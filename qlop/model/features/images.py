@@ -19,7 +19,7 @@ class ObservedImages:
     read_at: datetime = field(compare=False)
     on_node: Mapping[NodeName, Known[frozenset[str]] | Unknown]
     """The ids that the files have in plans."""
-    stored: Mapping[tuple[NodeName, str], str] = field(default_factory=dict, repr=False)
+    stored: Mapping[tuple[NodeName, str], str] = field(default_factory=dict)
 
     def stored_id(self, node: NodeName, volume: str) -> str:
         """Return the id of a file in PVE, which ends with the format of its bytes."""

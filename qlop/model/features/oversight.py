@@ -1,6 +1,6 @@
 """Describe what qlop sees of guests without manifests or health checks, and of ZFS pools."""
 
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from datetime import datetime
 from enum import Enum
 
@@ -64,9 +64,9 @@ class WatchReport:
     """Guests that may be down: the cause of their stop, or their power, is not known yet."""
     pools: tuple[DamagedPool, ...] = ()
     unseen: tuple[Unseen, ...] = ()
-    unexamined: frozenset[VmId] = field(default=frozenset(), repr=False)
+    unexamined: frozenset[VmId] = frozenset()
     """The guests that are off, and may be about to start."""
-    off: frozenset[VmId] = field(default=frozenset(), repr=False)
+    off: frozenset[VmId] = frozenset()
     """The unmanaged guests that do not run, for any reason."""
 
 

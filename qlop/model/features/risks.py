@@ -42,7 +42,7 @@ class GuestAtRisk:
     node: NodeName
     is_managed: bool
     detail: str = ""
-    is_expected: bool = field(default=False, repr=False)
+    is_expected: bool = False
     """The risk should end with the next run of a job, so nobody has to act yet. The guest or a
     disk is new, the guest is new in its job, or the storage is disabled between two runs."""
 
@@ -62,9 +62,9 @@ class Risk:
     guests: tuple[GuestAtRisk, ...] = ()
     commands: tuple[str, ...] = ()
     """The remedy for all of the guests, to run as root on any node."""
-    steps: tuple[Command, ...] = field(default=(), repr=False)
+    steps: tuple[Command, ...] = ()
     """The same commands as values."""
-    is_lasting: bool = field(default=False, repr=False)
+    is_lasting: bool = False
     """The backups are unknown because a storage is disabled, so no later read will show them."""
 
 
@@ -91,8 +91,8 @@ class GuestLoss:
     detail: str = ""
     is_restorable: bool = False
     """``qlop restore --node`` would bring the guest back, if another node has room."""
-    is_running: bool = field(default=True, repr=False)
-    age: timedelta | None = field(default=None, repr=False)
+    is_running: bool = True
+    age: timedelta | None = None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -112,7 +112,7 @@ class RiskReport:
     risks: tuple[Risk, ...] = ()
     unopened: tuple[StorageId, ...] = ()
     """The storages whose backups were accepted by VMID and date: the token may not open them."""
-    is_reading: bool = field(default=False, repr=False)
+    is_reading: bool = False
     """Backups are still being listed or opened, so more risks may appear in a moment."""
     losses: tuple[GuestLoss, ...] = ()
     """Of all guests that could be read."""

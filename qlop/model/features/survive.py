@@ -1,6 +1,6 @@
 """The values of ``survive``: the declared protection, its status, and past failovers."""
 
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from datetime import datetime, timedelta
 from enum import Enum
 
@@ -127,11 +127,11 @@ class SurviveStatus:
     """When the state becomes ``LATE`` without a newer copy."""
     reason: str = ""
     remedy: str = ""
-    needless: frozenset[Fact] = field(default=frozenset(), repr=False)
+    needless: frozenset[Fact] = frozenset()
     """The facts of ``Word.READY`` that don't concern this guest."""
-    is_certain: bool = field(default=True, repr=False)
+    is_certain: bool = True
     """False after a hold or a missing fact. ``targets`` are no promise then."""
-    stays_stopped: bool = field(default=False, repr=False)
+    stays_stopped: bool = False
 
     @property
     def is_ready(self) -> bool:

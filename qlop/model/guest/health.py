@@ -68,7 +68,7 @@ class CommandCheck(_Check):
     """A program in the guest ends with the status 0. ``name`` has none of its arguments."""
 
     words: tuple[str, ...]
-    name: str = field(default="command", repr=False)
+    name: str = "command"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -76,7 +76,7 @@ class QueryCheck(_Check):
     """The database server in the guest runs ``sql`` without an error, for the login of dumps."""
 
     sql: str
-    name: str = field(default="query", repr=False)
+    name: str = "query"
 
 
 NetworkCheck = TcpCheck | HttpCheck
@@ -121,7 +121,7 @@ class Answer:
 
     reply: Reply
     text: str = ""
-    errno: int | None = field(default=None, repr=False, compare=False)
+    errno: int | None = field(default=None, compare=False)
     """Why a TCP check got no connection, if the system says so."""
 
 
@@ -149,13 +149,13 @@ class CheckState:
     condition: Condition
     since: datetime
     message: str = ""
-    is_declined: bool = field(default=False, repr=False)
+    is_declined: bool = False
     """One of the last ``failures`` replies was ``DECLINED``."""
-    is_silent: bool = field(default=False, repr=False)
+    is_silent: bool = False
     """It is a command or query that has failed because the agent fell silent. The VM may work."""
-    is_in_doubt: bool = field(default=False, repr=False)
+    is_in_doubt: bool = False
     """It is unhealthy, but may have recovered: see ``HealthMonitor.recheck``."""
-    is_awaited: bool = field(default=False, repr=False)
+    is_awaited: bool = False
     """It is a query without a reply to that recheck. The reply may be ``DECLINED``."""
 
 
@@ -167,9 +167,9 @@ class Health:
     since: datetime
     message: str = ""
     checks: tuple[CheckState, ...] = ()
-    no_guest_answers: bool = field(default=False, repr=False)
+    no_guest_answers: bool = False
     """The health is unknown, because all guests are silent. The fault may be qlop's network."""
-    recovered_at: datetime | None = field(default=None, repr=False)
+    recovered_at: datetime | None = None
     """When a failed check has last stopped failing. None if no check has failed."""
 
 

@@ -53,7 +53,7 @@ class DesiredImage:
     """One of ``COMPRESSIONS`` if qlop has to unpack the download."""
     appliance: str = ""
     """The package in the node's index of container archives, such as ``debian-13-standard``."""
-    cd_files: tuple[tuple[str, str], ...] = field(default=(), repr=False)
+    cd_files: tuple[tuple[str, str], ...] = ()
     """The names and texts of the files on a CD for cloud-init."""
     version: int = 0
     """With another version, a URL whose content changes is fetched again."""

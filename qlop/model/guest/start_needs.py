@@ -54,7 +54,7 @@ class StartNeeds:
     machine_version: str = ""
     doubts: Sequence[str] = ()
     """Its settings that may work only on ``home``."""
-    bridges_in_use: Collection[str] = field(default=(), repr=False)
+    bridges_in_use: Collection[str] = ()
     """The bridges with which the guest runs on ``home``."""
 
     @property

@@ -1,6 +1,6 @@
 """Describe what qlop has done, for people who were away."""
 
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from datetime import datetime
 
 
@@ -20,5 +20,5 @@ class Deed:
     needs_reboot: bool = False
     """Values were written that PVE keeps pending until the next boot."""
     is_boot: bool = False
-    awaits_start: bool = field(default=False, repr=False)
+    awaits_start: bool = False
     """The guest is new, and qlop has not started it."""

@@ -273,15 +273,15 @@ class GuestsSeen:
     """An order that confirmed an earlier list. It does not close this gap."""
     failover: Failover | None = None
     sources: tuple[tuple[VmId, KnownSource], ...] = field(default=(), repr=False)
-    cuts: tuple[tuple[VmId, str], ...] = field(default=(), repr=False)
+    cuts: tuple[tuple[VmId, str], ...] = ()
     """Changes of limits that were below the use of their guests."""
-    passed_checks: tuple[tuple[VmId, str], ...] = field(default=(), repr=False)
+    passed_checks: tuple[tuple[VmId, str], ...] = ()
     """Digests of health checks that have passed for the first time."""
     watched: tuple[Watched, ...] = field(default=(), repr=False)
-    unwatched: tuple[VmId, ...] = field(default=(), repr=False)
+    unwatched: tuple[VmId, ...] = ()
     """Guests of ``History.watched`` that are gone, or no longer managed."""
-    offline: OfflineNode | None = field(default=None, repr=False)
-    no_longer_offline: NodeName | None = field(default=None, repr=False)
+    offline: OfflineNode | None = None
+    no_longer_offline: NodeName | None = None
 
 
 CommitRecord = CommitActive | CommitDone
@@ -320,7 +320,7 @@ class Failure:
     message: str
     without_effect: bool = False
     has_shut_path: bool = False
-    revision: str = field(default="", compare=False, repr=False)
+    revision: str = field(default="", compare=False)
     """The fingerprint of the service at the first of these failures."""
 
 
@@ -446,25 +446,23 @@ class History:
     """The id of the last commit that was in force, empty if the manifests are in a directory."""
     incomplete_commits: Mapping[str, CommitActive] = field(default_factory=dict)
     """The commits whose changes are not complete, by id."""
-    marked_at: Mapping[VmId, datetime] = field(default_factory=dict, repr=False, compare=False)
+    marked_at: Mapping[VmId, datetime] = field(default_factory=dict, compare=False)
     """When qlop last gave an existing guest its owner mark."""
     sources: Mapping[VmId, KnownSource] = field(default_factory=dict, repr=False)
-    cuts: frozenset[tuple[VmId, str]] = field(default=frozenset(), repr=False)
-    passed_checks: frozenset[tuple[VmId, str]] = field(default=frozenset(), repr=False)
-    gap_confirmed_at: datetime | None = field(default=None, repr=False)
+    cuts: frozenset[tuple[VmId, str]] = frozenset()
+    passed_checks: frozenset[tuple[VmId, str]] = frozenset()
+    gap_confirmed_at: datetime | None = None
     watched: Mapping[VmId, Watched] = field(default_factory=dict, repr=False)
     """The last values of each managed guest, and its changes by hand."""
     deeds: tuple[Deed, ...] = field(default=(), compare=False, repr=False)
     """What qlop has done, oldest first. Only the status shows it, and no plan depends on it."""
-    written_at: datetime | None = field(default=None, compare=False, repr=False)
+    written_at: datetime | None = field(default=None, compare=False)
     """The time of the newest record."""
-    last_task_at: datetime | None = field(default=None, compare=False, repr=False)
+    last_task_at: datetime | None = field(default=None, compare=False)
     """When the last task of an action began, by the clock of the cluster."""
-    task_lag: timedelta | None = field(default=None, compare=False, repr=False)
+    task_lag: timedelta | None = field(default=None, compare=False)
     """How much later that task was recorded, which shows whether the clocks agree."""
-    job_retentions: Mapping[ObjectId, tuple[str, ...]] = field(
-        default_factory=dict, compare=False, repr=False
-    )
+    job_retentions: Mapping[ObjectId, tuple[str, ...]] = field(default_factory=dict, compare=False)
     """The last retention that qlop has written to each backup job, and those that it has tried since."""
 
     @property

@@ -18,13 +18,13 @@ class HaServices:
     is_armed: bool
     has_manager: bool
     working: frozenset[NodeName]
-    long_silent: frozenset[NodeName] = field(default=frozenset(), repr=False)
+    long_silent: frozenset[NodeName] = frozenset()
     """The nodes that have not reported for longer than a recovery takes."""
-    ignores_guests: bool = field(default=False, repr=False)
+    ignores_guests: bool = False
     """It is disarmed in the mode ``ignore``. PVE then starts and stops guests directly."""
-    counts_guests: bool = field(default=True, repr=False)
+    counts_guests: bool = True
     """The scheduler is ``basic``. The others look at the load of the nodes."""
-    has_rebalance_option: bool = field(default=False, repr=False)
+    has_rebalance_option: bool = False
     """Resources have the option ``auto-rebalance``. The version of PVE does not tell this."""
 
 
@@ -34,7 +34,7 @@ class Votes:
 
     of_nodes: Mapping[NodeName, int] = field(default_factory=dict)
     qdevice: str = ""
-    is_lms: bool = field(default=False, repr=False)
+    is_lms: bool = False
     """The algorithm of the QDevice. PVE chooses it once, and keeps it when nodes join or leave."""
 
     def are_enough(self, left: Collection[NodeName], nodes: Collection[NodeName]) -> bool:

@@ -16,7 +16,7 @@ class ResourceMapping:
 
     devices: Mapping[NodeName, int]
     moves_live: bool = False
-    checks: Mapping[NodeName, str] = field(default_factory=dict, repr=False)
+    checks: Mapping[NodeName, str] = field(default_factory=dict)
     """The error of each node that has looked for its devices, empty if it has found them."""
 
 
@@ -46,9 +46,9 @@ class Bridge:
     """The MTU in the configuration of the bridge."""
     is_vnet: bool = False
     """Whether it is a virtual network of the SDN."""
-    is_down: bool = field(default=False, repr=False)
+    is_down: bool = False
     """Whether its interface is missing or down. PVE also lists bridges that are not applied."""
-    sdn_fault: str = field(default="", repr=False)
+    sdn_fault: str = ""
     """Why a VNet is down, or why it may be."""
 
     @property
@@ -86,7 +86,7 @@ class Site:
     pools: frozenset[PoolId] | None = None
     unread: tuple[str, ...] = ()
     """What could not be read, with the reason: a missing privilege, or an offline node."""
-    cpus: Mapping[NodeName, Cpu] = field(default_factory=dict, repr=False)
+    cpus: Mapping[NodeName, Cpu] = field(default_factory=dict)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -97,9 +97,7 @@ class NodeOffers:
     sought_files: frozenset[str] = frozenset()
     mappings: Mappings = field(default_factory=dict)
     token_rights: TokenRights | None = None
-    machines: Mapping[NodeName, frozenset[str]] = field(default_factory=dict, repr=False)
+    machines: Mapping[NodeName, frozenset[str]] = field(default_factory=dict)
     """The machine versions of each node's QEMU."""
-    shared_disks: Mapping[tuple[str, NodeName], bool | None] = field(
-        default_factory=dict, repr=False
-    )
+    shared_disks: Mapping[tuple[str, NodeName], bool | None] = field(default_factory=dict)
     """Whether a node lists a shared disk of an HA guest or its copy, None if this is unknown."""

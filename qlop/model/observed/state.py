@@ -57,7 +57,7 @@ class GuestConfig:
     """The same for ``hotplug.SIZE_OPTIONS`` and ``ipconfigN``."""
     pending_new: frozenset[str] = frozenset()
     """The pending options and devices that the running guest does not have at all."""
-    pending_variables: tuple[str, ...] = field(default=(), repr=False)
+    pending_variables: tuple[str, ...] = ()
     """The names of the variables with a pending change by hand. ``options`` has only qlop's."""
     running: "GuestConfig | None" = field(default=None, repr=False)
     """Only the pending options, with the values that are still in effect. Predictions have None."""
@@ -135,7 +135,7 @@ class ObservedGuest:
     memory_bytes: int
     config: Reading[GuestConfig]
     snapshots: Reading[tuple[ObservedSnapshot, ...]]
-    is_incoming: bool = field(default=False, repr=False)
+    is_incoming: bool = False
     """The process of the VM waits for the data of a live migration."""
 
 
@@ -184,8 +184,8 @@ class ObservedBackup:
     verification: Verification
     notes: str = field(default="", compare=False)
     """The first line of its notes."""
-    is_protected: bool = field(default=False, compare=False, repr=False)
-    key: str = field(default="", compare=False, repr=False)
+    is_protected: bool = field(default=False, compare=False)
+    key: str = field(default="", compare=False)
     """The fingerprint of its encryption key, empty if it is not encrypted."""
 
 
@@ -267,20 +267,20 @@ class Observed:
     guest_tasks: Mapping[VmId, Reading[tuple[ObservedTask, ...]]] = field(default_factory=dict)
     """Tasks of vanished guests, if they were read. They are from the task lists of the nodes,
     which go back further than ``tasks``."""
-    firewall_checksums: Mapping[VmId, str] = field(default_factory=dict, repr=False)
+    firewall_checksums: Mapping[VmId, str] = field(default_factory=dict)
     """The checksums of the firewalls of guests whose change is watched."""
-    off_since: Mapping[VmId, datetime | None] = field(default_factory=dict, repr=False)
+    off_since: Mapping[VmId, datetime | None] = field(default_factory=dict)
     """Since when stopped guests are off by PVE's statistics, None if these do not show it."""
     vmid_uses: VmidUses | None = None
     """None if not read. Then no VMID is known to be free."""
     past_tasks: tuple[ObservedTask, ...] | None = None
     """All tasks of qlop's user that the nodes still have in their lists. None if not read."""
-    has_tasks: bool = field(default=True, repr=False)
+    has_tasks: bool = True
     """False if ``tasks`` is empty because the list could not be read."""
     edits: tuple[LoggedEdit, ...] = field(default=(), repr=False, compare=False)
-    logged_at: Mapping[NodeName, datetime] = field(default_factory=dict, repr=False, compare=False)
+    logged_at: Mapping[NodeName, datetime] = field(default_factory=dict, compare=False)
     """The newest line of each node in the cluster log. Unlike its tasks, it outlasts the node."""
-    past_tasks_error: str = field(default="", repr=False)
+    past_tasks_error: str = ""
     backup_search: BackupSearch | None = None
     """None if not read. ``guests.ownership.catalogue`` decides whose these backups are."""
     backup_gaps: Mapping[VmId, tuple[str, ...]] = field(default_factory=dict)
@@ -307,21 +307,19 @@ class Observed:
     load_balancers: Mapping[VmId, Reading[ObservedBalancer]] = field(default_factory=dict)
     """HAProxy in the guests that were asked for. ``Absent``: it does not run."""
     node_limits: NodeLimits = field(default_factory=NodeLimits)
-    past_by_node: Mapping[NodeName, tuple[ObservedTask, ...]] = field(
-        default_factory=dict, repr=False
-    )
+    past_by_node: Mapping[NodeName, tuple[ObservedTask, ...]] = field(default_factory=dict)
     """The old tasks of qlop on each node that has answered, also if ``past_tasks`` is incomplete."""
-    node_limits_error: str = field(default="", repr=False)
+    node_limits_error: str = ""
     """Why the last read of the HA rules has failed. ``node_limits`` may then be outdated."""
     has_balancer: Reading[bool] | None = None
     """Whether the balancer of PVE HA is enabled. None if not read."""
     archives: Archives | None = None
     """The backups of all guests. None if not read."""
-    hidden_backups: HiddenBackups | None = field(default=None, repr=False)
+    hidden_backups: HiddenBackups | None = None
     """What ``archives`` lacks because of the token's privileges. None if not read."""
-    reused_vmids: Known[Mapping[VmId, datetime]] | Unknown | None = field(default=None, repr=False)
+    reused_vmids: Known[Mapping[VmId, datetime]] | Unknown | None = None
     """When the earlier guest with each such VMID was deleted. None if not read."""
-    own_rights: TokenRights | None = field(default=None, repr=False)
+    own_rights: TokenRights | None = None
     """The privileges of the token, up to ten minutes old. Unlike ``token_rights``, always read."""
     pruned: Mapping[PruneRequest, Reading[tuple[str, ...]]] = field(default_factory=dict)
     """The backups that PVE would delete, for each question that was asked."""
@@ -333,36 +331,34 @@ class Observed:
     offers: NodeOffers = field(default_factory=NodeOffers, repr=False)
     token_rights: TokenRights | None = None
     """None if not read, or unreadable."""
-    permissions: Known[GuestPermissions] | Unknown | None = field(default=None, repr=False)
+    permissions: Known[GuestPermissions] | Unknown | None = None
     """None if not read."""
     mappings: Mappings = field(default_factory=dict)
     """The resource mappings, for the kinds that were read."""
-    read_at: ReadTimes = field(default_factory=dict, compare=False, repr=False)
+    read_at: ReadTimes = field(default_factory=dict, compare=False)
     configs_at: Mapping[VmId, datetime] = field(default_factory=dict, compare=False, repr=False)
     """When the facts were read. Only the status uses these times."""
-    ceph: Known[CephRisks] | Unknown | None = field(default=None, repr=False)
+    ceph: Known[CephRisks] | Unknown | None = None
     """None if not read."""
     guest_volumes: Mapping[VmId, frozenset[StoredVolume]] = field(default_factory=dict, repr=False)
     """The disk images with the VMIDs that were asked for, on the storages that have answered."""
     target_volumes: Mapping[VolumePlace, Known[tuple[StoredVolume, ...]] | Unknown] = field(
-        default_factory=dict, repr=False
+        default_factory=dict
     )
     """What the targets of migrations have already, for the places that were asked for."""
-    is_sparse: Mapping[StorageId, bool] = field(default_factory=dict, repr=False)
+    is_sparse: Mapping[StorageId, bool] = field(default_factory=dict)
     """Whether each ZFS storage has thin provisioning. Missing entries are unknown."""
     listed_backups: Archives | None = field(default=None, compare=False, repr=False)
     """The last lists that were read, also if no plan needs ``archives``. Only the status uses them."""
-    job_defaults: DefaultsByPlace = field(default_factory=dict, repr=False)
+    job_defaults: DefaultsByPlace = field(default_factory=dict)
     """What backup jobs get from their storages and nodes. ``job_coverage`` applies it."""
-    deleted_damage: Mapping[VmId, tuple[Archive, ...]] = field(default_factory=dict, repr=False)
+    deleted_damage: Mapping[VmId, tuple[Archive, ...]] = field(default_factory=dict)
     """Failed backups that are unread now, or were deleted before a later one passed. Only the status has them."""
     opened_backups: Mapping[str, Reading[BackupContent]] | None = field(
-        default=None, compare=False, repr=False
+        default=None, compare=False
     )
     """The guests in the newest of ``listed_backups``, for the status. None if none are opened."""
-    disabled_storages: Known[Mapping[StorageId, DisabledStorage]] | Unknown | None = field(
-        default=None, repr=False
-    )
+    disabled_storages: Known[Mapping[StorageId, DisabledStorage]] | Unknown | None = None
     """The storages for backups that ``storages`` lacks. None if no backups were read."""
 
     @property

@@ -78,7 +78,7 @@ class StorageUsage:
     total_bytes: int
     growth_bytes_per_day: float | None = None
     """None if the history of the storage is unknown or too short."""
-    has_reserve: bool = field(default=False, repr=False)
+    has_reserve: bool = False
     """It is on a file system, which may keep 5 % of its size from those who write to it."""
 
     @property

@@ -81,8 +81,8 @@ class PlanInput:
     """Whether qlop can switch the maintenance mode of PVE HA."""
     dumps: Mapping[tuple[str, str], tuple[datetime, ...]] | None = None
     """When the stored dumps were taken, by name and place. Only the daemon reads them."""
-    verified_dumps: VerifiedDumps = field(default_factory=dict, repr=False)
-    writing: Writing = field(default_factory=Writing, repr=False)
+    verified_dumps: VerifiedDumps = field(default_factory=dict)
+    writing: Writing = field(default_factory=Writing)
 
     @property
     def absence(self) -> Absence | None:
@@ -209,7 +209,7 @@ class ProposedAction:
     """Advice for people who read the plan."""
     notes: str = field(default="", repr=False)
     """The notes with a new value record, to send in the same call. No id or approval depends on it."""
-    is_by_hand: bool = field(default=False, repr=False)
+    is_by_hand: bool = False
     """The request to undo changes by hand. Its reason names them, and its hints have the choice."""
     shown: tuple[Change, ...] = field(default=(), repr=False)
     """Changes that are only shown, such as the pending values of a reboot. No rule or digest has them."""
@@ -267,9 +267,9 @@ class PlannedObject:
     queues: tuple[str, ...] = ()
     shortens: frozenset[VmId] = frozenset()
     """The guests whose backups would be deleted sooner. The fuse counts them."""
-    image: DesiredImage | None = field(default=None, repr=False)
+    image: DesiredImage | None = None
     """The file, if the action fetches one."""
-    restarts: tuple[RestartedGuest, ...] = field(default=(), repr=False)
+    restarts: tuple[RestartedGuest, ...] = ()
 
     def disconnected(self, observed: Observed) -> list[ObservedGuest]:
         """Return the guests whose users may be cut off by firewall rules. The fuse counts them."""
@@ -302,7 +302,7 @@ class TrippedFuse:
     services: frozenset[ServiceName] = frozenset()
     later: frozenset[GuestName] = frozenset()
     """Unreachable guests to which the same may happen later."""
-    is_old_state: bool = field(default=False, repr=False)
+    is_old_state: bool = False
     """The fuse has tripped because qlop went back in time, and not for a number of guests."""
 
 
@@ -325,18 +325,18 @@ class Plan:
     """The guests that people have changed in PVE."""
     keeping: Mapping[GuestName, Keeping] = field(default_factory=dict, repr=False)
     """What happens to their changes."""
-    left_off: Mapping[GuestName, datetime | None] = field(default_factory=dict, repr=False)
+    left_off: Mapping[GuestName, datetime | None] = field(default_factory=dict)
     """The guests that people have shut down on purpose, each with the end of its suspension."""
-    built_at: Mapping[ObjectId, datetime] = field(default_factory=dict, repr=False)
+    built_at: Mapping[ObjectId, datetime] = field(default_factory=dict)
     """When the current version of each template was built."""
     unmanaged: tuple[Unmanaged, ...] = ()
     """Unmanaged guests, by VMID."""
     unknown: tuple[Unmanaged, ...] = ()
     """Guests with an unknown owner, by VMID."""
     findings: tuple[Finding, ...] = ()
-    old_disks: tuple[Finding, ...] = field(default=(), repr=False)
+    old_disks: tuple[Finding, ...] = ()
     """What is open after the return of a dead node."""
-    left_behind: tuple[Finding, ...] = field(default=(), repr=False)
+    left_behind: tuple[Finding, ...] = ()
     """The guests whose backups have not followed them to another VMID. Nothing is held for it."""
     trial_results: tuple[TrialJudged, ...] = ()
     """Results of trials for the journal. They don't depend on the actions."""
@@ -363,7 +363,7 @@ class Plan:
     """What the rebalancing does, or why it does nothing. Empty if nobody asks for it."""
     rebalanced: GuestName | None = None
     """The guest that moves to balance the nodes."""
-    recheck: frozenset[VmId] = field(default=frozenset(), repr=False)
+    recheck: frozenset[VmId] = frozenset()
     """Guests with a healing step that is due. Only a check that begins after this allows it."""
 
     @property

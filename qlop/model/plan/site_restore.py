@@ -36,10 +36,10 @@ class OfferedDump:
     at: datetime
     doubt: str = ""
     """Why it is not verified, empty if it is."""
-    problem: str = field(default="", repr=False)
+    problem: str = ""
     """Why it may not replace databases, empty if it was restored in a test and is intact."""
-    databases: tuple[str, ...] = field(default=(), repr=False)
-    small: Mapping[str, str] = field(default_factory=dict, repr=False)
+    databases: tuple[str, ...] = ()
+    small: Mapping[str, str] = field(default_factory=dict)
     """The small and the dropped databases, each with the reason."""
 
 

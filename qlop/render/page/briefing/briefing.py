@@ -1,7 +1,7 @@
 """Answer four questions: what needs a person, what waits, what was done, and whether data is safe."""
 
 from collections import Counter
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from datetime import datetime, timedelta
 
 from qlop.features.oversight.show.in_daemon import unseen_text
@@ -44,7 +44,7 @@ class Briefing:
     """None if no journal was read."""
     done_since: datetime
     safe: tuple[Safety, ...]
-    has_manifests: bool = field(default=True, repr=False)
+    has_manifests: bool = True
     """Without manifests, a cycle does not read the journal."""
 
 

@@ -20,9 +20,9 @@ class Note:
     """Lines that only the whole status shows."""
     request: Planned | None = field(default=None, compare=False, repr=False)
     """The action that waits for approval. In a shared row, it is that of the first guest."""
-    order: OrderId | None = field(default=None, compare=False, repr=False)
+    order: OrderId | None = field(default=None, compare=False)
     """The order that the remedy ends."""
-    risk: str = field(default="", repr=False)
+    risk: str = ""
     """The name under which a person can accept it."""
 
 
