@@ -11,6 +11,7 @@ from enum import Enum
 from hashlib import sha256
 
 from qlop.model.ids import ClusterName, NodeName, StorageId
+from qlop.model.stored_text import stored_text
 from qlop.model.subject import Subject, SubjectKind
 
 DEFAULT_STORAGE = StorageId("local")
@@ -52,7 +53,7 @@ class DesiredImage:
     """One of ``COMPRESSIONS`` if qlop has to unpack the download."""
     appliance: str = ""
     """The package in the node's index of container archives, such as ``debian-13-standard``."""
-    cd_files: tuple[tuple[str, str], ...] = field(default=(), repr=False)
+    cd_files: tuple[tuple[str, str], ...] = ()
     """The names and texts of the files on a CD for cloud-init."""
     version: int = 0
     """With another version, a URL whose content changes is fetched again."""
@@ -74,7 +75,7 @@ class DesiredImage:
 
     def volume(self, cluster: ClusterName, storage: StorageId) -> str:
         """Return the id of the file on a storage."""
-        digest = _digest(repr((self.origin, self.cd_files, self.version)))[:10]
+        digest = _digest(stored_text((self.origin, self.cd_files, self.version)))[:10]
         return f"{storage}:{self.content.value}/qlop-{_digest(cluster)[:6]}-{digest}-{self.name}"
 
 
