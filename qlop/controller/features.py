@@ -18,7 +18,8 @@ from qlop.features.dumps.plan import choose
 from qlop.features.firewall.plan.lost_change import settle_rules
 from qlop.features.load_tests.run.runner import LoadTestRunner, failed_tests
 from qlop.features.restore_tests.plan.restore_proof import failed_restore_tests
-from qlop.features.risks.run.check import RiskCheck, without_manifests
+from qlop.features.risks.plan.report import without_manifests
+from qlop.features.risks.run.check import RiskCheck
 from qlop.features.survive.run.failover_watch import FailoverWatch
 from qlop.features.survive.run.outlook_check import OutlookCheck
 from qlop.guests import lost_answers

@@ -9,9 +9,8 @@ from qlop.model.ids import ReplicaId
 from qlop.model.plan.plan import Plan, PlanInput, PlannedAction
 from qlop.model.relocation import is_retired
 from qlop.safety.finding import broken, refused
-from qlop.safety.managed_guests import is_data, known_config
+from qlop.safety.managed_guests import is_data, is_on_template, known_config
 from qlop.safety.restores import is_ordered
-from qlop.safety.templates import is_on_template
 
 
 def check_creations(source: PlanInput, plan: Plan) -> Iterator[Finding]:

@@ -4,9 +4,10 @@ from dataclasses import dataclass
 
 from qlop.model.desired.state import DesiredGuest, WhenMissing
 from qlop.model.guest.owner_mark import OwnerMark, is_ours
+from qlop.model.guest.purpose import Purpose, purpose_of
 from qlop.model.ids import VmId
 from qlop.model.observed.state import GuestConfig, ObservedGuest
-from qlop.model.plan.plan import PlanInput
+from qlop.model.plan.plan import PlanInput, PlannedAction
 from qlop.model.reading import Known
 
 
@@ -39,3 +40,8 @@ def is_data(want: DesiredGuest, slot: str = "") -> bool:
     if want.when_missing is WhenMissing.RECREATE:
         return any(disk.persistent for disk in want.disks if slot in {"", disk.slot})
     return slot != "efidisk0"
+
+
+def is_on_template(planned: PlannedAction) -> bool:
+    """Return whether an action is for a VM of a template. ``check_templates`` checks that."""
+    return purpose_of(planned.service) is Purpose.TEMPLATE

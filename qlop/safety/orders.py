@@ -50,8 +50,7 @@ from qlop.model.schedule import pve_calendar_event
 from qlop.model.windows import is_open
 from qlop.safety import cut_off, limit_cuts, restores, writes
 from qlop.safety.finding import broken, refused
-from qlop.safety.managed_guests import known_config, managed_guests
-from qlop.safety.templates import is_on_template
+from qlop.safety.managed_guests import is_on_template, known_config, managed_guests
 
 _POWER_VERBS = frozenset({Verb.SHUTDOWN, Verb.START, Verb.RESUME, Verb.REBOOT, Verb.ROLLBACK})
 

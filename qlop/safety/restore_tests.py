@@ -15,8 +15,7 @@ from qlop.model.observed.state import GuestConfig
 from qlop.model.plan.plan import Plan, PlanInput, PlannedAction
 from qlop.model.renames import former_names
 from qlop.safety.finding import broken, refused
-from qlop.safety.managed_guests import known_config, managed_guests
-from qlop.safety.templates import is_on_template
+from qlop.safety.managed_guests import is_on_template, known_config, managed_guests
 
 
 def check_copies(source: PlanInput, plan: Plan) -> Iterator[Finding]:

@@ -10,8 +10,8 @@ from qlop.model.guest.impact import Impact
 from qlop.model.plan.plan import Plan, PlanInput, PlannedAction
 from qlop.model.reading import Known
 from qlop.safety.finding import refused
+from qlop.safety.managed_guests import is_on_template
 from qlop.safety.orders import is_approved
-from qlop.safety.templates import is_on_template
 
 
 def check_runs(source: PlanInput, plan: Plan) -> Iterator[Finding]:

@@ -22,13 +22,12 @@ from qlop.model.finding import Finding
 from qlop.model.guest.build_mark import Build, Stage, template_of
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition
-from qlop.model.guest.purpose import Purpose, purpose_of
 from qlop.model.ids import VmId
 from qlop.model.observed.state import GuestConfig
 from qlop.model.plan.plan import Plan, PlanInput, PlannedAction
 from qlop.safety.finding import broken, refused
 from qlop.safety.identity import only_marks
-from qlop.safety.managed_guests import ManagedGuest, known_config, managed_guests
+from qlop.safety.managed_guests import ManagedGuest, is_on_template, known_config, managed_guests
 
 _STAGES = (
     (CleanIdentity | RunAction, {Stage.INSTALL}),
@@ -36,11 +35,6 @@ _STAGES = (
     (MakeTemplate, {Stage.CLEANED, Stage.COPY}),
 )
 """The stages in which an action is allowed."""
-
-
-def is_on_template(planned: PlannedAction) -> bool:
-    """Return whether an action is for a VM of a template. ``check_templates`` checks that."""
-    return purpose_of(planned.service) is Purpose.TEMPLATE
 
 
 def check_templates(source: PlanInput, plan: Plan) -> Iterator[Finding]:

@@ -7,7 +7,7 @@ import pytest
 
 from pvesim.accidents import commands
 from qlop.controller.early_warnings import next_start
-from qlop.features.risks.run.check import without_manifests
+from qlop.features.risks.plan.report import without_manifests
 from qlop.guests.config import drives
 from qlop.model.desired.state import DesiredDisk
 from qlop.model.plan.questions import Questions

@@ -7,7 +7,7 @@ from datetime import datetime, timedelta
 
 from qlop.features.oversight.plan import stops
 from qlop.features.oversight.run.memory import Memory
-from qlop.features.risks.run.check import without_manifests
+from qlop.features.risks.plan.report import without_manifests
 from qlop.guests.stops import power_tasks
 from qlop.model.features.oversight import RunState, Trouble
 from qlop.model.guest.guest import Power

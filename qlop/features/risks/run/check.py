@@ -1,35 +1,16 @@
-"""Make the report of risks, and keep it until the cluster changes."""
+"""Ask for the data of the report of risks, and keep the report until the cluster changes."""
 
-from collections import Counter
-from collections.abc import Mapping
 from dataclasses import replace
 from datetime import datetime, timedelta
 
-from qlop.features.drain.plan.node_failures import node_failures
-from qlop.features.risks.plan import downtime, node_loss
-from qlop.features.risks.plan.data_loss import DataCheck
-from qlop.features.risks.plan.findings import Findings
 from qlop.features.risks.plan.memory import Memory
+from qlop.features.risks.plan.report import JUDGED_EVERY, report_of
 from qlop.guests.changes.power import is_ha_managed
-from qlop.guests.lasting import is_lasting
-from qlop.model.desired.site_policy import Policy
-from qlop.model.desired.state import Desired, DesiredCluster, ExistingSource
-from qlop.model.evidence import Fact, Facts
-from qlop.model.features.dumps import TEST_GUEST_SUFFIX
-from qlop.model.features.risks import RiskKind, RiskReport
-from qlop.model.finding import Origin
-from qlop.model.guest.guest import Power
-from qlop.model.guest.node_device import owner_of
-from qlop.model.history.records import History
-from qlop.model.ids import ClusterName, GuestName, Revision, VmId
-from qlop.model.observed.state import Observed
+from qlop.model.features.risks import RiskReport
 from qlop.model.plan.plan import PlanInput
 from qlop.model.plan.questions import Questions
-from qlop.model.reading import Known
 from qlop.model.status import Status
 from qlop.pve.reads.limits import WantedReads
-
-JUDGED_EVERY = timedelta(minutes=1)
 
 
 class RiskCheck:
@@ -82,102 +63,6 @@ class RiskCheck:
             if before == made_from and timedelta() <= source.now - at < JUDGED_EVERY:
                 return report
         self._has_ha = any(map(is_ha_managed, observed.guests.values()))
-        report = _report(source, status if source.desired.revision else None, self._memory, down)
+        report = report_of(source, status if source.desired.revision else None, self._memory, down)
         self._last = made_from, source.now, report
         return report
-
-
-def without_manifests(observed: Observed, now: datetime, ahead: timedelta) -> PlanInput:
-    """Return a site that has all nodes, and manages no guest. Nothing is ever planned for it."""
-    cluster = DesiredCluster(
-        name=ClusterName(""),
-        nodes=tuple(sorted(observed.nodes)),
-        storages=tuple(sorted({name for name, _ in observed.storages})),
-        policy=Policy(),
-        interval=JUDGED_EVERY,
-        vmid_range=(0, 0),
-        origin=Origin(file=""),
-    )
-    desired = Desired(revision=Revision(""), cluster=cluster, services={}, guests={})
-    return PlanInput(
-        desired=desired, observed=observed, history=History(), now=now, cluster_ahead=ahead
-    )
-
-
-def _report(
-    source: PlanInput, status: Status | None, memory: Memory, down: set[VmId]
-) -> RiskReport:
-    """Return the risks. The guests in ``down`` should run, so their crash ends no risk."""
-    observed, visible = source.observed, _without_hidden_disks(source)
-    failures = status.node_failures if status and visible is source else node_failures(visible)
-    facts = (
-        status.facts if status else Facts(read_at={**observed.read_at, Fact.CLUSTER: source.now})
-    )
-    others = {one.vmid for one in status.unmanaged} if status else set()
-    subjects = [one for one in status.subjects if not one.orphan] if status else []
-    managed = {one.vmid: one.name for one in subjects if one.vmid and one.vmid not in others}
-    helpers = _helpers(source.desired, managed)
-    guests = [
-        one
-        for vmid, one in sorted(observed.guests.items())
-        if is_lasting(one) and vmid not in helpers
-    ]
-    running = [
-        one for one in guests if one.power in {Power.RUNNING, Power.PAUSED} or one.vmid in down
-    ]
-    states = (
-        {one.guest: one for one in status.backups if not one.is_guest_missing} if status else {}
-    )
-    judged = {vmid: states[name] for vmid, name in managed.items() if name in states}
-    found = Findings(managed)
-    data = DataCheck(found, source, facts, judged, memory)
-    backed_up = sum(map(data.add, running))
-    for guest in guests:
-        if not observed.is_online(guest.node):
-            message, remedy = f"Not checked, {guest.node} is offline", f"Bring {guest.node} back."
-            found.add(guest, RiskKind.UNREAD, message, remedy)
-        elif guest.power is Power.UNKNOWN or not isinstance(guest.config, Known):
-            message = "State or configuration could not be read"
-            found.add(guest, RiskKind.UNREAD, message, "Run `qlop doctor`.")
-        elif guest.power is Power.STOPPED and guest.vmid not in down:
-            data.add_stopped(guest)
-    data.finish()
-    downtime.add_starts(found, running)
-    downtime.add_failures(found, running, source, failures, facts)
-    return RiskReport(
-        running=dict(Counter(one.node for one in running)),
-        backed_up=backed_up,
-        from_task_logs=observed.hidden_backups.from_task_logs if observed.hidden_backups else (),
-        has_hidden_disks=visible is not source,
-        risks=found.grouped(),
-        unopened=tuple(sorted(data.storages.unopened)),
-        is_reading=data.storages.is_reading,
-        losses=tuple(node_loss.losses(guests, source, data, memory, managed)),
-    )
-
-
-def _helpers(desired: Desired, managed: Mapping[VmId, GuestName]) -> set[VmId]:
-    """Return the guests that ``qlop prepare`` adds for tests. They have no data and no users."""
-    network = desired.cluster.test_network
-    names = {one.test_on for one in desired.dumps if one.test_on.endswith(TEST_GUEST_SUFFIX)}
-    return {
-        vmid
-        for vmid, name in managed.items()
-        if name in names or (network is not None and vmid == network.runner)
-        if (want := desired.guests.get(name)) and not isinstance(want.source, ExistingSource)
-        if desired.services[want.service].backup is None
-    }
-
-
-def _without_hidden_disks(source: PlanInput) -> PlanInput:
-    """Return the cluster without the doubt about each disk that the token may not list."""
-    rights, offers = source.observed.own_rights, source.observed.offers
-    visible = {
-        (volume, node): exists
-        for (volume, node), exists in offers.shared_disks.items()
-        if rights is None or rights.sees_disks(owner_of(volume) or 0, volume.partition(":")[0])
-    }
-    if len(visible) == len(offers.shared_disks):
-        return source
-    offers = replace(offers, shared_disks=visible)
-    return replace(source, observed=replace(source.observed, offers=offers))
