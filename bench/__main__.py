@@ -31,6 +31,7 @@ PARTS = {
     "dispatch": "save of a manifest to first mutation sent",
     "doctor": "`qlop doctor`, against one read of the cluster",
     "dumps": "dumping a database, against the bare pipe",
+    "edited_plan": "`qlop plan` beside a daemon after an edit of one file, against proxctl",
     "experiment": "50 users during a rollout, a node drain and a power cut",
     "first_cycle": "the first cycle, against the same reads done bare",
     "git": "git push to commit in force, with a webhook",

@@ -8,6 +8,7 @@ from typing import TypeVar
 from qlop.cli import status_line
 from qlop.cli.site_zone import SITE_ZONE
 from qlop.cli.terminal import CommandError
+from qlop.command_rules.answers import is_answered
 from qlop.controller.cycle import CycleResult
 from qlop.controller.manifests.cached import CachedManifests
 from qlop.controller.prediction.comparison import compared
@@ -161,7 +162,7 @@ def read_more(
             check(seen)
             runner = parts.cycle_runner
             for ask in more:
-                while not _is_answered(asked := ask(seen), runner.also_read, seen):
+                while not is_answered(asked := ask(seen), runner.also_read, seen.source):
                     if seen.source is None or not seen.source.observed.storages:
                         raise CommandError(problem_of(seen) or "PVE has listed no storage")
                     runner.also_read = runner.also_read.joined(asked)
@@ -170,17 +171,6 @@ def read_more(
             return seen
 
     return asyncio.run(read_all())
-
-
-def _is_answered(asked: Questions, read: Questions, seen: CycleResult) -> bool:
-    """Return whether everything was read. The contents of many backups take several cycles."""
-    contents = seen.source.observed.backup_contents if seen.source is not None else {}
-    if asked.archives and seen.source is not None and seen.source.observed.archives is None:
-        return False  # A slow storage needs longer than one cycle.
-    search = seen.source.observed.backup_search if seen.source is not None else None
-    if asked.archived and search is not None and not search.is_finished:
-        return False
-    return asked.is_answered_by(read) and asked.backup_contents <= contents.keys()
 
 
 async def observe(parts: Components) -> CycleResult:

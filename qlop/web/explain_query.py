@@ -15,7 +15,7 @@ def no_plan(view: View) -> NoAnswerError:
     return NoAnswerError(503, "no plan yet")
 
 
-def explanations(view: View, name: str) -> Answer:
+def explanations(view: View, name: str, *, with_note: bool = True) -> Answer:
     """Return the state of each guest or object that ``name`` means, with the reasons."""
     if view.source is None or view.plan is None:
         raise no_plan(view)
@@ -28,7 +28,7 @@ def explanations(view: View, name: str) -> Answer:
     if not found:
         hint = subject_names.hint(name, subject_names.known_names(view.source, view.plan))
         raise NoAnswerError(404, f"no guest, service or VMID {line.printable(name)}", remedy=hint)
-    lines = subject_names.note_lines(named)
+    lines = subject_names.note_lines(named) if with_note else []
     for explanation in found:
         lines += [*explain.explanation_lines(explanation, now=view.now), line.line()]
     return [*map(explain.explanation_document, found)], lines[:-1]

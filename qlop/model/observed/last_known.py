@@ -4,7 +4,7 @@ An offline or deleted guest no longer shows its owner mark, its addresses, or wh
 ran. The journal keeps this data.
 """
 
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from datetime import datetime
 
 from qlop.model.guest.guest import GuestKind
@@ -82,9 +82,9 @@ class KnownGuest:
     """How often the replica had been replaced when this guest was created."""
     line: Lineage = ()
     """The line in its owner mark."""
-    fingerprint: str = field(default="", repr=False)
+    fingerprint: str = ""
     """The last revision of its service. A renamed service has the same one."""
-    is_removed: bool = field(default=False, repr=False)
+    is_removed: bool = False
     """Its service was removed from the manifests, and did not look renamed."""
     is_in_ha: bool = False
     """Whether PVE HA has the guest, or had it before a restore whose order is still in force."""
@@ -92,15 +92,15 @@ class KnownGuest:
     """The names of its rules in PVE HA, for the same time."""
     replications: tuple[tuple[NodeName, str], ...] = ()
     """The target and the schedule of each of its replication jobs, for the same time."""
-    disks: KnownDisks = field(default=KnownDisks(), repr=False)
-    is_template: bool = field(default=False, repr=False)
-    marked_as: str = field(default="", repr=False)
+    disks: KnownDisks = KnownDisks()
+    is_template: bool = False
+    marked_as: str = ""
     """The service in the owner mark of a guest without ``replica``, such as a copy by hand."""
-    hardware: KnownHardware | None = field(default=None, repr=False)
+    hardware: KnownHardware | None = None
     """None in records of older versions."""
-    ran_after: str = field(default="", repr=False)
+    ran_after: str = ""
     """The ``Relocate`` order after which the guest has run on another node."""
-    keeps_onboot: bool = field(default=False, repr=False)
+    keeps_onboot: bool = False
     """An older version has retired the guest, and it has not run since."""
 
     @property

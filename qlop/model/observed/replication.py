@@ -35,7 +35,7 @@ class ReplicationJob:
     failures: int = 0
     """How many runs have failed since the last successful one."""
     error: str = ""
-    has_state: bool = field(default=False, compare=False, repr=False)
+    has_state: bool = field(default=False, compare=False)
     """The node of the guest has answered, so the times and the failures are known."""
 
     @property

@@ -48,13 +48,13 @@ def accept(
 def _problems(given: OrderOptions) -> list[Document]:
     """Return the problems that the daemon knows. Without a daemon, read the cluster."""
     answer = daemon_client.ask(options.socket_of(given.config, given.overrides), "status")
-    if isinstance(answer, DaemonReply) and isinstance(answer.document, dict):
-        if "problems" not in answer.document:
-            raise CommandError("The daemon is older than this command.", "systemctl restart qlop")
-        return documents_in(answer.document["problems"])
-    from qlop.cli import read_cluster
-    from qlop.render.problems.accepted import problem_document
-    from qlop.render.problems.find import problems_of
+    if not isinstance(answer, DaemonReply):
+        from qlop.cli import read_cluster, without_daemon
+        from qlop.web import status_query
 
-    result = read_cluster.read_status(options.settings_of(given.config, given.overrides))
-    return [*map(problem_document, problems_of(result.status))]
+        seen = read_cluster.read_status(options.settings_of(given.config, given.overrides))
+        view = without_daemon.view_of_cluster(seen, given.config, given.overrides)
+        answer = without_daemon.ask(status_query.briefing, view)
+    if not isinstance(answer.document, dict) or "problems" not in answer.document:
+        raise CommandError("The daemon is older than this command.", "systemctl restart qlop")
+    return documents_in(answer.document["problems"])

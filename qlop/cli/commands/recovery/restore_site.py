@@ -220,7 +220,10 @@ def _carry_out(
     ends = site_restore.results(plan.guests, found) if wait else {}
     unprotected = follow_site.not_protected(given) if wait else []
     if as_json:
-        document["unprotected"] = [dict(one._asdict()) for one in unprotected]
+        document["unprotected"] = [
+            {"subject": one.subject, "message": one.message, "remedy": one.remedy}
+            for one in unprotected
+        ]
         document["results"] = [
             {"name": name, "result": end.stage.value, "message": end.message}
             for name, end in ends.items()
