@@ -4,7 +4,7 @@ import asyncio
 import contextlib
 import signal
 from collections import deque
-from collections.abc import AsyncIterator, Callable, Iterator, Sequence
+from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import replace
 from datetime import timedelta
@@ -404,17 +404,11 @@ class Daemon:
         if self._parts is None or last is None:
             raise PortError(ErrorKind.NOT_FOUND, "the daemon has not read the cluster yet")
         parts = self._parts
-
-        def records() -> Iterator[
-            JournalRecord
-        ]:  # The plan's thread reads them, if it needs them.
-            yield from parts.records()
-
         async with self._planning:
             manifests = KnownManifests(await self._manifests.preview(tree))
             runner, cycle = parts.cycle_runner, parts.triggers.request_cycle
             return await preview.beside_cycles(
-                runner, manifests, records, SystemIds(), review=review, request_cycle=cycle
+                runner, manifests, parts.past, SystemIds(), review=review, request_cycle=cycle
             )
 
     async def usage_series(

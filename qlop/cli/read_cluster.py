@@ -1,7 +1,7 @@
 """Read the cluster without a daemon."""
 
 import asyncio
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from datetime import timedelta
 from typing import TypeVar
 
@@ -18,7 +18,6 @@ from qlop.model.desired.commit import Commit
 from qlop.model.desired.manifest_files import SourceTree
 from qlop.model.desired.state import BackupSource, Desired
 from qlop.model.guest import node_device
-from qlop.model.history.records import JournalRecord
 from qlop.model.ids import ClusterName
 from qlop.model.observed.state import Observed
 from qlop.model.plan.plan import Plan, PlanInput
@@ -84,11 +83,8 @@ def read_preview(
     """
 
     def preview(parts: Components, result: CycleResult) -> Preview:
-        def records() -> Iterator[JournalRecord]:
-            yield from parts.records()
-
-        found = with_future(result, records())
-        return found if base is None else compared(found, result.source, base, parts.records())
+        found = with_future(result, parts.past)
+        return found if base is None else compared(found, result.source, base, parts.past)
 
     return asyncio.run(_read(settings, preview, tree, is_proposal=is_proposal))
 

@@ -20,12 +20,13 @@ def _field(name: str) -> str:
 
 
 _KIND, _ACTION, _SERVICE, _VERB = map(_field, ("record", "action", "service", "verb"))
+_IMPACT = _field("impact")
 _SUBJECT = f"coalesce({_field('subject')}, {_field('name')})"
 _DAY = f"substr({_field('at')}, 1, 10)"
 
 CREATE: Final = (
     "CREATE INDEX IF NOT EXISTS record_selection"
-    f" ON record ({_KIND}, {_ACTION}, {_SUBJECT}, {_SERVICE}, {_VERB}, {_DAY})"
+    f" ON record ({_KIND}, {_ACTION}, {_SUBJECT}, {_SERVICE}, {_VERB}, {_IMPACT}, {_DAY})"
 )
 """SQLite uses it only for exactly these expressions. Other ones need an index with a new name."""
 
@@ -65,6 +66,7 @@ def _query(wanted: Selection) -> str:
         recent = f"{_DAY} >= :day"
     if not wanted.with_backups:
         verbs = f"{_VERB} NOT IN ('{Verb.BACK_UP.value}', '{Verb.DELETE_BACKUP.value}')"
+        verbs += f" OR {_IMPACT} = 'downtime'"
     actions = _select(_ACTION, _INTENTS, named, recent, verbs)
     parts = (
         _select("number", _OF_ACTIONS, f"{_ACTION} IN ({actions})"),

@@ -1,5 +1,7 @@
 """Keep the history up to date with each record of the journal."""
 
+import pickle
+import threading
 from collections.abc import Callable
 from datetime import datetime
 
@@ -34,6 +36,7 @@ class Ledger:
         self.problem = problem
         """Returns why the journal can't be used any more, empty if it can."""
         self._renames = renames
+        self._changing = threading.Lock()
         self._folding = self._fold(self._renames, now)
 
     def follow(self, renames: Renamings, now: datetime | None = None) -> None:
@@ -59,8 +62,17 @@ class Ledger:
             PortError: if it could not be written. The history does not change then.
         """
         self._journal.append(record)
-        self._folding.add(record)
+        with self._changing:
+            self._folding.add(record)
 
     def history(self) -> History:
         """Return the history. This is the same object until the next record."""
-        return self._folding.history()
+        with self._changing:
+            return self._folding.history()
+
+    def copy_of_fold(self) -> HistoryFold:
+        """Return a fold to which a prediction may add records. Any thread may call this."""
+        with self._changing:
+            packed = pickle.dumps(self._folding, pickle.HIGHEST_PROTOCOL)  # Faster than deepcopy.
+        copy: HistoryFold = pickle.loads(packed)  # noqa: S301 - just written
+        return copy

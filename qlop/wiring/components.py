@@ -17,9 +17,9 @@ from qlop.model import relocation
 from qlop.model.desired.state import Desired
 from qlop.model.features.dumps import DumpWork
 from qlop.model.finding import Finding
-from qlop.model.history.selection import (
-    Records,
-)
+from qlop.model.history.folds.fold import HistoryFold
+from qlop.model.history.past import Past
+from qlop.model.history.selection import Records
 from qlop.model.ids import VmId
 from qlop.model.plan.plan import PlanInput
 from qlop.model.status import Status
@@ -63,6 +63,7 @@ class Components:
     api: ProxmoxerApi
     records: Records
     """Reads the journal, oldest record first."""
+    copy_of_fold: Callable[[], HistoryFold]
     shell: "SshShell | None"
     prober: NetworkProber
     health_monitor: HealthMonitor
@@ -158,6 +159,11 @@ class Components:
         )
         self.additions.append(watch.added_to)
         self.tasks.append(Silent(watch.run))
+
+    @property
+    def past(self) -> Past:
+        """Return the journal, for a prediction."""
+        return Past(copy_of_fold=self.copy_of_fold, records=self.records)
 
     def source(self) -> PlanInput | None:
         """Return the input of the last plan."""

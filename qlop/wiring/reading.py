@@ -149,6 +149,7 @@ def assemble(
         ids=ids,
         settings=settings,
         api=api,
+        copy_of_fold=ledger.copy_of_fold,
         records=with_new_names(partial(stored_records, settings), cycle_runner.order_watch),
         shell=shell,
         prober=prober,

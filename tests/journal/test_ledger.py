@@ -48,3 +48,13 @@ def test_record_that_could_not_be_written_is_not_in_the_history() -> None:
         ledger.append(RECORDS[1])
 
     assert ledger.history() == fold(RECORDS[:1])
+
+
+def test_copy_of_the_fold_goes_on_without_changing_the_ledger() -> None:
+    ledger = Ledger(MemoryJournal(RECORDS[:2]))
+    ledger.history()
+
+    copy = ledger.copy_of_fold()
+    copy.add(RECORDS[2])
+
+    assert (copy.history(), ledger.history()) == (fold(RECORDS), fold(RECORDS[:2]))

@@ -16,6 +16,8 @@ from qlop.features.restore_tests.show import restore_report
 from qlop.journal import index, record_json, sqlite
 from qlop.journal.sqlite import SqliteJournal
 from qlop.model.action.verb import Verb
+from qlop.model.guest.impact import Impact
+from qlop.model.history.downtime import interruptions
 from qlop.model.history.records import ActionRecord, GuestsSeen, JournalRecord, Outcome
 from qlop.model.history.renamed_records import renamed_records
 from qlop.model.history.selection import WITHOUT_BACKUPS, about, following_renames
@@ -55,6 +57,7 @@ def month(seed):
             ),
             service=random.choice([service, service, f"test-copy/{service}"]),
             vmid=random.choice([1, 2]),
+            impact=Impact.DOWNTIME if minute % 900 else Impact.HOT,
         )
         begun = random.choice([begun, begun, object_intended(minute, name=f"access/{service}")])
         attempts[begun.action] = attempts.get(begun.action, 0) + 1
@@ -106,7 +109,7 @@ def test_selection_has_the_entries_of_the_whole_journal(
             assert history.entries(read(about(name)), name) == history.entries(whole, name), name
         for name, since in ((None, at(9 * DAY)), (None, at(28 * DAY)), ("lis", at(15 * DAY))):
             assert shown(read(about(name, since)), name, since) == shown(whole, name, since) != []
-        for report in (healing.reports, restore_report.report):
+        for report in (healing.reports, restore_report.report, interruptions):
             assert report(read(WITHOUT_BACKUPS)) == report(whole)
 
 

@@ -15,6 +15,7 @@ from qlop.controller.prediction.preview import UnreadError
 from qlop.features.drain.plan.node_failures import node_failures
 from qlop.manifest.load import load
 from qlop.model.features.drain import DrainState
+from qlop.model.history.past import Past
 from qlop.model.verdict import Converged, Held, Hold, held_in
 from qlop.planner import live_check
 from qlop.settings.values import Address
@@ -133,7 +134,7 @@ def test_first_backups_are_not_planned_from_data_that_the_daemon_lacks(tmp_path:
     assert desired is not None
 
     with pytest.raises(UnreadError) as refused:
-        run(preview.planned(FixedManifests(desired), last, (), Ids()))
+        run(preview.planned(FixedManifests(desired), last, Past(), Ids()))
 
     assert refused.value.questions.archives
 

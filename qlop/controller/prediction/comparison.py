@@ -11,7 +11,7 @@ from qlop.model.desired.site_policy import Prune
 from qlop.model.desired.state import Desired, DesiredGuest
 from qlop.model.finding import Finding
 from qlop.model.guest.impact import Impact
-from qlop.model.history.records import JournalRecord
+from qlop.model.history.past import Past
 from qlop.model.ids import ActionId, GuestName, ReplicaId, ServiceName
 from qlop.model.plan.plan import Plan, PlanInput, Planned
 from qlop.model.plan.preview import Comparison, Preview, Removal
@@ -28,7 +28,7 @@ def compared(
     preview: Preview,
     source: PlanInput | None,
     base: Reading[Desired],
-    records: Sequence[JournalRecord],
+    past: Past,
 ) -> Preview:
     """Return a preview with its differences from ``base``, the manifests in force.
 
@@ -39,7 +39,7 @@ def compared(
         return preview
     owned = {*PlanBuilder(source).ownership.owned}
     if isinstance(base, Known):
-        found = _earlier(preview, plan, source, base.value, records)
+        found = _earlier(preview, plan, source, base.value, past)
         before = _at_risk(source, base.value, owned)
     else:
         doubt = base.reason if isinstance(base, Unknown) else ""
@@ -79,12 +79,12 @@ def _earlier(
     plan: Plan,
     source: PlanInput,
     base: Desired,
-    records: Sequence[JournalRecord],
+    past: Past,
 ) -> Comparison:
     """Plan the base too, and return what both plans have. In doubt, a change counts as new."""
     old_source = replace(source, desired=base)
     old = checked(old_source, planner.plan(old_source))
-    later = look_ahead(old_source, old, records).actions if has_future(old) else ()
+    later = look_ahead(old_source, old, past.copy_of_fold()).actions if has_future(old) else ()
     before, now = _steps(old, later), _steps(plan, preview.later)
     same = {key for key in now if key in before and _effect(now[key]) == _effect(before[key])}
     # A new change may need the same reboot as an earlier one.

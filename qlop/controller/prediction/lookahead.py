@@ -5,7 +5,6 @@ So the effect of each first action is simulated, and the planner runs again, unt
 more actions. This only depends on its input.
 """
 
-from collections.abc import Iterable
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 
@@ -18,7 +17,7 @@ from qlop.model.desired.state import Desired
 from qlop.model.guest.build_mark import template_of
 from qlop.model.guest.guest import FileLocation, Power
 from qlop.model.history.folds.fold import HistoryFold
-from qlop.model.history.records import Finished, GuestsSeen, JournalRecord, Outcome
+from qlop.model.history.records import Finished, GuestsSeen, Outcome
 from qlop.model.ids import ActionId, CycleId, Upid
 from qlop.model.observed.state import Observed, ObservedGuest, ObservedTask
 from qlop.model.plan.plan import Plan, PlanInput, Planned, PlannedAction
@@ -79,15 +78,12 @@ class _Prediction:
         self.observed = replace(self.observed, taken_at=self.now)
 
 
-def look_ahead(source: PlanInput, plan: Plan, records: Iterable[JournalRecord]) -> Lookahead:
+def look_ahead(source: PlanInput, plan: Plan, folding: HistoryFold) -> Lookahead:
     """Return the predicted actions after ``plan``, which was made from ``source``.
 
-    ``records`` are the records of ``source.history``. All actions succeed in this prediction,
+    ``folding`` has ``source.history``, and is changed. All actions succeed in this prediction,
     and started guests are healthy at once. The actions of the plan itself are not included.
     """
-    folding = HistoryFold()
-    for record in records:
-        folding.add(record)
     future = _Prediction(
         desired=source.desired,
         observed=ended_first_boots(source.observed, plan),

@@ -4,7 +4,7 @@ This uses the same checks, planner and audit as a cycle. It changes nothing in t
 """
 
 import asyncio
-from collections.abc import Callable, Collection, Iterable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 
@@ -19,7 +19,9 @@ from qlop.controller.prediction.lookahead import Lookahead, has_future, look_ahe
 from qlop.model.active_orders import Orders
 from qlop.model.finding import Severity
 from qlop.model.history.downtime import usual_downtimes
+from qlop.model.history.past import Past
 from qlop.model.history.records import JournalRecord
+from qlop.model.history.selection import WITHOUT_BACKUPS
 from qlop.model.ids import VmId
 from qlop.model.observed.state import Observed
 from qlop.model.observed.vmid_uses import VmidUses
@@ -40,7 +42,7 @@ READ_WAIT_S = 20.0
 async def beside_cycles(
     runner: CycleRunner,
     manifests: ManifestSource,
-    records: Callable[[], Iterable[JournalRecord]],
+    past: Past,
     ids: Ids,
     *,
     review: Review,
@@ -59,7 +61,7 @@ async def beside_cycles(
             raise PortError(ErrorKind.NOT_FOUND, "the daemon has not read the cluster yet")
         orders = runner.order_watch.read()
         planning = planned(
-            manifests, runner.last, records(), ids, orders=orders, review=review, read=also_read
+            manifests, runner.last, past, ids, orders=orders, review=review, read=also_read
         )
         return await asyncio.to_thread(asyncio.run, planning)  # Cycles and requests continue.
 
@@ -94,7 +96,7 @@ async def _next_cycle(runner: CycleRunner, request_cycle: Callable[[], None]) ->
 async def planned(
     manifests: ManifestSource,
     seen: CycleResult,
-    records: Iterable[JournalRecord],
+    past: Past,
     ids: Ids,
     *,
     orders: Orders | None = None,
@@ -103,7 +105,7 @@ async def planned(
 ) -> Preview:
     """Return the plan for ``manifests`` with the observation of the cycle ``seen``.
 
-    ``records`` is the journal. ``orders`` are the current orders, by default those of the cycle.
+    ``orders`` are the current orders, by default those of the cycle.
     ``read`` is what the cycle has read beyond the questions of its plan.
     This takes too long for the event loop of the daemon.
 
@@ -144,11 +146,11 @@ async def planned(
             _check_assumed(result.plan.questions, asked.joined(read))
         check_read(result.plan.questions, asked, source.observed)
     if review is Review.NONE:
-        return with_future(result, records)
-    journal, commit = [*records], result.status.commit
+        return with_future(result, past)
+    commit = result.status.commit
     is_other = review is Review.COMPARE and (commit is None or commit != seen.status.commit)
     base = Known(source.desired) if is_other else Absent()
-    return compared(with_future(result, journal), result.source, base, journal)
+    return compared(with_future(result, past), result.source, base, past)
 
 
 def _reusable(seen: CycleResult, source: PlanInput) -> CycleResult:
@@ -165,14 +167,13 @@ def _reusable(seen: CycleResult, source: PlanInput) -> CycleResult:
     return replace(seen, source=source, plan=plan)
 
 
-def with_future(result: CycleResult, records: Iterable[JournalRecord]) -> Preview:
-    """Return the plan of a cycle with what follows it. An empty plan does not read ``records``."""
+def with_future(result: CycleResult, past: Past) -> Preview:
+    """Return the plan of a cycle with what follows it. An empty plan does not read ``past``."""
     plan, source = result.plan, result.source
     if plan is None or source is None or not has_future(plan):
         return preview_of(result, Lookahead(), ())
-    journal = [*records]
-    later = Lookahead() if problem_of(result) else look_ahead(source, plan, journal)
-    return preview_of(result, later, journal)
+    later = Lookahead() if problem_of(result) else look_ahead(source, plan, past.copy_of_fold())
+    return preview_of(result, later, past.records(WITHOUT_BACKUPS))
 
 
 def preview_of(result: CycleResult, later: Lookahead, records: Sequence[JournalRecord]) -> Preview:

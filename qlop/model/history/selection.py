@@ -26,7 +26,7 @@ class Selection:
     since: datetime | None = None
     """Only what the history shows from this time on."""
     with_backups: bool = True
-    """Whether the actions that make and delete backups are needed."""
+    """False leaves out the actions that make and delete backups, unless they stop the guest."""
 
 
 EVERYTHING: Final = Selection()

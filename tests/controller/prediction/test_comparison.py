@@ -11,6 +11,7 @@ from qlop.manifest.load import load
 from qlop.model.desired.commit import BEHIND
 from qlop.model.desired.site_policy import Prune, Pruning
 from qlop.model.finding import Finding
+from qlop.model.history.past import Past
 from qlop.model.observed.node_offers import Site
 from qlop.model.plan.preview import Review
 from qlop.model.plan.questions import NONE, Questions
@@ -29,7 +30,7 @@ async def document(base, proposal, review=Review.COMPARE):
     last = await run_cycle(Setup(base, [HAVE]))
     read = Questions(site=True, cpus=True, token_rights=True)
     found = await preview.planned(
-        FixedManifests(proposal), last, (), Ids(), review=review, read=read
+        FixedManifests(proposal), last, Past(), Ids(), review=review, read=read
     )
     return preview_document(found)
 
@@ -73,7 +74,9 @@ async def test_earlier_removal_counts_only_without_a_base():
 async def test_unreadable_base_is_not_shown_as_no_removal():
     last = await run_cycle(Setup(WANT, [HAVE]))
 
-    found = compared(preview.with_future(last, ()), last.source, Unknown("git is down"), ())
+    found = compared(
+        preview.with_future(last, Past()), last.source, Unknown("git is down"), Past()
+    )
 
     assert preview_document(found)["removed"] is None
     assert "Nothing changes" not in preview_document(found)["markdown"]
@@ -97,7 +100,7 @@ async def test_daemon_reads_the_pools_for_a_review(review, refused):
         found = await preview.beside_cycles(
             runner,
             manifests,
-            tuple,
+            Past(),
             Ids(),
             review=review,
             request_cycle=lambda: cycles.create_task(run_cycle(setup)),
@@ -124,7 +127,7 @@ async def test_end_of_a_protection_is_named(line, what):
 
     async def comment(base, proposal):
         last = await run_cycle(Setup(proposal, [HAVE]))
-        found = compared(preview.with_future(last, ()), last.source, Known(base), ())
+        found = compared(preview.with_future(last, Past()), last.source, Known(base), Past())
         return preview_document(found)["markdown"]
 
     assert f"**Warning:** The {what} of web end." in await comment(with_it, without)
@@ -134,6 +137,6 @@ async def test_end_of_a_protection_is_named(line, what):
 async def test_old_branch_is_named_before_the_changes_that_it_seems_to_undo():
     last = await run_cycle(Setup(WANT, [HAVE]))
     behind = Finding.warning(BEHIND, "This revision lacks 1 commit of main")
-    found = replace(preview.with_future(last, ()), findings=(behind,))
+    found = replace(preview.with_future(last, Past()), findings=(behind,))
 
     assert preview_document(found)["markdown"].splitlines()[2].startswith("**Old branch:** This")

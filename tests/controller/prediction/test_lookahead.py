@@ -10,6 +10,7 @@ from qlop.model.desired.state import Desired, Snapshots
 from qlop.model.finding import Finding, Severity
 from qlop.model.guest.health import AgentCheck
 from qlop.model.guest.owner_mark import signed_description
+from qlop.model.history.folds.fold import folding_of
 from qlop.model.ids import ServiceName, VmId
 from qlop.model.observed.state import Observed
 from qlop.planner import planner
@@ -30,7 +31,7 @@ def with_dependency(want: Desired) -> Desired:
 
 def predicted(want: Desired, have: Observed) -> Lookahead:
     source = b.plan_input(want, have)
-    return look_ahead(source, planner.plan(source), ())
+    return look_ahead(source, planner.plan(source), folding_of(()))
 
 
 def texts(found: Lookahead) -> list[str]:

@@ -11,6 +11,7 @@ from qlop.model.active_orders import Orders
 from qlop.model.desired.manifest_files import ManifestReads
 from qlop.model.desired.site_policy import Policy, Prune, Pruning
 from qlop.model.guest.guest import Power
+from qlop.model.history.past import Past
 from qlop.model.ids import ClusterName, OrderId
 from qlop.model.orders import Freeze
 from qlop.model.plan.plan import Plan, PlanInput
@@ -32,7 +33,7 @@ async def run_cycle(setup: Setup) -> CycleResult:
 async def test_active_manifests_have_the_plan_of_the_daemon() -> None:
     last = await run_cycle(Setup(WANT, [HAVE]))
 
-    found = await preview.planned(FixedManifests(WANT), last, (), Ids())
+    found = await preview.planned(FixedManifests(WANT), last, Past(), Ids())
 
     assert (found.plan, found.problem) == (last.plan, "")
     assert found.seen_at == HAVE.taken_at
@@ -42,7 +43,7 @@ async def test_empty_plan_of_the_daemon_is_not_made_again() -> None:
     last = await run_cycle(Setup(WANT, [HAVE]))
     last = replace(last, source=replace(last.source, runs_load_tests=True))
 
-    found = await preview.planned(FixedManifests(WANT), last, (), Ids())
+    found = await preview.planned(FixedManifests(WANT), last, Past(), Ids())
 
     assert found.plan is last.plan
 
@@ -51,7 +52,7 @@ async def test_other_manifests_have_the_same_plan_as_in_a_cycle() -> None:
     last = await run_cycle(Setup(WANT, [HAVE]))
     in_a_cycle = await run_cycle(Setup(WITH_DB, [HAVE]))
 
-    found = await preview.planned(FixedManifests(WITH_DB), last, (), Ids())
+    found = await preview.planned(FixedManifests(WITH_DB), last, Past(), Ids())
 
     assert found.plan == in_a_cycle.plan
     assert found.plan is not None
@@ -62,7 +63,7 @@ async def test_other_manifests_have_the_same_plan_as_in_a_cycle() -> None:
 async def test_new_guest_is_planned_without_a_list_of_used_vmids() -> None:
     last = await run_cycle(Setup(WANT, [replace(HAVE, vmid_uses=None)]))
 
-    found = await preview.planned(FixedManifests(WITH_DB), last, (), Ids())
+    found = await preview.planned(FixedManifests(WITH_DB), last, Past(), Ids())
 
     assert found.plan is not None
     assert {planned.action.subject for planned in found.plan.actions} == {"db"}
@@ -73,7 +74,7 @@ async def test_preview_reads_and_changes_nothing() -> None:
     last = await run_cycle(setup)
     observations = len(setup.observer.interests)
 
-    await preview.planned(FixedManifests(WANT), last, (), Ids())
+    await preview.planned(FixedManifests(WANT), last, Past(), Ids())
 
     assert (len(setup.observer.interests), setup.executor.started, setup.executor.noted) == (
         observations,
@@ -88,7 +89,7 @@ async def test_order_from_after_the_last_cycle_applies() -> None:
     last = await run_cycle(Setup(WANT, [HAVE]))
 
     found = await preview.planned(
-        FixedManifests(WITH_DB), last, (), Ids(), orders=Orders(freezes=(freeze,))
+        FixedManifests(WITH_DB), last, Past(), Ids(), orders=Orders(freezes=(freeze,))
     )
 
     assert found.plan is not None
@@ -100,7 +101,7 @@ async def test_manifests_with_another_cluster_name_are_refused() -> None:
     other = replace(WANT, cluster=replace(WANT.cluster, name=ClusterName("clinic")))
 
     with pytest.raises(PortError) as refused:
-        await preview.planned(FixedManifests(other), last, (), Ids())
+        await preview.planned(FixedManifests(other), last, Past(), Ids())
     assert refused.value.kind is ErrorKind.NOT_FOUND
 
 
@@ -108,7 +109,7 @@ async def test_plan_from_an_incomplete_observation_has_a_problem() -> None:
     partial = replace(HAVE, complete=False, gaps=("pve2 does not answer",))
     last = await run_cycle(Setup(WANT, [partial]))
 
-    found = await preview.planned(FixedManifests(WANT), last, (), Ids())
+    found = await preview.planned(FixedManifests(WANT), last, Past(), Ids())
 
     assert found.problem == "pve2 does not answer"
     assert not found.is_seen_whole
@@ -126,7 +127,7 @@ async def test_new_questions_cause_no_second_plan_of_the_same_observation(
 
     monkeypatch.setattr(planner, "plan", counted)
 
-    found = await preview.planned(FixedManifests(WITH_DB), last, (), Ids())
+    found = await preview.planned(FixedManifests(WITH_DB), last, Past(), Ids())
 
     assert found.plan is not None
     assert last.plan is not None
@@ -138,7 +139,7 @@ async def test_plan_that_has_counted_free_memory_is_not_made_again() -> None:
     last = await run_cycle(Setup(WANT, [HAVE]))
     last = replace(last, plan=replace(last.plan, needs_room=True))
 
-    found = await preview.planned(FixedManifests(WANT), last, (), Ids())
+    found = await preview.planned(FixedManifests(WANT), last, Past(), Ids())
 
     assert found.plan is not None
     assert last.plan is not None
@@ -153,6 +154,16 @@ async def test_removal_is_shown_while_the_daemon_waits_for_more_edits() -> None:
     setup.cycle_runner.manifests = edited
     last, alone = await run_cycle(setup), await run_cycle(Setup(empty, [HAVE]))
 
-    found = await preview.planned(FixedManifests(empty), last, (), Ids())
+    found = await preview.planned(FixedManifests(empty), last, Past(), Ids())
 
     assert found.plan == alone.plan != last.plan
+
+
+async def test_plan_with_actions_does_not_read_the_nightly_backups():
+    last, asked = await run_cycle(Setup(WANT, [HAVE])), []
+    past = Past(records=lambda wanted: asked.append(wanted) or ())
+
+    found = await preview.planned(FixedManifests(WITH_DB), last, past, Ids())
+
+    assert found.plan.actions
+    assert [one.with_backups for one in asked] == [False]

@@ -14,6 +14,7 @@ from qlop.features.balancer.show.in_daemon import GAUGES
 from qlop.model.action.action import WriteFile
 from qlop.model.desired.commit import Commit
 from qlop.model.features.balancer import CONFIG_FILE
+from qlop.model.history.folds.fold import folding_of
 from qlop.model.outage import outages
 from tests.features.balancer.manifests import BASE, SINGLE
 from tests.features.firewall.clinic import manifests, running
@@ -78,7 +79,7 @@ async def test_plan_of_a_new_balancer_has_its_packages_files_and_routes(tmp_path
     first = next(one for one in clinic.results[before:] if one.plan and one.plan.actions)
     assert first.source is not None
     assert first.plan is not None
-    later = look_ahead(first.source, first.plan, ()).actions
+    later = look_ahead(first.source, first.plan, folding_of(())).actions
     writes = {one.action.file.path: one for one in later if isinstance(one.action, WriteFile)}
 
     assert [Path(one).name for one in writes] == [

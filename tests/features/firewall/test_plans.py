@@ -25,6 +25,7 @@ from qlop.model.features.firewall import (
     group_rule,
 )
 from qlop.model.guest.guest import FileLocation, Power
+from qlop.model.history.folds.fold import folding_of
 from qlop.model.history.records import Failure, History, Inflight, InterruptedCreation
 from qlop.model.ids import GuestName, ServiceName, VmId
 from qlop.model.observed.last_known import KnownGuest
@@ -308,7 +309,7 @@ def test_unreadable_firewall_does_not_prolong_the_outage_of_a_replacement(
 
 
 def test_prediction_continues_after_the_rule_of_a_new_guest() -> None:
-    future = look_ahead(site(), planning.audited(site()), ())
+    future = look_ahead(site(), planning.audited(site()), folding_of(()))
 
     assert future.observed is not None
     assert future.observed.guests[b.WEB_VMID].power is Power.RUNNING

@@ -10,6 +10,7 @@ import pytest
 from qlop.cli.applying import plan_file
 from qlop.controller.prediction.lookahead import look_ahead
 from qlop.model.action.verb import verb_of
+from qlop.model.history.folds.fold import folding_of
 from qlop.render import status
 from qlop.render.explanation import explanations_of
 from qlop.render.page import guests, overview
@@ -53,7 +54,7 @@ def steps(actions):
 def test_plan_predicts_the_whole_build_and_its_file_allows_it(tmp_path, name):
     first, earlier, cycles = built(name)
 
-    ahead = look_ahead(first.source, first.plan, earlier)
+    ahead = look_ahead(first.source, first.plan, folding_of(earlier))
     plan_file.write(tmp_path / "plan", first.plan, ahead.actions, now=first.source.now)
     saved = plan_file.read(tmp_path / "plan")
 

@@ -8,6 +8,7 @@ import pytest
 from pvesim.guests import power
 from qlop.controller.prediction.agreed_actions import agreed_action
 from qlop.controller.prediction.lookahead import look_ahead
+from qlop.model.history.folds.fold import folding_of
 from qlop.model.outage import outages
 from qlop.model.verdict import held_in
 from qlop.planner import planner
@@ -87,7 +88,7 @@ def test_password_comes_with_the_second_boot():
 def test_first_plan_shows_all_actions(name):
     _, results = play(name=name)
     first = results[0]
-    foreseen = (*first.plan.actions, *look_ahead(first.source, first.plan, ()).actions)
+    foreseen = (*first.plan.actions, *look_ahead(first.source, first.plan, folding_of(())).actions)
     agreed = [agreed_action(action_document(one)) for one in foreseen]
 
     sent = [one for result in results for one in result.plan.actions if not one.after]
@@ -98,7 +99,7 @@ def test_first_plan_shows_all_actions(name):
 def test_plan_during_the_first_boot_shows_the_rest():
     last = play(until=40, held={"web": "verifying"})[0].last
 
-    later = look_ahead(last.source, last.plan, ())
+    later = look_ahead(last.source, last.plan, folding_of(()))
 
     assert later.whole
     assert "the user data has succeeded" in [one.reason for one in later.actions]

@@ -5,6 +5,8 @@ from dataclasses import replace
 
 from qlop.controller.prediction.agreed_actions import agreed_action, placement_in
 from qlop.controller.prediction.lookahead import look_ahead
+from qlop.journal.ledger import Ledger
+from qlop.journal.memory import MemoryJournal
 from qlop.model.guest.owner_mark import signed_description
 from qlop.model.ids import GuestName, NodeName
 from qlop.model.observed.state import GuestConfig
@@ -22,7 +24,7 @@ from tests.strategies.worlds import World, healthy_worlds
 def test_every_later_action_was_shown_before(world: World) -> None:
     world = _signed(world)
     plan = planner.plan(world.source)
-    later = look_ahead(world.source, plan, world.records)
+    later = look_ahead(world.source, plan, Ledger(MemoryJournal(world.records)).copy_of_fold())
     documents = [action_document(one) for one in (*plan.on_guests, *later.actions)]
     shown = [agreed_action(one) for one in documents]
     agreed = dict(filter(None, map(placement_in, documents)))

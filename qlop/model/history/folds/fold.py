@@ -74,10 +74,15 @@ _ENDS_INTERRUPTION = frozenset({Verb.CREATE, Verb.CLONE, Verb.RESTORE, Verb.DELE
 
 def fold(records: Iterable[JournalRecord]) -> History:
     """Return the history that results from the records, oldest first."""
+    return folding_of(records).history()
+
+
+def folding_of(records: Iterable[JournalRecord]) -> "HistoryFold":
+    """Return the fold of the records, to which more can be added."""
     folding = HistoryFold()
     for record in records:
         folding.add(record)
-    return folding.history()
+    return folding
 
 
 class HistoryFold:
