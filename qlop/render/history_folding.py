@@ -32,18 +32,13 @@ def folded(entries: Iterable[Entry]) -> list[Entry | Folded]:
 
 def _is_routine(entry: Entry) -> bool:
     """Return whether a backup was made or deleted on schedule, at once and without a warning."""
-    match entry:
-        case Attempt(intended=Intended() as intended, finished=end, number=1) if (
-            end is not None and end.outcome is Outcome.SUCCEEDED and not end.message
-        ):
-            return intended.verb is Verb.DELETE_BACKUP or (
-                intended.verb is Verb.BACK_UP
-                and (
-                    expect.SCHEDULED.is_in(intended) or intended.reason.startswith(_SCHEDULED_1_2)
-                )
-            )
-        case _:
-            return False
+    if not isinstance(entry, Attempt) or not isinstance(intended := entry.intended, Intended):
+        return False
+    end = entry.finished
+    if entry.number > 1 or end is None or end.outcome is not Outcome.SUCCEEDED or end.message:
+        return False
+    is_scheduled = expect.SCHEDULED.is_in(intended) or intended.reason.startswith(_SCHEDULED_1_2)
+    return intended.verb is Verb.DELETE_BACKUP or (intended.verb is Verb.BACK_UP and is_scheduled)
 
 
 def _summary(row: Sequence[Attempt]) -> Folded:
