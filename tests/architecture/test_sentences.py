@@ -55,7 +55,7 @@ FOREIGN = {
     "web/listening.py": 2,
 }
 """How often each module looks for the words of another program, such as an error of PVE."""
-STORED = {"journal/record_json.py": 2}
+STORED = {"journal/record_json.py": 2, "render/history_folding.py": 1}
 """The sentences in the journals of older versions never change."""
 ONLY_SHOWN = {
     "cli/commands/features/drain/drain.py": 1,
