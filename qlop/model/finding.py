@@ -1,6 +1,5 @@
 """Describe an error in an input: what is wrong, where, and how to correct it."""
 
-import dataclasses
 from dataclasses import dataclass
 from enum import Enum
 
@@ -57,7 +56,7 @@ class Finding:
     title: str = ""
     detail: str = ""
     """Both parts of the message of a ``titled_warning``, empty for other findings."""
-    storage: str = dataclasses.field(default="", repr=False)
+    storage: str = ""
     """The storage that is the cause, because it is not active."""
 
     @staticmethod

@@ -12,7 +12,7 @@ from pydantic import BaseModel
 
 from qlop.features.drain.run.maintenance_file import Progress
 from qlop.features.oversight.run.memory import Memory
-from qlop.features.survive.run.failover_watch import LastSeen
+from qlop.features.survive.plan.failovers import LastSeen
 from qlop.journal import order_json, record_json
 from qlop.manifest.schema.documents import KINDS
 from qlop.model.archives import Archive
